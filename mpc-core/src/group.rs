@@ -15,6 +15,7 @@
 mod ed25519;
 mod ristretto255;
 mod secp256k1;
+mod table;
 
 use core::fmt;
 use core::ops::{Add, AddAssign, Mul, Neg, Sub};
@@ -25,6 +26,7 @@ use zeroize::Zeroize;
 pub use ed25519::Ed25519;
 pub use ristretto255::{Multiples, Ristretto255};
 pub use secp256k1::{LazySum, Residue, Secp256k1};
+pub(crate) use table::Table;
 
 use crate::codec::{DecodeError, Problem};
 use crate::secret::SecretScalar;
@@ -72,6 +74,11 @@ mod raw {
 
         const POINT_LEN: usize;
 
+        /// Those of this process.
+        fn tables() -> &'static super::table::Tables<Self>
+        where
+            Self: super::Group;
+
         fn scalar_from_u64(value: u64) -> Self::Scalar;
         fn scalar_random(rng: &mut impl CryptoRng) -> Self::Scalar;
         fn scalar_from_wide_be(bytes: &[u8; 64]) -> Self::Scalar;
@@ -79,6 +86,7 @@ mod raw {
         fn scalar_from_hash(bytes: &[u8; 64]) -> Self::Scalar;
         fn scalar_decode(bytes: &[u8; 32]) -> Option<Self::Scalar>;
         fn scalar_encode(scalar: &Self::Scalar) -> [u8; 32];
+        fn scalar_little_endian(scalar: &Self::Scalar) -> [u8; 32];
         fn scalar_invert(scalar: &Self::Scalar) -> Option<Self::Scalar>;
 
         fn point_identity() -> Self::Point;

@@ -1,11 +1,14 @@
 //! Identity keys: the long-term Ed25519 key of a node, which signs every message, and its export key.
 
+pub(crate) mod recurring;
+
 use core::fmt;
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use rand_core::CryptoRng;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
+use self::recurring::Signed;
 use crate::codec::{DecodeError, Problem};
 use crate::group::{Point, Ristretto255};
 use crate::id::NodeId;
@@ -50,7 +53,14 @@ impl IdentityKey {
     /// Signs a tagged digest. 64 bytes.
     #[must_use]
     pub fn sign(&self, digest: &[u8; 32]) -> [u8; 64] {
-        self.0.sign(digest).to_bytes()
+        let (public, signature) = (self.public(), self.0.sign(digest).to_bytes());
+        let signed = Signed {
+            key: public.as_bytes(),
+            message: digest,
+            signature: &signature,
+        };
+        signed.remember_own();
+        signature
     }
 }
 
@@ -102,10 +112,22 @@ impl IdentityPublic {
     }
 
     /// Whether `signature` over `digest` is valid by the strict rules: canonical values, no small order, no cofactor.
+    ///
+    /// It costs what [`crate::verify::ed25519_verify_recurring`] does.
     #[must_use]
     pub fn verify(&self, digest: &[u8; 32], signature: &[u8; 64]) -> bool {
+        let signed = Signed {
+            key: self.as_bytes(),
+            message: digest,
+            signature,
+        };
+        signed.verify(|| Some(*self))
+    }
+
+    /// The verdict of the curve library, without a table and without memory.
+    pub(crate) fn verify_afresh(&self, message: &[u8], signature: &[u8; 64]) -> bool {
         self.0
-            .verify_strict(digest, &Signature::from_bytes(signature))
+            .verify_strict(message, &Signature::from_bytes(signature))
             .is_ok()
     }
 }

@@ -44,6 +44,7 @@ mod os;
 pub mod pair;
 pub mod polynomial;
 pub mod proof;
+mod recent;
 pub mod reshare;
 pub mod roster;
 pub mod secret;

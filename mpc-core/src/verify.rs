@@ -1,22 +1,45 @@
-//! Verification of finished signatures, by the curve libraries and not by our own arithmetic.
+//! Verification of finished signatures: by the curve libraries alone, but for [`ed25519_verify_recurring`].
 
-use ed25519_dalek::{Signature as Ed25519Signature, VerifyingKey};
 use k256::ecdsa::signature::hazmat::PrehashVerifier;
 use k256::ecdsa::{Signature as EcdsaSignature, VerifyingKey as EcdsaKey};
 use k256::schnorr::{Signature as Bip340Signature, VerifyingKey as Bip340Key};
 
 use crate::identity::IdentityPublic;
+use crate::identity::recurring::{self, Signed};
 
 /// Whether `signature` is a valid Ed25519 signature (RFC 8032) of `message`, by the strict rules: canonical values, no
 /// point of small order, no cofactor.
 #[must_use]
 pub fn ed25519_verify_strict(public_key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
-    if IdentityPublic::from_bytes(public_key).is_err() {
-        return false;
-    }
-    let signature = Ed25519Signature::from_bytes(signature);
-    VerifyingKey::from_bytes(public_key)
-        .is_ok_and(|key| key.verify_strict(message, &signature).is_ok())
+    IdentityPublic::from_bytes(public_key).is_ok_and(|key| key.verify_afresh(message, signature))
+}
+
+/// The verdict of [`ed25519_verify_strict`], sooner for a key that this process meets often.
+///
+/// After 64 uses a key gets a table of 640 KiB. The process keeps the last 48 tables.
+#[must_use]
+pub fn ed25519_verify_recurring(
+    public_key: &[u8; 32],
+    message: &[u8],
+    signature: &[u8; 64],
+) -> bool {
+    let signed = Signed {
+        key: public_key,
+        message,
+        signature,
+    };
+    signed.verify(|| IdentityPublic::from_bytes(public_key).ok())
+}
+
+/// From now on this process remembers the last 8,192 signatures that [`ed25519_verify_recurring`] or [`IdentityPublic::verify`] found valid
+/// or that an identity key made here, and does not verify them again. No verdict changes.
+///
+/// For a process that is one party. A benchmark of several parties in one process would charge only one of them.
+///
+/// # Timing
+/// Whoever has a valid signature can tell from the time of the answer whether the process has met it lately.
+pub fn remember_valid_signatures() {
+    recurring::start_remembering();
 }
 
 /// Whether `signature` is a valid BIP 340 signature of `message`, whose length is not limited, under the 32-byte x-only key.

@@ -87,7 +87,7 @@ fn curve_libraries_end_at_their_modules() {
         mentioning(" k256::"),
         ["group/secp256k1.rs", "verify.rs"].map(str::to_owned)
     );
-    assert_eq!(mentioning("ed25519_dalek::"), ["identity.rs", "verify.rs"]);
+    assert_eq!(mentioning("ed25519_dalek::"), ["identity.rs"]);
 }
 
 #[test]

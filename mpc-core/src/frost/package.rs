@@ -168,7 +168,8 @@ impl<S: Suite> BoundCommitments<S> {
 
     /// Whether (R, z) is a signature: `z * G == R + challenge * Q`.
     pub(crate) fn verifies_vartime(&self, sum: &Scalar<S::Group>) -> bool {
-        Point::double_mul_vartime(&-self.challenge, &self.key.point, sum) == self.nonce
+        let key = (&self.key.point, &self.key.encoded);
+        Point::key_mul_vartime(&-self.challenge, key, sum) == self.nonce
     }
 
     pub(crate) const fn nonce_encoded(&self) -> &PointBytes<S::Group> {

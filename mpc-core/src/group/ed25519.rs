@@ -5,6 +5,7 @@ use curve25519_dalek::scalar::Scalar as DalekScalar;
 use curve25519_dalek::traits::{Identity, IsIdentity, MultiscalarMul, VartimeMultiscalarMul};
 use rand_core::CryptoRng;
 
+use super::table::Tables;
 use super::{Group, MAX_POINT_LEN, Point, Scalar, raw::Curve};
 use crate::codec::Problem;
 use crate::secret::SecretScalar;
@@ -36,6 +37,11 @@ impl Curve for Ed25519 {
     const GENERATOR: [u8; MAX_POINT_LEN] =
         super::padded(curve25519_dalek::constants::ED25519_BASEPOINT_COMPRESSED.as_bytes());
 
+    fn tables() -> &'static Tables<Self> {
+        static TABLES: Tables<Ed25519> = Tables::new();
+        &TABLES
+    }
+
     fn scalar_from_u64(value: u64) -> DalekScalar {
         DalekScalar::from(value)
     }
@@ -63,6 +69,10 @@ impl Curve for Ed25519 {
     }
 
     fn scalar_encode(scalar: &DalekScalar) -> [u8; 32] {
+        scalar.to_bytes()
+    }
+
+    fn scalar_little_endian(scalar: &DalekScalar) -> [u8; 32] {
         scalar.to_bytes()
     }
 
@@ -147,6 +157,18 @@ impl Curve for Ed25519 {
             terms.iter().map(|(scalar, _)| scalar.0),
             terms.iter().map(|(_, point)| point.0),
         )
+    }
+}
+
+impl Point<Ed25519> {
+    /// The one kind of point that may lie outside the subgroup: RFC 8032 lets a key have a part of small order.
+    pub(crate) const fn of_identity_key(point: EdwardsPoint) -> Self {
+        Self(point)
+    }
+
+    /// Whether eight times this point is the identity.
+    pub(crate) fn is_small_order(&self) -> bool {
+        self.0.is_small_order()
     }
 }
 

@@ -6,6 +6,7 @@ use curve25519_dalek::traits::{Identity, IsIdentity, MultiscalarMul, VartimeMult
 use rand_core::CryptoRng;
 use subtle::{Choice, ConditionallySelectable};
 
+use super::table::Tables;
 use super::{Ed25519, Group, MAX_POINT_LEN, Point, Scalar, raw::Curve};
 use crate::codec::Problem;
 use crate::secret::SecretScalar;
@@ -25,6 +26,11 @@ impl Curve for Ristretto255 {
     const POINT_LEN: usize = 32;
     const GENERATOR: [u8; MAX_POINT_LEN] =
         super::padded(curve25519_dalek::constants::RISTRETTO_BASEPOINT_COMPRESSED.as_bytes());
+
+    fn tables() -> &'static Tables<Self> {
+        static TABLES: Tables<Ristretto255> = Tables::new();
+        &TABLES
+    }
 
     fn scalar_from_u64(value: u64) -> DalekScalar {
         DalekScalar::from(value)
@@ -51,6 +57,10 @@ impl Curve for Ristretto255 {
     }
 
     fn scalar_encode(scalar: &DalekScalar) -> [u8; 32] {
+        scalar.to_bytes()
+    }
+
+    fn scalar_little_endian(scalar: &DalekScalar) -> [u8; 32] {
         scalar.to_bytes()
     }
 

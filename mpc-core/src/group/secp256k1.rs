@@ -14,6 +14,7 @@ use zeroize::Zeroize;
 
 pub use residue::{LazySum, Residue};
 
+use super::table::Tables;
 use super::{Group, MAX_POINT_LEN, Point, PointBytes, Scalar, raw::Curve};
 use crate::codec::Problem;
 use crate::secret::SecretScalar;
@@ -36,6 +37,11 @@ impl Curve for Secp256k1 {
         0x0B, 0x07, 0x02, 0x9B, 0xFC, 0xDB, 0x2D, 0xCE, 0x28, 0xD9, 0x59, 0xF2, 0x81, 0x5B, 0x16,
         0xF8, 0x17, 0x98,
     ];
+
+    fn tables() -> &'static Tables<Self> {
+        static TABLES: Tables<Secp256k1> = Tables::new();
+        &TABLES
+    }
 
     fn scalar_from_u64(value: u64) -> KScalar {
         KScalar::from(value)
@@ -65,6 +71,12 @@ impl Curve for Secp256k1 {
 
     fn scalar_encode(scalar: &KScalar) -> [u8; 32] {
         scalar.to_bytes().into()
+    }
+
+    fn scalar_little_endian(scalar: &KScalar) -> [u8; 32] {
+        let mut bytes = Self::scalar_encode(scalar);
+        bytes.reverse();
+        bytes
     }
 
     fn scalar_invert(scalar: &KScalar) -> Option<KScalar> {

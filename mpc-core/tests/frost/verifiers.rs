@@ -12,7 +12,16 @@ fn ed25519(case: &Record) -> bool {
     ) else {
         return false;
     };
-    verify::ed25519_verify_strict(&key, &case.bytes("message"), &signature)
+    let message = case.bytes("message");
+    let verdict = verify::ed25519_verify_strict(&key, &message, &signature);
+    // Often enough for the key to get its table.
+    for _ in 0..70 {
+        assert_eq!(
+            verify::ed25519_verify_recurring(&key, &message, &signature),
+            verdict
+        );
+    }
+    verdict
 }
 
 fn check(text: &str, cases: usize, verifier: impl Fn(&Record) -> bool) {

@@ -1,0 +1,184 @@
+//! Multiples of the public keys that a process meets again and again: with them a product is 32 additions and no doubling.
+//!
+//! Tables change how long an answer takes, never the answer. They are indexed by the scalar, which must be public.
+
+use std::sync::{Arc, OnceLock};
+
+use super::{Group, MAX_POINT_LEN, Point, PointBytes, Scalar};
+use crate::recent::Recent;
+
+/// A scalar is written in 32 digits from -127 to 128, and a carry.
+const DIGITS: usize = 32;
+const LARGEST_DIGIT: usize = 128;
+
+/// Making a table takes less time than this many uses without one, so no sequence of keys can double the cost of a use.
+const USES_BEFORE_TABLE: u8 = 64;
+
+/// For the largest committee and some more: 30 MiB for edwards25519, 23 MiB for secp256k1.
+const MOST_TABLES: usize = 48;
+const MOST_COUNTED: usize = 256;
+
+/// `d * 256^i * P` for every place `i` and positive digit `d`.
+#[derive(Debug)]
+pub(crate) struct Table<G: Group> {
+    rows: Vec<[Point<G>; LARGEST_DIGIT]>,
+    /// `256^32 * P`.
+    carried: Point<G>,
+}
+
+impl<G: Group> Table<G> {
+    pub(crate) fn new(point: Point<G>) -> Self {
+        let (mut rows, mut unit) = (Vec::with_capacity(DIGITS), point);
+        for _ in 0..DIGITS {
+            let mut multiple = Point::identity();
+            rows.push(core::array::from_fn(|_| {
+                multiple = multiple + unit;
+                multiple
+            }));
+            unit = multiple + multiple;
+        }
+        Self {
+            rows,
+            carried: unit,
+        }
+    }
+
+    /// The table of the generator.
+    pub(crate) fn generator() -> &'static Self {
+        let make = || Self::new(Point::generator());
+        G::tables().generator.get_or_init(make)
+    }
+
+    /// Counts a use of the point that `name` encodes, and returns its table if it has earned one.
+    pub(crate) fn of(
+        name: &PointBytes<G>,
+        point: impl FnOnce() -> Option<Point<G>>,
+    ) -> Option<Arc<Self>> {
+        G::tables().used(name.bytes, point)
+    }
+
+    /// `scalar * P`. The scalar counts as the integer below the order, which matters for an identity key with a part of small order.
+    pub(crate) fn mul_vartime(&self, scalar: &Scalar<G>) -> Point<G> {
+        // All are fetched before the first is added, so that the waits for memory overlap.
+        let (mut terms, mut carry) = (Vec::with_capacity(DIGITS), false);
+        for (row, byte) in self.rows.iter().zip(G::scalar_little_endian(&scalar.0)) {
+            let digit = usize::from(byte) + usize::from(carry);
+            carry = digit > LARGEST_DIGIT;
+            let size = if carry { 256 - digit } else { digit };
+            let multiple = size.checked_sub(1).and_then(|at| row.get(at));
+            terms.extend(multiple.map(|multiple| (*multiple, carry)));
+        }
+        let mut sum = if carry {
+            self.carried
+        } else {
+            Point::identity()
+        };
+        for (multiple, negative) in terms {
+            sum = if negative {
+                sum - multiple
+            } else {
+                sum + multiple
+            };
+        }
+        sum
+    }
+}
+
+/// The tables of one group.
+#[derive(Debug)]
+pub struct Tables<G: Group> {
+    generator: OnceLock<Table<G>>,
+    made: Recent<[u8; MAX_POINT_LEN], Arc<Table<G>>, MOST_TABLES>,
+    uses: Recent<[u8; MAX_POINT_LEN], u8, MOST_COUNTED>,
+}
+
+impl<G: Group> Tables<G> {
+    pub(super) const fn new() -> Self {
+        Self {
+            generator: OnceLock::new(),
+            made: Recent::new(),
+            uses: Recent::new(),
+        }
+    }
+
+    fn used(
+        &self,
+        name: [u8; MAX_POINT_LEN],
+        point: impl FnOnce() -> Option<Point<G>>,
+    ) -> Option<Arc<Table<G>>> {
+        if let Some(table) = self.made.get(&name) {
+            return Some(table);
+        }
+        // Threads that race here miscount, or make one table twice; none waits while another makes it.
+        let uses = self.uses.get(&name).unwrap_or(0);
+        if uses < USES_BEFORE_TABLE {
+            self.uses.insert(name, uses + 1);
+            return None;
+        }
+        self.uses.insert(name, 0);
+        let table = Arc::new(Table::new(point()?));
+        self.made.insert(name, Arc::clone(&table));
+        Some(table)
+    }
+}
+
+impl<G: Group> Point<G> {
+    /// As [`Self::double_mul_vartime`], for a public key that may come again. `name` is its encoding.
+    pub(crate) fn key_mul_vartime(
+        a: &Scalar<G>,
+        (key, name): (&Self, &PointBytes<G>),
+        b: &Scalar<G>,
+    ) -> Self {
+        match Table::of(name, || Some(*key)) {
+            Some(table) => table.mul_vartime(a) + Table::generator().mul_vartime(b),
+            None => Self::double_mul_vartime(a, key, b),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::group::{Ed25519, Ristretto255, Secp256k1};
+    use crate::testing::rng;
+
+    fn products<G: Group>() {
+        let rng = &mut rng(1);
+        let point = Point::<G>::mul_base(&Scalar::random(rng));
+        let (table, name) = (Table::new(point), point.encode());
+        for byte in 0..=u8::MAX {
+            // Every digit in every place but the last, with the longest chains of carries.
+            let mut wide = [0; 64];
+            wide[..31].fill(byte);
+            let (same, random) = (Scalar::from_wide_le(&wide), Scalar::random(rng));
+            for scalar in [same, -same, -Scalar::from_u64(byte.into()), random] {
+                assert_eq!(table.mul_vartime(&scalar), point * &scalar, "{byte}");
+            }
+            assert_eq!(
+                Point::key_mul_vartime(&same, (&point, &name), &random),
+                point * &same + Point::mul_base(&random)
+            );
+        }
+    }
+
+    #[test]
+    fn products_are_those_of_the_curve_libraries() {
+        products::<Ed25519>();
+        products::<Ristretto255>();
+        products::<Secp256k1>();
+    }
+
+    #[test]
+    fn a_table_is_earned_and_earned_again_after_it_made_room() {
+        let tables = Tables::<Ed25519>::new();
+        let uses_without = |name: u8| {
+            let used = || tables.used([name; MAX_POINT_LEN], || Some(Point::generator()));
+            (0..u8::MAX).find(|_| used().is_some())
+        };
+        for name in (0..).take(MOST_TABLES + 1) {
+            assert_eq!(uses_without(name), Some(USES_BEFORE_TABLE));
+        }
+        assert_eq!(uses_without(1), Some(0));
+        assert_eq!(uses_without(0), Some(USES_BEFORE_TABLE));
+    }
+}

@@ -1,0 +1,231 @@
+//! Strict verification under keys that recur, with the verdicts of ed25519-dalek's `verify_strict`.
+//!
+//! Each signature is judged by itself and without the cofactor. A batch would accept some that a single verifier refuses, and all
+//! judges of a piece of evidence must agree.
+
+use std::sync::OnceLock;
+
+use super::IdentityPublic;
+use crate::group::{Ed25519, Point, PointBytes, Scalar, Table};
+use crate::recent::Recent;
+use crate::transcript::ciphersuite::sha512;
+
+/// Some seconds of a busy node, in 2 MiB.
+const MOST_REMEMBERED: usize = 1 << 13;
+
+/// Signatures that are valid, by [`Signed::name`].
+type Memory = Recent<([u8; 64], [u8; 32]), (), MOST_REMEMBERED>;
+
+static MEMORY: OnceLock<Memory> = OnceLock::new();
+
+pub(crate) fn start_remembering() {
+    MEMORY.get_or_init(Memory::new);
+}
+
+/// A signature, with the key and the message that it is said to be of.
+pub(crate) struct Signed<'a> {
+    pub(crate) key: &'a [u8; 32],
+    pub(crate) message: &'a [u8],
+    pub(crate) signature: &'a [u8; 64],
+}
+
+impl Signed<'_> {
+    /// `SHA512(R || A || M)` and `S`, which together bind every byte.
+    fn name(&self) -> ([u8; 64], [u8; 32]) {
+        let (nonce, rest) = self.signature.split_at(32);
+        let mut response = [0; 32];
+        response.copy_from_slice(rest);
+        (sha512(&[nonce, self.key, self.message]), response)
+    }
+
+    /// Notes a signature that this process has just made: it comes back in certificates.
+    pub(super) fn remember_own(&self) {
+        if let Some(memory) = MEMORY.get() {
+            memory.insert(self.name(), ());
+        }
+    }
+
+    /// Whether it is valid. `decode` gives the key, and is not called for one that has a table.
+    pub(crate) fn verify(&self, decode: impl Fn() -> Option<IdentityPublic>) -> bool {
+        self.verify_with(MEMORY.get(), decode)
+    }
+
+    fn verify_with(
+        &self,
+        memory: Option<&Memory>,
+        decode: impl Fn() -> Option<IdentityPublic>,
+    ) -> bool {
+        let name = self.name();
+        if memory.is_some_and(|memory| memory.get(&name).is_some()) {
+            return true;
+        }
+        let key = PointBytes::from_slice("identity", self.key).ok();
+        let point = || decode().map(|key| Point::of_identity_key(key.0.to_edwards()));
+        let valid = match key.and_then(|key| Table::of(&key, point)) {
+            Some(table) => self.holds(&table, &name),
+            None => decode().is_some_and(|key| key.verify_afresh(self.message, self.signature)),
+        };
+        if valid && let Some(memory) = memory {
+            memory.insert(name, ());
+        }
+        valid
+    }
+
+    /// `S` is canonical, and `S * B - k * A` is not of small order and is encoded as `R`. Bytes that are the encoding of that point
+    /// decode to it, so `R` need not be decoded.
+    #[expect(
+        clippy::arithmetic_side_effects,
+        reason = "group operations wrap by definition"
+    )]
+    fn holds(&self, key: &Table<Ed25519>, (hash, response): &([u8; 64], [u8; 32])) -> bool {
+        Scalar::decode("signature", response).is_ok_and(|response| {
+            let nonce = Table::generator().mul_vartime(&response)
+                - key.mul_vartime(&Scalar::from_wide_le(hash));
+            !nonce.is_small_order() && self.signature.starts_with(nonce.encode().as_slice())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use curve25519_dalek::constants::EIGHT_TORSION;
+    use curve25519_dalek::{EdwardsPoint, Scalar};
+    use ed25519_dalek::{Signature, VerifyingKey};
+
+    use super::{Ed25519, IdentityPublic, Memory, Point, Signed, Table, sha512};
+    use crate::testing::rng;
+
+    /// Signs in any way it likes, under a key that may have a part of small order.
+    struct Author {
+        secret: Scalar,
+        key: VerifyingKey,
+        table: Table<Ed25519>,
+        memory: Memory,
+    }
+
+    impl Author {
+        fn new(small: EdwardsPoint) -> Self {
+            let secret = Scalar::random(&mut rng(1));
+            let point = EdwardsPoint::mul_base(&secret) + small;
+            Self {
+                secret,
+                key: point.into(),
+                table: Table::new(Point::of_identity_key(point)),
+                memory: Memory::new(),
+            }
+        }
+
+        fn sign(&self, nonce: Scalar, spelt: [u8; 32], message: &[u8]) -> [u8; 64] {
+            let hash = sha512(&[&spelt, self.key.as_bytes(), message]);
+            let response = nonce + Scalar::from_bytes_mod_order_wide(&hash) * self.secret;
+            Signature::from_components(spelt, response.to_bytes()).to_bytes()
+        }
+
+        fn sign_honestly(&self, message: &[u8]) -> [u8; 64] {
+            let nonce = Scalar::random(&mut rng(2));
+            self.sign(nonce, EdwardsPoint::mul_base(&nonce).compress().0, message)
+        }
+
+        /// The verdict of the library, which is that of the table and that of the memory.
+        fn verdict(&self, message: &[u8], signature: &[u8; 64]) -> bool {
+            let expected = self.key.verify_strict(message, &signature.into()).is_ok();
+            let key = self.key.as_bytes();
+            let signed = Signed {
+                key,
+                message,
+                signature,
+            };
+            assert_eq!(signed.holds(&self.table, &signed.name()), expected);
+            for _ in 0..2 {
+                let decode = || IdentityPublic::from_bytes(key).ok();
+                assert_eq!(signed.verify_with(Some(&self.memory), decode), expected);
+            }
+            assert_eq!(self.memory.get(&signed.name()).is_some(), expected);
+            expected
+        }
+    }
+
+    #[test]
+    fn parts_of_small_order_in_key_and_nonce() {
+        for author in EIGHT_TORSION.map(Author::new) {
+            let valid = |nonce: Scalar| {
+                let cases =
+                    (0..24).flat_map(|message| EIGHT_TORSION.map(|small| ([message], small)));
+                let valid = cases.filter(|(message, small)| {
+                    let spelt = (EdwardsPoint::mul_base(&nonce) + small).compress().0;
+                    author.verdict(message, &author.sign(nonce, spelt, message))
+                });
+                valid.count()
+            };
+            // With the cofactor all 192 would hold; without, one in eight does.
+            assert!((10..40).contains(&valid(Scalar::random(&mut rng(2)))));
+            assert_eq!(valid(Scalar::ZERO), 0);
+        }
+    }
+
+    #[test]
+    fn second_spellings() {
+        let author = Author::new(EdwardsPoint::default());
+        let (mut signed_zero, mut above_prime) = ([0; 32], [0xFF; 32]);
+        (signed_zero[0], signed_zero[31]) = (1, 0x80);
+        (above_prime[0], above_prime[31]) = (0xEE, 0x7F);
+        for spelt in [signed_zero, above_prime] {
+            assert!(!author.verdict(b"", &author.sign(Scalar::ZERO, spelt, b"")));
+        }
+        let negative = EdwardsPoint::mul_base(&-Scalar::ONE).compress().0;
+        assert!(!author.verdict(b"", &author.sign(Scalar::ONE, negative, b"")));
+        let mut signature = author.sign_honestly(b"");
+        assert!(author.verdict(b"", &signature));
+        for _ in 0..14 {
+            let mut carry = true;
+            for (byte, order) in signature[32..].iter_mut().zip((-Scalar::ONE).to_bytes()) {
+                (*byte, carry) = byte.carrying_add(order, carry);
+            }
+            assert!(!author.verdict(b"", &signature));
+        }
+    }
+
+    #[test]
+    fn a_remembered_signature_vouches_for_no_other() {
+        let author = Author::new(EdwardsPoint::default());
+        let message = &[7; 300];
+        let signature = &author.sign_honestly(message);
+        assert!(author.verdict(message, signature));
+        assert!(!author.verdict(&message[1..], signature));
+        for bit in 0..512 {
+            let mut changed = *signature;
+            changed[bit / 8] ^= 1 << (bit % 8);
+            assert!(!author.verdict(message, &changed));
+        }
+        let key = &EdwardsPoint::mul_base(&Scalar::ONE).compress().0;
+        let other = Signed {
+            key,
+            message,
+            signature,
+        };
+        let verify = || {
+            other.verify_with(Some(&author.memory), || {
+                IdentityPublic::from_bytes(key).ok()
+            })
+        };
+        assert!(!verify());
+        // The memory is what answers.
+        author.memory.insert(other.name(), ());
+        assert!(verify());
+    }
+
+    #[test]
+    fn a_key_of_small_order_earns_no_table() {
+        let nonce = EdwardsPoint::mul_base(&Scalar::ONE).compress().0;
+        let signature = Signature::from_components(nonce, Scalar::ONE.to_bytes()).to_bytes();
+        for key in EIGHT_TORSION.map(|small| small.compress().0) {
+            for message in 0..200 {
+                assert!(!crate::verify::ed25519_verify_recurring(
+                    &key,
+                    &[message],
+                    &signature
+                ));
+            }
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! A map of bounded size for results that can be computed again, shared by the threads of a process.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, PoisonError};
+
+/// The last `MOST` keys that were added, each with its value.
+#[derive(Debug)]
+pub(crate) struct Recent<K, V, const MOST: usize>(Mutex<(BTreeMap<K, V>, VecDeque<K>)>);
+
+impl<K: Ord + Copy, V: Clone, const MOST: usize> Recent<K, V, MOST> {
+    pub(crate) const fn new() -> Self {
+        Self(Mutex::new((BTreeMap::new(), VecDeque::new())))
+    }
+
+    pub(crate) fn get(&self, key: &K) -> Option<V> {
+        let (values, _) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        values.get(key).cloned()
+    }
+
+    /// A key that is there already keeps its age.
+    pub(crate) fn insert(&self, key: K, value: V) {
+        let (values, order) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if values.insert(key, value).is_some() {
+            return;
+        }
+        if order.len() >= MOST
+            && let Some(oldest) = order.pop_front()
+        {
+            values.remove(&oldest);
+        }
+        order.push_back(key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_key_makes_room() {
+        let recent = Recent::<u8, char, 2>::new();
+        let all = || [1, 2, 3].map(|key| recent.get(&key));
+        for (key, value) in [(1, 'a'), (2, 'b'), (1, 'c')] {
+            recent.insert(key, value);
+        }
+        assert_eq!(all(), [Some('c'), Some('b'), None]);
+        recent.insert(3, 'd');
+        assert_eq!(all(), [None, Some('b'), Some('d')]);
+    }
+}
