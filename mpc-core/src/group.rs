@@ -97,8 +97,8 @@ mod raw {
         fn point_decode(bytes: &[u8]) -> Result<Self::Point, Problem>;
         /// Writes exactly `POINT_LEN` bytes to the front of `out`.
         fn point_encode(point: &Self::Point, out: &mut [u8; super::MAX_POINT_LEN]);
-        /// As [`Self::point_encode`] for two points, with one field inversion instead of two.
-        fn point_encode_pair(points: &[Self::Point; 2], out: &mut [[u8; super::MAX_POINT_LEN]; 2]);
+        /// As [`Self::point_encode`] for as many points as `out` has places, with one field inversion where the encoding allows it.
+        fn point_encode_all(points: &[Self::Point], out: &mut [[u8; super::MAX_POINT_LEN]]);
         fn point_is_identity(point: &Self::Point) -> bool;
         fn point_mul(point: &Self::Point, scalar: &Self::Scalar) -> Self::Point;
         fn point_mul_base(scalar: &Self::Scalar) -> Self::Point;
@@ -210,6 +210,12 @@ impl<G: Group> Scalar<G> {
     #[must_use]
     pub fn is_zero(&self) -> bool {
         *self == Self::zero()
+    }
+
+    /// The integer, if it is below 2^16.
+    fn small_vartime(&self) -> Option<u16> {
+        let [low, high, rest @ ..] = G::scalar_little_endian(&self.0);
+        (rest == [0; 30]).then_some(u16::from_le_bytes([low, high]))
     }
 
     /// The inverse, `None` for 0.
@@ -335,7 +341,7 @@ impl<G: Group> Point<G> {
     #[must_use]
     pub fn encode_pair(points: &[Self; 2]) -> [PointBytes<G>; 2] {
         let mut bytes = [[0; MAX_POINT_LEN]; 2];
-        G::point_encode_pair(&points.map(|point| point.0), &mut bytes);
+        G::point_encode_all(&points.map(|point| point.0), &mut bytes);
         bytes.map(|bytes| PointBytes {
             bytes,
             group: core::marker::PhantomData,
@@ -369,7 +375,13 @@ impl<G: Group> Point<G> {
     /// The sum of `scalar * point` over all terms, for public values.
     #[must_use]
     pub fn multi_mul_vartime(terms: &[(Scalar<G>, Self)]) -> Self {
-        Self(G::point_multi_mul_vartime(terms))
+        // The Lagrange coefficients of neighbouring indices are small integers, for which the libraries would double all the way.
+        let small = |(scalar, point): &(Scalar<G>, Self)| match scalar.small_vartime() {
+            Some(factor) => Some(point.mul_small_vartime(factor)),
+            None => Some(-point.mul_small_vartime((-*scalar).small_vartime()?)),
+        };
+        let sum: Option<Self> = terms.iter().map(small).sum();
+        sum.unwrap_or_else(|| Self(G::point_multi_mul_vartime(terms)))
     }
 
     /// `factor * self` for a small public factor, by doubling and adding.
@@ -513,6 +525,19 @@ impl<G: Group> EncodedPoint<G> {
         }
     }
 
+    /// Encodes several points, for little more than the price of one.
+    pub(crate) fn all(points: &[Point<G>]) -> Vec<Self> {
+        let raw: Vec<_> = points.iter().map(|point| point.0).collect();
+        let mut encoded = vec![[0; MAX_POINT_LEN]; points.len()];
+        G::point_encode_all(&raw, &mut encoded);
+        let group = core::marker::PhantomData;
+        let join = |(point, bytes)| Self {
+            point,
+            bytes: PointBytes { bytes, group },
+        };
+        points.iter().copied().zip(encoded).map(join).collect()
+    }
+
     /// Decodes a point and keeps the bytes: there is only one encoding of it.
     ///
     /// # Errors
@@ -552,6 +577,37 @@ impl<G: Group> AsRef<[u8]> for EncodedPoint<G> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn shortcuts<G: Group>() {
+        let point = Point::<G>::mul_base(&Scalar::random(&mut crate::testing::rng(1)));
+        let sizes = [0, 1, 2, 255, 256, 65_535, 65_536, 1 << 63].map(Scalar::from_u64);
+        for a in sizes.into_iter().flat_map(|size| [size, -size]) {
+            for b in sizes {
+                let sum = Point::multi_mul_vartime(&[(a, point), (b, Point::generator())]);
+                assert_eq!(sum, point * &a + Point::mul_base(&b));
+            }
+        }
+        let points = [
+            point,
+            Point::identity(),
+            -point,
+            point + -point,
+            point + point,
+        ];
+        for count in 0..=points.len() {
+            assert_eq!(
+                EncodedPoint::all(&points[..count]),
+                points.map(EncodedPoint::new)[..count]
+            );
+        }
+    }
+
+    #[test]
+    fn small_factors_and_joint_encodings_give_what_the_libraries_give() {
+        shortcuts::<Ed25519>();
+        shortcuts::<Ristretto255>();
+        shortcuts::<Secp256k1>();
+    }
 
     #[test]
     fn the_constant_encodings_of_the_generators_are_right() {

@@ -160,12 +160,13 @@ impl Derive for Ed25519 {
         chain_code: &[u8; 32],
         index: u32,
     ) -> Option<(Scalar<Self>, [u8; 32])> {
+        let key = key.encode();
         let tweak = transcript::wide(Tag::HD_ED25519)
             .field(chain_code)
-            .point(key);
+            .field(key);
         let next = transcript::hash(Tag::HD_ED25519_CC)
             .field(chain_code)
-            .point(key);
+            .field(key);
         Some((tweak.u32(index).scalar(), next.u32(index).digest()))
     }
 }

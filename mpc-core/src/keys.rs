@@ -10,7 +10,7 @@ use zeroize::{ZeroizeOnDrop, Zeroizing};
 
 use crate::Misuse;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
-use crate::group::{Ed25519, Group, Point, PointBytes, Scalar, Secp256k1};
+use crate::group::{Ed25519, EncodedPoint, Group, Point, PointBytes, Scalar, Secp256k1};
 use crate::id::{Attempt, Epoch, KeyId, NodeId, Params, PartyIndex, Purpose, SharingId, Suite};
 use crate::known::Known;
 use crate::polynomial;
@@ -95,6 +95,17 @@ pub struct PublicPoints<G: Group> {
     pub group_key: Point<G>,
     /// `S_i = s_i * g` for every member.
     pub verifying_shares: BTreeMap<PartyIndex, Point<G>>,
+}
+
+impl<G: Group> PublicPoints<G> {
+    /// The encoding of the group key, and those of the verifying shares by index.
+    pub(crate) fn encode(&self) -> (Vec<u8>, Vec<Vec<u8>>) {
+        let mut points = vec![self.group_key];
+        points.extend(self.verifying_shares.values());
+        let encoded = EncodedPoint::all(&points);
+        let mut encoded = encoded.iter().map(|point| point.as_slice().to_vec());
+        (encoded.next().unwrap_or_default(), encoded.collect())
+    }
 }
 
 /// The facts about a key that go with its points.
@@ -182,9 +193,7 @@ impl PublicKeyPackage {
         {
             return Err(Misuse::InvalidKey("a point is the identity"));
         }
-        let encode = |point: &Point<G>| point.encode().as_slice().to_vec();
-        let public_key = encode(&points.group_key);
-        let encoded_shares = points.verifying_shares.values().map(encode).collect();
+        let (public_key, encoded_shares) = points.encode();
         Ok(Self {
             facts,
             params,
@@ -279,6 +288,11 @@ impl PublicKeyPackage {
     #[must_use]
     pub fn public_key(&self) -> Vec<u8> {
         self.public_key.clone()
+    }
+
+    /// What [`PublicPoints::encode`] gives, at no cost.
+    pub(crate) fn encoded_points(&self) -> (&[u8], &[Vec<u8>]) {
+        (&self.public_key, &self.encoded_shares)
     }
 
     /// As [`Self::public_key`], typed; `None` if the key is of the other curve.

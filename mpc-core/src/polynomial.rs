@@ -60,12 +60,8 @@ impl<G: Group> SecretPolynomial<G> {
     /// The coefficients times the generator.
     #[must_use]
     pub fn commit(&self) -> Commitment<G> {
-        Commitment(
-            self.0
-                .iter()
-                .map(|coefficient| EncodedPoint::new(coefficient.mul_base()))
-                .collect(),
-        )
+        let points: Vec<_> = self.0.iter().map(SecretScalar::mul_base).collect();
+        Commitment(EncodedPoint::all(&points))
     }
 
     /// The coefficients, lowest first.
@@ -169,7 +165,7 @@ fn horner_vartime<'a, G: Group>(
 
 /// The Lagrange coefficients at 0 of a set of parties: `f(0) = sum of coefficient * f(index)`.
 ///
-/// One field inversion for the whole set. Variable time in the indices, which are public.
+/// Variable time in the indices, which are public.
 ///
 /// # Errors
 /// [`Misuse::InvalidSigners`] for an empty set.
@@ -187,44 +183,31 @@ pub fn lagrange_at<G: Group>(
     parties: &BTreeSet<PartyIndex>,
     x: Scalar<G>,
 ) -> Result<BTreeMap<PartyIndex, Scalar<G>>, Misuse> {
-    let fractions: Vec<(PartyIndex, Scalar<G>, Scalar<G>)> =
-        parties.iter().map(|i| fraction(parties, *i, x)).collect();
-    // Montgomery's trick: invert the product of all denominators, then peel them off from the back.
-    let mut before = Vec::with_capacity(fractions.len());
-    let mut product = Scalar::one();
-    for (_, _, denominator) in &fractions {
-        before.push(product);
-        product = product * *denominator;
+    if parties.is_empty() {
+        return Err(Misuse::InvalidSigners("the set is empty"));
     }
-    let mut inverse = product
-        .invert()
-        .ok_or(Misuse::InvalidSigners("indices are not distinct"))?;
-    let mut coefficients = BTreeMap::new();
-    for ((index, numerator, denominator), before) in fractions.into_iter().zip(before).rev() {
-        coefficients.insert(index, numerator * inverse * before);
-        inverse = inverse * denominator;
-    }
-    if coefficients.is_empty() {
-        Err(Misuse::InvalidSigners("the set is empty"))
-    } else {
-        Ok(coefficients)
-    }
+    let coefficient =
+        |index: &PartyIndex| (*index, lagrange_vartime(*index, parties.iter().copied(), x));
+    Ok(parties.iter().map(coefficient).collect())
 }
 
-fn fraction<G: Group>(
-    parties: &BTreeSet<PartyIndex>,
+/// The Lagrange coefficient at `x` of `index` among `indices` (RFC 9591, section 4.2), from a table of inverses.
+///
+/// `indices` may contain `index`; it is skipped.
+pub(crate) fn lagrange_vartime<G: Group>(
     index: PartyIndex,
+    indices: impl Iterator<Item = PartyIndex>,
     x: Scalar<G>,
-) -> (PartyIndex, Scalar<G>, Scalar<G>) {
-    let own = Scalar::from_index(index);
-    let others = parties
-        .iter()
-        .filter(|other| **other != index)
-        .map(|other| Scalar::from_index(*other));
-    let start = (Scalar::one(), Scalar::one());
-    let (numerator, denominator) =
-        others.fold(start, |(n, d), other| (n * (x - other), d * (own - other)));
-    (index, numerator, denominator)
+) -> Scalar<G> {
+    let inverses = Scalar::small_inverses();
+    let quotient = |other: PartyIndex| {
+        let distance = usize::from(other.get().abs_diff(index.get()));
+        let inverse = inverses.get(distance).copied().unwrap_or_else(Scalar::zero);
+        let at = Scalar::from_index(other);
+        inverse * if other < index { x - at } else { at - x }
+    };
+    let others = indices.filter(|other| *other != index);
+    others.fold(Scalar::one(), |product, other| product * quotient(other))
 }
 
 /// The value at `x` in the exponent of the polynomial through the given public shares.
@@ -289,6 +272,23 @@ mod tests {
     fn any_threshold_of_shares_gives_the_secret() {
         shares_interpolate::<Ed25519>();
         shares_interpolate::<Secp256k1>();
+    }
+
+    fn coefficients_agree<G: Group>() {
+        let all = || (1..=crate::id::MAX_PARTIES).map(index);
+        for (own, x) in all().flat_map(|own| [0, 40].map(|x| (own, Scalar::<G>::from_u64(x)))) {
+            let others = all().filter(|other| *other != own).map(Scalar::from_index);
+            let expected = others.fold(Scalar::one(), |product, other| {
+                product * (x - other) * (Scalar::from_index(own) - other).invert().unwrap()
+            });
+            assert_eq!(lagrange_vartime(own, all(), x), expected);
+        }
+    }
+
+    #[test]
+    fn lagrange_coefficients_by_table_are_those_by_inversion() {
+        coefficients_agree::<Ed25519>();
+        coefficients_agree::<Secp256k1>();
     }
 
     #[test]

@@ -3,9 +3,8 @@
 use core::fmt;
 use std::collections::BTreeMap;
 
-use crate::group::Point;
 use crate::id::{Attempt, Epoch, KeyId, NodeId, PairId, Params, SharingId};
-use crate::keys::{KeyFacts, KeyGroup, PublicKeyPackage, PublicPoints};
+use crate::keys::{KeyFacts, PublicKeyPackage};
 use crate::roster::Roster;
 use crate::transcript::{self, Tag};
 
@@ -64,11 +63,11 @@ impl Succession {
     /// `T' = H("dkg/transcript"; "reshare", key id, purpose, u32 e, u32 e + 1, u32 a, T, request, X, cc, u16 t', u16 n', params_hash', (S'_l)
     /// list, messages)`. Everything but the messages is in the certificate, with their digest in place of them, so that whoever holds a
     /// certificate can check what it certifies.
-    pub(crate) fn transcript<G: KeyGroup>(
+    pub(crate) fn transcript(
         &self,
         roster: &Roster,
         params: Params,
-        points: &PublicPoints<G>,
+        (group_key, verifying_shares): (&[u8], &[Vec<u8>]),
         messages: &[u8; 32],
     ) -> [u8; 32] {
         let previous = &self.previous;
@@ -81,12 +80,12 @@ impl Succession {
             .u32(self.attempt.0)
             .field(previous.sharing)
             .field(self.request)
-            .point(&points.group_key)
+            .field(group_key)
             .field(previous.chain_code)
             .u16(params.threshold())
             .u16(params.parties())
             .field(roster.params_hash(previous.purpose, params.threshold()))
-            .list(points.verifying_shares.values().map(Point::encode))
+            .list(verifying_shares)
             .field(messages)
             .digest()
     }

@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::codec::DecodeError;
 use crate::envelope::{Envelope, Kind};
+use crate::group::EncodedPoint;
 use crate::id::{Attempt, Epoch, NodeId, Params, PartyIndex, Purpose, SessionId};
 use crate::identity::IdentityPublic;
+use crate::keys::{AnyPoints, KeyGroup};
 use crate::roster::Roster;
 use crate::sharing::{Outcome, Succession};
 use crate::transcript::{self, Tag};
@@ -42,6 +44,8 @@ pub(crate) struct ExistingKey {
     pub(crate) public_key: Vec<u8>,
     pub(crate) chain_code: [u8; 32],
     pub(crate) dealers: BTreeMap<NodeId, Dealer>,
+    /// The key and the dealers' constant terms as points, where they were computed and not merely announced.
+    pub(crate) constants: Option<Box<AnyPoints>>,
 }
 
 /// A dealer of an existing key.
@@ -240,6 +244,21 @@ impl Plan {
     /// A dealer of an existing key.
     pub(super) fn dealer(&self, node: &NodeId) -> Option<&Dealer> {
         self.key.as_ref()?.dealers.get(node)
+    }
+
+    /// The constant term that was computed for a dealer, if `bytes` are its encoding: they need no check then.
+    pub(super) fn known_constant<G: KeyGroup>(
+        &self,
+        node: &NodeId,
+        bytes: &[u8],
+    ) -> Option<EncodedPoint<G>> {
+        let dealer = self
+            .dealer(node)
+            .filter(|dealer| dealer.constant == bytes)?;
+        let constants = G::points(self.key.as_ref()?.constants.as_ref()?)?;
+        Some(EncodedPoint::new(
+            *constants.verifying_shares.get(&dealer.index)?,
+        ))
     }
 
     /// Of how many peers a party speaks in rounds 1 and 3: none without pair setups, and none if it gets no share.

@@ -10,6 +10,7 @@ use super::round1::{self, Opening};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::group::{EncodedPoint, Group, Point, Ristretto255, Scalar};
 use crate::id::{NodeId, PartyIndex, SessionId};
+use crate::keys::KeyGroup;
 use crate::polynomial::{Commitment, SecretPolynomial};
 use crate::proof::{Context, LogProof};
 use crate::secret::{SecretBytes, SecretScalar};
@@ -81,7 +82,10 @@ impl<G: Group> Reveal<G> {
             + plan.parties() * 32
     }
 
-    pub(super) fn decode(plan: &Plan, from: &NodeId, bytes: &[u8]) -> Result<Self, DecodeError> {
+    pub(super) fn decode(plan: &Plan, from: &NodeId, bytes: &[u8]) -> Result<Self, DecodeError>
+    where
+        G: KeyGroup,
+    {
         let seat = plan.seats.get(from);
         let seat = seat.ok_or_else(|| DecodeError::new("body", Problem::Unknown))?;
         let deals = seat.dealer.is_some();
@@ -113,7 +117,10 @@ impl<G: Group> Reveal<G> {
 
         let commitment = commitment
             .into_iter()
-            .map(|bytes| EncodedPoint::decode("coefficients", bytes))
+            .map(|bytes| match plan.known_constant(from, bytes) {
+                Some(point) => Ok(point),
+                None => EncodedPoint::decode("coefficients", bytes),
+            })
             .collect::<Result<_, _>>()?;
         let shares = shares
             .into_iter()

@@ -69,8 +69,9 @@ pub(super) fn agree<G: KeyGroup>(
     };
     let start = || transcript::hash(Tag::DKG_TRANSCRIPT);
     let messages = dealt(start().field("messages").field(session)).digest();
+    let (group_key, shares) = points.encode();
     let chain_code = match &plan.key {
-        Some(key) if key.public_key != points.group_key.encode().as_slice() => {
+        Some(key) if key.public_key != group_key => {
             return Err(Error::Unreachable("right constant terms give another key"));
         }
         Some(key) => key.chain_code,
@@ -80,7 +81,7 @@ pub(super) fn agree<G: KeyGroup>(
             .digest(),
     };
     let transcript = if let Some(succession) = &plan.succession {
-        succession.transcript(&plan.roster, plan.params, &points, &messages)
+        succession.transcript(&plan.roster, plan.params, (&group_key, &shares), &messages)
     } else {
         let hash = start()
             .field(session)
@@ -88,9 +89,9 @@ pub(super) fn agree<G: KeyGroup>(
             .u16(plan.params.parties())
             .field(plan.params_hash);
         dealt(hash)
-            .point(&points.group_key)
+            .field(group_key)
             .field(chain_code)
-            .list(points.verifying_shares.values().map(Point::encode))
+            .list(shares)
             .digest()
     };
     Ok(PublicSharing {

@@ -203,8 +203,8 @@ fn finish(
     let inverse = denominator * denominator * both;
     let message = message * inverse;
     // The verification equation, and the sign that it leaves open.
-    let point = Point::double_mul_vartime(&(r * inverse), key, &message);
-    if point.encode() != *nonce || r.is_zero() {
+    let point = Point::key_mul_vartime(&(r * inverse), (key, &key.encode_vartime()), &message);
+    if point.encode_vartime() != *nonce || r.is_zero() {
         return None;
     }
     let above_order = r.encode() != x;

@@ -13,11 +13,12 @@ use super::Erased;
 use super::commitment::{Commitment, Pair};
 use super::nonces::SecretPair;
 use super::request::SigningRequest;
-use super::suite::{Ed25519Sha512, Secp256k1Sha256Tr, Suite, lagrange_vartime, x_only};
+use super::suite::{Ed25519Sha512, Secp256k1Sha256Tr, Suite, x_only};
 use super::taproot::OutputKey;
 use crate::group::{Point, PointBytes, Scalar};
 use crate::id::{Epoch, KeyId, NodeId, PartyIndex, Purpose};
 use crate::keys::{KeyFacts, PublicKeyPackage, PublicPoints};
+use crate::polynomial::lagrange_vartime;
 use crate::secret::SecretScalar;
 use crate::{Abort, Error, Fault, Misuse};
 
@@ -123,10 +124,8 @@ impl<S: Suite> BoundCommitments<S> {
     }
 
     fn lagrange(&self, index: PartyIndex) -> Scalar<S::Group> {
-        lagrange_vartime::<S>(
-            index.get(),
-            self.signers.iter().map(|signer| signer.index.get()),
-        )
+        let indices = self.signers.iter().map(|signer| signer.index);
+        lagrange_vartime(index, indices, Scalar::zero())
     }
 
     /// `z = d + factor * e + lambda * challenge * s`, with the signs that the suite asks for. In constant time.

@@ -8,11 +8,10 @@
 )]
 
 use core::fmt::Debug;
-use std::sync::LazyLock;
 
 use zeroize::Zeroizing;
 
-use crate::group::{Ed25519, Group, Point, PointBytes, Scalar, Secp256k1};
+use crate::group::{Ed25519, Point, PointBytes, Scalar, Secp256k1};
 use crate::keys::KeyGroup;
 use crate::transcript::ciphersuite::{bip340_tagged, expand_message_xmd_sha256_48, sha256, sha512};
 
@@ -62,39 +61,9 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
     }
 
     /// Inverses of 0 (read as 0, never asked for), 1, 2, .. as far as the indices of one committee can lie apart.
-    fn small_inverses() -> &'static [Scalar<Self::Group>];
-}
-
-fn invert_small<G: Group>() -> Vec<Scalar<G>> {
-    let values = 0..u64::from(crate::id::MAX_PARTIES);
-    values
-        .map(|value| {
-            Scalar::from_u64(value)
-                .invert()
-                .unwrap_or_else(Scalar::zero)
-        })
-        .collect()
-}
-
-/// The Lagrange coefficient at zero of `index` among `indices` (RFC 9591, section 4.2), from a table of inverses.
-///
-/// `indices` may contain `index`; it is skipped. The result is for public indices.
-pub(crate) fn lagrange_vartime<S: Suite>(
-    index: u16,
-    indices: impl Iterator<Item = u16>,
-) -> Scalar<S::Group> {
-    let inverses = S::small_inverses();
-    let quotient = |other: u16| {
-        let inverse = inverses
-            .get(usize::from(other.abs_diff(index)))
-            .copied()
-            .unwrap_or_else(Scalar::zero);
-        let quotient = Scalar::from_u64(u64::from(other)) * inverse;
-        if other < index { -quotient } else { quotient }
-    };
-    indices
-        .filter(|other| *other != index)
-        .fold(Scalar::one(), |product, other| product * quotient(other))
+    fn small_inverses() -> &'static [Scalar<Self::Group>] {
+        Scalar::small_inverses()
+    }
 }
 
 /// FROST-ED25519-SHA512-v1 (RFC 9591, section 6.1). Its signatures verify as RFC 8032 Ed25519 signatures.
@@ -135,11 +104,6 @@ impl Suite for Ed25519Sha512 {
 
     fn h5(list: &[u8]) -> [u8; 64] {
         sha512(&[Self::CONTEXT.as_bytes(), b"com", list])
-    }
-
-    fn small_inverses() -> &'static [Scalar<Ed25519>] {
-        static INVERSES: LazyLock<Vec<Scalar<Ed25519>>> = LazyLock::new(invert_small);
-        &INVERSES
     }
 }
 
@@ -188,11 +152,6 @@ macro_rules! secp256k1_hashes {
 
         fn h5(list: &[u8]) -> [u8; 32] {
             sha256(&[Self::CONTEXT.as_bytes(), b"com", list])
-        }
-
-        fn small_inverses() -> &'static [Scalar<Secp256k1>] {
-            static INVERSES: LazyLock<Vec<Scalar<Secp256k1>>> = LazyLock::new(invert_small);
-            &INVERSES
         }
     };
 }

@@ -60,13 +60,15 @@ impl<S: Suite> OutputKey<S> {
         }
         hd::derive(&self.point, chain_code, path)
             .ok()
-            .and_then(|child| self.plus_vartime(child.tweak))
+            .and_then(|child| {
+                let added = child.point - self.point;
+                self.plus_vartime(child.tweak, added)
+            })
             .ok_or(Misuse::InvalidRequest("there is no child key at this path"))
     }
 
-    /// This key and all shares, plus a number; nothing if that is the identity.
-    fn plus_vartime(self, scalar: Scalar<S::Group>) -> Option<Self> {
-        let added = Point::mul_base(&scalar);
+    /// This key and all shares, plus a number whose point is `added`; nothing if that is the identity.
+    fn plus_vartime(self, scalar: Scalar<S::Group>, added: Point<S::Group>) -> Option<Self> {
         let point = self.point + added;
         if point.is_identity() {
             return None;
@@ -149,7 +151,7 @@ impl OutputKey<Secp256k1Sha256Tr> {
         };
         let scalar =
             Scalar::<Secp256k1>::decode("tweak", tweak).map_err(|_| Misuse::TweakUndefined)?;
-        let output = internal.plus_vartime(scalar);
+        let output = internal.plus_vartime(scalar, Point::mul_base(&scalar));
         output.map(Self::normalized).ok_or(Misuse::TweakUndefined)
     }
 }

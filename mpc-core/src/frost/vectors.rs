@@ -7,12 +7,11 @@
 use super::commitment::Pair;
 use super::nonces::SecretPair;
 use super::package::BoundCommitments;
-use super::suite::{Ed25519Sha512, Secp256k1Sha256, Secp256k1Sha256Tr, Suite, lagrange_vartime};
+use super::suite::{Ed25519Sha512, Secp256k1Sha256, Secp256k1Sha256Tr, Suite};
 use super::taproot::OutputKey;
 use crate::codec::Reader;
 use crate::group::{Point, Scalar};
-use crate::id::{MAX_PARTIES, PartyIndex};
-use crate::polynomial;
+use crate::id::PartyIndex;
 use crate::secret::SecretScalar;
 use crate::verify;
 
@@ -140,27 +139,6 @@ fn a45_published_vectors_with_all_intermediate_values() {
         runs += 1;
     }
     assert_eq!(runs, 5);
-}
-
-fn coefficients_agree<S: Suite>() {
-    for set in [vec![1, 2], vec![1, 3, 32], (1..=MAX_PARTIES).collect()] {
-        let expected = polynomial::lagrange_at_zero::<S::Group>(
-            &set.iter().map(|number| index(*number)).collect(),
-        )
-        .unwrap();
-        for number in &set {
-            assert!(
-                lagrange_vartime::<S>(*number, set.iter().copied()) == expected[&index(*number)]
-            );
-        }
-    }
-}
-
-#[test]
-fn lagrange_coefficients_by_table_are_those_by_inversion() {
-    coefficients_agree::<Ed25519Sha512>();
-    coefficients_agree::<Secp256k1Sha256>();
-    coefficients_agree::<Secp256k1Sha256Tr>();
 }
 
 /// RFC 9591 leaves a group commitment of the identity undefined; nobody signs under it.

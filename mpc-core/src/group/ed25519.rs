@@ -113,8 +113,11 @@ impl Curve for Ed25519 {
         }
     }
 
-    fn point_encode_pair(points: &[EdwardsPoint; 2], out: &mut [[u8; MAX_POINT_LEN]; 2]) {
-        for (out, encoded) in out.iter_mut().zip(EdwardsPoint::compress_batch(points)) {
+    fn point_encode_all(points: &[EdwardsPoint], out: &mut [[u8; MAX_POINT_LEN]]) {
+        for (out, encoded) in out
+            .iter_mut()
+            .zip(EdwardsPoint::compress_batch_alloc(points))
+        {
             if let Some(out) = out.first_chunk_mut() {
                 *out = encoded.to_bytes();
             }

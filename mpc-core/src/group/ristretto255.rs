@@ -88,7 +88,7 @@ impl Curve for Ristretto255 {
         }
     }
 
-    fn point_encode_pair(points: &[RistrettoPoint; 2], out: &mut [[u8; MAX_POINT_LEN]; 2]) {
+    fn point_encode_all(points: &[RistrettoPoint], out: &mut [[u8; MAX_POINT_LEN]]) {
         points
             .iter()
             .zip(out)

@@ -5,6 +5,7 @@
 use std::sync::{Arc, OnceLock};
 
 use super::{Group, MAX_POINT_LEN, Point, PointBytes, Scalar};
+use crate::id::MAX_PARTIES;
 use crate::recent::Recent;
 
 /// A scalar is written in 32 digits from -127 to 128, and a carry.
@@ -59,21 +60,22 @@ impl<G: Group> Table<G> {
 
     /// `scalar * P`. The scalar counts as the integer below the order, which matters for an identity key with a part of small order.
     pub(crate) fn mul_vartime(&self, scalar: &Scalar<G>) -> Point<G> {
-        // All are fetched before the first is added, so that the waits for memory overlap.
         let (mut terms, mut carry) = (Vec::with_capacity(DIGITS), false);
         for (row, byte) in self.rows.iter().zip(G::scalar_little_endian(&scalar.0)) {
             let digit = usize::from(byte) + usize::from(carry);
             carry = digit > LARGEST_DIGIT;
             let size = if carry { 256 - digit } else { digit };
             let multiple = size.checked_sub(1).and_then(|at| row.get(at));
-            terms.extend(multiple.map(|multiple| (*multiple, carry)));
+            terms.extend(multiple.map(|multiple| (multiple, carry)));
         }
+        // All are fetched in one short loop before the first is added, so that the waits for memory overlap.
+        let fetched: Vec<_> = terms.iter().map(|(multiple, _)| **multiple).collect();
         let mut sum = if carry {
             self.carried
         } else {
             Point::identity()
         };
-        for (multiple, negative) in terms {
+        for (multiple, (_, negative)) in fetched.into_iter().zip(terms) {
             sum = if negative {
                 sum - multiple
             } else {
@@ -87,6 +89,7 @@ impl<G: Group> Table<G> {
 /// The tables of one group.
 #[derive(Debug)]
 pub struct Tables<G: Group> {
+    inverses: OnceLock<Vec<Scalar<G>>>,
     generator: OnceLock<Table<G>>,
     made: Recent<[u8; MAX_POINT_LEN], Arc<Table<G>>, MOST_TABLES>,
     uses: Recent<[u8; MAX_POINT_LEN], u8, MOST_COUNTED>,
@@ -95,6 +98,7 @@ pub struct Tables<G: Group> {
 impl<G: Group> Tables<G> {
     pub(super) const fn new() -> Self {
         Self {
+            inverses: OnceLock::new(),
             generator: OnceLock::new(),
             made: Recent::new(),
             uses: Recent::new(),
@@ -119,6 +123,15 @@ impl<G: Group> Tables<G> {
         let table = Arc::new(Table::new(point()?));
         self.made.insert(name, Arc::clone(&table));
         Some(table)
+    }
+}
+
+impl<G: Group> Scalar<G> {
+    /// Inverses of 0 (read as 0, never asked for), 1, 2, .. as far as the indices of one committee can lie apart.
+    pub(crate) fn small_inverses() -> &'static [Self] {
+        let invert = |value| Self::from_u64(value).invert().unwrap_or_else(Self::zero);
+        let make = || (0..u64::from(MAX_PARTIES)).map(invert).collect();
+        G::tables().inverses.get_or_init(make)
     }
 }
 

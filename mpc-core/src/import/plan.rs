@@ -114,6 +114,7 @@ fn build(protocol: &'static str, key: NewKey, announcement: Announcement) -> Res
             public_key: announcement.public_key,
             chain_code: announcement.chain_code,
             dealers: BTreeMap::from([(node, dealer)]),
+            constants: None,
         }),
         context: Context {
             bytes: context.finish(),

@@ -12,9 +12,8 @@ use std::collections::BTreeMap;
 use super::Request;
 use crate::Rejection;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
-use crate::group::{Ed25519, Secp256k1};
-use crate::id::{KeyId, NodeId, PairId, SharingId, Suite};
-use crate::keys::{KeyGroup, PublicKeyPackage};
+use crate::id::{KeyId, NodeId, PairId, SharingId};
+use crate::keys::PublicKeyPackage;
 use crate::known::Known;
 use crate::sharing::{Holding, Sharing, disagreeing_pair};
 
@@ -252,11 +251,7 @@ impl Certificate {
         if !asked {
             return Err(invalid("the sharing is not the one asked for"));
         }
-        let transcript = match facts.purpose.suite() {
-            Suite::Ed25519 => self.transcript::<Ed25519>(),
-            Suite::Secp256k1 => self.transcript::<Secp256k1>(),
-        };
-        if transcript.map(SharingId::from_bytes) != Some(facts.sharing) {
+        if SharingId::from_bytes(self.transcript()) != facts.sharing {
             return Err(invalid(
                 "the name of the sharing does not cover its content",
             ));
@@ -264,11 +259,11 @@ impl Certificate {
         Ok(())
     }
 
-    fn transcript<G: KeyGroup>(&self) -> Option<[u8; 32]> {
-        let points = self.package.view::<G>()?;
+    fn transcript(&self) -> [u8; 32] {
+        let points = self.package.encoded_points();
         let (roster, params) = (self.request.roster(), self.request.params());
         let succession = self.request.succession();
-        Some(succession.transcript(roster, params, points, &self.messages))
+        succession.transcript(roster, params, points, &self.messages)
     }
 
     fn check_signatures(&self) -> Result<(), Rejection> {

@@ -13,7 +13,7 @@ use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::Kind;
 use crate::group::{Ed25519, Point, Scalar, Secp256k1};
 use crate::id::{NodeId, PartyIndex, Suite};
-use crate::keys::{KeyGroup, KeyShare};
+use crate::keys::{AnyPoints, KeyGroup, KeyShare, PublicPoints};
 use crate::known::Known;
 use crate::polynomial;
 use crate::roster::Roster;
@@ -34,7 +34,7 @@ const KINDS: Kinds = Kinds {
 /// The plan that carries a request out.
 pub(super) fn of(request: &Request) -> Result<Plan, Misuse> {
     let (active, succession) = (request.active(), request.succession());
-    let dealers = match active.purpose().suite() {
+    let (dealers, constants) = match active.purpose().suite() {
         Suite::Ed25519 => dealers::<Ed25519>(request),
         Suite::Secp256k1 => dealers::<Secp256k1>(request),
     }?;
@@ -52,6 +52,7 @@ pub(super) fn of(request: &Request) -> Result<Plan, Misuse> {
             public_key: active.public_key(),
             chain_code: *active.chain_code(),
             dealers,
+            constants: Some(Box::new(constants)),
         }),
         succession: Some(succession),
         context: Context {
@@ -98,24 +99,30 @@ fn weights<G: KeyGroup>(request: &Request) -> Result<BTreeMap<PartyIndex, Scalar
     polynomial::lagrange_at_zero(&request.dealer_indices().into_values().collect())
 }
 
-/// The dealers, each with `lambda_i^D * S_i`.
-fn dealers<G: KeyGroup>(request: &Request) -> Result<BTreeMap<NodeId, Dealer>, Misuse> {
+/// The dealers, each with `lambda_i^D * S_i` encoded, and these points.
+fn dealers<G: KeyGroup>(
+    request: &Request,
+) -> Result<(BTreeMap<NodeId, Dealer>, AnyPoints), Misuse> {
     let points = request.active().view::<G>();
     let points = points.ok_or(Misuse::InvalidKey("the key is of another curve"))?;
     let weights = weights::<G>(request)?;
+    let mut constants = PublicPoints {
+        group_key: points.group_key,
+        verifying_shares: BTreeMap::new(),
+    };
     let dealer = |(node, index): (NodeId, PartyIndex)| {
         let term = (*weights.get(&index)?, *points.verifying_shares.get(&index)?);
+        let constant = Point::multi_mul_vartime(&[term]);
+        constants.verifying_shares.insert(index, constant);
         let dealer = Dealer {
             identity: request.identity(&node)?,
             index,
-            constant: Point::multi_mul_vartime(&[term])
-                .encode()
-                .as_slice()
-                .to_vec(),
+            constant: constant.encode().as_slice().to_vec(),
             is_guest: false,
         };
         Some((node, dealer))
     };
     let dealers: Option<_> = request.dealer_indices().into_iter().map(dealer).collect();
-    dealers.ok_or(Misuse::InvalidSigners("a dealer holds no share"))
+    let dealers = dealers.ok_or(Misuse::InvalidSigners("a dealer holds no share"))?;
+    Ok((dealers, G::erase_points(constants)))
 }

@@ -66,8 +66,8 @@ impl Matrix {
             *combined = *check;
         }
         let groups = self.0.as_chunks::<CHECK_ROWS>().0.as_chunks().0;
+        let mut tables = [[0; 1 << GROUP]; TABLES];
         for (groups, transfers) in groups.iter().zip(transfers.chunks_exact(TABLES * GROUP)) {
-            let mut tables = [[0; 1 << GROUP]; TABLES];
             for (table, transfers) in tables.iter_mut().zip(transfers.chunks_exact(GROUP)) {
                 subset_sums(transfers, table);
             }
