@@ -8,7 +8,8 @@
 //! `threshold` signers and one coordinator together, with values handed over as they are; `whole, over bytes` also encodes what is
 //! sent and decodes and validates it at every receiver. `keygen`, `refresh` (new shares for the same parties) and `reshare` (for two
 //! parties more, with a threshold one higher) are the work of all parties; ours signs, encrypts and echoes every message and ends with
-//! a certificate, which the others leave to the caller. The crates of the Zcash Foundation can refresh but not reshare, givre neither.
+//! a certificate, which the others leave to the caller; in `keygen, certified` they are given that too.
+//! The crates of the Zcash Foundation can refresh but not reshare, givre neither.
 #![expect(clippy::print_stdout, reason = "the table is what this program is for")]
 #![expect(
     clippy::expect_used,

@@ -135,6 +135,10 @@ impl Peer for Givre {
         None
     }
 
+    fn certified_keygen(&mut self) -> Option<Duration> {
+        None
+    }
+
     fn refresh(&mut self) -> Option<Duration> {
         None
     }

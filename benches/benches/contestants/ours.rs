@@ -10,6 +10,7 @@ use mpc_core::frost::{
 use mpc_core::id::{PartyIndex, Purpose};
 use mpc_core::keys::KeyShare;
 use mpc_core::testing::Simulator;
+use rand_core::Rng;
 
 use super::source::Source;
 use super::{MESSAGE, Peer};
@@ -19,7 +20,6 @@ pub(crate) struct Ours {
     purpose: Purpose,
     request: SigningRequest,
     threshold: u16,
-    parties: u16,
     simulator: Simulator,
     life: Life,
     source: Source,
@@ -49,7 +49,6 @@ impl Ours {
             purpose,
             request,
             threshold,
-            parties,
             simulator,
             life: Life::new(purpose, threshold, parties),
             source: Source::new(2),
@@ -175,12 +174,19 @@ impl Peer for Ours {
     }
 
     fn keygen(&mut self) -> Option<Duration> {
+        // Another key in every run: the same signatures again would find their part of the tables in the cache.
+        let (committee, seed) = (self.simulator.committee.clone(), self.source.0.next_u64());
         let run = || {
-            let mut simulator = Simulator::start(self.purpose, self.threshold, self.parties, 3);
+            let mut simulator =
+                Simulator::start_with(committee, self.purpose, self.threshold, seed);
             simulator.run();
             simulator
         };
         Some(timed(run).1)
+    }
+
+    fn certified_keygen(&mut self) -> Option<Duration> {
+        self.keygen()
     }
 
     fn refresh(&mut self) -> Option<Duration> {

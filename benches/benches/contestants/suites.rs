@@ -1,5 +1,6 @@
 //! Who is measured at what: the implementations of every suite behind one trait, and the steps they all have.
 
+mod channel;
 mod givre;
 mod ours;
 mod source;
@@ -28,6 +29,8 @@ pub(crate) trait Peer {
     fn over_bytes(&mut self) -> Duration;
     /// A whole key generation, of all parties, where the crate has one.
     fn keygen(&mut self) -> Option<Duration>;
+    /// The same over bytes: signed, encrypted, echoed and certified.
+    fn certified_keygen(&mut self) -> Option<Duration>;
     /// New shares of the same key for the same parties, the work of all of them, where the crate has that.
     fn refresh(&mut self) -> Option<Duration>;
     /// New shares of the same key for two parties more and a threshold one higher, where the crate has that.
@@ -37,8 +40,9 @@ pub(crate) trait Peer {
 /// One step of a contestant; nothing where it has no such step.
 type Step = fn(&mut dyn Peer) -> Option<Duration>;
 
-const STEPS: [(&str, Step); 8] = [
+const STEPS: [(&str, Step); 9] = [
     ("keygen", |peer| peer.keygen()),
+    ("keygen, certified", |peer| peer.certified_keygen()),
     ("refresh", |peer| peer.refresh()),
     ("reshare", |peer| peer.reshare()),
     ("round 1", |peer| Some(peer.round1())),

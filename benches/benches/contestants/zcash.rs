@@ -7,11 +7,13 @@ macro_rules! zcash {
             use std::time::Duration;
 
             use benches::timed;
+            use mpc_core::testing::Committee;
             use $peer::keys::{self, KeyPackage, PublicKeyPackage, refresh};
             use $peer::round1::{self, NonceCommitment, SigningCommitments, SigningNonces};
             use $peer::round2::SignatureShare;
             use $peer::{Identifier, Signature, SigningPackage};
 
+            use super::super::channel::{self, Letters, Party};
             use super::super::source::Source;
             use super::super::{MESSAGE, Peer};
 
@@ -29,6 +31,49 @@ macro_rules! zcash {
 
             fn identifier(number: u16) -> Identifier {
                 Identifier::try_from(number).expect("an identifier")
+            }
+
+            struct Dealer {
+                number: u16,
+                threshold: u16,
+                parties: u16,
+                first: Option<keys::dkg::round1::SecretPackage>,
+                announced: BTreeMap<Identifier, keys::dkg::round1::Package>,
+                second: Option<keys::dkg::round2::SecretPackage>,
+            }
+
+            impl Party for Dealer {
+                fn announce(&mut self, source: &mut Source) -> Vec<u8> {
+                    let me = identifier(self.number);
+                    let (secret, package) =
+                        keys::dkg::part1(me, self.parties, self.threshold, source).expect("part 1");
+                    self.first = Some(secret);
+                    package.serialize().expect("bytes")
+                }
+
+                fn deal(&mut self, announced: &Letters) -> Letters {
+                    for (from, bytes) in announced {
+                        let package = keys::dkg::round1::Package::deserialize(bytes);
+                        self.announced
+                            .insert(identifier(*from), package.expect("a package"));
+                    }
+                    let secret = self.first.take().expect("part 1");
+                    let (secret, shares) =
+                        keys::dkg::part2(secret, &self.announced).expect("part 2");
+                    self.second = Some(secret);
+                    let encode = |to| shares[&identifier(to)].serialize().expect("bytes");
+                    announced.keys().map(|to| (*to, encode(*to))).collect()
+                }
+
+                fn finish(&mut self, shares: &Letters) -> Vec<u8> {
+                    let shares = shares.iter().map(|(from, bytes)| {
+                        let package = keys::dkg::round2::Package::deserialize(bytes);
+                        (identifier(*from), package.expect("a package"))
+                    });
+                    let secret = self.second.take().expect("part 2");
+                    let made = keys::dkg::part3(&secret, &self.announced, &shares.collect());
+                    made.expect("part 3").1.serialize().expect("bytes")
+                }
             }
 
             impl Zcash {
@@ -215,6 +260,20 @@ macro_rules! zcash {
                         }
                     };
                     Some(timed(run).1)
+                }
+
+                fn certified_keygen(&mut self) -> Option<Duration> {
+                    let committee = Committee::new(self.parties, 1);
+                    let dealer = |number| Dealer {
+                        number,
+                        threshold: self.threshold,
+                        parties: self.parties,
+                        first: None,
+                        announced: BTreeMap::new(),
+                        second: None,
+                    };
+                    let mut dealers: Vec<_> = (1..=self.parties).map(dealer).collect();
+                    Some(timed(|| channel::generate(&committee, &mut dealers, &mut self.source)).1)
                 }
 
                 fn refresh(&mut self) -> Option<Duration> {

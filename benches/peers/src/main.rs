@@ -84,7 +84,7 @@ fn summarise(samples: &mut [Cost]) -> (f64, usize) {
 }
 
 fn row(name: &str, smoke: bool, peers: &mut [Box<dyn Peer>], step: Step) {
-    let (most, least) = if smoke { (1, 1) } else { (51, 3) };
+    let (most, least) = if smoke { (1, 1) } else { (301, 3) };
     let limit = Duration::from_secs(6);
     let mut samples = vec![Vec::new(); peers.len()];
     let mut spent = vec![Duration::ZERO; peers.len()];
