@@ -1,6 +1,6 @@
 //! Tests of FROST through the public interface, and of the verifiers of finished signatures.
 
-mod committee;
+pub(crate) mod committee;
 mod derived;
 mod interop;
 mod robust;

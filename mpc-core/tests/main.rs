@@ -16,6 +16,7 @@ mod ecdsa;
 mod evidence;
 mod frost;
 mod gates;
+mod guards;
 mod known_answers;
 mod local;
 mod misbehaviour;

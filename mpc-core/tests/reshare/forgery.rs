@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_core::group::Ed25519;
 use quorate_core::id::{Attempt, PartyIndex, Purpose, RequestId};
 use quorate_core::keys::{KeyFacts, KeyShare, PublicKeyPackage};
-use quorate_core::lineage::{Lineage, Refusal};
+use quorate_core::lineage::{Learned, Lineage, Refusal};
 use quorate_core::reshare::{Certificate, Proposal, Request, Session, Setup};
 use quorate_core::secret::SecretScalar;
 use quorate_core::testing::{Committee, Simulator, Stage, TIMEOUT_MS, rng};
@@ -155,4 +155,16 @@ fn a_newcomer_can_join_whatever_attempts_others_have_signed() {
     assert_eq!(holder.admit(&next, &me), Ok(()));
     let newcomer = Lineage::adopt(world.base.clone(), [], &world.id(4)).unwrap();
     assert_eq!(newcomer.admit(&next, &world.id(4)), Ok(()));
+}
+
+#[test]
+fn strangers_continue_no_later_sharing_by_naming_it() {
+    let mut world = world();
+    let request = world.request(&[1, 2], &[1, 2, 3], 2, 1);
+    let (chain, me) = ([certify(&mut world, &request)], world.id(1));
+    let mut lineage = Lineage::adopt(world.base.clone(), chain, &me).unwrap();
+    let active = lineage.sharing();
+    let (above, below) = (forged(lineage.active(), 0), forged(&world.base, 0));
+    assert_eq!(lineage.learn(above, &me), Err(Refusal::Gap { active }));
+    assert_eq!(lineage.learn(below, &me), Ok(Learned::Behind));
 }

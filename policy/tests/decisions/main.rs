@@ -29,3 +29,4 @@ mod replacements;
 mod rules;
 mod solana;
 mod support;
+mod verdicts;

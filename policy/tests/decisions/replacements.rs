@@ -285,3 +285,15 @@ fn a_higher_bound_is_a_loosening() {
     assert_eq!(change(high, low), Change::Tighten);
     assert_eq!(change(low, ""), Change::Tighten);
 }
+
+#[test]
+fn approvals_hold_for_their_initiator_only_and_nothing_replaces_itself() {
+    let policy = installed(&document_with("ethereum:1", &bound(), ""));
+    let first = pay_wei("a", 4, PRICE, (7, 1_000), &[]);
+    let mut by_dave = pay_wei("b", 4, PRICE + 1, (7, 1_000), &[]).intent().clone();
+    by_dave.initiator = "dave".to_owned();
+    for next in [&submit(by_dave), &first] {
+        let verdict = decide_after(&policy, &keys(), &first, next, NOW);
+        assert_eq!(needs(&verdict), [Code::ApprovalsMissing]);
+    }
+}

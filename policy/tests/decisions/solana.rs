@@ -231,3 +231,16 @@ fn a_rule_about_an_owner_reaches_the_transfers_of_a_rule_about_the_account() {
     let change = classify(&parse(&old), &parse(&new));
     assert_eq!(change.change, Change::Loosen, "{:?}", change.loosened);
 }
+
+#[test]
+fn the_cool_off_of_a_token_account_does_not_hold_up_its_listed_owner() {
+    let to = account(place(1), TokenProgram::Token);
+    let list = address("account", to, "2027-01-01T00:00:00Z")
+        + &address("owner", place(1), "2026-11-20T00:00:00Z");
+    let rules = list.replace("native", &format!("spl:{}", place(MINT)))
+        + "[[rule]]\nid = \"list\"\neffect = \"allow\"\nmatch = { to = \"allowlist\" }\n";
+    let policy = installed(&with_tokens(&rules));
+    assert!(is_approved(
+        &Case::new(&policy).decide(&ask(&[tokens(to)]), &[])
+    ));
+}

@@ -1,0 +1,249 @@
+//! What one member of a key generation keeps, shows and waits for, message by message.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::envelope::Kind::{DkgOriginals, DkgRound1, DkgRound2, DkgRound3};
+use quorate_core::envelope::{Envelope, Kind};
+use quorate_core::evidence::{self, EvidenceError};
+use quorate_core::id::{NodeId, Purpose};
+use quorate_core::session::{Inbound, Session};
+use quorate_core::testing::{Flight, Simulator, TIMEOUT_MS};
+use quorate_core::transcript::{self, Tag};
+use quorate_core::{Error, Rejection};
+
+use super::{abort, accusation, elsewhere, header};
+
+const EARLY_BYTES: usize = 1 << 18;
+const ROUND3: u8 = 4;
+const ECHO: u8 = 5;
+
+type Said = BTreeMap<(u16, Kind), Vec<u8>>;
+
+/// Member 1 at the start of a session, and what everybody says in it if nothing goes wrong.
+struct Member {
+    run: Simulator,
+    honest: Said,
+}
+
+impl Member {
+    fn new() -> Self {
+        let [mut rehearsal, run] = [(); 2].map(|()| Simulator::start(Purpose::Ed25519, 2, 3, 1));
+        let mut member = Self {
+            run,
+            honest: Said::new(),
+        };
+        rehearsal.run_with(|_, flight| {
+            member.run.network.push_back(flight.clone());
+            vec![flight]
+        });
+        member.honest = member.sent();
+        member
+    }
+
+    /// What has gone out since the last call, by author and kind.
+    fn sent(&mut self) -> Said {
+        let flights = std::mem::take(&mut self.run.network);
+        let committee = &self.run.committee;
+        let entry = |Flight { bytes, .. }| {
+            let header = header(committee, &bytes);
+            let author = committee.roster.index(&header.from).unwrap();
+            ((author.get(), header.kind), bytes)
+        };
+        flights.into_iter().map(entry).collect()
+    }
+
+    fn originals(&mut self) -> Option<Vec<u8>> {
+        self.sent().remove(&(1, DkgOriginals))
+    }
+
+    fn give(&mut self, channel: u16, bytes: Vec<u8>) -> Result<(), Error> {
+        let [from, to] = [channel, 1].map(|number| self.run.committee.node(number));
+        self.run.deliver(Flight { from, to, bytes })
+    }
+
+    fn hear(&mut self, authors: &[u16], kind: Kind) {
+        for author in authors {
+            self.give(*author, self.honest[&(*author, kind)].clone())
+                .unwrap();
+        }
+    }
+
+    fn session(&mut self) -> &mut impl Session {
+        let me = self.run.committee.node(1);
+        self.run.sessions.get_mut(&me).unwrap()
+    }
+
+    /// A message of member 3 from another session, `length` bytes long.
+    fn stray(&self, kind: Kind, length: usize) -> Vec<u8> {
+        let bytes = elsewhere(&self.run.committee, &self.honest[&(3, kind)]);
+        self.run.committee.reseal(&bytes, |_, body| {
+            body.resize(body.len() + length - bytes.len(), 0);
+        })
+    }
+
+    fn ask_for_round_2(&mut self) {
+        let shown = self
+            .run
+            .committee
+            .reseal(&self.honest[&(2, DkgRound2)], |header, _| {
+                header.kind = DkgOriginals;
+            });
+        self.give(2, shown).unwrap();
+    }
+
+    fn cheated_by_3() -> Self {
+        let mut member = Self::new();
+        member.hear(&[2, 3], DkgRound1);
+        member.sent();
+        let empty = member
+            .run
+            .committee
+            .reseal(&member.honest[&(3, DkgRound2)], |_, body| body.clear());
+        member.give(3, empty).unwrap();
+        member
+    }
+}
+
+fn refusal(claim: u8, messages: &[&Vec<u8>]) -> EvidenceError {
+    let run = Member::cheated_by_3().run;
+    let genuine = abort(&run.results[&run.committee.node(1)]);
+    evidence::verify(&run.committee.roster, &accusation(claim, genuine, messages)).unwrap_err()
+}
+
+#[test]
+fn a_stranger_passes_nothing_on() {
+    let mut member = Member::new();
+    let from = NodeId::from_bytes([1; 32]);
+    let bytes = member.honest[&(3, DkgRound1)].clone();
+    let refused = member.session().handle(Inbound { from, bytes }, 0).err();
+    assert_eq!(refused, Some(Rejection::WrongSender.into()));
+}
+
+#[test]
+fn two_early_messages_of_bounded_size_may_be_passed_on() {
+    for (before, length, is_kept) in [
+        (1, 1000, true),
+        (2, EARLY_BYTES, false),
+        (2, EARLY_BYTES + 1, true),
+    ] {
+        let mut member = Member::new();
+        for _ in 0..before {
+            member.give(2, member.stray(DkgRound2, length)).unwrap();
+        }
+        member
+            .give(2, member.honest[&(3, DkgRound2)].clone())
+            .unwrap();
+        member.hear(&[2, 3], DkgRound1);
+        let three = member.run.committee.node(3);
+        assert_eq!(member.session().waiting_for().contains(&three), !is_kept);
+    }
+}
+
+#[test]
+fn early_messages_fill_their_room_to_the_byte() {
+    let mut member = Member::new();
+    let mut give = |length| member.give(3, member.stray(DkgRound2, length));
+    assert_eq!(give(EARLY_BYTES + 1), Err(Rejection::BufferFull.into()));
+    assert_eq!(give(EARLY_BYTES), Ok(()));
+}
+
+#[test]
+fn only_its_authors_round_2_of_another_session_calls_for_originals() {
+    for (channel, kind, shows) in [
+        (3, DkgRound2, true),
+        (2, DkgRound2, false),
+        (3, DkgRound3, false),
+    ] {
+        let mut early = Member::new();
+        early.give(channel, early.stray(kind, 1000)).unwrap();
+        early.hear(&[2, 3], DkgRound1);
+        assert_eq!(early.originals().is_some(), shows, "{kind} by {channel}");
+
+        let mut late = Member::new();
+        late.hear(&[2, 3], DkgRound1);
+        let refused = late.give(channel, late.stray(kind, 1000));
+        assert_eq!(refused, Err(Rejection::WrongSession.into()));
+        assert_eq!(late.originals().is_some(), shows, "{kind} by {channel}");
+    }
+}
+
+/// They would not back the echo that comes later, and convict an honest member.
+#[test]
+fn originals_of_an_open_round_are_not_shown() {
+    let mut member = Member::new();
+    member.hear(&[2, 3], DkgRound1);
+    member.ask_for_round_2();
+    assert_eq!(member.originals(), None);
+}
+
+#[test]
+fn honest_originals_back_the_echo_of_either_round() {
+    let mut member = Member::new();
+    let said = member.honest.clone();
+    let backed = EvidenceError::NotProven("the echo is backed by the originals");
+    member.hear(&[2, 3], DkgRound1);
+    member.give(3, member.stray(DkgRound2, 1000)).unwrap_err();
+    let shown = member.originals().unwrap();
+    assert_eq!(refusal(ECHO, &[&said[&(1, DkgRound2)], &shown]), backed);
+
+    member.hear(&[2, 3], DkgRound2);
+    member.ask_for_round_2();
+    let shown = member.originals().unwrap();
+    let first = [1, 2, 3].map(|author| &said[&(author, DkgRound1)]);
+    let messages = [&first[..], &[&said[&(1, DkgRound3)], &shown]].concat();
+    assert_eq!(refusal(ECHO, &messages), backed);
+}
+
+#[test]
+fn a_vote_is_judged_by_what_its_own_author_had_seen_of_round_1() {
+    let Member { run, mut honest } = Member::new();
+    let committee = &run.committee;
+    let other = committee.reseal(&honest[&(1, DkgRound2)], |_, body| body[0] ^= 1);
+    honest.insert((1, DkgRound2), other);
+    let [first, second] =
+        [DkgRound1, DkgRound2].map(|kind| [1, 2, 3].map(|author| &honest[&(author, kind)]));
+    let items = BTreeSet::from(second.map(|bytes| {
+        let envelope = Envelope::open(&committee.roster, bytes).unwrap();
+        [*envelope.header().from.as_bytes(), *envelope.digest()].concat()
+    }));
+    let vote = committee.reseal(&honest[&(1, DkgRound3)], |header, body| {
+        let echo = transcript::hash(Tag::ECHO).field(header.session).u8(2);
+        body[1..33].copy_from_slice(&echo.list(&items).digest());
+    });
+    assert_eq!(
+        refusal(ROUND3, &[&first[..], &second, &[&vote]].concat()),
+        EvidenceError::NotProven("the accused had seen another round 1")
+    );
+}
+
+#[test]
+fn only_messages_of_the_accused_are_passed_on() {
+    let sent: Vec<_> = Member::cheated_by_3().sent().into_keys().collect();
+    assert_eq!(sent, [(3, DkgRound1), (3, DkgRound2)]);
+}
+
+#[test]
+fn every_round_has_the_whole_timeout() {
+    let mut member = Member::new();
+    let from = member.run.committee.node(3);
+    for (kind, now_ms) in [(DkgRound1, TIMEOUT_MS - 1), (DkgRound2, TIMEOUT_MS + 1)] {
+        member.hear(&[2], kind);
+        let bytes = member.honest[&(3, kind)].clone();
+        assert!(
+            member
+                .session()
+                .handle(Inbound { from, bytes }, now_ms)
+                .is_ok()
+        );
+        assert_eq!(member.session().deadline_ms(), Some(now_ms + TIMEOUT_MS));
+    }
+}
+
+#[test]
+fn the_last_to_vote_finishes_without_another_message() {
+    let mut member = Member::new();
+    for kind in [DkgRound1, DkgRound3, DkgRound2] {
+        member.hear(&[2, 3], kind);
+    }
+    assert_eq!(member.run.output(1).certificate.parts().len(), 3);
+}

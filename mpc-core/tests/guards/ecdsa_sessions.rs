@@ -1,0 +1,218 @@
+//! Senders, repeats, deadlines and ends of the two sessions of ECDSA.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quorate_core::ecdsa::preprocess::recheck;
+use quorate_core::ecdsa::{Fused, Payload, Preprocessing, SigningRequest};
+use quorate_core::envelope::Kind::{self, EcdsaCommit, EcdsaExtend, EcdsaMultiply};
+use quorate_core::hd::DerivationPath;
+use quorate_core::id::{PoolId, Purpose, RequestId};
+use quorate_core::keys::KeyShare;
+use quorate_core::session::{Inbound, Session};
+use quorate_core::testing::{Flight, Signers, Stage, TIMEOUT_MS, rng};
+use quorate_core::{Error, Misuse, Rejection};
+
+use super::{abort, elsewhere, header};
+
+const POOL: PoolId = PoolId::from_bytes([1; 32]);
+
+/// Members 1 and 2 sign, member 3 does not.
+fn signers() -> Signers {
+    Signers::deal(Purpose::Ecdsa, 2, 3, 1)
+}
+
+fn preprocessing(signers: &Signers) -> Stage<Preprocessing> {
+    let (set, rng) = (signers.set(&[1, 2]), &mut rng(1));
+    let mut stage = Stage::new(set.clone());
+    for me in &set {
+        let identity = Arc::clone(signers.committee.identity_of(me));
+        let (run, step) =
+            Preprocessing::start(signers.setup(&set, *me, POOL), identity, rng, 0, TIMEOUT_MS)
+                .unwrap();
+        stage.enter(*me, run, step);
+    }
+    stage
+}
+
+fn fused(signers: &Signers) -> Stage<Fused> {
+    let (set, rng) = (signers.set(&[1, 2]), &mut rng(1));
+    let mut stage = Stage::new(set.clone());
+    for me in &set {
+        let request = signers.request(&set, &DerivationPath::default(), &Payload::Sha256(b"m"));
+        let share = KeyShare::dangerous_from_bytes(&signers.share(me).dangerous_to_bytes());
+        let (setup, share) = (signers.setup(&set, *me, POOL), Arc::new(share.unwrap()));
+        let identity = Arc::clone(signers.committee.identity_of(me));
+        let (run, step) =
+            Fused::start(setup, request, share, identity, rng, 0, TIMEOUT_MS).unwrap();
+        stage.enter(*me, run, step);
+    }
+    stage
+}
+
+/// Runs the stage to its end; what member 1 has received.
+fn heard(signers: &Signers, stage: &mut Stage<impl Session>) -> BTreeMap<Kind, Flight> {
+    let mut heard = BTreeMap::new();
+    stage.run_with(|flight| {
+        if flight.to == signers.committee.node(1) {
+            heard.insert(
+                header(&signers.committee, &flight.bytes).kind,
+                flight.clone(),
+            );
+        }
+        vec![flight]
+    });
+    heard
+}
+
+fn hears_its_peer_only<S: Session>(start: fn(&Signers) -> Stage<S>) {
+    let signers = signers();
+    let (committee, mut stage) = (&signers.committee, start(&signers));
+    for (kind, flight) in heard(&signers, &mut start(&signers)) {
+        for (author, channel) in [(2, 3), (3, 2), (3, 3), (1, 1)] {
+            let bytes = committee.reseal(&flight.bytes, |header, _| {
+                header.from = committee.node(author);
+            });
+            let (from, to) = (committee.node(channel), flight.to);
+            let refused = stage.deliver(Flight { from, to, bytes });
+            assert_eq!(
+                refused,
+                Err(Rejection::WrongSender.into()),
+                "{kind} of {author} by {channel}"
+            );
+        }
+    }
+}
+
+#[test]
+fn both_sessions_hear_their_peer_only() {
+    hears_its_peer_only(preprocessing);
+    hears_its_peer_only(fused);
+}
+
+fn ends_once<S: Session>(start: fn(&Signers) -> Stage<S>) {
+    let signers = signers();
+    let (me, from) = (signers.committee.node(1), signers.committee.node(2));
+    let junk = || Inbound {
+        from,
+        bytes: vec![],
+    };
+    let timed_out = Some(Error::TimedOut {
+        missing: [from].into(),
+    });
+    let [mut ticked, mut handled] = [(); 2].map(|()| start(&signers).sessions.remove(&me).unwrap());
+    assert_eq!(ticked.deadline_ms(), Some(TIMEOUT_MS));
+    assert_eq!(ticked.tick(TIMEOUT_MS - 1).err(), None);
+    assert_eq!(ticked.tick(TIMEOUT_MS).err(), timed_out);
+    assert_eq!(handled.handle(junk(), TIMEOUT_MS).err(), timed_out);
+    assert_eq!(handled.handle(junk(), 0).err(), timed_out);
+
+    let mut stage = start(&signers);
+    stage.run();
+    let finished = stage.sessions.get_mut(&me).unwrap();
+    assert_eq!(finished.tick(TIMEOUT_MS).err(), None);
+    assert_eq!(
+        finished.handle(junk(), 0).err(),
+        Some(Rejection::Finished.into())
+    );
+    assert_eq!(finished.waiting_for(), BTreeSet::new());
+}
+
+#[test]
+fn both_sessions_end_at_their_deadline_and_stay_as_they_ended() {
+    ends_once(preprocessing);
+    ends_once(fused);
+}
+
+#[test]
+fn a_peer_is_waited_for_until_the_last_of_its_messages() {
+    let signers = signers();
+    let heard = heard(&signers, &mut preprocessing(&signers));
+    for last in heard.values() {
+        let (mut stage, me, peer) = (preprocessing(&signers), last.to, last.from);
+        for flight in heard.values().filter(|flight| *flight != last) {
+            stage.deliver(flight.clone()).unwrap();
+        }
+        assert_eq!(stage.sessions[&me].waiting_for(), [peer].into());
+        stage.deliver(last.clone()).unwrap();
+        let entry = stage.results[&me].as_ref().unwrap();
+        assert_eq!(*entry.signers(), [me, peer].into());
+        assert!(entry.pairs().eq([(peer, signers.pair(&me, &peer).name())]));
+    }
+}
+
+#[test]
+fn a_private_message_may_be_repeated_and_not_changed() {
+    let signers = signers();
+    let heard = heard(&signers, &mut preprocessing(&signers));
+    let mut stage = preprocessing(&signers);
+    for flight in [&heard[&EcdsaExtend], &heard[&EcdsaMultiply]] {
+        for _ in 0..2 {
+            assert_eq!(stage.deliver(flight.clone()), Ok(()));
+        }
+        let bytes = signers
+            .committee
+            .reseal(&flight.bytes, |_, body| body[0] ^= 1);
+        assert_eq!(
+            stage.deliver(Flight { bytes, ..*flight }),
+            Err(Rejection::Replayed.into())
+        );
+    }
+}
+
+#[test]
+fn preprocessing_needs_the_setup_with_its_very_peer() {
+    let signers = signers();
+    let [me, peer, other] = [1, 2, 3].map(|number| signers.committee.node(number));
+    for filed_under in [peer, other] {
+        let mut setup = signers.setup(&[me, peer].into(), me, POOL);
+        setup.pairs = [(filed_under, Arc::clone(signers.pair(&me, &other)))].into();
+        let identity = Arc::clone(signers.committee.identity(1));
+        let started = Preprocessing::start(setup, identity, &mut rng(1), 0, TIMEOUT_MS);
+        assert!(matches!(
+            started,
+            Err(Error::Misuse(Misuse::InvalidSigners(_)))
+        ));
+    }
+}
+
+#[test]
+fn a_repeated_check_poisons_for_a_wrong_extension_of_its_session_and_setup() {
+    let signers = signers();
+    let committee = &signers.committee;
+    let heard = heard(&signers, &mut preprocessing(&signers));
+    let (commit, extend) = (&heard[&EcdsaCommit].bytes, &heard[&EcdsaExtend].bytes);
+    let [me, peer] = [1, 2].map(|number| committee.node(number));
+    let (pair, set) = (signers.pair(&me, &peer), [me, peer].into());
+    let check = |extend: &[u8]| recheck(&committee.roster, &me, pair, &set, commit, extend);
+    let wrong = committee.reseal(extend, |_, body| *body.last_mut().unwrap() ^= 1);
+    let of_other_setup = committee.reseal(&wrong, |_, body| body[0] ^= 1);
+    assert_eq!(check(extend), Ok(()));
+    assert_eq!(abort(&check(&wrong)).poisons(), Some(peer));
+    assert_eq!(check(&of_other_setup), Ok(()));
+    assert_eq!(
+        check(&elsewhere(committee, &wrong)),
+        Err(Rejection::WrongSession.into())
+    );
+}
+
+#[test]
+fn a_message_may_have_one_mebibyte() {
+    let signers = signers();
+    let (set, path, id) = (
+        signers.set(&[1, 2]),
+        DerivationPath::default(),
+        RequestId::from_bytes([1; 32]),
+    );
+    let request = |length| {
+        SigningRequest::new(
+            &signers.public,
+            &set,
+            &path,
+            &Payload::Sha256(&vec![0; length]),
+            id,
+        )
+    };
+    assert!(request(1 << 20).is_ok());
+    assert!(request((1 << 20) + 1).is_err());
+}

@@ -1,0 +1,100 @@
+//! Whom the robust coordinator asks, and signing at the far ends: a later epoch, the deepest path.
+
+use std::collections::BTreeMap;
+
+use quorate_core::frost::robust::Coordinator;
+use quorate_core::frost::{self, Package, Pool, SignatureShare, wire};
+use quorate_core::hd::{DerivationPath, MAX_DEPTH};
+use quorate_core::id::{Attempt, Epoch, Purpose, RequestId};
+use quorate_core::{Strength, verify};
+
+use crate::frost::committee::{Committee, index, request, rng};
+use crate::reshare::world::World;
+
+const PURPOSE: Purpose = Purpose::Ed25519;
+
+fn wrong_share() -> SignatureShare {
+    SignatureShare::decode(PURPOSE, &[1; 32]).unwrap()
+}
+
+/// A coordinator for two of four, and a way to hand it a fresh commitment of each of two signers.
+fn coordinator() -> (Coordinator, impl FnMut(&mut Coordinator, [u16; 2])) {
+    let (committee, mut rng) = (Committee::deal(PURPOSE, 2, 4, 1), rng(1));
+    let coordinator = Coordinator::new(committee.public.clone(), request(PURPOSE, b"m"));
+    let commit = move |coordinator: &mut Coordinator, signers: [u16; 2]| {
+        for number in signers {
+            let (_, commitment) = frost::commit(committee.share(number), &mut rng).unwrap();
+            coordinator
+                .on_commitment(index(number), commitment)
+                .unwrap();
+        }
+    };
+    (coordinator.unwrap(), commit)
+}
+
+#[test]
+fn nobody_else_is_asked_while_an_attempt_may_succeed() {
+    let (mut coordinator, mut commit) = coordinator();
+    commit(&mut coordinator, [1, 2]);
+    commit(&mut coordinator, [3, 4]);
+    assert_eq!(coordinator.attempts(), 1);
+    coordinator.on_silence(index(1)).unwrap();
+    assert_eq!(coordinator.attempts(), 2);
+}
+
+#[test]
+fn a_fresh_commitment_forgives_silence_and_no_lie() {
+    let (mut coordinator, mut commit) = coordinator();
+    coordinator.on_silence(index(1)).unwrap();
+    commit(&mut coordinator, [1, 2]);
+    coordinator
+        .on_share(index(1), Attempt(0), wrong_share())
+        .unwrap();
+    commit(&mut coordinator, [1, 3]);
+    assert_eq!(coordinator.attempts(), 1);
+}
+
+#[test]
+fn a_wrong_share_is_proven_at_the_deepest_path() {
+    let committee = Committee::deal(PURPOSE, 2, 2, 1);
+    let request = request(PURPOSE, b"m").with_path(DerivationPath::new([1; MAX_DEPTH]).unwrap());
+    let package =
+        Package::new(&committee.public, committee.commit(&[1, 2], 1).1, &request).unwrap();
+    let (identity, id) = (
+        &committee.identities[&index(1)],
+        RequestId::from_bytes([1; 32]),
+    );
+    let bytes = wire::seal_share(identity, &package, id, Attempt(0), &wrong_share()).unwrap();
+    let abort = wire::convict(&committee.roster, &package, id, Attempt(0), &bytes).unwrap();
+    assert_eq!(
+        abort.culprits,
+        [(identity.public().node_id(), Strength::Transferable)]
+    );
+}
+
+#[test]
+fn a_pool_serves_a_refreshed_key() {
+    let mut world = World::new(PURPOSE, 2, 2, 2);
+    world.reshare(&[1, 2], &[1, 2], 2);
+    let shares = [1, 2].map(|number| world.node(number).share.as_deref().unwrap());
+    let (mut pool, mut rng) = (Pool::new(), rng(1));
+    let commitments =
+        shares.map(|share| (share.index(), pool.generate(share, 1, &mut rng).unwrap()[0]));
+    let package =
+        Package::new(&world.active(), commitments.into(), &request(PURPOSE, b"m")).unwrap();
+    let answers = BTreeMap::from(shares.map(|share| {
+        assert!(!pool.is_empty());
+        let nonces = pool
+            .take(&package.commitment(share.index()).unwrap())
+            .unwrap();
+        assert_eq!(nonces.epoch(), Epoch(1));
+        (share.index(), frost::sign(nonces, share, &package).unwrap())
+    }));
+    let signature = frost::aggregate(&package, &answers).unwrap();
+    let bytes: [u8; 64] = signature.as_ref().try_into().unwrap();
+    assert!(verify::ed25519_verify_strict(
+        &package.output_key(),
+        b"m",
+        &bytes
+    ));
+}

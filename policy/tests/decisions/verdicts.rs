@@ -1,0 +1,115 @@
+//! What a verdict tells its reader beyond yes and no.
+
+use quorate_policy::amount::Amount;
+use quorate_policy::conflict::ConflictKey;
+use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
+use quorate_policy::intent::Intent;
+use quorate_policy::ledger::{LedgerView, ScopeKey};
+use quorate_policy::meter::{Metered, Weighed};
+use quorate_policy::transaction::Scheme;
+
+use crate::psbt;
+use crate::support::*;
+
+const LIMIT: &str =
+    r#"limits = [{ scope = "wallet", asset = "native", window = "24h", max = "9000" }]"#;
+
+fn rule(id: &str, rest: &str) -> String {
+    format!(
+        "[[rule]]\nid = \"{id}\"\neffect = \"allow\"\nmatch = {{ wallet = \"hot-sol\" }}\n{rest}\n"
+    )
+}
+
+fn decide(rules: &str) -> Verdict {
+    Case::new(&installed(&document(rules))).decide(&pay(place(1), 7), &[])
+}
+
+/// A ledger that weighs by itself, and has no room although its sums are zero.
+struct Full;
+
+impl LedgerView for Full {
+    fn sum(&self, _: &ScopeKey, _: u64) -> Amount {
+        Amount::ZERO
+    }
+
+    fn count(&self, _: &ScopeKey, _: u64) -> u64 {
+        0
+    }
+
+    fn conflict(&self, _: &[u8; 32]) -> Option<[u8; 32]> {
+        None
+    }
+
+    fn holder(&self, _: &[u8; 32], _: u64) -> Option<[u8; 32]> {
+        None
+    }
+
+    fn weigh(&self, _: &Metered, _: &[ConflictKey]) -> Option<Weighed> {
+        Some(Weighed::Exceeds {
+            message: "no room".to_owned(),
+            remedy: Some("wait".to_owned()),
+        })
+    }
+}
+
+#[test]
+fn a_ledger_that_weighs_has_the_last_word() {
+    let policy = installed(&document(&rule("pay", LIMIT)));
+    let facts = Facts {
+        now_ms: NOW,
+        first_seen_ms: None,
+        frozen: false,
+        ledger: &Full,
+        share_of_limit: Fraction::WHOLE,
+    };
+    let verdict = evaluate(&policy, &root(wallet_key()), &pay(place(1), 7), &[], &facts);
+    assert_eq!(denied(&verdict), [Code::Limit]);
+    assert_eq!(sentences(&verdict), ["no room (rule pay); wait"]);
+}
+
+#[test]
+fn an_approval_says_what_to_book() {
+    let Verdict::Approved(approved) = decide(&rule("pay", LIMIT)) else {
+        panic!("it is within the limit")
+    };
+    let metered = approved.metered().iter().map(|one| [one.asked, one.limit]);
+    assert!(metered.eq([[7 + FEE, 9000].map(Amount::from_u64)]));
+}
+
+#[test]
+fn an_approval_names_the_path_of_its_wallet() {
+    let chain = psbt::CHAIN.to_string();
+    let text = document(&rule("pay", "")).replace("solana:devnet", &chain);
+    let policy = installed(&text.replace("kinds =", "path = \"m/3\"\nkinds ="));
+    let payment = psbt::Case::new(Scheme::Ecdsa);
+    let intent = submit(Intent {
+        chain,
+        ..intent_of(payment.maps(2).write(), "svc:payout")
+    });
+    let verdict = Case::new(&policy).decide_with(&payment.keys, &intent, &[]);
+    assert!(matches!(verdict, Verdict::Approved(approved) if approved.path() == [3]));
+}
+
+#[test]
+fn a_delay_that_cannot_be_served_names_its_rule_and_who_can_help() {
+    let hasty = rule("slow", "delay = \"2h\"") + &rule("hasty", "expires = \"1h\"");
+    for (rules, remedy) in [
+        (rule("slow", "delay = \"24h\""), "submit a request"),
+        (hasty, "no request can pass"),
+    ] {
+        let Verdict::Denied(denial) = decide(&rules) else {
+            panic!("{rules}")
+        };
+        assert!(!denial.may_pass_later());
+        assert_eq!(denial.reasons[0].code.to_string(), "expired");
+        let said = denial.reasons[0].to_string();
+        assert!(said.contains(&format!("(rule slow); {remedy}")), "{said}");
+    }
+}
+
+#[test]
+fn of_rules_that_ask_as_much_the_first_is_named() {
+    let rules = ["a", "b"].map(|id| rule(id, r#"require = [{ group = "treasury", min = 2 }]"#));
+    let said = sentences(&decide(&rules.concat()));
+    assert!(said[0].contains("(rule a)"), "{said:?}");
+}
