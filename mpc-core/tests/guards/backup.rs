@@ -1,6 +1,8 @@
-//! The sealed keys of a node, and the parts of a recovery key.
+//! The sealed keys of a node, the parts of a recovery key, the size of a backup.
 
-use quorate_core::backup::{BackupError, NodeKeys, RecoveryPart, open_node_keys, split};
+use quorate_core::backup::{
+    Backup, BackupError, MAX_BACKUP, NodeKeys, RecoveryPart, open_node_keys, split,
+};
 use quorate_core::codec::{DecodeError, Problem};
 use quorate_core::group::{Point, Ristretto255};
 use quorate_core::id::Params;
@@ -65,4 +67,11 @@ fn a_part_tells_its_threshold_which_is_at_least_two() {
         threshold(&bytes),
         Err(DecodeError::new("threshold", Problem::Unknown))
     );
+}
+
+#[test]
+fn the_longest_backup_opens_the_second_half_of_every_row() {
+    let mut bytes = vec![0xFF; MAX_BACKUP];
+    bytes[0] = 1;
+    assert_eq!(Backup::decode(&bytes).unwrap().encode(), bytes);
 }

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_core::frost::robust::Coordinator;
+use quorate_core::frost::suite::{Ed25519Sha512, Suite};
 use quorate_core::frost::{self, Package, Pool, SignatureShare, wire};
+use quorate_core::group::Scalar;
 use quorate_core::hd::{DerivationPath, MAX_DEPTH};
-use quorate_core::id::{Attempt, Epoch, Purpose, RequestId};
+use quorate_core::id::{Attempt, Epoch, MAX_PARTIES, Purpose, RequestId};
 use quorate_core::{Strength, verify};
 
 use crate::frost::committee::{Committee, index, request, rng};
@@ -97,4 +99,15 @@ fn a_pool_serves_a_refreshed_key() {
         b"m",
         &bytes
     ));
+}
+
+#[test]
+fn a_suite_has_the_inverse_of_every_distance_between_two_indices() {
+    let inverses = Ed25519Sha512::small_inverses();
+    for distance in 1..MAX_PARTIES {
+        assert_eq!(
+            inverses[usize::from(distance)] * Scalar::from_u64(distance.into()),
+            Scalar::one()
+        );
+    }
 }

@@ -395,3 +395,8 @@ fn a_place_on_the_allow_list_takes_only_the_assets_listed_for_it() {
     let token = submit(intent_of(token_message(60, 1, 1), "svc:payout"));
     assert_eq!(denied(&case.decide(&token, &[])), [Code::NoRule]);
 }
+
+#[test]
+fn a_share_of_a_limit_may_be_all_of_it() {
+    assert_eq!(Fraction::new(1, 1), Some(Fraction::WHOLE));
+}
