@@ -2,6 +2,7 @@
 
 mod accusations;
 mod blame;
+mod copies;
 mod derivation;
 mod edges;
 mod fused;

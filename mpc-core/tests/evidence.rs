@@ -178,6 +178,41 @@ fn honest_messages_are_evidence_of_nothing() {
     }
 }
 
+/// Other purposes, and each byte of threshold, attempt, request and members changed.
+#[test]
+fn no_made_up_terms_convict_an_honest_dealer() {
+    let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 19);
+    let genuine = context(&simulator, 19).split_off(4);
+    let sent = sent(&mut simulator);
+    let [first, second, third] = rounds(&simulator, &sent);
+    let counted =
+        |bytes: &[u8]| [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat();
+    let rest = genuine
+        .strip_prefix(counted(b"ed25519").as_slice())
+        .unwrap();
+    let purposes =
+        ["bip340", "ecdsa", "ecdsa-raw"].map(|name| [&counted(name.as_bytes()), rest].concat());
+    let changed = (0..genuine.len()).map(|at| {
+        let mut terms = genuine.clone();
+        terms[at] ^= 1;
+        terms
+    });
+    let shown = [
+        first[..1].to_vec(),
+        [&first, &second[..1]].concat(),
+        [&first, &second, &third[..1]].concat(),
+    ];
+    for terms in changed.chain(purposes) {
+        for (claim, messages) in
+            (1..=5).flat_map(|claim| shown.iter().map(move |list| (claim, list)))
+        {
+            let bytes = claimed(claim, &counted(&terms), messages);
+            let verdict = evidence::verify(&simulator.committee.roster, &bytes);
+            assert!(verdict.is_err(), "claim {claim}, {terms:?}: {verdict:?}");
+        }
+    }
+}
+
 #[test]
 fn a50_a_second_version_of_round_1_convicts_nobody_who_saw_the_first() {
     // Party 3 signs another receiving key with the nonce it had sent: the name of the session stays, the transcript does not.

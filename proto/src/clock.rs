@@ -185,6 +185,12 @@ pub enum ClockFault {
     /// The system gave no usable time.
     #[error("the system clock cannot be read, or stands before 1970")]
     Unreadable,
+    /// The device that is to tell of snapshots does not.
+    #[error("snapshots.vmclock gives no generation counter: {0}")]
+    Vmclock(std::io::ErrorKind),
+    /// The log that is to tell of snapshots does not.
+    #[error("snapshots.kernel_log cannot be read: {0}")]
+    KernelLog(std::io::ErrorKind),
     /// A test has not said how far the clocks are to be ahead.
     #[cfg(debug_assertions)]
     #[error("QUORATE_CLOCK_AHEAD: {0}")]

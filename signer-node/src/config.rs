@@ -88,6 +88,20 @@ pub struct LinkTimes {
     pub heartbeat_ms: u64,
 }
 
+/// How a node finds out that its memory was resumed from a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Snapshots {
+    /// How many other nodes must confirm every use of a nonce; with 0 they are asked after a pause only, and need not answer.
+    pub confirmations: u16,
+    /// How long their answers are waited for, in milliseconds.
+    pub patience_ms: u64,
+    /// The device with the hypervisor's generation counter.
+    pub vmclock: Option<PathBuf>,
+    /// The device with the kernel's log, which tells of a new VM generation id.
+    pub kernel_log: Option<PathBuf>,
+}
+
 /// A validated `node.toml`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -118,6 +132,19 @@ pub struct Config {
     pub clock: ClockLimits,
     /// Connection timing.
     pub link: LinkTimes,
+    /// Signs of a resumed memory.
+    pub snapshots: Snapshots,
+}
+
+impl Default for Snapshots {
+    fn default() -> Self {
+        Self {
+            confirmations: 0,
+            patience_ms: 300,
+            vmclock: None,
+            kernel_log: None,
+        }
+    }
 }
 
 impl Default for Limits {
@@ -241,6 +268,7 @@ impl Config {
         let limits = Self::read_limits(reader);
         let clock = Self::read_clock(reader);
         let link = Self::read_link(reader);
+        let snapshots = Self::read_snapshots(reader, base);
         schema?;
         let secret = secret?;
         Some(Self {
@@ -264,6 +292,7 @@ impl Config {
             limits: limits?,
             clock: clock?,
             link: link?,
+            snapshots: snapshots?,
         })
     }
 
@@ -349,6 +378,23 @@ impl Config {
             );
         }
         Some(times)
+    }
+
+    fn read_snapshots(reader: &mut Reader<'_>, base: &Path) -> Option<Snapshots> {
+        let (table, default) = ("snapshots", Snapshots::default());
+        let confirmations = Some(default.confirmations.into());
+        let confirmations = reader.integer(table, "confirmations", confirmations, 0, 31);
+        let patience = reader.duration(table, "patience", default.patience_ms, 10, 600_000);
+        let [vmclock, kernel_log] = ["vmclock", "kernel_log"].map(|key| {
+            let text = reader.text(table, key, Some(""))?;
+            Some((!text.is_empty()).then(|| base.join(text)))
+        });
+        Some(Snapshots {
+            confirmations: u16::try_from(confirmations?).ok()?,
+            patience_ms: patience?,
+            vmclock: vmclock?,
+            kernel_log: kernel_log?,
+        })
     }
 
     fn check_files(&self, problems: &mut Vec<Problem>) {

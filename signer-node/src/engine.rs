@@ -17,6 +17,7 @@ pub mod export;
 mod freeze;
 mod handing_on;
 pub mod host;
+mod image;
 mod inherit;
 mod intents;
 mod keepers;
@@ -87,7 +88,7 @@ pub(crate) struct Who {
 /// What changes.
 pub(crate) struct State {
     clock: Clock,
-    step: clock::Step,
+    image: image::Image,
     policies: authority::Authority,
     heard: handing_on::Heard,
     copying: names::Copying,
@@ -293,6 +294,7 @@ impl Engine {
         let pending = {
             let mut state = self.state();
             let now = self.now(&mut state)?;
+            self.leave_note(&mut state);
             state.intents.expire(now.certain_ms);
             state.ledger.compact(now.certain_ms, now.witnessed_ms);
             self.commit(

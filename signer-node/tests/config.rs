@@ -37,6 +37,7 @@ fn the_shipped_example_equals_the_defaults() {
         (config.limits, config.clock, config.link)
     );
     assert_eq!((minimal.store, minimal.log), (config.store, config.log));
+    assert_eq!(minimal.snapshots, config.snapshots);
     assert_eq!(minimal.tls.key, Path::new("/abs/tls.key"));
     assert_eq!(minimal.unlock.path(), Path::new("/etc/q/pass"));
 }

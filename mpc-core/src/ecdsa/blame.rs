@@ -38,7 +38,7 @@ use crate::id::{NodeId, SessionId};
 use crate::proof::{Context, EqualityProof, EqualityStatement};
 use crate::roster::Roster;
 use crate::transcript::{self, Tag};
-use crate::{Abort, Error, Fault, Misuse, Strength};
+use crate::{Abort, Error, Fault, Misuse};
 use message::{Explanation, Factor};
 
 type Statement = EqualityStatement<Secp256k1, 3>;
@@ -81,17 +81,15 @@ pub fn blame(
             continue;
         }
         if let Err(fault) = case.check(&envelope) {
-            let strength = match fault {
-                // A judge has to know the key to see that.
-                Fault::ExplanationMismatch => Strength::Local,
-                _ => Strength::Transferable,
-            };
-            let evidence = (strength == Strength::Transferable).then(|| case.evidence(&envelope));
-            verdict.guilty.push(Abort {
-                fault,
-                culprits: vec![(from, strength)],
-                evidence,
-            });
+            // That other facts were explained is seen only by whoever knows the key, and no judge does.
+            let evidence = case.evidence(&envelope);
+            let messages = evidence.opened(|bytes| Envelope::open(roster, bytes))?;
+            verdict
+                .guilty
+                .push(match judge(evidence.context(), &messages) {
+                    Ok(_) => Abort::proven(from, fault, evidence),
+                    Err(_) => Abort::local(from, fault),
+                });
         }
     }
     if verdict.guilty.is_empty() && verdict.unexplained.is_empty() {

@@ -11,7 +11,7 @@ use crate::id::{NodeId, PairId, PoolId, SessionId};
 use crate::pair::vole::{ReceiverOutput, SenderOutput};
 
 /// What a node keeps of one run of preprocessing. Good for one signature, whatever comes of it. Secret; wiped when dropped; has no
-/// encoding, so that neither a disk nor a backup can bring it back.
+/// encoding, so that neither a disk nor a backup can bring it back. A copy of the memory can, and two uses give the key away (specification, 9.7).
 pub struct PoolEntry {
     /// What the signers named the run.
     pub(super) pool: PoolId,

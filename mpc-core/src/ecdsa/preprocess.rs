@@ -211,6 +211,23 @@ impl Preprocessing {
         ))
     }
 
+    /// Draws the factors anew of every multiplication that has not been sent. Nothing commits to them before, so no peer can tell.
+    ///
+    /// # Security
+    /// Call it before each message is handled wherever this memory may be resumed twice: three multiplications with the same factors give
+    /// them away, and with them the key share that they hide later. The nonce is committed to and stays (specification, 9.7).
+    pub fn redraw(&mut self, rng: &mut impl CryptoRng) {
+        if let Phase::Running(own) = &mut self.phase {
+            for factors in own
+                .peers
+                .values_mut()
+                .filter_map(|drawn| drawn.factors.as_mut())
+            {
+                *factors = vole::Factors::random(rng);
+            }
+        }
+    }
+
     /// The name of the run before anybody has contributed: what the replay cache holds.
     #[must_use]
     pub const fn first_name(&self) -> SessionId {

@@ -13,8 +13,8 @@ use crate::keys::KeyShare;
 /// Unused nonces in memory, so that round one can be over before a request arrives.
 ///
 /// # Security
-/// Whatever is taken is gone; what is not taken dies with the process. There is no way to write a pool down, because a restored
-/// copy would use nonces a second time.
+/// Whatever is taken is gone. There is no way to write a pool down, because a restored copy would use nonces a second time. A snapshot
+/// of the process's memory is such a copy: [`Self::clear`] the pool on any sign of one (specification, 9.7).
 #[derive(Default)]
 pub struct Pool(BTreeMap<Vec<u8>, Nonces>);
 

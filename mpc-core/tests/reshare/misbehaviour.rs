@@ -193,6 +193,33 @@ fn an_equivocating_dealer_is_convicted_by_its_two_messages() {
     world.assert_whole();
 }
 
+/// Each 32 bytes of both rounds, off by a bit and undecodable. Nobody waits for a deadline.
+#[test]
+fn a_dealer_that_cheats_one_member_alone_is_named_by_all() {
+    let mut world = World::new(Purpose::Ed25519, 2, 3, 4);
+    let request = world.request(&DEALERS, &MEMBERS, 2, 0);
+    let (cheat, victim) = (world.id(2), world.id(3));
+    let changes: [fn(&mut [u8]); 2] = [|field| field[0] ^= 1, |field| field.fill(0xFF)];
+    for (kind, fields) in [(Kind::ReshareRound1, 3), (Kind::ReshareRound2, 14)] {
+        for (field, change) in (0..fields).flat_map(|field| changes.map(|change| (field, change))) {
+            println!("{kind}, field {field}");
+            let mut stage = world.start(&request);
+            stage.run_with(|mut flight| {
+                if (flight.from, flight.to) == (cheat, victim) {
+                    flight.bytes = reseal(&world, &flight.bytes, |header, body| {
+                        if (header.from, header.kind) == (cheat, kind) {
+                            assert_eq!(body.len(), 32 * fields);
+                            change(&mut body[32 * field..][..32]);
+                        }
+                    });
+                }
+                vec![flight]
+            });
+            assert_convicted(&world, &stage, 2, |_| true);
+        }
+    }
+}
+
 #[test]
 fn a68_a_member_that_keeps_its_signature_back_only_delays() {
     let mut world = World::new(Purpose::Ed25519, 2, 3, 4);

@@ -7,7 +7,7 @@ use mpc_core::id::NodeId;
 use proto::v1::{ClockState, FailureCode};
 
 use super::{Engine, OpenError, State, backup, host};
-use crate::clock::{Clock, ClockFault, Now, Reading, SettleFault, Settlement, Witnesses};
+use crate::clock::{Clock, Now, Reading, SettleFault, Settlement, Witnesses};
 use crate::config::Config;
 use crate::failure::Refusal;
 use crate::seal::{Owner, Secret};
@@ -35,48 +35,7 @@ pub fn look(config: &Config, reading: Reading) -> Result<(NodeId, Clock), OpenEr
     Ok((node, clock))
 }
 
-/// How much the wall clock may gain on the boot clock between two looks, in milliseconds: it is set by small steps, and reading both takes time.
-const GAIN_MS: u64 = 2_000;
-
-/// Whether the two clocks of a machine keep step. The memory of a virtual machine can be resumed from a copy, and more than once: it goes on where
-/// the copy was made, with every nonce that has been used since, and its wall clock gains that time as soon as it is set.
-#[derive(Debug, Default)]
-pub(super) struct Step {
-    /// How far the wall clock was ahead of the boot clock, milliseconds.
-    ahead_ms: Option<u64>,
-    losses: u64,
-}
-
-impl Step {
-    /// How often the clocks have lost step. A nonce that was taken before the last time is not used.
-    pub(super) const fn losses(&self) -> u64 {
-        self.losses
-    }
-
-    /// Looks at both clocks; true if the wall clock has gained since the last look.
-    fn is_lost(&mut self, reading: &Reading) -> bool {
-        let ahead_ms = reading.wall_ms.saturating_sub(reading.boot_ms);
-        let before_ms = self.ahead_ms.replace(ahead_ms);
-        let lost = before_ms.is_some_and(|before_ms| ahead_ms.saturating_sub(before_ms) > GAIN_MS);
-        self.losses = self.losses.saturating_add(lost.into());
-        lost
-    }
-}
-
 impl Engine {
-    /// Reads the clocks. Whoever makes or uses a nonce does so first: those that another life of this memory may have used are dropped here.
-    pub(super) fn read_clocks(&self, state: &mut State) -> Result<Reading, ClockFault> {
-        let reading = (self.0.time)()?;
-        if state.step.is_lost(&reading) {
-            tracing::warn!(
-                "the wall clock has gained on the boot clock: all nonces and pool entries are dropped, in case this memory is a copy"
-            );
-            state.keys.values().for_each(|key| key.forget_nonces());
-            self.pools().forget_all();
-        }
-        Ok(reading)
-    }
-
     /// The time, where it is believed.
     pub(super) fn now(&self, state: &mut State) -> Result<Now, Refusal> {
         let waited = state.clock.wait().is_some();

@@ -530,6 +530,7 @@ impl Engine {
                 }
                 return;
             }
+            Some(&super::image::NOTES) => return self.on_note(from, message),
             Some(&VERSIONS) => return self.on_versions(from, message),
             kind => {
                 tracing::debug!(peer = %from, ?kind, "a message of a kind that this build does not know was dropped");

@@ -14,6 +14,7 @@ use rand_core::UnwrapErr;
 use tonic::codegen::Bytes;
 
 use super::Engine;
+use super::image::Asked;
 use super::keys::Key;
 use super::pools::Waiting;
 use super::sign::Evidence;
@@ -29,7 +30,8 @@ struct Burnt {
     approved: Box<Approved>,
     key: Arc<Key>,
     pairs: BTreeMap<NodeId, PairId>,
-    /// How often the clocks had lost step by then.
+    asked: Asked,
+    /// How often all nonces had been dropped by then.
     losses: u64,
 }
 
@@ -41,6 +43,7 @@ impl Engine {
         self.announce_pools();
         let receipt = receipt?;
         self.state().spent.remove(name.as_bytes());
+        self.confirmed(burnt.asked).await?;
         self.still_allowed(&burnt.approved, &burnt.key, burnt.losses)?;
         let intent = *burnt.approved.digest();
         let since_ms = self.boot_ms()?;
@@ -113,9 +116,11 @@ impl Engine {
         let spend = spend(&who.identity, (&judged.approved, call.task), entry, share)?;
         let digest = opening_digest(&name, &request);
         let burn = vec![spend.burn()];
-        let losses = state.step.losses();
+        let losses = state.image.losses();
+        let asked = self.ask(&mut state, &[&digest])?;
         let (approved, pending) = self.book(&mut state, judged, Some(digest), None, burn);
         Ok(Burnt {
+            asked,
             losses,
             spend,
             pending,
@@ -128,7 +133,7 @@ impl Engine {
     pub(super) async fn ecdsa_finish(&self, call: &EcdsaFinish) -> Result<EcdsaRound2, Refusal> {
         let name = SessionId::from_bytes(array("entry", &call.entry).map_err(Refusal::malformed)?);
         let openings: Vec<Vec<u8>> = call.round1.iter().map(|bytes| bytes.to_vec()).collect();
-        let waiting = self.take_waiting(&name)?;
+        let waiting = self.take_waiting(&name, &openings).await?;
         let who = &self.0.who;
         let response = waiting
             .opened
@@ -199,11 +204,20 @@ impl Engine {
     }
 
     /// Takes what waits for its second round, if it may still be answered. It is gone afterwards either way.
-    fn take_waiting(&self, name: &SessionId) -> Result<Waiting, Refusal> {
+    async fn take_waiting(
+        &self,
+        name: &SessionId,
+        openings: &[Vec<u8>],
+    ) -> Result<Waiting, Refusal> {
         let waiting = self
             .pools()
             .take_opened(name)
             .ok_or_else(|| Refusal::stale("no signature waits for its second round there"))?;
+        // Two responses to different openings give as much away as two for different requests.
+        let mut about = vec![name.as_bytes().as_slice()];
+        about.extend(openings.iter().map(Vec::as_slice));
+        let asked = self.ask(&mut self.state(), &about)?;
+        self.confirmed(asked).await?;
         self.still_allowed(&waiting.approved, &waiting.key, waiting.losses)?;
         if self.state().intents.withdrawn(waiting.approved.digest()) {
             return Err(Refusal::denied("the request was withdrawn"));

@@ -98,7 +98,7 @@ impl Engine {
         let mark = clock.mark();
         let state = State {
             clock,
-            step: super::clock::Step::default(),
+            image: super::image::Image::new(&config.snapshots)?,
             policies: super::authority::Authority::new(who.cluster.clone()),
             heard: super::handing_on::Heard::default(),
             copying: super::names::Copying::default(),

@@ -86,7 +86,7 @@ pub(super) struct Waiting {
     pub(super) key: Arc<Key>,
     pub(super) pairs: BTreeMap<NodeId, PairId>,
     pub(super) since_ms: u64,
-    /// How often the clocks had lost step when its entry was taken.
+    /// How often all nonces had been dropped when its entry was taken.
     pub(super) losses: u64,
 }
 
@@ -118,14 +118,21 @@ pub(super) struct Pools {
 }
 
 impl Pools {
-    /// Drops everything that depends on a peer.
-    pub(super) fn forget_peer(&mut self, peer: &NodeId) {
+    /// Drops what would only take up room after a peer has dropped its nonces. Runs that the peer has started may be new ones.
+    pub(super) fn forget_halves(&mut self, peer: &NodeId) {
         for (set, pool) in &mut self.pools {
             if set.contains(peer) && !pool.entries.is_empty() {
                 pool.entries.clear();
                 self.changed.insert(set.clone());
             }
         }
+        self.runs
+            .retain(|_, run| !(run.own && run.signers.contains(peer)));
+    }
+
+    /// Drops everything that depends on a peer.
+    pub(super) fn forget_peer(&mut self, peer: &NodeId) {
+        self.forget_halves(peer);
         self.runs.retain(|_, run| !run.signers.contains(peer));
         self.early.retain(|(from, _)| from != peer);
         self.opened
@@ -486,17 +493,21 @@ impl Engine {
 
     /// Starts what the pools lack and drops what is too old. Call it a few times a second, inside the runtime of the node.
     pub fn fill_pools(&self) {
-        let (committees, reading) = {
+        let (committees, has_keys, reading) = {
             let mut state = self.state();
-            (committees(&state), self.read_clocks(&mut state))
+            let has_keys = !state.keys.is_empty();
+            (committees(&state), has_keys, self.read_clocks(&mut state))
         };
         let Ok(now_ms) = reading.map(|reading| reading.boot_ms) else {
             return;
         };
+        // Nonces of every kind need the sessions: peers are asked in them whether this node is a copy.
+        if has_keys {
+            self.redial();
+        }
         if committees.is_empty() {
             return;
         }
-        self.redial();
         let who = &self.0.who;
         let mut all: BTreeSet<BTreeSet<NodeId>> = committees
             .iter()

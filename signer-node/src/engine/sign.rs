@@ -23,6 +23,7 @@ use proto::v1::{self, FailureCode, Share, Sign};
 use tonic::codegen::Bytes;
 
 use super::announce;
+use super::image::Asked;
 use super::intents::{Record, Seen};
 use super::keys::Key;
 use super::ledger::{Entry, Keeping, Role, Row, Vouched};
@@ -47,7 +48,8 @@ struct Ready {
     attempt: Attempt,
     task: u32,
     pending: Pending,
-    /// How often the clocks had lost step by then.
+    asked: Asked,
+    /// How often all nonces had been dropped by then.
     losses: u64,
 }
 
@@ -81,6 +83,7 @@ impl Engine {
     pub(super) async fn sign(&self, call: &Sign) -> Result<Share, Refusal> {
         let ready = self.decide(call)?;
         let receipt = ready.pending.durable().await?;
+        self.confirmed(ready.asked).await?;
         self.still_allowed(&ready.approved, &ready.key, ready.losses)?;
         let who = &self.0.who;
         let (key, package) = (&ready.key, &ready.package);
@@ -113,8 +116,8 @@ impl Engine {
     /// was answered during the wait is not followed by a share.
     ///
     /// # Errors
-    /// `Frozen`, `Denied` for a request that has expired, `Stale` if another policy is in force, another sharing is active or the clocks have
-    /// lost step more often than `losses` says. The debit stays.
+    /// `Frozen`, `Denied` for a request that has expired, `Stale` if another policy is in force, another sharing is active or all nonces were
+    /// dropped more often than `losses` says. The debit stays.
     pub(super) fn still_allowed(
         &self,
         approved: &Approved,
@@ -123,9 +126,9 @@ impl Engine {
     ) -> Result<(), Refusal> {
         let mut state = self.state();
         let now = self.now(&mut state)?;
-        if state.step.losses() != losses {
+        if state.image.losses() != losses {
             return Err(Refusal::stale(
-                "the clocks lost step meanwhile, and all nonces were dropped",
+                "all nonces were dropped meanwhile, in case this node is a copy",
             ));
         }
         if state.policies.frozen(now) {
@@ -189,9 +192,11 @@ impl Engine {
         let nonces = own.ok_or_else(|| {
             Refusal::stale("this node no longer has the nonces of its commitment")
         })?;
-        let losses = state.step.losses();
+        let losses = state.image.losses();
+        let asked = self.ask(&mut state, &[&digest])?;
         let (approved, pending) = self.book(&mut state, judged, Some(digest), None, Vec::new());
         Ok(Ready {
+            asked,
             losses,
             approved,
             nonces,

@@ -81,6 +81,7 @@ pub(super) struct Tunnels {
     me: NodeId,
     identity: TunnelIdentity,
     peers: BTreeMap<NodeId, Peer>,
+    breaks: u64,
 }
 
 impl Tunnels {
@@ -102,6 +103,7 @@ impl Tunnels {
             me,
             identity,
             peers: peers.collect(),
+            breaks: 0,
         }
     }
 
@@ -110,6 +112,22 @@ impl Tunnels {
         for peer in self.peers.values_mut() {
             peer.live.take_if(|live| live.link == link);
         }
+        self.breaks = self.breaks.wrapping_add(1);
+        self.call(up)
+    }
+
+    /// Forgets every session.
+    pub(super) fn forget_all(&mut self) {
+        self.peers.values_mut().for_each(|peer| peer.live = None);
+    }
+
+    /// How often a link has ended or begun.
+    pub(super) const fn breaks(&self) -> u64 {
+        self.breaks
+    }
+
+    /// Asks the dialling peers without a session to start one.
+    pub(super) fn call(&self, up: &[u32]) -> Vec<Piece> {
         let waiting = self.peers.iter();
         let waiting = waiting.filter(|(_, peer)| !peer.dials && peer.live.is_none());
         waiting

@@ -7,6 +7,7 @@
 //! | 3 | this start of the node, and its setup with the other | `pools/wire.rs` |
 //! | 4 | what people have decided | `handing_on.rs` |
 //! | 5 | `u32be` lowest, `u32be` highest version that the node speaks | here |
+//! | 6 | a note by which a copy of a node is known, or its answer | `image/wire.rs` |
 //!
 //! Another first byte is a message of a later build: it is dropped, and nothing follows from it. A byte never gets another meaning, and
 //! what follows 5 stays as it is, so that every build can read it.
@@ -55,6 +56,7 @@ impl Engine {
             return;
         };
         self.tunnels().note_versions(&from, theirs);
+        self.repeat_notes(&from);
         if let Err(apart) = Versions::OURS.common(theirs) {
             let older = apart.older("this node", "the other node");
             tracing::warn!(peer = %from, reason = %apart, "two nodes cannot work together: upgrade {older}");

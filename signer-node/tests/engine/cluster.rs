@@ -268,6 +268,8 @@ impl Cluster {
 
     /// Takes a node into service, with what a coordinator does for it: passes tunnel frames on.
     fn run(&self, node: usize, engine: Engine) {
+        // The node dials at once, and the answer has to find it.
+        let mut nodes = self.switch.lock().unwrap();
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -344,7 +346,7 @@ impl Cluster {
             runtime: runtime.handle().clone(),
             stop: Arc::new(Mutex::new(Some(runtime))),
         };
-        self.switch.lock().unwrap()[node] = Some(running);
+        nodes[node] = Some(running);
     }
 
     pub(crate) async fn restart(&mut self, node: usize) {
@@ -388,6 +390,11 @@ impl Cluster {
         };
         self.run(node, engine);
         Ok(())
+    }
+
+    /// Lets nodes learn nothing from each other, for tests of what one of them is told.
+    pub(crate) fn keep_apart(&self) {
+        *self.relay.lock().unwrap() = Box::new(|_| Vec::new());
     }
 
     pub(crate) fn advance(&self, ms: u64) {

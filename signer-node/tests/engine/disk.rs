@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use policy::intent::SignedIntent;
 use proto::v1::{FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
 
 use crate::cluster::*;
@@ -18,6 +19,7 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
         return;
     }
     let mut cluster = Cluster::ready_in(tempfile::tempdir_in(place.path()).unwrap()).await;
+    cluster.keep_apart();
     let policy = cluster.document(&[WALLET_RULES]);
     let signed = cluster.pay(SOL / 10, 1);
     let approval = [cluster.approve(&signed, &policy, "alice")];
@@ -71,4 +73,34 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
         .arg(place.path())
         .status()
         .unwrap();
+}
+
+#[tokio::test]
+async fn a96_no_refused_write_frees_the_name_of_a_request_that_is_signed() {
+    let mut cluster = Cluster::ready().await;
+    let policy = cluster.document(&[WALLET_RULES]);
+    let first = cluster.pay(SOL / 10, 1);
+    let approval = [cluster.approve(&first, &policy, "alice")];
+    cluster.forbid(0, "meta", "1");
+    assert!(cluster.sign(&[0, 1], &first, &approval).await.is_err());
+    cluster.allow(0);
+    cluster.sign(&[0, 1], &first, &approval).await.unwrap();
+    cluster.forbid(0, "meta", "1");
+    assert!(cluster.announce(0, &first).await.is_err());
+    cluster.allow(0);
+
+    let mut second = cluster.intent("hot", place(9), SOL / 10, 2);
+    second
+        .idempotency_key
+        .clone_from(&first.intent().idempotency_key);
+    let second = SignedIntent::sign(second, &key("svc:payout")).unwrap();
+    let approval = [cluster.approve(&second, &policy, "alice")];
+    for _ in 0..2 {
+        let request = cluster.request(&[0, 2], &second, &approval).await;
+        assert_eq!(
+            code(cluster.share(0, &request).await),
+            FailureCode::Conflict
+        );
+        cluster.restart(0).await;
+    }
 }

@@ -19,6 +19,7 @@ use proto::convert::wallet_keys::PackageKeys;
 use proto::v1::{self, Failure, coordinator_frame::Body as Call, node_frame::Body as Answer};
 
 mod blame;
+mod decoy;
 mod hostile;
 mod renew;
 

@@ -29,6 +29,7 @@ fn version(cluster: &Cluster, node: usize) -> u64 {
 /// A cluster whose third node missed a tightening a month ago, and what people signed then.
 async fn behind() -> (Cluster, v1::InstallPolicy) {
     let mut cluster = Cluster::ready().await;
+    cluster.keep_apart();
     let one = cluster.document(&[WALLET_RULES]);
     let tighter = WALLET_RULES.replace("\"3000000000\"", "\"1000000000\"");
     let two = cluster.document_version(2, Some(&one), &[&tighter]);
@@ -95,6 +96,8 @@ async fn until(cluster: &Cluster, mut done: impl FnMut(&Cluster) -> bool) -> boo
 #[tokio::test]
 async fn nodes_tell_each_other_in_their_own_sessions() {
     let (mut cluster, _) = behind().await;
+    *cluster.relay.lock().unwrap() = Box::new(|piece| vec![piece]);
+    cluster.restart(2).await;
     assert!(until(&cluster, |cluster| version(cluster, 2) == 2).await);
     // A freeze that one node alone was given, and its end, of which the one that slept has never heard.
     let frozen =
@@ -110,8 +113,8 @@ async fn nodes_tell_each_other_in_their_own_sessions() {
         cluster.call(node, resume).await.unwrap();
     }
     cluster.advance(30 * DAY);
+    assert!(cluster.open(2).unwrap().status().freeze.unwrap().frozen);
     cluster.start(2).await.unwrap();
-    assert!(frozen(&cluster, 2));
     assert!(
         until(&cluster, |cluster| !frozen(cluster, 1)
             && !frozen(cluster, 2))
@@ -204,6 +207,7 @@ async fn an_operator_hands_in_what_the_coordinator_keeps_back() {
 #[tokio::test]
 async fn kept_records_count_after_restored_nodes_have_said_that_they_know_nothing() {
     let mut cluster = Cluster::ready().await;
+    cluster.keep_apart();
     let of_two = async |cluster: &Cluster| {
         let mut both = records(cluster, 0).await;
         both.testimonies

@@ -180,6 +180,7 @@ async fn a96_an_idempotency_key_counts_though_nothing_was_announced() {
 #[tokio::test]
 async fn one_person_stops_everything_and_a_quorum_resumes_it() {
     let mut cluster = Cluster::ready().await;
+    cluster.keep_apart();
     let policy = cluster.document(&[WALLET_RULES]);
     let signed = cluster.pay(SOL / 10, 1);
     let approval = cluster.approve(&signed, &policy, "alice");

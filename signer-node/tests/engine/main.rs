@@ -18,4 +18,5 @@ mod names;
 mod reshare;
 mod restore;
 mod secrets;
+mod snapshots;
 mod versions;

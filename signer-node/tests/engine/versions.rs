@@ -110,7 +110,7 @@ async fn a62_what_a_node_of_a_later_build_says_is_dropped_and_the_session_goes_o
     peer.says = vec![
         vec![0],
         vec![],
-        vec![6; 100],
+        vec![7; 100],
         vec![255; 70_000],
         peer.next_version(&order),
         // Versions 2 to 9.

@@ -9,7 +9,7 @@ use mpc_core::ecdsa::{PoolEntry, Preprocessing, Setup};
 use mpc_core::envelope::{Envelope, Kind as Message, Recipient as To};
 use mpc_core::id::{NodeId, PairId, PoolId};
 use mpc_core::session::{Effects, Inbound, Outbound, Ready, Recipient, Session as _, Step};
-use rand_core::UnwrapErr;
+use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 
 use super::super::checks::{Check, check_label};
@@ -45,6 +45,8 @@ struct Task {
     commits: BTreeMap<NodeId, Vec<u8>>,
     /// Checks that are written down.
     checks: Vec<Label>,
+    /// Over all messages that have come.
+    heard: Sha256,
 }
 
 impl Engine {
@@ -118,10 +120,15 @@ impl Engine {
         inbox: mpsc::Receiver<Inbound>,
     ) -> Result<(), Refusal> {
         let signers = setup.signers.clone();
-        let now_ms = self.boot_ms()?;
-        let rng = &mut UnwrapErr(getrandom::SysRng);
+        let (now_ms, mut coins) = {
+            let mut state = self.state();
+            let now_ms = self.read_clocks(&mut state)?.boot_ms;
+            let set = mask(&self.0.who.roster, &signers).to_be_bytes();
+            (now_ms, self.coins(&mut state, &[b"run", &pool, &set])?)
+        };
         let identity = Arc::clone(&self.0.who.identity);
-        let started = Preprocessing::start(setup, identity, rng, now_ms, TIMEOUT_MS);
+        let started = Preprocessing::start(setup, identity, &mut coins, now_ms, TIMEOUT_MS);
+        drop(coins);
         let (session, step) = started.map_err(Refusal::internal)?;
         let mut task = Task {
             pool,
@@ -131,6 +138,7 @@ impl Engine {
             inbox,
             commits: BTreeMap::new(),
             checks: Vec::new(),
+            heard: Sha256::new(),
         };
         let outcome = self.converse(&mut task, step).await;
         let erase: Vec<Change> = task
@@ -188,6 +196,7 @@ impl Engine {
                     if !self.write_check(task, &input).await? {
                         continue;
                     }
+                    self.bind(task).await.map_err(End::Refused)?;
                     task.session.handle(input, now_ms)
                 }
                 None => task.session.tick(now_ms),
@@ -204,6 +213,26 @@ impl Engine {
                 return Ok(entry);
             }
         }
+    }
+
+    /// Binds what a run does next to all that it has heard: a copy of this memory may hear something else.
+    async fn bind(&self, task: &mut Task) -> Result<(), Refusal> {
+        let heard = task.heard.clone().finalize();
+        let about = [b"heard".as_slice(), &task.pool, &heard];
+        let (mut coins, asked) = {
+            let mut state = self.state();
+            self.read_clocks(&mut state)?;
+            (
+                self.coins(&mut state, &about)?,
+                self.ask_if_needed(&mut state, &about)?,
+            )
+        };
+        task.session.redraw(&mut coins);
+        self.confirmed(asked).await?;
+        if task.inbox.is_closed() {
+            return Err(Refusal::stale("the run was dropped meanwhile"));
+        }
+        Ok(())
     }
 
     /// Writes down what is about to be checked, so that a crash in the middle of the check is no way around the ban. False for
@@ -224,6 +253,7 @@ impl Engine {
         if place.from != input.from || to.is_some_and(|to| !of_run || place.to != to) {
             return Ok(false);
         }
+        task.heard.update(envelope.digest());
         match envelope.header().kind {
             Message::EcdsaCommit => {
                 task.commits

@@ -69,7 +69,7 @@ impl Cluster {
     }
 
     /// The bytes of a node's half of its setup with a peer.
-    fn pair_bytes(&self, node: usize, peer: usize) -> Zeroizing<Vec<u8>> {
+    pub(super) fn pair_bytes(&self, node: usize, peer: usize) -> Zeroizing<Vec<u8>> {
         let (contents, vault) = self.steal(node);
         let label = Label::new(Kind::Pair, *self.id(peer).as_bytes(), 1, 0);
         vault
