@@ -1,0 +1,89 @@
+//! What `drive` needs of a node: channels to the others, and a disk.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use quorate_core::id::NodeId;
+use quorate_core::session::{Inbound, Outbound, Recipient, Write};
+use quorate_core::{Store, Transport, transcript};
+use tokio::fs::File;
+use tokio::io::AsyncWriteExt as _;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::{Instant, timeout};
+
+/// Between machines these would be connections with mutual TLS, and `from` would be what the certificate says.
+pub(crate) struct Channels {
+    me: NodeId,
+    inbox: UnboundedReceiver<Inbound>,
+    all: BTreeMap<NodeId, UnboundedSender<Inbound>>,
+    begun: Instant,
+}
+
+impl Channels {
+    /// Connects every node with every other; the ends are in the order of the nodes.
+    pub(crate) fn among(nodes: impl IntoIterator<Item = NodeId>) -> Vec<Self> {
+        let (mut all, mut inboxes) = (BTreeMap::new(), Vec::new());
+        for node in nodes {
+            let (channel, inbox) = unbounded_channel();
+            all.insert(node, channel);
+            inboxes.push((node, inbox));
+        }
+        let end = |(me, inbox)| Self {
+            me,
+            inbox,
+            all: all.clone(),
+            begun: Instant::now(),
+        };
+        inboxes.into_iter().map(end).collect()
+    }
+}
+
+impl Transport for Channels {
+    type Error = Infallible;
+
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    async fn send(&mut self, message: Outbound) -> Result<(), Infallible> {
+        for (node, channel) in self.all.iter().filter(|(node, _)| **node != self.me) {
+            if [Recipient::Everyone, Recipient::One(*node)].contains(&message.to) {
+                let (from, bytes) = (self.me, message.bytes.clone());
+                let _gone = channel.send(Inbound { from, bytes });
+            }
+        }
+        Ok(())
+    }
+
+    async fn receive(&mut self, deadline_ms: u64) -> Result<Option<Inbound>, Infallible> {
+        let left = Duration::from_millis(deadline_ms.saturating_sub(self.now_ms()));
+        Ok(timeout(left, self.inbox.recv()).await.ok().flatten())
+    }
+}
+
+/// A file for each write, named after its content, so that a session that was run before is refused. A real store encrypts the share,
+/// and keeps the node's identity and exchange keys as well.
+pub(crate) struct Folder(pub(crate) PathBuf);
+
+impl Store for Folder {
+    type Error = io::Error;
+
+    async fn commit(&mut self, write: &Write) -> io::Result<()> {
+        let digest = hex::encode(transcript::body_digest(write.bytes()));
+        let path = self.0.join(format!("{:?}-{digest}", write.kind()));
+        let mut options = File::options();
+        let mut file = options
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path)
+            .await?;
+        file.write_all(write.bytes()).await?;
+        file.flush().await?;
+        file.sync_all().await?;
+        File::open(&self.0).await?.sync_all().await
+    }
+}
