@@ -3,7 +3,7 @@
 use std::fmt;
 
 use policy::{
-    chain::Chain,
+    chain::{Chain, Family},
     message,
     records::Record,
     statement::SignedStatement,
@@ -34,13 +34,22 @@ pub struct Wallet {
     pub key: Option<PublicKey>,
     /// The public key at the path: 32 bytes for Ed25519, 33 for secp256k1; empty as long as the key is not active.
     pub public_key: Vec<u8>,
-    /// The public key as its chain writes it, computed here.
+    /// The public key as its chain writes it, computed here; empty without the feature of the chain.
     pub address: String,
     /// Whether enough nodes are connected to sign with it.
     pub ready: bool,
 }
 
 impl Wallet {
+    /// The feature of this crate that its chain needs, if that is off.
+    pub(crate) fn missing_feature(&self) -> Option<&'static str> {
+        match Chain::parse(&self.chain).ok()?.family() {
+            Family::Bitcoin => cfg!(not(feature = "bitcoin")).then_some("bitcoin"),
+            Family::Ethereum => cfg!(not(feature = "ethereum")).then_some("ethereum"),
+            Family::Solana => None,
+        }
+    }
+
     /// The public key, if it is an Ed25519 key.
     #[must_use]
     pub fn ed25519(&self) -> Option<[u8; 32]> {
@@ -148,15 +157,21 @@ impl Wallet {
             return Err(wrong("its public key package is of another key"));
         }
         let child = key.child(&self.path).map_err(|e| wrong(&e.to_string()))?;
-        // A policy may name a chain that takes no signatures of the key; then there is no address on either side.
-        let own = child.address(&self.chain).unwrap_or_default();
-        if own != address {
+        // A policy may name a chain that takes no signatures of the key; then there is no address on either side. One that cannot be
+        // derived in this build is not passed on.
+        let own = match self.missing_feature() {
+            Some(_) => None,
+            None => Some(child.address(&self.chain).unwrap_or_default()),
+        };
+        if let Some(own) = &own
+            && own != address
+        {
             return Err(wrong(&format!(
                 "its address is {own} when derived here, and the service says {address}"
             )));
         }
         self.public_key = child.public_key().to_vec();
-        self.address = own;
+        self.address = own.unwrap_or_default();
         self.key = Some(key);
         Ok(())
     }
@@ -177,7 +192,8 @@ impl Client {
     /// One wallet.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] when the active policy has no such wallet; otherwise as [`wallets`](Self::wallets).
+    /// [`Fix::Unknown`] when the active policy has no such wallet, [`Fix::Malformed`] without the feature of its chain; otherwise as
+    /// [`wallets`](Self::wallets).
     pub async fn wallet(&self, id: &str) -> Result<Wallet, Error> {
         if let Some(known) = self.known_wallet(id) {
             return Ok(known);
@@ -188,6 +204,10 @@ impl Client {
                 message: format!("the active policy has no wallet {id}"),
             })
         })?;
+        if let Some(feature) = found.missing_feature() {
+            let message = format!("wallet {id} needs the feature `{feature}` of quorate-client");
+            return Err(Fix::Malformed { message }.into());
+        }
         self.remember_wallet(&found);
         Ok(found)
     }

@@ -13,7 +13,9 @@
 //! | written as | raw bytes; hexadecimal, with or without `0x`, in either case; base64 in both alphabets, with or without padding |
 //! | text may be | folded, in quotes, with a byte-order mark, in UTF-16, or among other text if it holds one transaction only |
 
+#[cfg(feature = "bitcoin")]
 mod bitcoin;
+#[cfg(feature = "ethereum")]
 mod ethereum;
 mod solana;
 mod text;
@@ -141,6 +143,10 @@ enum Found {
     /// A signed one.
     Signed,
     /// A Bitcoin transaction outside of a PSBT.
+    #[cfg_attr(
+        not(feature = "bitcoin"),
+        expect(dead_code, reason = "only its reader finds one")
+    )]
     Bare,
 }
 
@@ -151,7 +157,10 @@ enum Found {
 /// # Errors
 /// [`Refusal`] with the cause, if the bytes are known to be something else.
 pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
-    let chain = Chain::parse(&wallet.chain).map_err(|_| Refusal::UnknownChain {
+    let chain = Chain::parse(&wallet.chain)
+        .ok()
+        .filter(|_| wallet.missing_feature().is_none());
+    let chain = chain.ok_or_else(|| Refusal::UnknownChain {
         chain: wallet.chain.clone(),
         wallet: wallet.id.clone(),
     })?;
@@ -160,6 +169,7 @@ pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
     if file.is_empty() || text.as_deref().is_some_and(text::is_blank) {
         return Err(Refusal::Empty);
     }
+    #[cfg(feature = "ethereum")]
     if let Some(raw_tx) = text.as_deref().and_then(message::typed::find) {
         return typed_data(raw_tx, wanted, wallet);
     }
@@ -194,6 +204,7 @@ pub fn text(file: &[u8]) -> Option<String> {
     text::decode(file)
 }
 
+#[cfg(feature = "ethereum")]
 fn typed_data(raw_tx: Vec<u8>, wanted: Family, wallet: &Wallet) -> Result<Input, Refusal> {
     if wanted != Family::Ethereum {
         return Err(Refusal::OtherChain {
@@ -275,9 +286,13 @@ fn recognise(family: Family, bytes: &[u8], wallet: &Wallet) -> Option<Found> {
         return Some(Found::Unsigned(Kind::Message, bytes.to_vec()));
     }
     match family {
+        #[cfg(feature = "bitcoin")]
         Family::Bitcoin => bitcoin::recognise(bytes),
+        #[cfg(feature = "ethereum")]
         Family::Ethereum => ethereum::recognise(bytes),
         Family::Solana => solana::recognise(bytes, wallet.ed25519().as_ref()),
+        #[cfg(not(feature = "ethereum"))]
+        _ => None,
     }
 }
 

@@ -7,10 +7,13 @@
 use std::fmt;
 
 use policy::address::{self, AddressError};
-use policy::chain::Chain;
 use policy::cluster::{ClusterFile, NodeEntry};
-use policy::descriptor::{self, Descriptors};
-use policy::transaction::Scheme;
+#[cfg(feature = "bitcoin")]
+use policy::{
+    chain::Chain,
+    descriptor::{self, Descriptors},
+    transaction::Scheme,
+};
 use proto::keys::{DerivationPath, HdError, PublicKeyPackage};
 use proto::{link::KeyRecord, v1};
 
@@ -101,6 +104,7 @@ impl PublicKey {
     /// What other wallet software needs to watch the wallet at a path, on a network such as `bitcoin:mainnet`. `None` on every other
     /// chain, and where [`descriptor::of`] gives nothing.
     #[must_use]
+    #[cfg(feature = "bitcoin")]
     pub fn descriptors(&self, chain: &str, path: &DerivationPath) -> Option<Descriptors> {
         let Ok(Chain::Bitcoin(network)) = Chain::parse(chain) else {
             return None;

@@ -42,6 +42,8 @@
 //! | [`verify`] | the checks between the coordinator's answer and the caller |
 //! | [`admin`] | what operators ask: wallets, policies, freezes |
 //! | [`ceremony`] | what operators ask about keys: make, refresh, reshare, retire, export |
+//!
+#![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
 pub mod admin;

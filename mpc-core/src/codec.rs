@@ -1,4 +1,4 @@
-//! Bounded binary reading and writing: the only way bytes become values and back.
+//! **Unstable.** Bounded binary reading and writing: the only way bytes become values and back.
 //!
 //! Integers are big-endian and of fixed width. A length never comes from the sender where the parameters of the session
 //! imply it; where it must, the reader is given a maximum. Every reader ends with [`Reader::finish`], which refuses

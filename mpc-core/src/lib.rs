@@ -1,14 +1,12 @@
 #![doc = include_str!("../README.md")]
 //!
 //! # The layers
-//! * Algebra and encodings: [`group`], [`polynomial`], [`proof`], [`codec`], [`transcript`], [`secret`].
+//! * Algebra and encodings: [`group`], [`transcript`], [`secret`].
 //! * Who is who: [`id`], [`identity`], [`roster`], [`envelope`].
 //! * Protocols as state machines behind one trait, [`session::Session`]: [`dkg`], [`import`], [`reshare`], [`ecdsa`]; and [`frost`].
 //! * What comes out: [`keys`], and [`evidence`] against a party that broke the protocol.
 //! * The life of a key: [`lineage`] says which sharing counts and which share may be erased, [`backup`] and [`export`] what may leave.
 //! * Running them: [`local`] in one process, [`drive()`] over real channels.
-//!
-//! [`codec`], [`polynomial`], [`proof`] and [`pair::vole`] are public for tests, benches and audits. They are not meant to be built on.
 //!
 //! # Errors
 //! Every fallible call of a protocol returns [`Error`], sorted by what the caller does next.
@@ -21,6 +19,7 @@
 pub mod backup;
 mod ceremony;
 mod claim;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod codec;
 pub mod dkg;
 mod driver;
@@ -42,7 +41,9 @@ pub mod lineage;
 pub mod local;
 mod os;
 pub mod pair;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod polynomial;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod proof;
 mod recent;
 pub mod reshare;

@@ -9,6 +9,7 @@ pub mod extension;
 mod record;
 #[cfg(test)]
 mod vectors;
+#[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod vole;
 
 use zeroize::{Zeroize, ZeroizeOnDrop};

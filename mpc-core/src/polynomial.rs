@@ -1,4 +1,4 @@
-//! Shamir polynomials, their public commitments, and Lagrange coefficients.
+//! **Unstable.** Shamir polynomials, their public commitments, and Lagrange coefficients.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"

@@ -1,4 +1,4 @@
-//! Proofs of knowledge of a logarithm, and of equality of several, bound to a context.
+//! **Unstable.** Proofs of knowledge of a logarithm, and of equality of several, bound to a context.
 //!
 //! ```text
 //! DL     r; T = r*G;       e = Hs(tag; ctx.., u16 i, G, A, T);            z = r + e*a;   z*G == T + e*A

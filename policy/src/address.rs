@@ -7,15 +7,12 @@
 //! | `bitcoin:*` | `bip340` | P2TR spent by key alone, bech32m (BIP 350); the tweak of BIP 341 is applied here |
 //! | `solana:*` | `ed25519` | the 32 bytes in base58 |
 
-use alloy_primitives::Address as EthereumAddress;
-use bitcoin::{
-    CompressedPublicKey,
-    hashes::Hash as _,
-    key::TapTweak as _,
-    secp256k1::{PublicKey, Secp256k1},
-};
+#[cfg(feature = "bitcoin")]
+mod secp256k1;
 
-use crate::chain::{Address, BitcoinAddress, BitcoinScript, Chain, Family};
+#[cfg(feature = "bitcoin")]
+pub(crate) use self::secp256k1::{output, point};
+use crate::chain::{Address, Chain, Family};
 use crate::transaction::Scheme;
 
 /// Why a key has no address on a chain.
@@ -50,50 +47,31 @@ pub fn of(chain: &str, scheme: &str, public_key: &[u8]) -> Result<String, Addres
 /// The address of a key on a chain.
 ///
 /// # Errors
-/// [`AddressError::Key`] or [`AddressError::Scheme`].
+/// [`AddressError::Key`] or [`AddressError::Scheme`]; [`AddressError::Chain`] without the feature of the chain.
 pub fn at(chain: Chain, scheme: Scheme, public_key: &[u8]) -> Result<Address, AddressError> {
     match (chain.family(), scheme, chain) {
+        #[cfg(feature = "bitcoin")]
         (Family::Bitcoin, Scheme::Bip340 | Scheme::Ecdsa, Chain::Bitcoin(network)) => {
             let script = output(scheme, public_key)?;
-            Ok(Address::Bitcoin(BitcoinAddress::new(network, script)))
+            Ok(Address::Bitcoin(crate::chain::BitcoinAddress::new(
+                network, script,
+            )))
         }
+        #[cfg(feature = "ethereum")]
         (Family::Ethereum, Scheme::Ecdsa, _) => {
             let point = point(public_key)?.serialize_uncompressed();
             let raw = point.get(1..).ok_or(AddressError::Key)?;
-            let address = EthereumAddress::from_raw_public_key(raw);
+            let address = alloy_primitives::Address::from_raw_public_key(raw);
             Ok(Address::Ethereum(address.into_array()))
         }
         (Family::Solana, Scheme::Ed25519, _) => {
             let key = <[u8; 32]>::try_from(public_key).map_err(|_| AddressError::Key)?;
             Ok(Address::Solana(key))
         }
+        (Family::Bitcoin, ..) if cfg!(not(feature = "bitcoin")) => Err(AddressError::Chain),
+        (Family::Ethereum, ..) if cfg!(not(feature = "ethereum")) => Err(AddressError::Chain),
         _ => Err(AddressError::Scheme),
     }
-}
-
-/// The output that pays a key on Bitcoin: P2TR for BIP 340 keys, P2WPKH for ECDSA keys.
-pub(crate) fn output(scheme: Scheme, public_key: &[u8]) -> Result<BitcoinScript, AddressError> {
-    let point = point(public_key)?;
-    match scheme {
-        Scheme::Bip340 => {
-            let internal = point.x_only_public_key().0;
-            let (output, _) = internal.tap_tweak(&Secp256k1::verification_only(), None);
-            Ok(BitcoinScript::P2tr(output.serialize()))
-        }
-        Scheme::Ecdsa => {
-            let hash = CompressedPublicKey(point).wpubkey_hash();
-            Ok(BitcoinScript::P2wpkh(hash.to_byte_array()))
-        }
-        Scheme::Ed25519 => Err(AddressError::Scheme),
-    }
-}
-
-/// A SEC1 compressed point.
-pub(crate) fn point(public_key: &[u8]) -> Result<PublicKey, AddressError> {
-    if public_key.len() != 33 {
-        return Err(AddressError::Key);
-    }
-    PublicKey::from_slice(public_key).map_err(|_| AddressError::Key)
 }
 
 #[cfg(test)]

@@ -473,7 +473,7 @@ fn read_governor(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<G
     let kind = table.required("kind", problems, |v, p| v.text(p));
     let key = table.required("key", problems, |v, p| {
         let kind = kind?;
-        v.parsed(p, |text| CredentialKey::parse(kind, text))
+        v.parsed(p, |text| CredentialKey::parse_governor(kind, text))
     });
     table.finish(problems);
     Some(Governor {

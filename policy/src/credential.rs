@@ -1,10 +1,11 @@
 //! The public key with which one credential of a person, or a machine, signs.
 
+#[cfg_attr(not(feature = "ssh"), path = "credential/absent.rs")]
+mod ssh;
+
 use core::fmt;
 
 use ed25519_dalek::VerifyingKey;
-use ssh_key::public::KeyData;
-use ssh_key::{Algorithm, EcdsaCurve};
 
 /// A public key of one of the accepted kinds.
 ///
@@ -48,20 +49,15 @@ fn check_ed25519(bytes: &[u8; 32]) -> Result<(), CredentialError> {
     }
 }
 
-/// Whether a SEC 1 point is not in the form `04 || x || y`.
-const fn is_compressed(sec1: &[u8]) -> bool {
-    !matches!(sec1, [0x04, ..])
-}
-
 impl CredentialKey {
     /// Reads a key of the given kind.
     ///
     /// # Errors
-    /// An unknown kind, a malformed key, an algorithm that is not accepted, a weak Ed25519 point.
+    /// An unknown kind, a malformed key, an algorithm that is not accepted, a weak Ed25519 point; any SSH key without the feature `ssh`.
     pub fn parse(kind: &str, text: &str) -> Result<Self, CredentialError> {
         match kind {
             "ed25519" => Self::parse_ed25519(text),
-            "ssh" => Self::parse_ssh(text),
+            "ssh" => ssh::parse(text).map(Self::Ssh),
             _ => Err(CredentialError::BadKind),
         }
     }
@@ -76,34 +72,22 @@ impl CredentialKey {
         Ok(Self::Ed25519(bytes))
     }
 
-    fn parse_ssh(text: &str) -> Result<Self, CredentialError> {
-        let mut key =
-            ssh_key::PublicKey::from_openssh(text).map_err(|_| CredentialError::NotSsh)?;
-        match key.algorithm() {
-            Algorithm::Ed25519
-            | Algorithm::SkEd25519
-            | Algorithm::Ecdsa {
-                curve: EcdsaCurve::NistP256,
-            }
-            | Algorithm::SkEcdsaSha2NistP256 => {}
-            _ => return Err(CredentialError::SshAlgorithm),
+    /// As [`Self::parse`], for a first governor. Every client reads the cluster file and none needs these keys, so without the feature
+    /// `ssh` such a line is kept unread. Nothing verifies under it then.
+    pub(crate) fn parse_governor(kind: &str, text: &str) -> Result<Self, CredentialError> {
+        if cfg!(feature = "ssh") || kind != "ssh" {
+            return Self::parse(kind, text);
         }
-        match key.key_data() {
-            KeyData::Ed25519(public) => check_ed25519(&public.0)?,
-            KeyData::SkEd25519(public) => check_ed25519(&public.public_key().0)?,
-            // OpenSSH neither writes nor reads the compressed form, which would be a second text for the same key.
-            KeyData::Ecdsa(public) if is_compressed(public.as_sec1_bytes()) => {
-                return Err(CredentialError::NotSsh);
-            }
-            KeyData::SkEcdsaSha2NistP256(public) if is_compressed(public.ec_point().as_bytes()) => {
-                return Err(CredentialError::NotSsh);
-            }
-            _ => {}
-        }
-        key.set_comment("");
-        key.to_openssh()
-            .map(|line| Self::Ssh(line.trim_end().to_owned()))
-            .map_err(|_| CredentialError::NotSsh)
+        let is_word = |word: &&str| {
+            word.chars()
+                .all(|c| c.is_ascii_alphanumeric() || "+/=-@.".contains(c))
+        };
+        let mut words = text.split_ascii_whitespace().take_while(is_word);
+        let (algorithm, key) = words
+            .next()
+            .zip(words.next())
+            .ok_or(CredentialError::NotSsh)?;
+        Ok(Self::Ssh(format!("{algorithm} {key}")))
     }
 
     /// The kind as text: `ed25519` or `ssh`.
@@ -122,21 +106,7 @@ impl CredentialKey {
     pub fn material(&self) -> String {
         match self {
             Self::Ed25519(bytes) => format!("ed25519 {}", hex::encode(bytes)),
-            Self::Ssh(line) => {
-                match ssh_key::PublicKey::from_openssh(line).map(|key| key.key_data().clone()) {
-                    Ok(KeyData::Ed25519(public)) => format!("ed25519 {}", hex::encode(public.0)),
-                    Ok(KeyData::SkEd25519(public)) => {
-                        format!("ed25519 {}", hex::encode(public.public_key().0))
-                    }
-                    Ok(KeyData::Ecdsa(public)) => {
-                        format!("p256 {}", hex::encode(public.as_sec1_bytes()))
-                    }
-                    Ok(KeyData::SkEcdsaSha2NistP256(public)) => {
-                        format!("p256 {}", hex::encode(public.ec_point().as_bytes()))
-                    }
-                    _ => line.clone(),
-                }
-            }
+            Self::Ssh(line) => ssh::material(line),
         }
     }
 }

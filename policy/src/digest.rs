@@ -115,6 +115,11 @@ impl Hasher {
     }
 }
 
+/// Ethereum's hash.
+pub(crate) fn keccak256(bytes: &[u8]) -> [u8; 32] {
+    sha3::Keccak256::digest(bytes).into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

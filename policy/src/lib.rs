@@ -40,10 +40,18 @@
 //! | [`time`] | durations and UTC instants as text |
 
 #![forbid(unsafe_code)]
+#![cfg_attr(
+    not(feature = "bitcoin"),
+    expect(
+        dead_code,
+        reason = "helpers of decoders that are left out; the full build finds what nobody uses"
+    )
+)]
 
 pub mod address;
 pub mod amount;
 pub mod approval;
+#[cfg_attr(not(feature = "bitcoin"), path = "bitcoin/absent.rs")]
 pub mod bitcoin;
 pub mod bookings;
 pub mod chain;
@@ -51,10 +59,12 @@ pub mod cluster;
 pub mod codec;
 pub mod conflict;
 pub mod credential;
+#[cfg(feature = "bitcoin")]
 pub mod descriptor;
 pub mod digest;
 pub mod division;
 pub mod document;
+#[cfg_attr(not(feature = "ethereum"), path = "ethereum/absent.rs")]
 pub mod ethereum;
 pub mod evaluate;
 pub mod governance;

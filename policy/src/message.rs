@@ -16,23 +16,32 @@
 //! A message uses nothing up. A second signature over the same bytes is worth no more than the first, so any number of requests may ask
 //! for one.
 
+#[cfg_attr(
+    not(feature = "ethereum"),
+    expect(unreachable_pub, reason = "`typed` exports them")
+)]
+mod bounds;
+#[cfg(feature = "ethereum")]
 mod effect;
 mod refusal;
+#[cfg(feature = "ethereum")]
 mod safe;
 mod text;
+#[cfg(feature = "ethereum")]
 pub mod typed;
 
 use crate::address;
 use crate::amount::Amount;
+use crate::bitcoin;
 use crate::chain::{Address, Asset, Chain, Family, Kind};
 use crate::codec::is_printable;
 use crate::statement::MAX_BODY;
 use crate::transaction::{
     self, AssembleError, Hash, Remarks, Task, Transaction, Transfer, Tweak, WalletKeys,
 };
-use crate::{bitcoin, ethereum};
 
 pub use self::refusal::Refusal;
+#[cfg(feature = "bitcoin")]
 pub(crate) use self::text::escaped;
 
 /// The tag under which BIP 322 hashes a message.
@@ -174,6 +183,7 @@ pub(crate) fn decode(
         message,
         tweak: Tweak::None,
     };
+    #[cfg(feature = "ethereum")]
     if let (Chain::Ethereum(chain_id), Some(b'{')) = (chain, raw.first()) {
         let data = typed::TypedData::read(raw, chain_id)?;
         let task = task(Hash::Keccak256, data.preimage());
@@ -190,9 +200,12 @@ pub(crate) fn decode(
         return Err(Refusal::TooLong { shown, max }.into());
     }
     let task = match chain {
+        #[cfg(feature = "bitcoin")]
         Chain::Bitcoin(_) => bitcoin::Proof::new(text, scheme, keys, path)
             .ok_or(transaction::Refusal::Key)?
             .task()?,
+        #[cfg(not(feature = "bitcoin"))]
+        Chain::Bitcoin(_) => return Err(bitcoin::Refusal.into()),
         Chain::Ethereum(_) => task(Hash::Keccak256, raw.to_vec()),
         Chain::SolanaDevnet | Chain::SolanaLocalnet | Chain::SolanaMainnet => {
             task(Hash::None, raw.to_vec())
@@ -256,13 +269,15 @@ pub(crate) fn assemble(
         return Err(AssembleError::Count { needed: 1, got });
     };
     match chain {
+        #[cfg(feature = "bitcoin")]
         Chain::Bitcoin(_) => {
             let text = to_text(chain.family(), raw).map_err(transaction::Refusal::from)?;
             let scheme = keys.scheme().ok_or(transaction::Refusal::Key)?;
             let proof = bitcoin::Proof::new(text, scheme, keys, path);
             proof.ok_or(transaction::Refusal::Key)?.witness(signature)
         }
-        Chain::Ethereum(_) => Ok(ethereum::signature(signature)?.as_bytes().to_vec()),
+        #[cfg(feature = "ethereum")]
+        Chain::Ethereum(_) => Ok(crate::ethereum::signature(signature)?.as_bytes().to_vec()),
         Chain::SolanaDevnet | Chain::SolanaLocalnet | Chain::SolanaMainnet => {
             match signature.len() {
                 64 => Ok(signature.clone()),
@@ -272,6 +287,8 @@ pub(crate) fn assemble(
                 }),
             }
         }
+        #[cfg(not(feature = "ethereum"))]
+        _ => Err(transaction::Refusal::Key.into()),
     }
 }
 

@@ -10,14 +10,19 @@
 //! | [`nested`] | the session between two nodes, inside the frames a coordinator relays |
 //! | [`pki`] | a small certificate authority |
 //! | [`reload`] | takes changed files into use |
+#[cfg(feature = "server")]
 pub mod acceptor;
 pub mod config;
 pub mod dial;
 pub mod event;
 pub mod identity;
+#[cfg(feature = "pki")]
 mod key;
+#[cfg(feature = "server")]
 pub mod nested;
+#[cfg(feature = "pki")]
 pub mod pki;
+#[cfg(feature = "server")]
 mod registry;
 pub mod reload;
 mod stream;

@@ -1,4 +1,4 @@
-//! Multiplies secrets of two nodes: after one message from sender to receiver they hold shares of products.
+//! **Unstable.** Multiplies secrets of two nodes: after one message from sender to receiver they hold shares of products.
 //!
 //! The sender gets random `alpha_k`, `alpha_x` and `t_k`, `t_x`, the receiver a random `beta` and `r_k`, `r_x`, and
 //! `t_c + r_c = alpha_c * beta`. Nothing in it depends on a key or a message: the two columns are one-time factors for the nonce (k)

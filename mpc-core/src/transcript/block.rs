@@ -16,7 +16,7 @@
     reason = "places in blocks of constant length; counters that the types of the callers bound"
 )]
 
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "simd", target_arch = "x86_64"))]
 mod lanes;
 
 use sha2::block_api::compress256;
@@ -39,15 +39,15 @@ const START: [u32; 8] = [
     0x5be0_cd19,
 ];
 
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(feature = "simd", target_arch = "x86_64"))]
 use lanes::Vectors;
 
 /// Stands for the vectors of processors on which none are used.
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(not(all(feature = "simd", target_arch = "x86_64")))]
 #[derive(Clone, Copy, Debug)]
 enum Vectors {}
 
-#[cfg(not(target_arch = "x86_64"))]
+#[cfg(not(all(feature = "simd", target_arch = "x86_64")))]
 impl Vectors {
     const fn detect() -> Option<Self> {
         None

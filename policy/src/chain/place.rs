@@ -1,11 +1,12 @@
 //! Where money goes: the addresses of every chain, compared by all their bytes and never by a prefix.
 
-use core::{fmt, str::FromStr};
+#[cfg_attr(not(feature = "bitcoin"), path = "place/absent.rs")]
+mod script;
 
-use alloy_primitives::Address as Ethereum;
-use bitcoin::{Network as BitcoinNetwork, Script, ScriptBuf, address::NetworkUnchecked};
+use core::fmt;
 
 use super::{Chain, ChainError, Network};
+use crate::digest::keccak256;
 
 /// No address has a longer text. The bound keeps hostile text from being converted at all.
 pub(super) const MAX_TEXT: usize = 90;
@@ -141,77 +142,24 @@ impl BitcoinAddress {
     pub const fn script(&self) -> &BitcoinScript {
         &self.script
     }
-
-    fn read(text: &str) -> Option<Self> {
-        let unchecked = bitcoin::Address::<NetworkUnchecked>::from_str(text).ok()?;
-        let network = [
-            (BitcoinNetwork::Bitcoin, Network::Mainnet),
-            (BitcoinNetwork::Testnet, Network::Testnet),
-            (BitcoinNetwork::Regtest, Network::Regtest),
-        ]
-        .into_iter()
-        .find(|(network, _)| unchecked.is_valid_for_network(*network))?
-        .1;
-        let script = BitcoinScript::read(&unchecked.assume_checked().script_pubkey())?;
-        Some(Self::new(network, script))
-    }
 }
 
-impl BitcoinScript {
-    /// The form of an output script; `None` if no address names it.
-    #[must_use]
-    pub fn read(script: &Script) -> Option<Self> {
-        let bytes = script.as_bytes();
-        let slice = |from: usize, to: usize| bytes.get(from..to);
-        if script.is_p2wpkh() {
-            slice(2, 22)?.try_into().ok().map(Self::P2wpkh)
-        } else if script.is_p2tr() {
-            slice(2, 34)?.try_into().ok().map(Self::P2tr)
-        } else if script.is_p2wsh() {
-            slice(2, 34)?.try_into().ok().map(Self::P2wsh)
-        } else if script.is_p2pkh() {
-            slice(3, 23)?.try_into().ok().map(Self::P2pkh)
-        } else if script.is_p2sh() {
-            slice(2, 22)?.try_into().ok().map(Self::P2sh)
-        } else {
-            None
-        }
-    }
-
-    /// The output script.
-    #[must_use]
-    pub fn to_script(self) -> ScriptBuf {
-        let parts: (&[u8], &[u8], &[u8]) = match &self {
-            Self::P2pkh(hash) => (&[0x76, 0xa9, 20], hash, &[0x88, 0xac]),
-            Self::P2sh(hash) => (&[0xa9, 20], hash, &[0x87]),
-            Self::P2tr(key) => (&[0x51, 32], key, &[]),
-            Self::P2wpkh(hash) => (&[0, 20], hash, &[]),
-            Self::P2wsh(hash) => (&[0, 32], hash, &[]),
-        };
-        ScriptBuf::from_bytes([parts.0, parts.1, parts.2].concat())
-    }
-}
-
-impl fmt::Display for BitcoinAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let network = match self.prefix {
-            Prefix::Mainnet => BitcoinNetwork::Bitcoin,
-            Prefix::Regtest => BitcoinNetwork::Regtest,
-            Prefix::Tests => BitcoinNetwork::Testnet,
-        };
-        match bitcoin::Address::from_script(&self.script.to_script(), network) {
-            Ok(address) => write!(f, "{address}"),
-            // A taproot output key is written as it is, so there is no script of the five forms without an address.
-            Err(_) => write!(f, "script {}", self.script.to_script().to_hex_string()),
-        }
-    }
+/// EIP-55: a letter is a capital where the hash of the digits has a high one.
+fn checksummed(account: &[u8; 20]) -> String {
+    let digits = hex::encode(account);
+    let hash = hex::encode(keccak256(digits.as_bytes()));
+    let cased = |(digit, of_hash): (char, char)| match of_hash {
+        '0'..='7' => digit,
+        _ => digit.to_ascii_uppercase(),
+    };
+    digits.chars().zip(hash.chars()).map(cased).collect()
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Bitcoin(address) => write!(f, "{address}"),
-            Self::Ethereum(bytes) => f.write_str(&Ethereum::from(*bytes).to_checksum(None)),
+            Self::Ethereum(bytes) => write!(f, "0x{}", checksummed(bytes)),
             Self::Solana(bytes) => f.write_str(&bs58::encode(bytes).into_string()),
         }
     }
@@ -232,6 +180,14 @@ impl fmt::Debug for BitcoinAddress {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn the_case_of_an_account_is_alloys(account: [u8; 20]) {
+            let theirs = alloy_primitives::Address::from(account).to_checksum(None);
+            assert_eq!(Address::Ethereum(account).to_string(), theirs);
+        }
+    }
 
     /// Texts of every form on every network, with the chains they are addresses on.
     const GOOD: [(&str, &[&str]); 11] = [

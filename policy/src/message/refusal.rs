@@ -1,6 +1,6 @@
 //! Why a message is not signed.
 
-use super::typed::{MAX_DEPTH, MAX_JSON, MAX_TYPES, MAX_VALUES};
+use super::bounds::{MAX_DEPTH, MAX_JSON, MAX_TYPES, MAX_VALUES};
 
 /// Why a message is not signed. What is quoted of it is printable ASCII.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -13,20 +13,11 @@ mod value;
 use self::json::Json;
 use self::types::{DOMAIN, Type, Types};
 pub(super) use self::value::{Struct, Value};
+pub use super::bounds::{MAX_DEPTH, MAX_JSON, MAX_TYPES, MAX_VALUES};
 use super::text::quoted;
 use super::{Field, Refusal, Typed};
 use crate::amount::Amount;
 use crate::chain::Address;
-
-/// The longest JSON, in bytes.
-pub const MAX_JSON: usize = 64 * 1024;
-/// The most types.
-pub const MAX_TYPES: usize = 32;
-/// How deep a value may lie in others.
-pub const MAX_DEPTH: usize = 16;
-
-/// The most values: more than an approval has lines for.
-pub const MAX_VALUES: usize = 1_000;
 
 /// How many bytes of a value stand in one line.
 const BYTES_PER_LINE: usize = 64;

@@ -118,6 +118,7 @@ impl Events {
         Self(broadcast::Sender::new(BACKLOG))
     }
 
+    #[cfg(feature = "server")]
     pub(crate) fn subscribe(&self) -> broadcast::Receiver<Event> {
         self.0.subscribe()
     }

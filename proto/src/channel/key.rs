@@ -8,6 +8,7 @@ const PKCS8_PREFIX: [u8; 16] = [
 ];
 
 /// A `SubjectPublicKeyInfo` up to the key.
+#[cfg(feature = "server")]
 const SPKI_PREFIX: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
@@ -22,6 +23,7 @@ pub(crate) fn pkcs8(seed: &Zeroizing<[u8; 32]>) -> Zeroizing<[u8; 48]> {
 }
 
 /// The `SubjectPublicKeyInfo`, 44 bytes, of a 32-byte public key.
+#[cfg(feature = "server")]
 pub(crate) fn spki(public: &[u8; 32]) -> Vec<u8> {
     [&SPKI_PREFIX[..], public].concat()
 }

@@ -29,6 +29,7 @@ impl Reading {
     ///
     /// # Errors
     /// [`ClockFault::Unreadable`] if the wall clock stands before 1970.
+    #[cfg(feature = "server")]
     pub fn take(boot: [u8; 16]) -> Result<Self, ClockFault> {
         let boot_clock = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
         let seconds = u64::try_from(boot_clock.tv_sec).map_err(|_| ClockFault::Unreadable)?;

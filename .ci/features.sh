@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# Compiles the libraries with fewer features than the workspace gives them; a warning fails. Leaves light.rs, a backend on the client without
+# any, as debug/light in the target folder. Honours CARGO_HOME and CARGO_TARGET_DIR.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+cp Cargo.lock "$work/"
+cat >"$work/Cargo.toml" <<END
+[package]
+name = "light"
+edition = "2024"
+[[bin]]
+name = "light"
+path = "$PWD/.ci/light.rs"
+[dependencies]
+quorate-client = { path = "$PWD/client", default-features = false }
+policy = { package = "quorate-policy", path = "$PWD/policy", default-features = false }
+proto = { package = "quorate-proto", path = "$PWD/proto", default-features = false }
+ed25519-dalek = { version = "3", default-features = false }
+hex = "0.4"
+tokio = "1"
+toml = { version = "1", default-features = false }
+END
+
+# Cargo shows the warnings of our crates and of no others. Denying them by a flag would compile all others anew.
+silent() {
+  if ! cargo "$@" --quiet --manifest-path "$work/Cargo.toml" 2>"$work/said" || grep -q -e '-->' "$work/said"; then
+    cat "$work/said"
+    exit 1
+  fi
+  echo "no warning: $* (${SECONDS}s)"
+}
+
+# With the workspace's own build, every gate in the code is compiled both ways.
+silent build --features quorate-client/bitcoin,quorate-client/solana,proto/pki
+silent build

@@ -1,0 +1,73 @@
+//! Bitcoin's addresses as texts and as output scripts.
+
+use core::{fmt, str::FromStr};
+
+use bitcoin::{Network as BitcoinNetwork, Script, ScriptBuf, address::NetworkUnchecked};
+
+use super::{BitcoinAddress, BitcoinScript, Network, Prefix};
+
+impl BitcoinAddress {
+    pub(super) fn read(text: &str) -> Option<Self> {
+        let unchecked = bitcoin::Address::<NetworkUnchecked>::from_str(text).ok()?;
+        let network = [
+            (BitcoinNetwork::Bitcoin, Network::Mainnet),
+            (BitcoinNetwork::Testnet, Network::Testnet),
+            (BitcoinNetwork::Regtest, Network::Regtest),
+        ]
+        .into_iter()
+        .find(|(network, _)| unchecked.is_valid_for_network(*network))?
+        .1;
+        let script = BitcoinScript::read(&unchecked.assume_checked().script_pubkey())?;
+        Some(Self::new(network, script))
+    }
+}
+
+impl BitcoinScript {
+    /// The form of an output script; `None` if no address names it.
+    #[must_use]
+    pub fn read(script: &Script) -> Option<Self> {
+        let bytes = script.as_bytes();
+        let slice = |from: usize, to: usize| bytes.get(from..to);
+        if script.is_p2wpkh() {
+            slice(2, 22)?.try_into().ok().map(Self::P2wpkh)
+        } else if script.is_p2tr() {
+            slice(2, 34)?.try_into().ok().map(Self::P2tr)
+        } else if script.is_p2wsh() {
+            slice(2, 34)?.try_into().ok().map(Self::P2wsh)
+        } else if script.is_p2pkh() {
+            slice(3, 23)?.try_into().ok().map(Self::P2pkh)
+        } else if script.is_p2sh() {
+            slice(2, 22)?.try_into().ok().map(Self::P2sh)
+        } else {
+            None
+        }
+    }
+
+    /// The output script.
+    #[must_use]
+    pub fn to_script(self) -> ScriptBuf {
+        let parts: (&[u8], &[u8], &[u8]) = match &self {
+            Self::P2pkh(hash) => (&[0x76, 0xa9, 20], hash, &[0x88, 0xac]),
+            Self::P2sh(hash) => (&[0xa9, 20], hash, &[0x87]),
+            Self::P2tr(key) => (&[0x51, 32], key, &[]),
+            Self::P2wpkh(hash) => (&[0, 20], hash, &[]),
+            Self::P2wsh(hash) => (&[0, 32], hash, &[]),
+        };
+        ScriptBuf::from_bytes([parts.0, parts.1, parts.2].concat())
+    }
+}
+
+impl fmt::Display for BitcoinAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let network = match self.prefix {
+            Prefix::Mainnet => BitcoinNetwork::Bitcoin,
+            Prefix::Regtest => BitcoinNetwork::Regtest,
+            Prefix::Tests => BitcoinNetwork::Testnet,
+        };
+        match bitcoin::Address::from_script(&self.script.to_script(), network) {
+            Ok(address) => write!(f, "{address}"),
+            // A taproot output key is written as it is, so there is no script of the five forms without an address.
+            Err(_) => write!(f, "script {}", self.script.to_script().to_hex_string()),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! ECDSA and BIP 340 signatures, verified by libsecp256k1.
+
+use bitcoin::{
+    XOnlyPublicKey,
+    hashes::{Hash as _, sha256d},
+    key::TapTweak as _,
+    secp256k1::{
+        Message, PublicKey, Secp256k1, ecdsa,
+        ecdsa::{RecoverableSignature, RecoveryId},
+        schnorr,
+    },
+};
+
+use crate::digest::keccak256;
+use crate::transaction::{Hash, Task, Tweak};
+
+impl Task {
+    pub(super) fn bip340(&self, key: &[u8], signature: &[u8]) -> Option<()> {
+        let secp = Secp256k1::verification_only();
+        let internal = PublicKey::from_slice(key).ok()?.x_only_public_key().0;
+        let output: XOnlyPublicKey = match self.tweak {
+            Tweak::None => internal,
+            Tweak::TaprootKeyPath => internal.tap_tweak(&secp, None).0.to_x_only_public_key(),
+        };
+        let message = Message::from_digest(self.message.as_slice().try_into().ok()?);
+        let signature = schnorr::Signature::from_slice(signature).ok()?;
+        secp.verify_schnorr(&signature, &message, &output).ok()
+    }
+
+    pub(super) fn ecdsa(&self, key: &[u8], signature: &[u8]) -> Option<()> {
+        let secp = Secp256k1::verification_only();
+        let key = PublicKey::from_slice(key).ok()?;
+        let message = Message::from_digest(match self.hash {
+            Hash::DoubleSha256 => sha256d::Hash::hash(&self.message).to_byte_array(),
+            Hash::Keccak256 => keccak256(&self.message),
+            Hash::None => return None,
+        });
+        let (both, recovery) = signature.split_at_checked(64)?;
+        match recovery {
+            [] => {}
+            [id @ 0..=3] => {
+                let id = RecoveryId::from_i32(i32::from(*id)).ok()?;
+                let signature = RecoverableSignature::from_compact(both, id).ok()?;
+                let signer = secp.recover_ecdsa(&message, &signature).ok()?;
+                (signer == key).then_some(())?;
+            }
+            _ => return None,
+        }
+        let signature = ecdsa::Signature::from_compact(both).ok()?;
+        // The library takes only the smaller s.
+        secp.verify_ecdsa(&message, &signature, &key).ok()
+    }
+}
