@@ -11,6 +11,16 @@ use std::{env, error::Error, fs, path::Path};
 
 use prost::Message as _;
 
+/// Released with `Eq` and `Hash`, or part of what was. The generator leaves both out once a message holds a list of messages.
+const HASHED: [&str; 6] = [
+    "Announce",
+    "CoordinatorFrame",
+    "FreezeState",
+    "KeyRecord",
+    "Records",
+    "RoomQuery",
+];
+
 /// Pure Rust from end to end: no `protoc` binary is needed.
 fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
     let descriptors = protox::Compiler::new([here("proto")])?
@@ -19,7 +29,11 @@ fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
         .open_files(["quorate/v1/link.proto", "quorate/v1/api.proto"])?
         .encode_file_descriptor_set();
     fs::write(into.join("descriptor.bin"), &descriptors)?;
-    tonic_prost_build::configure()
+    let mut builder = tonic_prost_build::configure();
+    for name in HASHED {
+        builder = builder.type_attribute(format!(".quorate.v1.{name}"), "#[derive(Eq, Hash)]");
+    }
+    builder
         .build_transport(true)
         .bytes(".")
         .boxed("quorate.v1.Failure.sharing")
