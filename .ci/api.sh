@@ -1,0 +1,92 @@
+#!/usr/bin/env bash
+# Holds the public API against its snapshots and against the releases; docs/ci.md says what to do when it fails.
+#
+#   .ci/api.sh                   both checks
+#   .ci/api.sh write             writes the snapshots anew
+#   .ci/api.sh tool              only builds cargo-semver-checks
+#   .ci/api.sh release COMMIT    records the API of a release; it is checked in, because a clone may have no history
+#
+# Honours CARGO_HOME and CARGO_TARGET_DIR.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
+api=$PWD/.ci/api tools=$CARGO_TARGET_DIR/tools
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+# Unoptimised: optimising it takes far longer than running it.
+tool() {
+  cargo install --quiet --locked cargo-semver-checks@0.51.0 --root "$tools" --target-dir "$work/tool" \
+    --config profile.release.opt-level=0 --config 'profile.release.lto="off"' --config profile.release.codegen-units=16
+}
+
+# Describes every library of the workspace at hand in $work/now/FOLDER.json. With the examples, the crates have the features that they have
+# in tests, and what they depend on was checked by the lints.
+describe() {
+  RUSTDOC=$api/rustdoc RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow" \
+    cargo doc --quiet --workspace --no-deps --lib --examples
+  mkdir "$work/now"
+  cargo metadata --no-deps --format-version 1 | python3 "$api/collect.py" "$work/now"
+}
+
+snapshots() {
+  mkdir -p "$1"
+  for crate in "$work"/now/*; do
+    python3 "$api/snapshot.py" <"$crate" >"$1/$(basename "$crate" .json).txt"
+  done
+}
+
+# What breaks a program that was written against the release in the folder $1: crate, check and item, one on each line.
+breaks() {
+  local crate name status
+  for crate in "$1"/*.json.gz; do
+    name=$(basename "$crate" .json.gz) status=0
+    gzip -dc "$crate" >"$work/then.json"
+    "$tools/bin/cargo-semver-checks" semver-checks --color never --release-type minor \
+      --baseline-rustdoc "$work/then.json" --current-rustdoc "$work/now/$name.json" >"$work/said" 2>&1 || status=$?
+    awk -v name="$name" '/^--- / { check = $2 == "failure" ? $3 : "" } check && sub(/^  /, "") && /^[^ ]/ { print name, check, $0 }' "$work/said" |
+      sed -E 's/,? (previously )?in (file )?[^ ]+:[0-9]+$//' >"$work/found"
+    # A failure without findings is one of the tool.
+    if [ "$status" != 0 ] && [ ! -s "$work/found" ]; then cat "$work/said" >&2 && exit 1; fi
+    cat "$work/found"
+  done
+}
+
+against_releases() {
+  for release in "$api"/releases/*; do
+    breaks "$release" | LC_ALL=C sort >"$work/breaks"
+    if ! diff -N -U0 "$release/known.txt" "$work/breaks"; then
+      echo "+ breaks programs written against $(basename "$release"); - is mended, take it out of known.txt" >&2
+      exit 1
+    fi
+    echo "$(basename "$release"): $(wc -l <"$work/breaks") known findings and no other"
+  done
+}
+
+case ${1:-check} in
+  check)
+    describe
+    snapshots "$work/snapshots"
+    if ! diff -ru -F '^[a-z]' "$api/snapshots" "$work/snapshots"; then
+      echo "the public API has changed; if that is meant, run: .ci/api.sh write" >&2
+      exit 1
+    fi
+    tool
+    against_releases
+    ;;
+  write)
+    describe
+    snapshots "$api/snapshots"
+    ;;
+  tool) tool ;;
+  release)
+    mkdir "$work/tree"
+    git archive "${2:?name a commit}" | tar -xm -C "$work/tree"
+    # In a shared target folder cargo would take that tree's crates for today's.
+    (cd "$work/tree" && CARGO_TARGET_DIR=$CARGO_TARGET_DIR/released describe)
+    gzip -9n "$work"/now/*
+    mkdir -p "$api/releases/$2"
+    cp "$work"/now/* "$api/releases/$2/"
+    ;;
+  *) echo "usage: .ci/api.sh [write | tool | release COMMIT]" >&2 && exit 2 ;;
+esac
