@@ -11,7 +11,7 @@ const COMPILED: &str = "normal,build";
 fn brought_by(package: &str, edges: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .args(["tree", "--frozen", "--no-default-features", "--prefix=none"])
+        .args(["tree", "--locked", "--no-default-features", "--prefix=none"])
         .args(["--package", package, "--edges", edges])
         .output()
         .expect("cargo runs");
