@@ -47,6 +47,8 @@ impl Tag {
     pub const STATEMENT: Self = Self("statement");
     /// What a node's identity key signs when it testifies to records.
     pub const TESTIMONY: Self = Self("testimony");
+    /// A key, a message and a signature that verified; never leaves the process.
+    pub(crate) const VERIFIED: Self = Self("verified");
 
     /// The tag's own text, without the prefix.
     #[must_use]

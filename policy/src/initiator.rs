@@ -4,7 +4,7 @@ use core::{fmt, pin::Pin};
 
 use ed25519_dalek::{Signer as _, SigningKey};
 
-use crate::statement::verify_ed25519;
+use crate::ed25519::verify_ed25519;
 
 /// A signature that is being made: `Box::pin(async move { .. })`.
 pub type Signing<'a> = Pin<Box<dyn Future<Output = Result<[u8; 64], KeyError>> + Send + 'a>>;

@@ -5,9 +5,9 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use crate::chain::Chain;
 use crate::codec::{CodecError, Reader, Writer, is_identifier, is_printable};
 use crate::digest::{self, Tag};
+use crate::ed25519::verify_ed25519;
 use crate::initiator::{self, InitiatorKey, SignError};
 use crate::message::is_message;
-use crate::statement::verify_ed25519;
 use crate::text::check_line;
 
 /// The longest raw transaction, in bytes.

@@ -64,6 +64,7 @@ pub mod descriptor;
 pub mod digest;
 pub mod division;
 pub mod document;
+mod ed25519;
 #[cfg_attr(not(feature = "ethereum"), path = "ethereum/absent.rs")]
 pub mod ethereum;
 pub mod evaluate;

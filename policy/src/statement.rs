@@ -22,7 +22,7 @@ mod order;
 pub mod reshare;
 pub(crate) mod text;
 
-use ed25519_dalek::{Signer as _, SigningKey, VerifyingKey};
+use ed25519_dalek::{Signer as _, SigningKey};
 
 pub use self::keys::{Export, Exportation, KeyRef, MAX_REASON, Retire, Retirement};
 pub use self::order::{
@@ -34,6 +34,7 @@ use crate::approval::Approval;
 use crate::codec::{CodecError, MAX_IDENTIFIER, Reader, Writer, is_identifier};
 use crate::credential::CredentialKey;
 use crate::digest::{self, Tag};
+use crate::ed25519::verify_ed25519;
 use crate::initiator::{self, InitiatorKey, SignError};
 use crate::sshsig::{self, SshSigError};
 use crate::time::format_utc;
@@ -610,14 +611,4 @@ impl SignedStatement {
 #[must_use]
 pub fn signed_hash(body: &[u8]) -> [u8; 32] {
     digest::hash(Tag::STATEMENT, &[body])
-}
-
-/// Strict Ed25519: a canonical signature, no small-order key or nonce point, cofactorless. Whether the key is in its one encoding is checked
-/// where it is read, see [`CredentialKey::parse`].
-pub(crate) fn verify_ed25519(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
-    VerifyingKey::from_bytes(key)
-        .and_then(|key| {
-            key.verify_strict(message, &ed25519_dalek::Signature::from_bytes(signature))
-        })
-        .is_ok()
 }

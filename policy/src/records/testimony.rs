@@ -6,7 +6,7 @@ use super::{Record, RecordId};
 use crate::cluster::ClusterFile;
 use crate::codec::{CodecError, Reader, Writer};
 use crate::digest::{Hasher, Tag};
-use crate::statement::verify_ed25519;
+use crate::ed25519::verify_ed25519;
 
 /// The most records of one testimony.
 pub const MAX_ENTRIES: usize = 8_192;

@@ -4,7 +4,7 @@ use ssh_key::public::KeyData;
 use ssh_key::{LineEnding, PublicKey, SshSig};
 
 use super::{MAX_PEM, NAMESPACE, SshSigError, is_armour_text};
-use crate::statement::verify_ed25519;
+use crate::ed25519::verify_ed25519;
 
 /// The flag of a security key that says a person touched it.
 const USER_PRESENT: u8 = 0x01;
