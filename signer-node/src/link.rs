@@ -385,7 +385,10 @@ async fn keep_pools(engine: &Engine) {
     let mut ticks = interval(FILL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        ticks.tick().await;
+        tokio::select! {
+            _ = ticks.tick() => {}
+            () = engine.pools_moved() => {}
+        }
         if !engine.links_up().is_empty() {
             engine.fill_pools();
         }

@@ -17,7 +17,7 @@ use mpc_core::id::{NodeId, PairId, PartyIndex, Purpose, SessionId};
 use mpc_core::session::{Inbound, Outbound, Recipient};
 use policy::evaluate::Approved;
 use proto::v1::{FillPool, PoolEntries, PoolState, node_frame};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 use super::keys::Key;
 use super::pairs::Pairs;
@@ -27,7 +27,9 @@ use crate::failure::Refusal;
 pub(super) use wire::{BOOT, Greeting, RUN, RunMessage, mask, unmask};
 
 /// Runs under way at one time that this node has started.
-const OWN_RUNS: usize = 2;
+const OWN_RUNS: usize = 8;
+/// How many of them may be for one set. Runs side by side share their waits for the disk.
+const RUNS_PER_SET: usize = 4;
 /// Runs under way at one time, whoever started them.
 const MAX_RUNS: usize = 64;
 /// Messages of one node for runs that have not started here yet.
@@ -115,6 +117,8 @@ pub(super) struct Pools {
     changed: BTreeSet<BTreeSet<NodeId>>,
     /// How many runs this node has started.
     turns: u64,
+    /// An entry was made or taken, so that another run may be due. A run that fails does not say so: the next one waits for a tick.
+    moved: Arc<Notify>,
 }
 
 impl Pools {
@@ -196,18 +200,24 @@ impl Pools {
     }
 
     fn size(&self, signers: &BTreeSet<NodeId>) -> usize {
-        let running = self.runs.values().filter(|run| run.signers == *signers);
         let entries = self.pools.get(signers).map_or(0, |pool| pool.entries.len());
-        entries.saturating_add(running.count())
+        entries.saturating_add(self.running(signers))
+    }
+
+    fn running(&self, signers: &BTreeSet<NodeId>) -> usize {
+        self.runs
+            .values()
+            .filter(|run| run.signers == *signers)
+            .count()
     }
 
     /// Leaves as many sets as there is room for. Runs with a node that is gone last until they time out: a set of which none is under way comes
     /// first, and then the one whose turn was longest ago, so that these runs never take all the room.
     fn take_turns(&mut self, due: &mut Vec<BTreeSet<NodeId>>, room: usize) {
+        due.retain(|signers| self.running(signers) < RUNS_PER_SET);
         due.sort_by_cached_key(|signers| {
-            let running = self.runs.values().filter(|run| run.signers == *signers);
             let turn = self.pools.get(signers).map_or(0, |pool| pool.turn);
-            (running.count(), turn)
+            (self.running(signers), turn)
         });
         due.truncate(room);
         for signers in due {
@@ -222,6 +232,7 @@ impl Pools {
         let pool = self.pool(&signers);
         pool.entries.insert(entry.name(), Kept { entry, at_ms });
         self.changed.insert(signers);
+        self.moved.notify_one();
     }
 
     /// The set and the pair setups of an entry.
@@ -236,6 +247,7 @@ impl Pools {
         let (set, kept) =
             pools.find_map(|(set, pool)| Some((set.clone(), pool.entries.remove(name)?)))?;
         self.changed.insert(set);
+        self.moved.notify_one();
         Some(kept.entry)
     }
 
@@ -550,6 +562,12 @@ impl Engine {
             }
         }
         self.announce_pools();
+    }
+
+    /// Resolves when [`Self::fill_pools`] may have something to start.
+    pub(crate) async fn pools_moved(&self) {
+        let moved = Arc::clone(&self.pools().moved);
+        moved.notified().await;
     }
 
     /// The signers that have another setup with this node than it has with them, or have not said.
