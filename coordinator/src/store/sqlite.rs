@@ -205,5 +205,7 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     }
     transaction.pragma_update(None, "user_version", to_sql(MIGRATIONS.len() as u64)?)?;
     transaction.commit()?;
+    // What takes back one step of a group would go through a temporary file. Migrations, which sort whole tables, may use one.
+    connection.pragma_update(None, "temp_store", "MEMORY")?;
     Ok(connection)
 }
