@@ -80,7 +80,8 @@ impl Operator for Api {
                 let (mut followed, known, place) = state?;
                 if known.is_some() {
                     followed.changed().await.ok()?;
-                    tokio::time::sleep(COALESCE).await;
+                    // Nothing follows the end, so it is told at once.
+                    drop(tokio::time::timeout(COALESCE, followed.wait_for(is_over)).await);
                 }
                 let status = followed.borrow_and_update().clone();
                 let told = changes(known.as_ref(), &status);

@@ -18,9 +18,10 @@ use proto::{
     convert::reshare,
     v1::{self, Failure, FailureCode},
 };
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+use self::shared_writes::SharedWrites;
 use super::{Engine, approve};
 use crate::{
     clock,
@@ -33,6 +34,7 @@ mod attempt;
 mod ends;
 mod reshares;
 mod schedule;
+mod shared_writes;
 mod sharings;
 mod tend;
 
@@ -63,6 +65,8 @@ struct Entry {
     stop: CancellationToken,
     /// A task of this coordinator carries it out.
     here: bool,
+    /// Its keys change it side by side.
+    writes: Arc<SharedWrites>,
 }
 
 /// Where an attempt is listened to.
@@ -87,6 +91,8 @@ pub(super) struct Orders {
     ears: Mutex<BTreeMap<KeyName, Ear>>,
     /// How far each node has said that it holds certificates durably.
     acks: Mutex<BTreeMap<(KeyName, u16), (Epoch, Attempt)>>,
+    /// One more of them has come.
+    acked: Notify,
     /// Nodes that are being brought up to date with a key.
     spreading: Mutex<BTreeSet<(KeyName, u16)>>,
     /// Keys of which two sharings are certified for one place, and that was said; with the nodes that say so.
@@ -97,8 +103,8 @@ pub(super) struct Orders {
     slots: Semaphore,
     /// One ceremony that makes pair setups at a time: two would make two setups of one generation.
     pairs: tokio::sync::Mutex<()>,
-    /// One certificate at a time.
-    learning: tokio::sync::Mutex<()>,
+    /// One certificate of a key at a time.
+    learning: Mutex<BTreeMap<KeyName, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 impl Orders {
@@ -111,6 +117,7 @@ impl Orders {
                 matter,
                 stop: CancellationToken::new(),
                 here: false,
+                writes: Arc::default(),
             };
             (row.request_id, entry)
         });
@@ -118,12 +125,13 @@ impl Orders {
             table: Mutex::new(table.collect()),
             ears: Mutex::default(),
             acks: Mutex::default(),
+            acked: Notify::new(),
             spreading: Mutex::default(),
             contradicted: Mutex::default(),
             overdue: Mutex::default(),
             slots: Semaphore::new(KEYS_AT_ONCE),
             pairs: tokio::sync::Mutex::default(),
-            learning: tokio::sync::Mutex::default(),
+            learning: Mutex::default(),
         }
     }
 
@@ -169,9 +177,25 @@ impl Orders {
     }
 
     fn status(&self, id: &OrderId) -> Option<v1::OrderStatus> {
+        self.look(id, Clone::clone)
+    }
+
+    /// Reads a part of an order as it stands.
+    fn look<T>(&self, id: &OrderId, read: impl FnOnce(&v1::OrderStatus) -> T) -> Option<T> {
         self.table()
             .get(id)
-            .map(|entry| entry.status.borrow().clone())
+            .map(|entry| read(&entry.status.borrow()))
+    }
+
+    /// How one key of an order stands.
+    fn key(&self, id: &OrderId, name: &KeyName) -> Option<v1::OrderKey> {
+        self.look(id, |status| {
+            status
+                .keys
+                .iter()
+                .find(|one| one.key_id.as_ref() == name)
+                .cloned()
+        })?
     }
 
     /// Every order as it stands.
@@ -435,6 +459,7 @@ impl Engine {
             matter,
             stop: CancellationToken::new(),
             here: false,
+            writes: Arc::default(),
         };
         table.insert(id, entry);
     }
@@ -598,13 +623,19 @@ impl Engine {
     /// # Errors
     /// [`StoreError`]; what follows from the change must not be done then.
     async fn store_order(&self, id: &OrderId) -> Result<(), StoreError> {
-        let Some(status) = self.orders.status(id) else {
-            return Err(StoreError::NotFound);
+        let writes = self
+            .orders
+            .table()
+            .get(id)
+            .map(|entry| Arc::clone(&entry.writes));
+        let write = async {
+            let status = self.orders.status(id).ok_or(StoreError::NotFound)?;
+            let request_id = *id;
+            self.store
+                .put_key_order(KeyOrderRow { request_id, status })
+                .await
         };
-        let request_id = *id;
-        self.store
-            .put_key_order(KeyOrderRow { request_id, status })
-            .await
+        writes.ok_or(StoreError::NotFound)?.run(write).await
     }
 
     /// Ends an order, unless it has ended.

@@ -217,7 +217,7 @@ impl Engine {
         let deadline_ms =
             u64::try_from(self.config.links.dkg_timeout.as_millis()).unwrap_or(u64::MAX);
         let statements = match right {
-            Right::Ordered(_) => self.orders.status(id).map(|status| status.statements),
+            Right::Ordered(_) => self.orders.look(id, |status| status.statements.clone()),
             Right::Standing { .. } => None,
         };
         let (engine, key) = (Arc::clone(self), Arc::clone(key));

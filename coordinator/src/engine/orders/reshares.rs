@@ -155,12 +155,9 @@ impl Engine {
         makes_pairs: bool,
         stop: &CancellationToken,
     ) -> bool {
-        let status = self.orders.status(id);
-        let known = status.and_then(|status| {
-            let mut keys = status.keys.into_iter();
-            keys.find(|one| one.key_id.as_ref() == name)
-        });
-        let Some(known) = known else { return false };
+        let Some(known) = self.orders.key(id, name) else {
+            return false;
+        };
         if has_ended(&known) {
             return known.stage == "done";
         }
@@ -224,10 +221,7 @@ impl Engine {
                     message,
                     "look at the failure of the last attempt, then have a new order signed",
                 );
-                let last = self.orders.status(id).and_then(|status| {
-                    let mut keys = status.keys.into_iter();
-                    keys.find(|one| one.key_id.as_ref() == name)?.failure
-                });
+                let last = self.orders.key(id, name).and_then(|key| key.failure);
                 let reasons = last.map(|last| last.message);
                 return Err(Some(failure.reasons(reasons)));
             }
@@ -305,6 +299,7 @@ impl Engine {
         });
         let begun = std::time::Instant::now();
         loop {
+            let more = self.orders.acked.notified();
             let acked = self.acked(&name, sharing.place());
             self.show_key(id, &name, |one| {
                 for node in &mut one.nodes {
@@ -325,7 +320,8 @@ impl Engine {
                 tracing::warn!(key = %key.row.name, nodes = ?missing, "these members have not taken the new sharing yet; they are told again when they come");
                 return Ok(());
             }
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            // A status can tell as well, and wakes nobody.
+            let _look_again = tokio::time::timeout(Duration::from_millis(50), more).await;
         }
     }
 

@@ -58,7 +58,15 @@ impl Engine {
         let certificate = Certificate::decode_known(bytes, &known);
         let certificate = certificate.map_err(|error| not_held(&error))?;
         let sharing = certificate.sharing();
-        let _one_at_a_time = self.orders.learning.lock().await;
+        let turn = {
+            let mut turns = self
+                .orders
+                .learning
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
+            Arc::clone(turns.entry(name).or_default())
+        };
+        let _one_at_a_time = turn.lock().await;
         let key = self.keys.get(&name).ok_or_else(crate::error::unknown)?;
         let since_ms = self.held_since(&name, Some(sharing.place()));
         let (key, learned) = match key.learn(certificate, since_ms) {
@@ -219,6 +227,7 @@ impl Engine {
             .unwrap_or_else(PoisonError::into_inner);
         let known = acks.entry((*name, number)).or_insert(place);
         *known = place.max(*known);
+        self.orders.acked.notify_waiters();
     }
 
     /// Shows a node the certificates that it does not have, lowest first. Nodes that have no record of the key have no use for them.
