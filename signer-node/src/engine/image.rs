@@ -11,10 +11,10 @@ mod notes;
 mod wire;
 
 pub(super) use self::asking::Asked;
+pub(super) use self::coins::Coins;
 pub(super) use self::wire::NOTES;
 
 use self::asking::Asking;
-use self::coins::Coins;
 use self::generation::Generation;
 use self::notes::Notes;
 use super::{Engine, State};

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use mpc_core::frost::{Commitment, Nonces, Pool, wire};
 use mpc_core::identity::IdentityKey;
 use mpc_core::keys::KeyShare;
-use rand_core::UnwrapErr;
 
+use super::image::Coins;
 use crate::failure::Refusal;
 
 /// How long after their commitment was given out nonces are used, in milliseconds. What others have booked for a signature counts from
@@ -28,6 +28,8 @@ pub(crate) struct Key {
 struct Batch {
     /// When the first were, on the boot clock.
     began_ms: u64,
+    /// How often all nonces had been dropped when their coins were drawn. They may have been stored after another time.
+    losses: u64,
     nonces: Pool,
     /// The envelopes in which their commitments were given out.
     sealed: BTreeMap<Vec<u8>, Commitment>,
@@ -49,6 +51,7 @@ impl Key {
         boot: &[u8; 16],
         boot_ms: u64,
         (count, limit): (usize, usize),
+        (mut coins, losses): (Coins, u64),
     ) -> Result<Vec<Vec<u8>>, Refusal> {
         let public = self.share.public();
         let mut batches = self.live(boot_ms);
@@ -56,10 +59,13 @@ impl Key {
         if kept.saturating_add(count) > limit {
             batches.clear();
         }
-        let is_open = |batch: &Batch| boot_ms.saturating_sub(batch.began_ms) < BATCH_MS;
+        let is_open = |batch: &Batch| {
+            batch.losses == losses && boot_ms.saturating_sub(batch.began_ms) < BATCH_MS
+        };
         if !batches.back().is_some_and(is_open) {
             batches.push_back(Batch {
                 began_ms: boot_ms,
+                losses,
                 nonces: Pool::new(),
                 sealed: BTreeMap::new(),
             });
@@ -67,11 +73,9 @@ impl Key {
         let Some(batch) = batches.back_mut() else {
             return Err(Refusal::internal("there is no batch of nonces"));
         };
-        let made = batch.nonces.generate(
-            &self.share,
-            count.min(limit),
-            &mut UnwrapErr(getrandom::SysRng),
-        );
+        let made = batch
+            .nonces
+            .generate(&self.share, count.min(limit), &mut coins);
         let made =
             made.map_err(|error| Refusal::unavailable(error.to_string(), "see the node's log"))?;
         let seal = |commitment| wire::seal_commitment(identity, public, boot, commitment);
@@ -95,10 +99,16 @@ impl Key {
     }
 
     /// Takes the nonces behind a commitment; they are gone from here whatever follows.
-    pub(crate) fn take(&self, commitment: &Commitment, boot_ms: u64) -> Option<Nonces> {
+    pub(crate) fn take(
+        &self,
+        commitment: &Commitment,
+        boot_ms: u64,
+        losses: u64,
+    ) -> Option<Nonces> {
         let mut batches = self.live(boot_ms);
         batches
             .iter_mut()
+            .filter(|batch| batch.losses == losses)
             .find_map(|batch| batch.nonces.take(commitment))
     }
 

@@ -4,6 +4,7 @@ use proto::convert::array;
 use proto::v1::{Commitments, FailureCode, Prepare};
 
 use super::Engine;
+use super::keys::Key;
 use super::sharings::{require, sharing_of};
 use crate::failure::Refusal;
 
@@ -11,9 +12,27 @@ use crate::failure::Refusal;
 const MAX_COUNT: usize = 256;
 
 impl Engine {
+    /// [`Key::commitments`], from coins that a copy of this memory does not draw once it has seen a sign of being one.
+    pub(super) fn commitments(
+        &self,
+        key: &Key,
+        amount: (usize, usize),
+    ) -> Result<Vec<Vec<u8>>, Refusal> {
+        let mut state = self.state();
+        let boot_ms = self.read_clocks(&mut state)?.boot_ms;
+        let coins = (self.coins(&mut state, &[b"frost"])?, state.image.losses());
+        drop(state);
+        key.commitments(
+            &self.0.who.identity,
+            &self.0.who.boot,
+            boot_ms,
+            amount,
+            coins,
+        )
+    }
+
     pub(super) fn prepare(&self, call: &Prepare) -> Result<Commitments, Refusal> {
         let key_id = array("key id", &call.key_id).map_err(Refusal::malformed)?;
-        let boot_ms = self.read_clocks(&mut self.state())?.boot_ms;
         let key = require(
             &self.state(),
             &self.0.who.node,
@@ -32,7 +51,7 @@ impl Engine {
             ));
         }
         let who = &self.0.who;
-        let envelopes = key.commitments(&who.identity, &who.boot, boot_ms, (count, limit))?;
+        let envelopes = self.commitments(&key, (count, limit))?;
         Ok(Commitments {
             key_id: call.key_id.clone(),
             epoch: call.epoch,

@@ -104,8 +104,7 @@ impl Engine {
             "share released"
         );
         let limit = usize::try_from(self.0.limits.nonces_per_key).unwrap_or(usize::MAX);
-        let next_commitments =
-            key.commitments(&who.identity, &who.boot, self.boot_ms()?, (1, limit))?;
+        let next_commitments = self.commitments(key, (1, limit))?;
         Ok(Share {
             envelope: envelope.into(),
             next_commitments: next_commitments.into_iter().map(Into::into).collect(),
@@ -184,15 +183,14 @@ impl Engine {
         let noted = (approved.digest(), call.receipts.as_slice());
         self.check_noted(&state, judged.now, noted.0, noted.1, signers)?;
         self.check_space()?;
-        let boot_ms = self.boot_ms()?;
+        let (boot_ms, losses) = (self.boot_ms()?, state.image.losses());
         // From here on these nonces are spent, whatever happens.
         let own = package
             .commitment(key.share.index())
-            .and_then(|commitment| key.take(&commitment, boot_ms));
+            .and_then(|commitment| key.take(&commitment, boot_ms, losses));
         let nonces = own.ok_or_else(|| {
             Refusal::stale("this node no longer has the nonces of its commitment")
         })?;
-        let losses = state.image.losses();
         let asked = self.ask(&mut state, &[&digest])?;
         let (approved, pending) = self.book(&mut state, judged, Some(digest), None, Vec::new());
         Ok(Ready {
