@@ -61,6 +61,7 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
     }
 
     /// Inverses of 0 (read as 0, never asked for), 1, 2, .. as far as the indices of one committee can lie apart.
+    #[must_use]
     fn small_inverses() -> &'static [Scalar<Self::Group>] {
         Scalar::small_inverses()
     }

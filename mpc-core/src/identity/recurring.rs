@@ -103,6 +103,10 @@ mod tests {
         memory: Memory,
     }
 
+    #[expect(
+        clippy::arithmetic_side_effects,
+        reason = "group operations wrap by definition"
+    )]
     impl Author {
         fn new(small: EdwardsPoint) -> Self {
             let secret = Scalar::random(&mut rng(1));
