@@ -385,12 +385,12 @@ async fn keep_pools(engine: &Engine) {
     let mut ticks = interval(FILL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        tokio::select! {
-            _ = ticks.tick() => {}
-            () = engine.pools_moved() => {}
-        }
+        let fill: fn(&Engine) = tokio::select! {
+            _ = ticks.tick() => Engine::fill_pools,
+            () = engine.pools_moved() => Engine::refill_pools,
+        };
         if !engine.links_up().is_empty() {
-            engine.fill_pools();
+            fill(engine);
         }
     }
 }

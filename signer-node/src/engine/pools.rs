@@ -505,18 +505,26 @@ impl Engine {
 
     /// Starts what the pools lack and drops what is too old. Call it a few times a second, inside the runtime of the node.
     pub fn fill_pools(&self) {
-        let (committees, has_keys, reading) = {
+        let needs_sessions = {
             let mut state = self.state();
-            let has_keys = !state.keys.is_empty();
-            (committees(&state), has_keys, self.read_clocks(&mut state))
+            self.read_clocks(&mut state).is_ok() && !state.keys.is_empty()
+        };
+        // Nonces of every kind need the sessions: peers are asked in them whether this node is a copy.
+        if needs_sessions {
+            self.redial();
+        }
+        self.refill_pools();
+    }
+
+    /// As [`Self::fill_pools`], but dials nobody, so that it can follow every entry.
+    pub(crate) fn refill_pools(&self) {
+        let (committees, reading) = {
+            let mut state = self.state();
+            (committees(&state), self.read_clocks(&mut state))
         };
         let Ok(now_ms) = reading.map(|reading| reading.boot_ms) else {
             return;
         };
-        // Nonces of every kind need the sessions: peers are asked in them whether this node is a copy.
-        if has_keys {
-            self.redial();
-        }
         if committees.is_empty() {
             return;
         }
@@ -564,7 +572,7 @@ impl Engine {
         self.announce_pools();
     }
 
-    /// Resolves when [`Self::fill_pools`] may have something to start.
+    /// Resolves when [`Self::refill_pools`] may have something to start.
     pub(crate) async fn pools_moved(&self) {
         let moved = Arc::clone(&self.pools().moved);
         moved.notified().await;
