@@ -57,6 +57,7 @@ pub async fn run_with_ready(
     ready: oneshot::Sender<SocketAddr>,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), RunError> {
+    mpc_core::verify::remember_valid_signatures();
     start(config, ready, Box::pin(shutdown)).await
 }
 

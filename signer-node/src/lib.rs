@@ -80,6 +80,7 @@ fn serve(
         for missing in harden::harden() {
             tracing::warn!(%missing, "hardening incomplete");
         }
+        mpc_core::verify::remember_valid_signatures();
         check_namespace().map_err(OpenError::from)?;
         let boot = Reading::kernel_boot();
         let engine = Engine::open(&config, Arc::new(move || Reading::take(boot)))?;
