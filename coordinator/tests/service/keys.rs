@@ -45,6 +45,7 @@ fn memories_of(nodes: u16) -> Vec<Memory> {
             request_id: None,
             nodes: (1..=u32::from(nodes)).collect(),
             active: false,
+            imported: false,
         };
         Arc::new(Mutex::new(Some(generation)))
     };
@@ -301,7 +302,26 @@ async fn a_lost_store_learns_the_keys_from_the_nodes() {
     drop(two);
     let _all = connect(&cluster, &running, &memories).await;
     until_active(&cluster, &running, &[1, 2, 3]).await;
-    assert_eq!(key(&cluster, &running).await.key_id, end.key_id);
+    let learnt = key(&cluster, &running).await;
+    assert_eq!((learnt.key_id, learnt.imported), (end.key_id, false));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_store_learns_from_one_member_that_a_key_was_imported() {
+    let (cluster, running) = start("[links]\nheartbeat = \"100ms\"\n");
+    let memories = memories_of(2);
+    let nodes = connect(&cluster, &running, &memories).await;
+    last(create_on(&cluster, &running, &[1, 2]).await).await;
+    until_active(&cluster, &running, &[1, 2]).await;
+    drop(nodes);
+    running.stop().await;
+    cluster.lose_store();
+
+    change(&memories[1], |generation| generation.imported = true);
+    let running = start_again(&cluster);
+    let _both = connect(&cluster, &running, &memories).await;
+    until_listed(&cluster, &running).await;
+    assert!(key(&cluster, &running).await.imported);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -79,6 +79,8 @@ pub(crate) struct Generation {
     /// Everybody who takes part in it.
     pub(crate) nodes: Vec<u32>,
     pub(crate) active: bool,
+    /// Whether it says that a dealer brought the key.
+    pub(crate) imported: bool,
 }
 
 /// A connected scripted node.
@@ -427,12 +429,23 @@ impl Actor {
                     Script::SpeaksLater => Some(later(self.sign(&sign, false))),
                 }
             }
+            Call::ChainQuery(_) if self.says_imported() => Some(Answer::Chain(v1::Chain {
+                imported: true,
+                ..Default::default()
+            })),
             Call::ChainQuery(_) => Some(Answer::Failure(Failure::new(
                 FailureCode::Version,
                 "no history here",
             ))),
             _ => None,
         }
+    }
+
+    fn says_imported(&self) -> bool {
+        let generation = self.generation.lock().expect("lock");
+        generation
+            .as_ref()
+            .is_some_and(|generation| generation.imported)
     }
 
     fn generate(&self, start: &v1::StartDkg) -> v1::DkgProgress {

@@ -1,6 +1,10 @@
 //! Key generations that a restart, a lost link or a lost store interrupted: ended, completed, or taken up again.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use prost::bytes::Bytes;
 use proto::v1::{self, FailureCode};
@@ -101,6 +105,19 @@ impl Engine {
             return;
         };
         row.request_id = request_id;
+        let claims = self.claims(&state.request_id);
+        let members: Vec<_> = claims
+            .iter()
+            .filter_map(|(index, _)| self.links.get(*index))
+            .collect();
+        // Each name that is claimed: under a made-up one the honest members would know nothing.
+        let names: BTreeSet<[u8; 32]> = claims
+            .iter()
+            .filter_map(|(_, claim)| claim.key_id.as_ref().try_into().ok())
+            .collect();
+        for name in &names {
+            row.imported |= self.is_said_imported(name, &members, row.threshold).await;
+        }
         let _one_at_a_time = self.admin.lock().await;
         if self.ceremonies.rows().contains_key(&row.request_id) {
             return;

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use mpc_core::{
     dkg::DkgCertificate,
     id::{Attempt, Epoch},
@@ -330,6 +331,31 @@ impl Engine {
         }
     }
 
+    /// Whether a dealer brought a key, as one of the first `threshold` members that answer says: one of so many is honest, and a warning
+    /// too many is the smaller harm.
+    pub(in crate::engine) async fn is_said_imported(
+        &self,
+        name: &KeyName,
+        members: &[Arc<Link>],
+        threshold: u16,
+    ) -> bool {
+        let mut answers: FuturesUnordered<_> = members
+            .iter()
+            .map(|link| self.ask_chain(link, name))
+            .collect();
+        let mut denials = 0_u16;
+        while denials < threshold
+            && let Some(answer) = answers.next().await
+        {
+            match answer {
+                Ok(chain) if chain.imported => return true,
+                Ok(_) => denials = denials.saturating_add(1),
+                Err(_) => {}
+            }
+        }
+        false
+    }
+
     /// Asks a node that is ahead for the certificates that are missing here: the store is an older copy, or a certificate was formed
     /// that nobody brought.
     pub(super) async fn learn_from(
@@ -373,9 +399,10 @@ impl Engine {
         }
         // What one of them adds or leaves out does not keep the others from being heard.
         chains.sort_by_key(|chain| chain.certificates.len());
+        let imported = chains.iter().any(|chain| chain.imported);
         let mut last = Ok(());
         for chain in &chains {
-            let taken = self.adopt_key(name, &base, chain).await;
+            let taken = self.adopt_key(name, &base, chain, imported).await;
             if taken.is_err() {
                 last = taken;
                 continue;
@@ -400,6 +427,7 @@ impl Engine {
         name: &KeyName,
         base: &PublicKeyPackage,
         chain: &v1::Chain,
+        imported: bool,
     ) -> Result<(), Failure> {
         let cluster = self.links.roster();
         let members = base.nodes().iter().map(|(index, node)| {
@@ -444,7 +472,7 @@ impl Engine {
             package: Bytes::new(),
             parts: BTreeMap::new(),
             nodes: numbers,
-            imported: chain.imported,
+            imported,
         };
         let _one_at_a_time = self.admin.lock().await;
         if self.keys.get(name).is_some() || self.ceremonies.is_cared_for(&request_id) {
