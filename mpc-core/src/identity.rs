@@ -53,14 +53,7 @@ impl IdentityKey {
     /// Signs a tagged digest. 64 bytes.
     #[must_use]
     pub fn sign(&self, digest: &[u8; 32]) -> [u8; 64] {
-        let (public, signature) = (self.public(), self.0.sign(digest).to_bytes());
-        let signed = Signed {
-            key: public.as_bytes(),
-            message: digest,
-            signature: &signature,
-        };
-        signed.remember_own();
-        signature
+        self.0.sign(digest).to_bytes()
     }
 }
 

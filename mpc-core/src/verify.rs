@@ -31,8 +31,8 @@ pub fn ed25519_verify_recurring(
     signed.verify(|| IdentityPublic::from_bytes(public_key).ok())
 }
 
-/// From now on this process remembers the last 8,192 signatures that [`ed25519_verify_recurring`] or [`IdentityPublic::verify`] found valid
-/// or that an identity key made here, and does not verify them again. No verdict changes.
+/// From now on this process remembers the last 8,192 signatures that [`ed25519_verify_recurring`] or [`IdentityPublic::verify`] found valid,
+/// and does not verify them again. No verdict changes.
 ///
 /// For a process that is one party. A benchmark of several parties in one process would charge only one of them.
 ///

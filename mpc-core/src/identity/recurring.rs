@@ -38,13 +38,6 @@ impl Signed<'_> {
         (sha512(&[nonce, self.key, self.message]), response)
     }
 
-    /// Notes a signature that this process has just made: it comes back in certificates.
-    pub(super) fn remember_own(&self) {
-        if let Some(memory) = MEMORY.get() {
-            memory.insert(self.name(), ());
-        }
-    }
-
     /// Whether it is valid. `decode` gives the key, and is not called for one that has a table.
     pub(crate) fn verify(&self, decode: impl Fn() -> Option<IdentityPublic>) -> bool {
         self.verify_with(MEMORY.get(), decode)
