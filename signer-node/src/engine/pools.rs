@@ -27,9 +27,9 @@ use crate::failure::Refusal;
 pub(super) use wire::{BOOT, Greeting, RUN, RunMessage, mask, unmask};
 
 /// Runs under way at one time that this node has started.
-const OWN_RUNS: usize = 8;
+const OWN_RUNS: usize = 4;
 /// How many of them may be for one set. Runs side by side share their waits for the disk.
-const RUNS_PER_SET: usize = 4;
+const RUNS_PER_SET: usize = 2;
 /// Runs under way at one time, whoever started them.
 const MAX_RUNS: usize = 64;
 /// Messages of one node for runs that have not started here yet.
