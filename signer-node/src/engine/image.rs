@@ -14,6 +14,8 @@ pub(super) use self::asking::Asked;
 pub(super) use self::coins::Coins;
 pub(super) use self::wire::NOTES;
 
+use policy::cluster::ClusterFile;
+
 use self::asking::Asking;
 use self::generation::Generation;
 use self::notes::Notes;
@@ -25,6 +27,31 @@ use crate::failure::Refusal;
 
 /// How much the wall clock may gain on the boot clock between two looks, in milliseconds: it is set by small steps, and reading both takes time.
 const GAIN_MS: u64 = 2_000;
+
+/// Refuses more confirmations than can be had, and warns of fewer than two copies must share an honest peer among.
+pub(super) fn check_confirmations(
+    settings: &Snapshots,
+    cluster: &ClusterFile,
+) -> Result<(), String> {
+    let (wanted, peers) = (
+        usize::from(settings.confirmations),
+        cluster.nodes.len().saturating_sub(1),
+    );
+    if wanted > peers {
+        return Err(format!(
+            "there are {peers} other nodes, and snapshots.confirmations in node.toml asks for {wanted}; lower it"
+        ));
+    }
+    let enough = peers.saturating_add(cluster.threshold.into()).div_ceil(2);
+    if (1..enough).contains(&wanted) {
+        tracing::warn!(
+            wanted,
+            enough,
+            "snapshots.confirmations is so low that two copies of this node can both be confirmed"
+        );
+    }
+    Ok(())
+}
 
 /// What this memory has seen of the world outside of it.
 pub(super) struct Image {

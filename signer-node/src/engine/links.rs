@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
 
+use mpc_core::id::NodeId;
 use proto::v1::{NodeFrame, node_frame};
 use tokio::sync::mpsc;
 
@@ -86,6 +87,13 @@ impl Engine {
     /// The numbers of the links that are up, in ascending order.
     pub(crate) fn links_up(&self) -> Vec<u32> {
         self.outboxes().up().map(|(link, _)| link).collect()
+    }
+
+    /// Whether half of the queue towards a peer is free. Answers that a peer can ask for without end must not crowd out the sessions of others.
+    pub(super) fn has_room_to_spare(&self, peer: &NodeId) -> bool {
+        let link = self.tunnels().link_to(peer);
+        let free = link.and_then(|link| Some(self.outboxes().0.get(&link)?.sender.capacity()));
+        free.is_some_and(|free| free >= OUTBOX / 2)
     }
 
     fn outboxes(&self) -> MutexGuard<'_, Outboxes> {

@@ -68,6 +68,7 @@ impl Engine {
         let node = roster
             .node_id(index)
             .ok_or_else(|| refuse(format!("there is no node {index}")))?;
+        super::image::check_confirmations(&config.snapshots, &cluster).map_err(refuse)?;
         let secret = Secret::read(&config.unlock)?;
         let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
         let (store, contents, vault) = Store::open(&config.store, &secret, owner)?;

@@ -183,6 +183,11 @@ impl Tunnels {
         Some(live.versions)
     }
 
+    /// The link that the session with a peer travels over.
+    pub(super) fn link_to(&self, peer: &NodeId) -> Option<u32> {
+        Some(self.peers.get(peer)?.live.as_ref()?.link)
+    }
+
     /// Remembers that for as long as the session lasts.
     pub(super) fn note_versions(&mut self, peer: &NodeId, versions: Versions) {
         let live = self.peers.get_mut(peer).and_then(|peer| peer.live.as_mut());

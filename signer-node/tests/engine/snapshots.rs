@@ -279,6 +279,17 @@ async fn a_peer_that_is_down_stops_only_a_node_that_needs_it() {
 }
 
 #[tokio::test]
+async fn a_node_does_not_start_that_needs_more_peers_than_there_are() {
+    let refused = Hosted::new("").await.configure("confirmations = 3").await;
+    assert!(
+        refused
+            .unwrap_err()
+            .to_string()
+            .contains("there are 2 other nodes")
+    );
+}
+
+#[tokio::test]
 async fn a79_peers_that_have_started_again_confirm_no_older_nonce() {
     let mut hosted = Hosted::new(CONFIRMED).await;
     let request = hosted.request().await;

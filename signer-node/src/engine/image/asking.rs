@@ -51,6 +51,8 @@ pub(super) struct Asking {
     answering: BTreeSet<NodeId>,
     /// When each peer last had the nonces dropped.
     believed_ms: BTreeMap<NodeId, u64>,
+    /// Peers whose finding came too soon after their last one; it counts with their first answer after that time.
+    postponed: BTreeSet<NodeId>,
     /// How often each peer has dropped its own.
     losses: BTreeMap<NodeId, u64>,
 }
@@ -85,16 +87,15 @@ impl Asking {
     fn sign(&mut self, peer: NodeId, finding: Finding, now_ms: u64) -> Option<&'static str> {
         let believed_ms = self.believed_ms.get(&peer);
         let is_due = believed_ms.is_none_or(|at_ms| now_ms.saturating_sub(*at_ms) >= BELIEVED_MS);
-        match finding {
-            Finding::Begun if self.needs_peers() => {
-                Some("cannot tell what this node has done so far")
-            }
-            Finding::Foreign if self.needs_peers() || is_due => {
-                self.believed_ms.insert(peer, now_ms);
-                Some("has seen more of this node than it remembers")
-            }
-            Finding::Own | Finding::Begun | Finding::Foreign => None,
+        if finding == Finding::Foreign {
+            self.postponed.insert(peer);
         }
+        if (self.needs_peers() || is_due) && self.postponed.remove(&peer) {
+            self.believed_ms.insert(peer, now_ms);
+            return Some("has seen more of this node than it remembers");
+        }
+        (finding == Finding::Begun && self.needs_peers())
+            .then_some("cannot tell what this node has done so far")
     }
 }
 
@@ -222,6 +223,9 @@ impl Engine {
 
     /// Says in a new session what is still waited for, and the last note in any case.
     pub(in crate::engine) fn repeat_notes(&self, peer: &NodeId) {
+        if !self.has_room_to_spare(peer) {
+            return;
+        }
         let mut state = self.state();
         let Some(newest) = state.image.notes.newest() else {
             return self.leave_note(&mut state);
@@ -250,7 +254,9 @@ impl Engine {
         }
         let page = image.notes.keep(from, note, self.0.who.boot);
         // Under the lock: answers leave in the order of their counts.
-        self.tell_node(&from, &Said::Kept(page).encode());
+        if self.has_room_to_spare(&from) {
+            self.tell_node(&from, &Said::Kept(page).encode());
+        }
     }
 
     fn read_page(&self, from: NodeId, page: &Page) {
@@ -284,6 +290,19 @@ mod tests {
         assert_eq!(asking.sign(liar, Finding::Begun, 200_000), None);
         asking.confirmations = 1;
         assert!(asking.sign(liar, Finding::Foreign, 60_000).is_some());
+    }
+
+    #[test]
+    fn a_finding_that_comes_too_soon_counts_later_and_once() {
+        let (peer, mut asking) = (NodeId::from_bytes([1; 32]), Asking::default());
+        let answers = [
+            (Finding::Foreign, 0),
+            (Finding::Foreign, 1),
+            (Finding::Own, 60_000),
+            (Finding::Own, 120_000),
+        ];
+        let dropped = answers.map(|(finding, ms)| asking.sign(peer, finding, ms).is_some());
+        assert_eq!(dropped, [true, false, true, false]);
     }
 
     #[test]
