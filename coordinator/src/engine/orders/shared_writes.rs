@@ -46,7 +46,7 @@ mod tests {
             RefCell::new(Vec::new()),
         );
         let tasks = (0..5).map(|_| async {
-            value.set(value.get() + 1);
+            value.set(u8::saturating_add(value.get(), 1));
             let write = async {
                 written.borrow_mut().push(value.get());
                 tokio::task::yield_now().await;
