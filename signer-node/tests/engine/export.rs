@@ -144,6 +144,7 @@ async fn nobody_without_all_consents_gets_a_share() {
     let refused = cluster.give(0, &order, &BOTH[..1]).await;
     assert_eq!(code(refused), FailureCode::NotAuthorised);
     // A node that is stopped gives nothing.
+    cluster.keep_apart();
     let stop = cluster.freeze("erin", 5);
     cluster.call(0, Call::Order(stop)).await.unwrap();
     assert_eq!(
