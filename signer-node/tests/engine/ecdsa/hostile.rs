@@ -620,12 +620,15 @@ async fn a30_an_old_backup_leads_to_new_setups_and_not_to_a_ban() {
     let backup = cluster.dir.path().join("old.db");
     cluster.backup(0, &backup);
     cluster.generate("eth", "ecdsa").await;
+    // The others begin first: one that the restored node had greeted before would not offer its old setup.
+    cluster.stop(0).await;
+    for node in [1, 2] {
+        cluster.ask_key(node, "next").await.unwrap();
+    }
     cluster.restore(0, &backup).await;
     assert!(cluster.engine(0).status().pairs.is_empty());
     // The nodes find out that they hold different things; nobody is accused.
-    for node in 0..3 {
-        cluster.ask_key(node, "next").await.unwrap();
-    }
+    cluster.ask_key(0, "next").await.unwrap();
     cluster
         .until(|| {
             let needs = |node: usize| cluster.pair(node, 1).status == "rekeying";
