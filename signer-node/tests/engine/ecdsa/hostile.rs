@@ -636,15 +636,17 @@ async fn a30_an_old_backup_leads_to_new_setups_and_not_to_a_ban() {
         })
         .await;
     assert_eq!(cluster.pair(1, 3).status, "active");
-    cluster
-        .until(|| {
-            let aborted = cluster.progress.lock().unwrap();
-            let stages = aborted
-                .iter()
-                .filter(|(_, update)| update.stage == "aborted");
-            (stages.count() == 3).then_some(())
-        })
-        .await;
+    let aborted = |count: usize| {
+        let progress = cluster.progress.lock().unwrap();
+        let stages = progress
+            .iter()
+            .filter(|(_, update)| update.stage == "aborted");
+        (stages.count() >= count).then_some(())
+    };
+    cluster.until(|| aborted(1)).await;
+    // Who has given up repeats nothing: a peer whose session was replaced just then waits for the deadline.
+    cluster.advance(MINUTE);
+    cluster.until(|| aborted(3)).await;
     cluster.generate("later", "ecdsa").await;
     for (node, peer, generation) in [(0, 2, 2), (0, 3, 2), (1, 1, 2), (1, 3, 1), (2, 1, 2)] {
         let pair = cluster.pair(node, peer);
