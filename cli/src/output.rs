@@ -37,6 +37,14 @@ impl Reply {
         self
     }
 
+    /// Says one thing more to programs.
+    pub(crate) fn field(mut self, name: &str, value: Value) -> Self {
+        if let Some(object) = self.json.as_object_mut() {
+            object.insert(name.to_owned(), value);
+        }
+        self
+    }
+
     /// Leaves with another exit code than 0.
     #[must_use]
     pub fn exit(mut self, exit: Exit) -> Self {

@@ -48,6 +48,8 @@ mod nonce_account;
 mod orders;
 #[path = "end_to_end/quickstart.rs"]
 mod quickstart;
+#[path = "end_to_end/readings.rs"]
+mod readings;
 #[path = "end_to_end/replacements.rs"]
 mod replacements;
 #[path = "end_to_end/requests.rs"]

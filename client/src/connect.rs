@@ -16,7 +16,10 @@ use proto::{
         event::Refusal,
         identity::SpkiPin,
     },
-    v1::{operator_client::OperatorClient, quorate_client::QuorateClient},
+    v1::{
+        self, operator_client::OperatorClient, quorate_client::QuorateClient,
+        readings_client::ReadingsClient,
+    },
 };
 use tonic::transport::Channel;
 
@@ -167,6 +170,23 @@ impl Client {
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
         self.in_time(call(self.operator())).await
+    }
+
+    /// What the nodes are said to have signed about a request; nothing from a coordinator of an older build.
+    pub(crate) async fn call_readings(
+        &self,
+        query: v1::RequestQuery,
+    ) -> Result<v1::ReadingList, Error> {
+        let mut service = ReadingsClient::new(self.channel.clone());
+        self.in_time(async move {
+            match service.get_readings(query).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => {
+                    Ok(tonic::Response::new(v1::ReadingList::default()))
+                }
+                answer => answer,
+            }
+        })
+        .await
     }
 
     async fn in_time<T>(

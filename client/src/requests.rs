@@ -320,7 +320,7 @@ fn about(id: RequestId, answer: v1::RequestStatus) -> Result<Status, Error> {
     Ok(status)
 }
 
-fn query(id: RequestId) -> v1::RequestQuery {
+pub(crate) fn query(id: RequestId) -> v1::RequestQuery {
     v1::RequestQuery {
         request_id: id.as_bytes().to_vec().into(),
     }

@@ -28,6 +28,7 @@ use crate::{
 
 mod lists;
 mod operator;
+mod readings;
 
 /// Bytes of a list; the rest of an answer has room above it.
 const LIST_BYTES: usize = limits::ANSWER - limits::REQUEST;

@@ -27,7 +27,7 @@ use crate::{
     error::{RunError, from_store, unknown},
     intake::{self, Intake, Stage},
     keys::{Key, Keys},
-    links::{Link, Links, Report},
+    links::{Link, Links, Readers, Report},
     signing::Signing,
     state::State,
     store::{
@@ -49,6 +49,7 @@ mod keys;
 pub(crate) mod orders;
 mod peers;
 mod policy_book;
+mod readings;
 mod records;
 mod release;
 mod retention;
@@ -82,11 +83,13 @@ pub(crate) struct Engine {
     pub(crate) cluster: ClusterFile,
     pub(crate) config: Config,
     pub(crate) links: Arc<Links>,
+    pub(crate) readers: Readers,
     pub(crate) keys: Keys,
     store: Arc<dyn Store>,
     signing: Arc<Signing>,
     policies: policy_book::Book,
     heard: records::Heard,
+    sheets: readings::Sheets,
     ceremonies: keys::Ceremonies,
     orders: orders::Orders,
     evidence: evidence::Archive,
@@ -160,11 +163,13 @@ impl Engine {
             cluster,
             config,
             links,
+            readers: Readers::new(tasks.clone(), stopping.clone()),
             keys,
             store,
             signing,
             policies,
             heard: records::Heard::default(),
+            sheets: readings::Sheets::default(),
             ceremonies,
             orders,
             evidence,

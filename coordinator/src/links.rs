@@ -19,10 +19,12 @@ use crate::config;
 
 mod handshake;
 mod link;
+mod readers;
 mod relay;
 mod service;
 
 pub(crate) use link::{CallError, Link};
+pub(crate) use readers::Readers;
 pub(crate) use service::LinkService;
 
 /// Reports that wait for the engine; a full queue slows the links down.

@@ -10,8 +10,9 @@ use proto::{
     convert::reshare::roster_of,
     limits,
     v1::{
-        node_link_server::NodeLinkServer, operator_server::OperatorServer,
-        quorate_server::QuorateServer,
+        node_link_server::NodeLinkServer, node_reader_server::NodeReaderServer,
+        operator_server::OperatorServer, quorate_server::QuorateServer,
+        readings_server::ReadingsServer,
     },
 };
 use tokio::{net::TcpListener, sync::oneshot};
@@ -137,6 +138,11 @@ async fn serve(
         }))
         .add_service(health_service)
         .add_service(reflection)
+        .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
+        .add_service(
+            NodeReaderServer::new(engine.readers.clone())
+                .max_decoding_message_size(limits::READING),
+        )
         .add_service(
             QuorateServer::new(api.clone())
                 .max_decoding_message_size(limits::REQUEST)

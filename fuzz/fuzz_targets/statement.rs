@@ -1,12 +1,18 @@
-//! Texts that people sign, bare and with a signature: no panic, one spelling each.
+//! Texts that people and nodes sign, bare and with a signature: no panic, one spelling each.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use policy::reading::Reading;
 use policy::statement::{SignedStatement, Statement};
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(statement) = Statement::parse(bytes) {
         assert_eq!(statement.render(), bytes);
+    }
+    if let Ok(reading) = Reading::parse(bytes) {
+        assert_eq!(reading.render(), bytes);
+        // What a node says reaches terminals.
+        assert!(!reading.lines().all().concat().contains(char::is_control));
     }
     if let Ok(signed) = SignedStatement::decode(bytes) {
         assert_eq!(signed.encode(), bytes);

@@ -1,11 +1,13 @@
 //! Chains, addresses, assets and transfer kinds by their names in a policy.
 
+mod coin;
 mod place;
 mod spelling;
 
 use core::fmt;
 use std::collections::BTreeSet;
 
+pub(crate) use self::coin::Coin;
 pub use self::place::{Address, BitcoinAddress, BitcoinScript};
 pub use self::spelling::Misspelt;
 

@@ -37,6 +37,8 @@ impl Tag {
     pub const POLICY: Self = Self("policy");
     /// Whom a transaction pays and what else it does, without its fee.
     pub const PURPOSE: Self = Self("purpose");
+    /// What a node's identity key signs for the text of a reading.
+    pub const READING: Self = Self("reading");
     /// The statements of one order; the result names its record.
     pub const RECORD: Self = Self("record");
     /// The names of all records that a party has.

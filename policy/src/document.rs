@@ -16,6 +16,7 @@
 //! The hash of a document is taken over its exact bytes; no second encoding exists. Each version names the hash of the one
 //! before.
 
+mod asset;
 mod authority;
 mod check;
 mod ledger;
@@ -31,6 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use toml::de::DeTable;
 
+pub use self::asset::AssetEntry;
 pub use self::authority::{Authority, Clause};
 pub use self::people::{Machine, Person};
 pub use self::problem::{DocumentError, MAX_PROBLEMS, Problem};
@@ -105,6 +107,7 @@ pub struct Document {
     machines: BTreeMap<MachineId, Machine>,
     wallets: BTreeMap<WalletId, Wallet>,
     addresses: Vec<AddressEntry>,
+    assets: Vec<AssetEntry>,
     rules: Vec<Rule>,
     ledger: Ledger,
     reinstates: BTreeSet<RecordId>,
@@ -249,6 +252,12 @@ impl Document {
     #[must_use]
     pub fn addresses(&self) -> &[AddressEntry] {
         &self.addresses
+    }
+
+    /// The names and decimals of assets, in the order of the text.
+    #[must_use]
+    pub fn assets(&self) -> &[AssetEntry] {
+        &self.assets
     }
 
     /// The rules, in the order of the text, which has no meaning.
@@ -443,6 +452,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         machines: read_all(&mut table, "machine", problems, people::read_machine),
         wallets: read_all(&mut table, "wallet", problems, wallet::read_wallet),
         addresses: read_all(&mut table, "address", problems, wallet::read_address),
+        assets: read_all(&mut table, "asset", problems, asset::read_asset),
         rules: read_all(&mut table, "rule", problems, rule::read_rule),
     };
     if parts.rules.len() > MAX_RULES {
@@ -470,6 +480,11 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         wallets: by_name(parts.wallets, |wallet| wallet.id.clone()),
         addresses: parts
             .addresses
+            .into_iter()
+            .map(|placed| placed.value)
+            .collect(),
+        assets: parts
+            .assets
             .into_iter()
             .map(|placed| placed.value)
             .collect(),

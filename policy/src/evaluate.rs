@@ -19,7 +19,7 @@ mod earlier;
 mod late;
 mod limits;
 mod messages;
-mod reach;
+pub(crate) mod reach;
 mod reason;
 mod request;
 mod rules;
@@ -28,7 +28,6 @@ mod votes;
 use std::collections::BTreeSet;
 
 use crate::amount::Amount;
-use crate::approval::summary_lines;
 use crate::chain::Chain;
 use crate::conflict::ConflictKey;
 use crate::document::{Document, PolicyHash};
@@ -37,7 +36,8 @@ use crate::id::{GroupId, PrincipalId, RuleId};
 use crate::intent::{self, Intent, SignedIntent};
 use crate::ledger::{Debit, LedgerView};
 use crate::meter::Metered;
-use crate::statement::SignedStatement;
+use crate::reading::Lines;
+use crate::statement::{SignedStatement, Statement};
 use crate::time::{Period, format_utc};
 use crate::transaction::{self, AssembleError, Task, Transaction, WalletKeys};
 
@@ -191,7 +191,7 @@ pub struct Outline {
     pub rules: Vec<RuleId>,
     /// Everybody whose valid approval was handed in, members of the groups asked and others alike.
     pub approvers: BTreeSet<PrincipalId>,
-    /// The lines that approvers see and sign.
+    /// The lines that approvers see and sign, without the headlines.
     pub lines: Vec<String>,
 }
 
@@ -465,7 +465,13 @@ fn decide(
     matched.check(&request, &mut denials);
     let metered = limits::check(&matched, &request, facts, &mut denials);
 
-    let lines = summary_lines(intent, &request.transaction.rendering);
+    // A payment on which nobody has voted does not pay for looking up names.
+    let is_vote = |it: &SignedStatement| matches!(it.statement(), Statement::Approval(_));
+    let lines = if approvals.iter().any(is_vote) {
+        Lines::new(document, intent, &request.transaction)
+    } else {
+        Lines::without_headlines(intent, &request.transaction)
+    };
     let (ground, no_ground) = match earlier::find(document, &request, signed, keys, facts) {
         Ok(ground) => (ground, None),
         Err(why) => (None, Some(why)),
@@ -552,7 +558,7 @@ fn decide(
         debits: request.debits,
         rules,
         approvers: votes.approvers,
-        lines,
+        lines: lines.into_details(),
     };
     Decision::Pass {
         outline: Box::new(outline),

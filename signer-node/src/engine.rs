@@ -31,6 +31,7 @@ mod pairs;
 mod policy;
 mod pools;
 mod prepare;
+mod reading;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod records;
 mod reshare;

@@ -3,11 +3,13 @@
 //! A coordinator is not trusted; losing it is ordinary. Calls are worked on side by side up to a bound, each within its
 //! deadline; bytes of nested sessions are handled in the order in which they came.
 
+mod reader;
+
 use core::future::Future;
 use core::pin::Pin;
 use core::time::Duration;
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 
 use policy::cluster::{ClusterFile, CoordinatorEntry};
 use proto::channel::config::Files;
@@ -25,6 +27,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::Channel;
 
 use crate::config::Config;
 use crate::engine::{Engine, FRAME_VERSION, SOFTWARE};
@@ -129,6 +132,7 @@ async fn follow(engine: &Engine, config: &Config) {
         config: Arc::new(config.clone()),
         coordinators,
         calls: Arc::new(Semaphore::new(most)),
+        with_readings: Arc::default(),
         addr: String::new(),
         number: 0,
     };
@@ -196,6 +200,8 @@ struct Line {
     coordinators: watch::Receiver<CoordinatorEntry>,
     /// Calls worked on, whichever coordinator they came from.
     calls: Arc<Semaphore>,
+    /// The addresses of the coordinators that had a stream for readings when they were last reached.
+    with_readings: Arc<Mutex<BTreeSet<String>>>,
     addr: String,
     /// What the engine calls it.
     number: u32,
@@ -227,8 +233,20 @@ impl Line {
     }
 
     async fn session(&self, target: Target) -> Result<(), Ended> {
-        let (engine, config) = (&self.engine, &self.config);
         let channel = connect(target).await?;
+        // Before the link, so that a node that is seen as connected can be asked.
+        let reader = timeout(GREETING, self.offer_readings(channel.clone()));
+        let reader = reader.await.map_err(|_| Ended::Silent)??;
+        tokio::select! {
+            // Where both end, the link has the reason.
+            biased;
+            ended = self.link(channel) => ended,
+            ended = self.answer_readings(reader) => ended,
+        }
+    }
+
+    async fn link(&self, channel: Channel) -> Result<(), Ended> {
+        let (engine, config) = (&self.engine, &self.config);
         let mut client = NodeLinkClient::new(channel)
             .max_decoding_message_size(limits::COORDINATOR_FRAME)
             .max_encoding_message_size(limits::NODE_FRAME);

@@ -1,9 +1,11 @@
-//! `quorate approve` and `quorate reject`: fetch, decode here, show, then sign.
+//! `quorate approve` and `quorate reject`: fetch, decode here, compare with the nodes, show, then sign.
+
+mod readings;
 
 use std::io::{self, BufRead as _, IsTerminal as _};
 
-use client::Review;
-use policy::{approval::Decision, statement::Statement};
+use client::{Client, Review};
+use policy::{approval::Decision, reading::Readings, statement::Statement};
 use serde_json::json;
 
 use super::request;
@@ -18,7 +20,7 @@ use crate::{
 /// `quorate approve`.
 ///
 /// # Errors
-/// The request does not decode here, the person says no, or the statement is refused.
+/// The request does not decode here, a node reads something else, the person says no, or the statement is refused.
 pub async fn approve(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
     decide(context, args, Decision::Approve).await
 }
@@ -26,7 +28,7 @@ pub async fn approve(context: &Context, args: &DecideArgs) -> Result<Reply, Fail
 /// `quorate reject`.
 ///
 /// # Errors
-/// As [`approve`].
+/// As [`approve`], whatever the nodes read.
 pub async fn reject(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
     decide(context, args, Decision::Reject).await
 }
@@ -34,10 +36,26 @@ pub async fn reject(context: &Context, args: &DecideArgs) -> Result<Reply, Fail>
 async fn decide(context: &Context, args: &DecideArgs, decision: Decision) -> Result<Reply, Fail> {
     let id = request::parse_id(&args.request.id)?;
     let client = context.connect("client").await?;
-    let review = client.review(id).await?;
+    let review = client.review_with_readings(id).await?;
     show(context, &review, decision);
+    if decision == Decision::Approve
+        && let Some(objection) = review.readings().and_then(Readings::objection)
+    {
+        return Err(Fail::new(Exit::Security, objection)
+            .hint("nothing was signed; tell the operators. `quorate reject` still works"));
+    }
     confirm(args, decision)?;
+    let reply = sign(&client, &review, args, decision).await?;
+    Ok(reply.field("readings", json!(review.readings().map(readings::object))))
+}
 
+async fn sign(
+    client: &Client,
+    review: &Review,
+    args: &DecideArgs,
+    decision: Decision,
+) -> Result<Reply, Fail> {
+    let id = review.status().id;
     let fresh = || {
         let common = people::common(
             client.cluster_id(),
@@ -94,8 +112,12 @@ fn show(context: &Context, review: &Review, decision: Decision) {
         "You are about to {} this, as decoded on this machine:",
         decision.as_str()
     ));
-    output.must_read(review.lines());
+    let readings = review.readings();
+    output.must_read(readings.map_or_else(|| review.lines(), |it| it.lines().all()));
     output.must_see(&format!("      policy {}", hex::encode(review.policy())));
+    if let Some(readings) = readings {
+        readings::show(output, readings);
+    }
 }
 
 fn confirm(args: &DecideArgs, decision: Decision) -> Result<(), Fail> {

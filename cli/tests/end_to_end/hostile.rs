@@ -23,7 +23,7 @@ use crate::world::{PATIENCE, World};
 
 const NODES: [u32; 3] = [1, 2, 3];
 
-async fn take_over(world: &mut World) -> Rogue {
+pub(crate) async fn take_over(world: &mut World) -> Rogue {
     let address = world
         .cluster
         .made()

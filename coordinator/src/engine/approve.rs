@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use policy::{
-    approval::Approval,
+    approval::{Approval, Decision},
     evaluate::{Code, late_blockhash},
     governance::Installed,
     intent::SignedIntent,
@@ -12,7 +12,7 @@ use policy::{
 use prost::bytes::Bytes;
 use proto::v1::{self, Failure, FailureCode};
 
-use super::Engine;
+use super::{Engine, readings};
 use crate::{
     clock,
     error::from_store,
@@ -76,7 +76,7 @@ impl Engine {
     /// # Errors
     /// `UNKNOWN` for a request that is not here; `MALFORMED` for bytes that are no vote on it; `NOT_AUTHORISED` for a
     /// credential that does not count or a signature that does not verify; `STALE` for another policy or rendering;
-    /// `CONFLICT` if the request no longer waits.
+    /// `CONFLICT` if the request no longer waits; `SECURITY_ABORT` for an approval where a node reads something else.
     pub(crate) async fn approve(
         self: &Arc<Self>,
         id: RequestId,
@@ -111,6 +111,9 @@ impl Engine {
                 found: record.state,
             }));
         }
+        if decision == Decision::Approve.as_str() {
+            readings::check_agreement(&self.readings(id).await?)?;
+        }
         let approval = NewApproval {
             info: v1::ApprovalInfo {
                 person: statement.person().to_owned(),
@@ -124,7 +127,7 @@ impl Engine {
         let reach = self.reach(&intake.key);
         let decided = self
             .store
-            .decide(id, Some(approval), judge, reach, now_ms)
+            .decide(id, Some(approval), judge, reach, clock::now_ms())
             .await
             .map_err(from_store)?;
         tracing::info!(request = %id, person = statement.person(), decision, "statement taken in");
@@ -141,12 +144,15 @@ impl Engine {
     ) -> Result<(), Failure> {
         let intent = SignedIntent::decode(&record.status.signed_intent)
             .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
-        vote.check(
-            intent.intent(),
-            policy.hash().as_bytes(),
-            &record.status.intent_lines,
-        )
-        .map_err(|mismatch| {
+        let (intent, hash) = (intent.intent(), policy.hash().as_bytes());
+        let details = &record.status.intent_lines;
+        let fits = if vote.lines.len() > details.len() {
+            let (intake, _) = self.reread(record)?;
+            readings::render(&intake, policy)?.check(vote, intent, hash)
+        } else {
+            vote.check(intent, hash, details)
+        };
+        fits.map_err(|mismatch| {
             let message = format!(
                 "the vote does not fit this request: {} differs",
                 mismatch.field

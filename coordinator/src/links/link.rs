@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     fmt,
+    net::SocketAddr,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
@@ -57,6 +58,7 @@ pub(crate) struct Link {
     software: String,
     versions: Versions,
     version: u32,
+    connection: SocketAddr,
     out: Outgoing,
     calls: Mutex<BTreeMap<u64, oneshot::Sender<node_frame::Body>>>,
     next_call: AtomicU64,
@@ -94,7 +96,7 @@ impl Drop for Waiting<'_> {
 }
 
 impl Link {
-    pub(super) fn new(proved: Proved, out: Outgoing) -> Self {
+    pub(super) fn new(proved: Proved, connection: SocketAddr, out: Outgoing) -> Self {
         Self {
             index: proved.index,
             node: proved.node,
@@ -102,6 +104,7 @@ impl Link {
             software: proved.software,
             versions: proved.versions,
             version: proved.version,
+            connection,
             out,
             calls: Mutex::new(BTreeMap::new()),
             next_call: AtomicU64::new(1),
@@ -128,6 +131,11 @@ impl Link {
     /// This start of the node.
     pub(crate) const fn boot_id(&self) -> &[u8; 16] {
         &self.boot_id
+    }
+
+    /// Where its connection comes from, which tells it from all others.
+    pub(super) const fn connection(&self) -> SocketAddr {
+        self.connection
     }
 
     /// What the node says it runs.

@@ -1,6 +1,6 @@
 //! The gRPC end of the links.
 
-use std::sync::Arc;
+use std::{net::SocketAddr, sync::Arc};
 
 use proto::{
     channel::identity::{Peer, Role},
@@ -40,8 +40,9 @@ impl NodeLink for LinkService {
         &self,
         request: Request<Streaming<NodeFrame>>,
     ) -> Result<Response<Self::LinkStream>, Status> {
-        let role = request.extensions().get::<Peer>().map(|peer| peer.role);
-        let Some(Role::Node(certificate)) = role else {
+        let peer = request.extensions().get::<Peer>();
+        let peer = peer.map(|peer| (peer.role, peer.addr));
+        let Some((Role::Node(certificate), connection)) = peer else {
             let failure = Failure::new(FailureCode::NotAuthorised, "only nodes may open a link");
             return Err(failure.hint("use a node's certificate").into());
         };
@@ -54,8 +55,14 @@ impl NodeLink for LinkService {
             })?;
         let (out, outgoing) = mpsc::channel(self.links.config.queue);
         let links = Arc::clone(&self.links);
-        self.tasks
-            .spawn(run(links, certificate, request.into_inner(), out, permit));
+        self.tasks.spawn(run(
+            links,
+            certificate,
+            connection,
+            request.into_inner(),
+            out,
+            permit,
+        ));
         Ok(Response::new(ReceiverStream::new(outgoing)))
     }
 }
@@ -64,6 +71,7 @@ impl NodeLink for LinkService {
 async fn run(
     links: Arc<Links>,
     certificate: u16,
+    connection: SocketAddr,
     mut stream: Streaming<NodeFrame>,
     out: Outgoing,
     permit: OwnedSemaphorePermit,
@@ -85,7 +93,7 @@ async fn run(
         }
     };
     drop(permit);
-    let link = Arc::new(Link::new(proved, out));
+    let link = Arc::new(Link::new(proved, connection, out));
     links.register(&link);
     tracing::info!(
         node = link.index(),

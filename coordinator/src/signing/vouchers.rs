@@ -219,7 +219,7 @@ impl Signing {
     }
 
     /// The public side of a key, with the signatures of the members that are connected.
-    fn record_of(&self, key: &Key) -> v1::KeyRecord {
+    pub(crate) fn record_of(&self, key: &Key) -> v1::KeyRecord {
         let name = key.id();
         let confirmations = self.links.all().into_iter().filter_map(|link| {
             let status = link.status()?;

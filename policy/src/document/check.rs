@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::asset::AssetEntry;
 use super::authority::Authority;
 use super::people::{Machine, Person};
 use super::problem::Problems;
@@ -28,6 +29,7 @@ pub(super) struct Parts {
     pub(super) machines: Vec<Placed<Machine>>,
     pub(super) wallets: Vec<Placed<Wallet>>,
     pub(super) addresses: Vec<Placed<AddressEntry>>,
+    pub(super) assets: Vec<Placed<AssetEntry>>,
     pub(super) rules: Vec<Placed<Rule>>,
 }
 
@@ -52,6 +54,7 @@ pub(super) fn check(parts: &Parts, problems: &mut Problems<'_>) {
     check_principals(parts, problems);
     check_wallets(parts, problems);
     check_addresses(parts, problems);
+    check_assets(parts, problems);
     check_rules(parts, problems);
     check_groups(parts, problems);
     if let Some(authority) = &parts.authority {
@@ -180,6 +183,34 @@ fn check_addresses(parts: &Parts, problems: &mut Problems<'_>) {
             *offset,
             &format!("{path}.label"),
             |first| format!("the label is already that of {first}"),
+        );
+    }
+}
+
+fn check_assets(parts: &Parts, problems: &mut Problems<'_>) {
+    let mut assets = BTreeMap::new();
+    let mut names = BTreeMap::new();
+    for Placed {
+        value,
+        offset,
+        path,
+    } in &parts.assets
+    {
+        unique(
+            problems,
+            &mut assets,
+            (value.chain, value.asset),
+            *offset,
+            &format!("{path}.asset"),
+            |first| format!("the asset is already named by {first}"),
+        );
+        unique(
+            problems,
+            &mut names,
+            (value.chain, value.name.to_ascii_lowercase()),
+            *offset,
+            &format!("{path}.name"),
+            |first| format!("the name is already that of {first}"),
         );
     }
 }

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use super::Facts;
 use super::reason::{Code, Reason};
 use super::request::Request;
-use crate::approval::summary_lines;
 use crate::conflict::ConflictKey;
 use crate::document::Document;
 use crate::intent::SignedIntent;
 use crate::ledger::Earlier;
+use crate::reading::Lines;
 use crate::statement::SignedStatement;
 use crate::transaction::WalletKeys;
 
@@ -22,7 +22,7 @@ pub(super) struct Ground {
     pub(super) signed: SignedIntent,
     pub(super) approvals: Vec<SignedStatement>,
     /// What its approvers saw, as this side renders it.
-    pub(super) lines: Vec<String>,
+    pub(super) lines: Lines,
     pub(super) first_seen_ms: u64,
 }
 
@@ -73,7 +73,7 @@ pub(super) fn find(
     };
     match why {
         Some(message) => Err(Reason::new(Code::ApprovalIgnored, message)),
-        None => Ok(Some(ground(earlier, &asked))),
+        None => Ok(Some(ground(document, earlier, &asked))),
     }
 }
 
@@ -85,9 +85,9 @@ fn covers(uses: &[ConflictKey], earlier: &[ConflictKey]) -> bool {
     !earlier.is_empty() && earlier.iter().all(|key| is_sure(key) && uses.contains(key))
 }
 
-fn ground(earlier: Earlier, asked: &Request<'_>) -> Ground {
+fn ground(document: &Document, earlier: Earlier, asked: &Request<'_>) -> Ground {
     Ground {
-        lines: summary_lines(earlier.signed.intent(), &asked.transaction.rendering),
+        lines: Lines::new(document, earlier.signed.intent(), &asked.transaction),
         signed: earlier.signed,
         approvals: earlier.approvals,
         first_seen_ms: earlier.first_seen_ms,

@@ -19,7 +19,7 @@ const WAYS: [Option<TokenProgram>; 3] = [
 /// Token accounts by owner, mint and program, each derived once: it costs some ten microseconds, and a policy may name thousands of
 /// owners in many rules.
 #[derive(Debug, Default)]
-pub(super) struct Reach {
+pub(crate) struct Reach {
     accounts: RefCell<BTreeMap<(Address, Address, TokenProgram), Option<Address>>>,
 }
 
@@ -42,20 +42,29 @@ impl Reach {
         now_ms: u64,
     ) -> Option<u64> {
         let mut earliest = None;
-        for way in WAYS {
-            let listed = entries
-                .iter()
-                .filter(|entry| entry.chain == chain && entry.assets.contains(&transfer.asset))
-                .filter(|entry| self.is_to(&entry.to, way, transfer));
-            for entry in listed {
-                if entry.usable_after_ms <= now_ms {
-                    return Some(entry.usable_after_ms);
-                }
-                let before = earliest.unwrap_or(u64::MAX);
-                earliest = Some(entry.usable_after_ms.min(before));
+        for entry in self.listed(entries, chain, transfer) {
+            if entry.usable_after_ms <= now_ms {
+                return Some(entry.usable_after_ms);
             }
+            let before = earliest.unwrap_or(u64::MAX);
+            earliest = Some(entry.usable_after_ms.min(before));
         }
         earliest
+    }
+
+    /// The entries of the allow-list that have the destination of a transfer for its asset; that of the address itself first.
+    pub(crate) fn listed<'d>(
+        &self,
+        entries: &'d [AddressEntry],
+        chain: Chain,
+        transfer: &Transfer,
+    ) -> impl Iterator<Item = &'d AddressEntry> {
+        WAYS.into_iter().flat_map(move |way| {
+            entries
+                .iter()
+                .filter(move |entry| entry.chain == chain && entry.assets.contains(&transfer.asset))
+                .filter(move |entry| self.is_to(&entry.to, way, transfer))
+        })
     }
 
     fn is_to(&self, address: &Address, way: Option<TokenProgram>, transfer: &Transfer) -> bool {

@@ -10,6 +10,7 @@ use crate::approval::{Approval, Decision};
 use crate::document::{Document, PolicyHash, Voter};
 use crate::id::{GroupId, PrincipalId, RuleId};
 use crate::intent::Intent;
+use crate::reading::Lines;
 use crate::statement::{SignedStatement, Statement};
 
 /// The votes on one request.
@@ -28,7 +29,7 @@ pub(super) struct Votes {
 pub(super) struct Asked<'a> {
     pub(super) intent: &'a Intent,
     /// What its approvers see, as this side renders it.
-    pub(super) lines: &'a [String],
+    pub(super) lines: &'a Lines,
     /// An earlier request whose approvals count for it.
     pub(super) ground: Option<&'a Ground>,
 }
@@ -62,7 +63,7 @@ impl Votes {
             let ground = asked.ground;
             let ground = ground.filter(|ground| about == Some(ground.signed.digest()));
             let (intent, lines) = ground.map_or((asked.intent, asked.lines), |ground| {
-                (ground.signed.intent(), ground.lines.as_slice())
+                (ground.signed.intent(), &ground.lines)
             });
             match vote(document, hash, matched, intent, signed, lines, now_ms) {
                 Ok(Vote::Approve(id)) => {
@@ -160,7 +161,7 @@ fn vote(
     matched: &Matched<'_>,
     intent: &Intent,
     signed: &SignedStatement,
-    lines: &[String],
+    lines: &Lines,
     now_ms: u64,
 ) -> Result<Vote, String> {
     let Statement::Approval(approval) = signed.statement() else {
@@ -179,8 +180,8 @@ fn vote(
     match approval.decision {
         Decision::Reject => reject(voter, matched, intent, approval),
         Decision::Approve => {
-            approval
-                .check(intent, hash.as_bytes(), lines)
+            lines
+                .check(approval, intent, hash.as_bytes())
                 .map_err(|error| error.to_string())?;
             approval
                 .common

@@ -8,6 +8,7 @@
 //! * Cluster, policy, governance, its quorums' members, and people with their keys are the same; more groups may freeze.
 //! * Machines may go, unless they could freeze or reject. Nobody joins a group that a rule of the old document asks.
 //! * Wallets may go, lose kinds, pay less. Allow-list entries may go, lose assets, wait longer.
+//! * Labels, and the names and decimals of assets, are the same: people approve by them.
 //! * Each new allow rule matches within an old one: nothing new is let through.
 //! * Each old deny rule is contained in a new one.
 //! * What an old allow rule asks is asked by new rules wherever it matched, or nothing is let through there any more.
@@ -60,6 +61,7 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     compare_groups(old, new, &mut loosened);
     compare_wallets(old, new, &mut loosened);
     compare_addresses(old, new, &mut loosened);
+    compare_assets(old, new, &mut loosened);
     compare_rules(old, new, &mut loosened);
     let change = if loosened.is_empty() {
         Change::Tighten
@@ -256,6 +258,15 @@ fn compare_addresses(old: &Document, new: &Document, loosened: &mut Vec<String>)
             ));
         }
     }
+}
+
+fn compare_assets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
+    let gone = old.assets().iter().filter(|it| !new.assets().contains(it));
+    let come = new.assets().iter().filter(|it| !old.assets().contains(it));
+    let changed: BTreeSet<_> = gone.chain(come).map(|it| (it.chain, it.asset)).collect();
+    loosened.extend(changed.into_iter().map(|(chain, asset)| {
+        format!("approvers see {asset} on {chain} under another name or with other decimals")
+    }));
 }
 
 fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<String>) {

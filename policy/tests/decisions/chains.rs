@@ -12,16 +12,16 @@ use quorate_policy::transaction::{RootKey, Scheme};
 use crate::psbt::{self, CHAIN, stranger};
 use crate::support::*;
 
-const TOKEN: [u8; 20] = [0x70; 20];
-const DESK: [u8; 20] = [0xde; 20];
-const OTHER: [u8; 20] = [0x07; 20];
+pub(crate) const TOKEN: [u8; 20] = [0x70; 20];
+pub(crate) const DESK: [u8; 20] = [0xde; 20];
+pub(crate) const OTHER: [u8; 20] = [0x07; 20];
 const GWEI: u64 = 1_000_000_000;
 
-fn at(bytes: [u8; 20]) -> Address {
+pub(crate) fn at(bytes: [u8; 20]) -> Address {
     Address::Ethereum(bytes)
 }
 
-fn keys() -> RootKey {
+pub(crate) fn keys() -> RootKey {
     // The point of the secret key 1.
     let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
     RootKey {
@@ -30,7 +30,7 @@ fn keys() -> RootKey {
     }
 }
 
-fn ethereum(rules: &str) -> String {
+pub(crate) fn ethereum(rules: &str) -> String {
     let wallet = format!(
         "[[wallet]]\nid = \"eth\"\nkey_id = \"{}\"\nchain = \"ethereum:1\"\nkinds = [\"transfer\", \"erc20_transfer\", \"erc20_approve\", \"contract_call\"]\nmax_fee = \"{}\"\n",
         "22".repeat(32),
@@ -65,7 +65,7 @@ fn ask(transaction: &TxEip1559) -> SignedIntent {
     })
 }
 
-fn coins(to: [u8; 20], wei: u64) -> SignedIntent {
+pub(crate) fn coins(to: [u8; 20], wei: u64) -> SignedIntent {
     ask(&TxEip1559 {
         to: TxKind::Call(EthereumAddress::from(to)),
         value: U256::from(wei),
@@ -73,7 +73,12 @@ fn coins(to: [u8; 20], wei: u64) -> SignedIntent {
     })
 }
 
-fn call(contract: [u8; 20], signature: &str, words: &[[u8; 32]], wei: u64) -> SignedIntent {
+pub(crate) fn call(
+    contract: [u8; 20],
+    signature: &str,
+    words: &[[u8; 32]],
+    wei: u64,
+) -> SignedIntent {
     call_at(4, contract, signature, words, wei)
 }
 
@@ -94,7 +99,7 @@ fn call_at(
     })
 }
 
-fn word(address: [u8; 20]) -> [u8; 32] {
+pub(crate) fn word(address: [u8; 20]) -> [u8; 32] {
     EthereumAddress::from(address).into_word().0
 }
 
@@ -102,7 +107,7 @@ fn number(value: u64) -> [u8; 32] {
     U256::from(value).to_be_bytes()
 }
 
-fn transfer(to: [u8; 20], amount: u64) -> SignedIntent {
+pub(crate) fn transfer(to: [u8; 20], amount: u64) -> SignedIntent {
     call_at(
         5,
         TOKEN,

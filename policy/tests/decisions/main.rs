@@ -24,6 +24,7 @@ mod orders;
 mod properties;
 #[path = "../chains/psbt.rs"]
 mod psbt;
+mod readings;
 mod records;
 mod replacements;
 mod rules;

@@ -1,6 +1,7 @@
 //! Announcements: the node remembers when it first saw an intent, durably, and signs that it did.
 
-use policy::intent::SignedIntent;
+use policy::document::{Document, Wallet};
+use policy::intent::{Intent, SignedIntent};
 use proto::convert::array;
 use proto::link::Receipt;
 use proto::v1::{Announce, FailureCode, Receipt as ReceiptFrame, Withdraw};
@@ -112,16 +113,7 @@ impl Engine {
         }
         self.check_origin(state, now, signed)?;
         let active = state.policies.active(&now)?;
-        let named = active.document().wallets().values().any(|wallet| {
-            wallet.id.as_str() == intent.wallet
-                && wallet.key_id == intent.key_id
-                && wallet.chain.to_string() == intent.chain
-        });
-        if !named {
-            return Err(Refusal::unknown(
-                "a wallet of that name with that key on that chain",
-            ));
-        }
+        wallet_of(active.document(), intent)?;
         state.intents.expire(now.certain_ms);
         if let Some(seen) = state.intents.get(&digest) {
             return Ok((seen.clone(), self.commit(state, Vec::new())));
@@ -207,6 +199,19 @@ impl Engine {
             "free space on this node",
         ))
     }
+}
+
+/// The wallet of the policy that an intent is for.
+pub(super) fn wallet_of<'d>(
+    document: &'d Document,
+    intent: &Intent,
+) -> Result<&'d Wallet, Refusal> {
+    let named = document.wallets().values().find(|wallet| {
+        wallet.id.as_str() == intent.wallet
+            && wallet.key_id == intent.key_id
+            && wallet.chain.to_string() == intent.chain
+    });
+    named.ok_or_else(|| Refusal::unknown("a wallet of that name with that key on that chain"))
 }
 
 pub(super) fn append(record: &Record) -> Change {

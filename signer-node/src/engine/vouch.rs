@@ -44,7 +44,8 @@ impl Engine {
         let asked = read_parts(&call.parts)?;
         let (seen, voucher, pending) = {
             let mut state = self.state();
-            let public = self.record_of(&state, &signed, call)?;
+            let public =
+                self.record_of(&state, &signed, call.sharing.as_ref(), call.key.as_ref())?;
             let evidence = Evidence {
                 signed_intent: &call.signed_intent,
                 approvals: &call.approvals,
@@ -123,23 +124,22 @@ impl Engine {
     }
 
     /// The public side of a request's key: this node's own record, or one that enough members have signed.
-    fn record_of(
+    pub(super) fn record_of(
         &self,
         state: &State,
         signed: &SignedIntent,
-        call: &Announce,
+        sharing: Option<&v1::Sharing>,
+        shown: Option<&v1::KeyRecord>,
     ) -> Result<PublicKeyPackage, Refusal> {
         let key_id = &signed.intent().key_id;
         if let Some(held) = state.sharings.get(key_id) {
             let epoch = held.lineage.active().epoch().0;
-            let epoch = call.sharing.as_ref().map_or(epoch, |asked| asked.epoch);
-            same_sharing(held, epoch, call.sharing.as_ref())?;
+            let epoch = sharing.map_or(epoch, |asked| asked.epoch);
+            same_sharing(held, epoch, sharing)?;
             return Ok(held.lineage.active().clone());
         }
-        let record = call
-            .key
-            .as_ref()
-            .ok_or_else(|| Refusal::unknown("the key, whose record was not shown,"))?;
+        let record =
+            shown.ok_or_else(|| Refusal::unknown("the key, whose record was not shown,"))?;
         let package = PublicKeyPackage::decode(&record.package).map_err(Refusal::malformed)?;
         if package.key_id().as_bytes() != key_id {
             return Err(Refusal::malformed("the record is another key's"));

@@ -1,0 +1,252 @@
+//! Every node says what it reads in a request: when all agree, when one is away or faulty, and when the coordinator lies.
+
+#[path = "readings/faulty.rs"]
+mod faulty;
+
+use std::process::Command;
+
+use cli::{fail::Exit, people, sample};
+use client::{Error, Prepared, Review, State, Stop};
+use coordinator::store::{Sqlite, Store as _};
+use policy::{
+    approval::{Approval, Decision},
+    chain::Address,
+    reading::{
+        SignedReading,
+        Verdict::{self, Agrees, Behind, Differs, SetAside, Silent},
+    },
+    statement::{SignedStatement, Statement},
+};
+use proto::v1::{self, node_reader_client::NodeReaderClient, readings_client::ReadingsClient};
+use serde_json::Value;
+
+use crate::{
+    hostile::take_over,
+    world::{PATIENCE, PAYEE, QUORATE, World},
+};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a104_people_approve_what_the_nodes_read() {
+    let mut world = World::new(1_000_000, 1000).await;
+    let kept = waiting(&mut world, 4_000).await;
+    let review = reviewed(&world, &kept, Agrees).await;
+    all_agree(&mut world).await;
+    one_is_away(&mut world).await;
+    let mut faulty = faulty::start(&world.cluster).await;
+    world.cluster.connected(3).await.expect("all are there");
+    let disputed = one_differs(&mut world).await;
+    nothing_is_proved_against_one(&mut world).await;
+    faulty.shutdown().await;
+    world.cluster.start_node(3).expect("it starts");
+    false_lines_count_nowhere(&mut world, &kept, &review).await;
+    the_trail_has_the_proof(&world, &disputed).await;
+}
+
+async fn all_agree(world: &mut World) {
+    // A node's certificate alone neither takes the node's stream nor is told anything.
+    let channel = faulty::dial(&world.cluster, 1).await;
+    let mut reader = NodeReaderClient::new(channel.clone());
+    let _unproved = reader.offer(tokio_stream::pending()).await.expect("open");
+    assert!(reader.offer(tokio_stream::pending()).await.is_err());
+    let mut service = ReadingsClient::new(channel);
+    let refusal = service.get_readings(v1::RequestQuery::default()).await;
+    assert_eq!(
+        refusal.expect_err("no").code(),
+        tonic::Code::PermissionDenied
+    );
+
+    let request = waiting(world, 5_000).await;
+    let headline = format!("0.000005 SOL to payee ({})", Address::from_bytes(PAYEE));
+    assert_eq!(reviewed(world, &request, Agrees).await.lines()[0], headline);
+    let (code, json, shown) = decide(world, "approve", &request, "alice");
+    let summary = format!("3 of 3 nodes read: {headline}");
+    assert!(code == 0 && shown.contains(&summary), "{shown}");
+    assert_eq!(json["readings"]["summary"], summary);
+    assert_eq!(json["readings"]["nodes"][2]["verdict"], "agrees");
+    // The second one signs the details alone, as released clients do.
+    let review = world.client.review(request.id()).await.expect("a review");
+    assert!(review.lines()[0].starts_with("initiator "));
+    let vote = approval(world, &review, "bob", review.lines());
+    world
+        .client
+        .decide(request.id(), &vote)
+        .await
+        .expect("taken");
+    released(world, &request).await;
+}
+
+async fn one_is_away(world: &mut World) {
+    world.cluster.crash_node(3).expect("it ran");
+    let request = waiting(world, 6_000).await;
+    let review = reviewed(world, &request, Silent).await;
+    assert!(
+        review.lines()[0].starts_with("initiator "),
+        "it may be of an older build"
+    );
+    let (code, _, shown) = decide(world, "approve", &request, "alice");
+    assert!(
+        code == 0 && shown.contains("2 of 3 nodes read: "),
+        "{shown}"
+    );
+    assert!(shown.contains("node 3 gave no reading"), "{shown}");
+}
+
+async fn one_differs(world: &mut World) -> Prepared {
+    let request = waiting(world, faulty::OTHER_RECIPIENT).await;
+    // The coordinator asks by itself where the client does not.
+    let review = world.client.review(request.id()).await.expect("a review");
+    let vote = approval(world, &review, "alice", review.lines());
+    let refusal = world.client.decide(request.id(), &vote).await;
+    assert!(
+        matches!(&refusal, Err(Error::Stop(Stop::Security { culprits, .. })) if culprits == &[3]),
+        "{refusal:?}"
+    );
+    let review = reviewed(world, &request, Differs).await;
+    assert!(review.check_agreement().is_err());
+    let (code, _, shown) = decide(world, "approve", &request, "alice");
+    assert_eq!(code, i32::from(Exit::Security.code()), "{shown}");
+    assert!(
+        shown.contains("node 3 DIFFERS")
+            && shown.contains("its line 1: 0.000007001 SOL to another"),
+        "{shown}"
+    );
+
+    let unwanted = waiting(world, 8_000).await;
+    let (_, json, shown) = decide(world, "reject", &unwanted, "bob");
+    assert_eq!(json["state"], "denied", "{shown}");
+    assert_eq!(json["readings"]["nodes"][2]["verdict"], "differs");
+
+    assert_eq!(run(world, &["node", "drain", "3"]).0, 0);
+    reviewed(world, &request, SetAside).await;
+    for person in ["alice", "bob"] {
+        assert_eq!(decide(world, "approve", &request, person).0, 0);
+    }
+    released(world, &request).await;
+    assert_eq!(run(world, &["node", "resume", "3"]).0, 0);
+    request
+}
+
+async fn nothing_is_proved_against_one(world: &mut World) {
+    for (lamports, verdict) in [
+        (faulty::OTHER_POLICY, Behind),
+        (faulty::BAD_SIGNATURE, Silent),
+        (faulty::NO_ANSWER, Silent),
+    ] {
+        let request = waiting(world, lamports).await;
+        let review = reviewed(world, &request, verdict).await;
+        assert!(review.check_agreement().is_ok(), "{lamports}");
+    }
+}
+
+/// The hostile coordinator has no service for readings, like one of an older build: the nodes link to it all the same.
+async fn false_lines_count_nowhere(world: &mut World, request: &Prepared, review: &Review) {
+    let both = |from: &str, to: &str| {
+        let lines = review.lines().iter().map(|line| line.replace(from, to));
+        let lines: Vec<String> = lines.collect();
+        ["alice", "bob"].map(|person| approval(world, review, person, &lines))
+    };
+    let [payee, other] = [PAYEE, [1; 32]].map(|it| Address::from_bytes(it).to_string());
+    let (truth, lies) = (
+        both("", ""),
+        [both("to payee", "to another"), both(&payee, &other)],
+    );
+    for [lie, _] in &lies {
+        assert!(world.client.decide(request.id(), lie).await.is_err());
+    }
+    let rogue = take_over(world).await;
+    let (key, bytes) = ((&world.key.id, 0), request.as_bytes());
+    for lie in &lies {
+        for nodes in [[1, 2], [2, 3]] {
+            let reactions = rogue.sign(&nodes, key, bytes, lie, &[]).await;
+            let reactions = reactions.expect("answers");
+            for node in nodes {
+                let why = reactions[&node].why();
+                assert!(why.contains("another display"), "node {node}: {why}");
+            }
+        }
+    }
+    let reactions = rogue.sign(&[1, 2], key, bytes, &truth, &[]).await;
+    for reaction in reactions.expect("answers").values() {
+        assert!(!reaction.is_refusal(), "{}", reaction.why());
+    }
+}
+
+async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
+    let layout = world.cluster.layout();
+    let config = coordinator::Config::load(&layout.coordinator_config()).expect("a configuration");
+    let store = Sqlite::open(&config.store).expect("the store");
+    let mut alerts = store.events(0, 1000).await.expect("the trail");
+    alerts.retain(|event| event.kind == "reading-differs");
+    assert_eq!(
+        alerts.len(),
+        2,
+        "one for each request, however often it was looked at"
+    );
+    let detail: Value = serde_json::from_str(&alerts[0].detail).expect("JSON");
+    let field = |name: &str| detail[name].as_str().expect("a text");
+    let signature = hex::decode(field("signature")).expect("hexadecimal");
+    let (cluster, id) = (&world.cluster.made().cluster, request.id());
+    let proof = SignedReading::verify(
+        cluster,
+        id.as_bytes(),
+        field("reading").as_bytes(),
+        &signature,
+    );
+    assert_eq!(proof.expect("it verifies").reading().node(), 3);
+    let log = std::fs::read_to_string(layout.coordinator().join("log")).expect("a log");
+    assert_eq!(log.matches("alert: a node reads something else").count(), 2);
+}
+
+async fn waiting(world: &mut World, lamports: u64) -> Prepared {
+    let request = world.order(&format!("pay {lamports}"), lamports).await;
+    let status = world.client.submit(&request).await.expect("accepted");
+    assert_eq!(status.state, State::Announced);
+    request
+}
+
+async fn released(world: &World, request: &Prepared) {
+    let end = world.client.wait(request.id(), PATIENCE).await;
+    world.assert_signed(&end.expect("released"));
+}
+
+/// A review in which nodes 1 and 2 agree, and node 3 has this verdict.
+async fn reviewed(world: &World, request: &Prepared, third: Verdict) -> Review {
+    let review = world.client.review_with_readings(request.id()).await;
+    let review = review.expect("a review");
+    let nodes = review.readings().expect("asked for").nodes();
+    let verdicts: Vec<Verdict> = nodes.iter().map(|node| node.verdict).collect();
+    assert_eq!(verdicts, [Agrees, Agrees, third]);
+    review
+}
+
+fn approval(world: &World, review: &Review, person: &str, lines: &[String]) -> SignedStatement {
+    let common = people::common(world.cluster.id(), person, sample::CREDENTIAL).expect("a nonce");
+    let (intent, policy) = (review.intent(), *review.policy());
+    let vote = Approval::new(common, intent, policy, Decision::Approve, lines.to_vec());
+    world
+        .cluster
+        .sign(person, &Statement::Approval(vote))
+        .expect("signed")
+}
+
+fn decide(world: &World, verb: &str, request: &Prepared, person: &str) -> (i32, Value, String) {
+    let (id, key) = (
+        request.id().to_string(),
+        world.cluster.layout().person_key(person),
+    );
+    let key = key.to_str().expect("a path");
+    run(
+        world,
+        &[verb, &id, "--person", person, "--key", key, "--yes"],
+    )
+}
+
+/// The exit code, the JSON, and what a person sees.
+fn run(world: &World, args: &[&str]) -> (i32, Value, String) {
+    let mut command = Command::new(QUORATE);
+    command.env("QUORATE_CLUSTER", world.cluster.layout().cluster());
+    let end = command.args(args).arg("--json").output().expect("it runs");
+    let shown = String::from_utf8_lossy(&end.stderr).into_owned();
+    let json = serde_json::from_slice(&end.stdout).expect(&shown);
+    (end.status.code().expect("a code"), json, shown)
+}

@@ -1,0 +1,148 @@
+//! Node 3 with its real engine, store and identity, behind a connection of the test's own that spoils its readings.
+
+use std::sync::Arc;
+
+use cli::local::LocalCluster;
+use mpc_core::identity::{IdentityKey, IdentityPublic};
+use policy::reading::Reading;
+use proto::{
+    channel::{
+        config::Files,
+        dial::{Target, connect},
+        identity::SpkiPin,
+    },
+    v1::{
+        self, coordinator_frame, node_frame::Body, node_link_client::NodeLinkClient,
+        node_reader_client::NodeReaderClient,
+    },
+};
+use signer_node::{
+    Config, Engine, clock,
+    seal::{Kind, Label, Owner, Secret},
+    store::Store,
+};
+use tokio::{sync::mpsc, task::JoinSet};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::Channel;
+use zeroize::Zeroizing;
+
+/// Amounts in lamports, each of which brings out one fault.
+pub(super) const OTHER_RECIPIENT: u64 = 7_001;
+pub(super) const OTHER_POLICY: u64 = 7_002;
+pub(super) const BAD_SIGNATURE: u64 = 7_003;
+pub(super) const NO_ANSWER: u64 = 7_004;
+
+/// Takes the place of the stopped node 3 until the set is dropped.
+pub(super) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
+    let config = config(cluster, 3);
+    let identity = identity(cluster, &config);
+    let boot = clock::Reading::kernel_boot();
+    let engine = Engine::open(&config, Arc::new(move || clock::Reading::take(boot)));
+    let engine = engine.expect("the node");
+    let channel = dial(cluster, 3).await;
+    let (answers, outgoing) = mpsc::channel(1);
+    let mut reader = NodeReaderClient::new(channel.clone());
+    let calls = reader.offer(ReceiverStream::new(outgoing)).await;
+    let mut calls = calls.expect("a stream").into_inner();
+    let mut tasks = JoinSet::new();
+    tasks.spawn(link(engine.clone(), channel));
+    tasks.spawn(async move {
+        while let Ok(Some(call)) = calls.message().await {
+            let honest = engine.read(&call).expect("a reading");
+            if let Some(spoilt) = spoil(honest, &identity) {
+                let answer = v1::ReadingAnswer {
+                    reading: Some(spoilt),
+                    all_coordinators_read: true,
+                };
+                answers.send(answer).await.expect("the stream");
+            }
+        }
+    });
+    tasks
+}
+
+/// A connection with a node's certificate.
+pub(super) async fn dial(cluster: &LocalCluster, node: u16) -> Channel {
+    let (tls, file) = (config(cluster, node).tls, &cluster.made().cluster);
+    let files = Files {
+        ca: tls.ca,
+        crl: tls.crl,
+        cert: tls.cert,
+        key: tls.key,
+    };
+    let to = &file.coordinator;
+    let pins = to.pins.iter().copied().map(SpkiPin::from_bytes).collect();
+    let target = Target::new(
+        files,
+        file.cluster_id.clone(),
+        &to.addr,
+        &to.server_name,
+        pins,
+    );
+    connect(target).await.expect("a connection")
+}
+
+fn spoil(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::SignedReading> {
+    let pays = |lamports: u64| honest.text.contains(&format!("transfer {lamports} "));
+    let parse = |text: &str| Reading::parse(text.as_bytes()).expect("a reading");
+    let mut text = honest.text.replace("to payee", "to another");
+    if pays(NO_ANSWER) {
+        return None;
+    }
+    if pays(BAD_SIGNATURE) {
+        return Some(v1::SignedReading { text, ..honest });
+    }
+    if pays(OTHER_POLICY) {
+        text = text.replace(&parse(&text).policy().to_string(), &"0".repeat(64));
+    }
+    let signature = identity.sign(&parse(&text).digest()).to_vec().into();
+    Some(v1::SignedReading { text, signature })
+}
+
+fn config(cluster: &LocalCluster, node: u16) -> Config {
+    Config::load(&cluster.layout().node_config(node)).expect("a configuration")
+}
+
+fn identity(cluster: &LocalCluster, config: &Config) -> IdentityKey {
+    let entry = cluster.made().cluster.node(config.index).expect("a node");
+    let public = IdentityPublic::from_bytes(&entry.identity).expect("a key");
+    let owner = Owner::new(cluster.id(), *public.node_id().as_bytes());
+    let secret = Secret::read(&config.unlock).expect("a secret");
+    let (_store, contents, vault) = Store::open(&config.store, &secret, owner).expect("a store");
+    let label = Label::new(Kind::Identity, [0; 32], 0, 0);
+    let seed = vault.open(&label, contents.sealed(&label).expect("a record"));
+    let seed = seed.expect("it opens")[..].try_into().expect("32 bytes");
+    IdentityKey::from_seed(Zeroizing::new(seed))
+}
+
+async fn link(engine: Engine, channel: Channel) {
+    let frame = |body| v1::NodeFrame {
+        version: 1,
+        call_id: 0,
+        body: Some(body),
+    };
+    let (frames, outgoing) = mpsc::channel(8);
+    let hello = Body::Hello(v1::Hello {
+        cluster_id: engine.cluster().cluster_id.to_string(),
+        node_id: engine.node().as_bytes().to_vec().into(),
+        index: engine.index().get().into(),
+        boot_id: engine.boot().to_vec().into(),
+        ..v1::Hello::default()
+    });
+    frames.send(frame(hello)).await.expect("room");
+    let mut client = NodeLinkClient::new(channel);
+    let calls = client.link(ReceiverStream::new(outgoing)).await;
+    let mut calls = calls.expect("a link").into_inner();
+    while let Ok(Some(call)) = calls.message().await {
+        let answer = if let Some(coordinator_frame::Body::Challenge(challenge)) = &call.body {
+            let nonce = challenge.nonce[..].try_into().expect("32 bytes");
+            let signature = engine.prove(nonce).to_vec().into();
+            Some(frame(Body::HelloProof(v1::HelloProof { signature })))
+        } else {
+            engine.call(call).await
+        };
+        if let Some(answer) = answer {
+            frames.send(answer).await.expect("the link");
+        }
+    }
+}

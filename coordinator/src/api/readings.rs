@@ -1,0 +1,29 @@
+//! Service `Readings`: what the nodes have signed about a request, for approvers to verify.
+
+use policy::reading::Verdict;
+use proto::v1::{self, readings_server::Readings};
+use tonic::{Request, Response, Status};
+
+use super::{Api, request_id};
+
+#[tonic::async_trait]
+impl Readings for Api {
+    async fn get_readings(
+        &self,
+        request: Request<v1::RequestQuery>,
+    ) -> Result<Response<v1::ReadingList>, Status> {
+        self.admit_caller(request.extensions())?;
+        let id = request_id(&request.into_inner().request_id)?;
+        let readings = self.engine.readings(id).await?;
+        let signed = readings.nodes().iter().filter_map(|it| it.signed.as_ref());
+        let signed = signed.map(|signed| v1::SignedReading {
+            text: signed.text(),
+            signature: signed.signature().to_vec().into(),
+        });
+        Ok(Response::new(v1::ReadingList {
+            readings: signed.collect(),
+            set_aside: readings.having(Verdict::SetAside).map(u32::from).collect(),
+            sign_headlines: readings.sign_headlines(),
+        }))
+    }
+}

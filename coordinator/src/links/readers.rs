@@ -1,0 +1,113 @@
+//! The streams on which nodes are asked what they read in a request.
+//!
+//! A stream belongs to its connection and is found through the proved link of that connection. A node's certificate alone is asked
+//! nothing, and cannot take the place of the node's own stream.
+
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    net::SocketAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use proto::{
+    channel::identity::{Peer, RoleKind},
+    v1::{Failure, FailureCode, ReadingAnswer, ReadingCall, node_reader_server::NodeReader},
+};
+use tokio::sync::{mpsc, oneshot};
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::Link;
+
+/// Questions that wait for one node; to any more it is silent.
+const QUEUE: usize = 64;
+
+struct Question {
+    call: ReadingCall,
+    answer: oneshot::Sender<ReadingAnswer>,
+}
+
+/// Serves `NodeReader`; at most one stream for each connection.
+#[derive(Clone, Debug)]
+pub(crate) struct Readers {
+    streams: Arc<Mutex<BTreeMap<SocketAddr, mpsc::Sender<Question>>>>,
+    tasks: TaskTracker,
+    stopping: CancellationToken,
+}
+
+impl Readers {
+    pub(crate) fn new(tasks: TaskTracker, stopping: CancellationToken) -> Self {
+        Self {
+            streams: Arc::default(),
+            tasks,
+            stopping,
+        }
+    }
+
+    /// Asks the node of a link; `None` at once for an older build. The caller puts a deadline around it.
+    pub(crate) async fn ask(&self, link: &Link, call: ReadingCall) -> Option<ReadingAnswer> {
+        let (answer, answered) = oneshot::channel();
+        let stream = self.streams().get(&link.connection())?.clone();
+        stream.try_send(Question { call, answer }).ok()?;
+        answered.await.ok()
+    }
+
+    fn streams(&self) -> MutexGuard<'_, BTreeMap<SocketAddr, mpsc::Sender<Question>>> {
+        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[tonic::async_trait]
+impl NodeReader for Readers {
+    type OfferStream = ReceiverStream<Result<ReadingCall, Status>>;
+
+    async fn offer(
+        &self,
+        request: Request<Streaming<ReadingAnswer>>,
+    ) -> Result<Response<Self::OfferStream>, Status> {
+        let peer = request.extensions().get::<Peer>();
+        let node = peer.filter(|peer| peer.role.kind() == RoleKind::Node);
+        let Some(connection) = node.map(|peer| peer.addr) else {
+            let failure = Failure::new(FailureCode::NotAuthorised, "only nodes give readings");
+            return Err(failure.hint("use a node's certificate").into());
+        };
+        let (stream, questions) = mpsc::channel(QUEUE);
+        if let Entry::Vacant(place) = self.streams().entry(connection) {
+            place.insert(stream);
+        } else {
+            let failure = Failure::new(
+                FailureCode::Conflict,
+                "this connection offers readings already",
+            );
+            return Err(failure.hint("dial again").into());
+        }
+        let (calls, outgoing) = mpsc::channel(1);
+        let readers = self.clone();
+        self.tasks.spawn(async move {
+            let passing = pass_on(questions, calls, request.into_inner());
+            readers.stopping.run_until_cancelled(passing).await;
+            readers.streams().remove(&connection);
+        });
+        Ok(Response::new(ReceiverStream::new(outgoing)))
+    }
+}
+
+/// Puts one question after the other, until the stream ends or says what it was not asked. Nothing waits unread in the connection, where
+/// it would hold up the link.
+async fn pass_on(
+    mut questions: mpsc::Receiver<Question>,
+    calls: mpsc::Sender<Result<ReadingCall, Status>>,
+    mut answers: Streaming<ReadingAnswer>,
+) -> Option<()> {
+    loop {
+        let Question { call, answer } = tokio::select! {
+            question = questions.recv() => question?,
+            _ = answers.message() => return None,
+        };
+        if !answer.is_closed() {
+            calls.send(Ok(call)).await.ok()?;
+            let _too_late = answer.send(answers.message().await.ok()??);
+        }
+    }
+}

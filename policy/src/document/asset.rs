@@ -1,0 +1,86 @@
+//! What people call tokens, and where their decimal point stands.
+
+use super::problem::Problems;
+use super::reader::Value;
+use crate::chain::{Asset, Chain, Family};
+
+/// The longest name, in characters: too short for an address of any chain.
+const MAX_NAME: usize = 16;
+/// The most decimals at which one whole token is still an amount: 10^77 is the last power of ten below 2^256.
+const MAX_DECIMALS: u8 = 77;
+
+/// How the amounts of one asset are written for people. No rule depends on it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AssetEntry {
+    /// The chain it is on.
+    pub chain: Chain,
+    /// A token, or the coin of a chain that copies Ethereum.
+    pub asset: Asset,
+    /// What stands behind its amounts, such as `USDC`.
+    pub name: String,
+    /// How many digits of an amount in base units stand behind the decimal point.
+    pub decimals: u8,
+}
+
+pub(super) fn read_asset(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<AssetEntry> {
+    let mut table = value.table(problems)?;
+    let chain = table.required("chain", problems, |v, p| v.parsed(p, Chain::parse));
+    let asset = table.required("asset", problems, |v, p| v.parsed(p, Asset::read));
+    let name = table.required("name", problems, |v, p| v.parsed(p, parse_name));
+    let decimals = table.required("decimals", problems, |v, p| {
+        match u8::try_from(v.number(p)?) {
+            Ok(decimals @ ..=MAX_DECIMALS) => Some(decimals),
+            _ => v.fault(format!("a token has at most {MAX_DECIMALS} decimals"), p),
+        }
+    });
+    table.finish(problems);
+    let entry = AssetEntry {
+        chain: chain?,
+        asset: asset?,
+        name: name?,
+        decimals: decimals?,
+    };
+    match check_on_chain(&entry) {
+        Ok(()) => Some(entry),
+        Err(message) => value.fault(message, problems),
+    }
+}
+
+/// The policy cannot say of a coin what its chain says otherwise.
+fn check_on_chain(entry: &AssetEntry) -> Result<(), String> {
+    let (chain, coin) = (entry.chain, entry.chain.coin());
+    match (entry.asset, chain.family()) {
+        (Asset::Native, _) if coin.is_named() => Err(format!(
+            "the coin of {chain} is {}; leave this entry out",
+            coin.name
+        )),
+        (Asset::Native, _) if entry.decimals != coin.decimals => Err(format!(
+            "the coin of {chain} has {} decimals",
+            coin.decimals
+        )),
+        (Asset::Native, _) => Ok(()),
+        _ if entry.name.eq_ignore_ascii_case(coin.name) => Err(format!(
+            "{} stands for the coin of {chain}; give the token another name",
+            coin.name
+        )),
+        (Asset::Erc20(_), Family::Ethereum) | (Asset::SplMint(_), Family::Solana) => Ok(()),
+        _ => Err("the token is not one of its chain".to_owned()),
+    }
+}
+
+/// One word that cannot be read as more digits of the amount before it. One digit may lead, as in `1INCH`.
+fn parse_name(text: &str) -> Result<String, String> {
+    let word = text.strip_prefix(|c: char| c.is_ascii_digit());
+    let word = word.unwrap_or(text);
+    let is_name = text.len() <= MAX_NAME
+        && word.starts_with(|c: char| c.is_ascii_alphabetic())
+        && word
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "+-._".contains(c));
+    is_name.then(|| text.to_owned()).ok_or_else(|| {
+        format!(
+            "a name has at most {MAX_NAME} ASCII letters, digits and + - . _, and begins with a letter, or with one digit and a letter"
+        )
+    })
+}

@@ -1,0 +1,182 @@
+//! What moves to whom, in the names of the policy. Every side renders for itself and compares, so the words are part of the format.
+
+use core::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::signed::{HEADLINE, size};
+use super::units::{amount_in_words, unit};
+use crate::amount::Amount;
+use crate::chain::{Asset, Chain, Kind};
+use crate::document::{AddressEntry, Document};
+use crate::evaluate::reach::Reach;
+use crate::time::format_utc;
+use crate::transaction::Transfer;
+
+/// The most movements with a headline of their own.
+const MAX_MOVEMENTS: usize = 64;
+/// The most assets whose sums the first headline gives: with these it has room beside the longest details.
+const MAX_SUMS: usize = 3;
+/// The longest word of a label that stands before its address. Every address is longer.
+const MAX_WORD: usize = 20;
+
+/// What the policy calls things on one chain.
+pub(super) struct Names<'d> {
+    document: &'d Document,
+    chain: Chain,
+    /// When the request was made: lines cannot depend on anybody's clock.
+    created_ms: u64,
+    reach: Reach,
+}
+
+impl<'d> Names<'d> {
+    pub(super) fn new(document: &'d Document, chain: Chain, created_ms: u64) -> Self {
+        Self {
+            document,
+            chain,
+            created_ms,
+            reach: Reach::default(),
+        }
+    }
+
+    /// One line about the whole. Of several movements then one for each, or for the largest as far as `room` bytes go.
+    pub(super) fn headlines(&self, transfers: &[Transfer], room: usize) -> Vec<String> {
+        if let [only] = transfers {
+            return vec![self.movement(only)];
+        }
+        let whole = self.whole(transfers);
+        let rest = |count: usize| format!("and {count} more, see below");
+        let mut room = room
+            .saturating_sub(size(HEADLINE, &whole))
+            .saturating_sub(size(HEADLINE, &rest(transfers.len())));
+        let mut largest: Vec<(usize, &Transfer)> = transfers.iter().enumerate().collect();
+        largest.sort_by_key(|(_, transfer)| Reverse(transfer.amount));
+        let mut shown = BTreeMap::new();
+        for (index, transfer) in largest.into_iter().take(MAX_MOVEMENTS) {
+            let line = self.movement(transfer);
+            let Some(left) = room.checked_sub(size(HEADLINE, &line)) else {
+                break;
+            };
+            room = left;
+            shown.insert(index, line);
+        }
+        let hidden = transfers.len().saturating_sub(shown.len());
+        let rest = (hidden > 0 && !shown.is_empty()).then(|| rest(hidden));
+        [whole]
+            .into_iter()
+            .chain(shown.into_values())
+            .chain(rest)
+            .collect()
+    }
+
+    fn whole(&self, transfers: &[Transfer]) -> String {
+        let mut sums = BTreeMap::new();
+        for transfer in transfers {
+            let sum = sums.entry(transfer.asset).or_insert(Amount::ZERO);
+            *sum = sum.saturating_add(transfer.amount);
+        }
+        let first = sums.iter().take(MAX_SUMS);
+        let mut words: Vec<String> = first
+            .map(|(asset, sum)| self.amount(*asset, *sum))
+            .collect();
+        if sums.len() > MAX_SUMS {
+            words.push("other assets".to_owned());
+        }
+        let mut line = format!(
+            "{} movements, in all {}",
+            transfers.len(),
+            words.join(" and ")
+        );
+        let mut remark = |what: &str, is_one: &dyn Fn(&Transfer) -> bool| {
+            let count = transfers.iter().filter(|it| is_one(it)).count();
+            if count > 0 {
+                line.push_str(&format!("; {count} {what}"));
+            }
+        };
+        remark("as an allowance", &|it| it.kind == Kind::Erc20Approve);
+        remark("as stake", &|it| it.kind == Kind::Stake);
+        remark("of unknown effect", &|it| it.kind == Kind::ContractCall);
+        remark("not on the allow-list", &|it| {
+            let stays = it.kind == Kind::OwnAccount || it.is_empty();
+            !stays && !self.entry(it).is_some_and(|entry| self.is_usable(entry))
+        });
+        line
+    }
+
+    fn movement(&self, transfer: &Transfer) -> String {
+        let Transfer { from, to, .. } = transfer;
+        let amount = self.amount(transfer.asset, transfer.amount);
+        let what = match (transfer.kind, transfer.amount.is_zero()) {
+            (Kind::Message, _) => return format!("a text, signed as {from}"),
+            _ if transfer.is_empty() => return format!("no payment: {from} sends to itself"),
+            (Kind::OwnAccount, true) => {
+                return format!("a change to the wallet's own account {from}");
+            }
+            (Kind::OwnAccount, false) => {
+                return format!("{amount} into the wallet's own account {to}");
+            }
+            (Kind::ContractCall, _) => format!("a call of unknown effect with {amount}"),
+            (Kind::Erc20Approve, _) => format!("an allowance of {amount}"),
+            // What an older stake account holds is not in the transaction.
+            (Kind::Stake, true) => format!("all the stake in {from} delegated"),
+            (Kind::Stake, false) => format!("{amount} of stake delegated"),
+            (Kind::TypedData, _) => "typed data of unknown effect, addressed".to_owned(),
+            (Kind::Erc20Transfer | Kind::SplTransfer | Kind::Transfer, _) => amount,
+        };
+        format!("{what} to {}", self.recipient(transfer))
+    }
+
+    fn amount(&self, asset: Asset, amount: Amount) -> String {
+        if amount != Amount::MAX {
+            return amount_in_words(self.document, self.chain, asset, amount);
+        }
+        match unit(self.document, self.chain, asset) {
+            Some((name, _)) => format!("unlimited {name}"),
+            None => format!("unlimited {asset}"),
+        }
+    }
+
+    fn recipient(&self, transfer: &Transfer) -> String {
+        let to = transfer.to;
+        let Some(entry) = self.entry(transfer) else {
+            return format!("{to}, not on the allow-list for this asset");
+        };
+        let address = if entry.to == to {
+            to.to_string()
+        } else {
+            format!("token account {to} of {}", entry.to)
+        };
+        let named = labelled(&entry.label, &address);
+        if self.is_usable(entry) {
+            named
+        } else {
+            let until = format_utc(entry.usable_after_ms);
+            format!("{named}, in its cool-off until {until}")
+        }
+    }
+
+    fn entry(&self, transfer: &Transfer) -> Option<&'d AddressEntry> {
+        let entries = self.document.addresses();
+        self.reach.listed(entries, self.chain, transfer).next()
+    }
+
+    const fn is_usable(&self, entry: &AddressEntry) -> bool {
+        entry.usable_after_ms <= self.created_ms
+    }
+}
+
+/// A label is any printable ASCII. Only plain words take the recipient's place: whatever could pass for an address, or for the end of the
+/// label, comes behind the true address and in quotes.
+fn labelled(label: &str, address: &str) -> String {
+    let is_word = |word: &str| {
+        (1..=MAX_WORD).contains(&word.len())
+            && word.bytes().all(|byte| byte.is_ascii_alphanumeric())
+            && !word.to_ascii_lowercase().starts_with("0x")
+    };
+    if !label.split([' ', '-', '_', '.']).all(is_word) {
+        format!("{address}, labelled \"{}\"", label.escape_default())
+    } else if label.contains(' ') {
+        format!("\"{label}\" ({address})")
+    } else {
+        format!("{label} ({address})")
+    }
+}

@@ -1,0 +1,158 @@
+//! One node's word on what it reads, as a text in the form of a statement.
+
+use super::Lines;
+use crate::cluster::ClusterFile;
+use crate::digest::{self, Tag};
+use crate::document::PolicyHash;
+use crate::ed25519::verify_ed25519;
+use crate::intent::Intent;
+use crate::statement::text::{TextReader, TextWriter, parse_hex};
+use crate::statement::{MAX_BODY, StatementError, identifier};
+
+const FIRST_LINE: &str = "quorate/reading/v1";
+pub(super) const HEADLINE: &str = "headline";
+pub(super) const LINE: &str = "line";
+
+/// The bytes that a value takes under a key.
+pub(super) const fn size(key: &str, value: &str) -> usize {
+    key.len()
+        .saturating_add(": \n".len())
+        .saturating_add(value.len())
+}
+
+/// What a node reads in a request under a policy. It has no time: for these two it is true for ever.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reading {
+    cluster: String,
+    node: u16,
+    request: [u8; 32],
+    policy: PolicyHash,
+    lines: Lines,
+}
+
+impl Reading {
+    /// What the node with this number in the cluster file has rendered.
+    #[must_use]
+    pub fn new(node: u16, intent: &Intent, policy: PolicyHash, lines: Lines) -> Self {
+        Self {
+            cluster: intent.cluster_id.clone(),
+            node,
+            request: intent.digest(),
+            policy,
+            lines,
+        }
+    }
+
+    /// Reads the text; total on any bytes.
+    ///
+    /// # Errors
+    /// [`StatementError`] for more than [`MAX_BODY`] bytes, and for anything but the one spelling of a reading.
+    pub fn parse(text: &[u8]) -> Result<Self, StatementError> {
+        let (FIRST_LINE, mut reader) = TextReader::new(text)? else {
+            return Err(StatementError::UnknownKind);
+        };
+        let cluster = identifier(&mut reader, "cluster")?;
+        let node = reader.value("node")?.parse();
+        let node = node.map_err(|_| StatementError::BadValue { key: "node" })?;
+        let request = parse_hex("request", reader.value("request")?)?;
+        let policy = PolicyHash::from_bytes(parse_hex("policy", reader.value("policy")?)?);
+        let headlines = reader.run(HEADLINE, MAX_BODY)?.into_iter();
+        let lines = Lines::join(headlines.map(str::to_owned).collect(), reader.values(LINE)?);
+        let reading = Self {
+            cluster,
+            node,
+            request,
+            policy,
+            lines,
+        };
+        if reading.render() == text {
+            Ok(reading)
+        } else {
+            Err(StatementError::NotCanonical)
+        }
+    }
+
+    /// The text.
+    #[must_use]
+    pub fn render(&self) -> Vec<u8> {
+        let head = TextWriter::new(FIRST_LINE)
+            .line("cluster", &self.cluster)
+            .line("node", &self.node.to_string())
+            .line("request", &hex::encode(self.request))
+            .line("policy", &self.policy.to_string());
+        let headlines = self.lines.headlines().iter();
+        headlines
+            .fold(head, |writer, line| writer.line(HEADLINE, line))
+            .words(self.lines.details())
+            .finish()
+    }
+
+    /// What the node's identity key signs: the tagged hash of the text.
+    #[must_use]
+    pub fn digest(&self) -> [u8; 32] {
+        digest::hash(Tag::READING, &[&self.render()])
+    }
+
+    /// The node's number in the cluster file.
+    #[must_use]
+    pub const fn node(&self) -> u16 {
+        self.node
+    }
+
+    /// The policy that was in force at the node.
+    #[must_use]
+    pub const fn policy(&self) -> &PolicyHash {
+        &self.policy
+    }
+
+    /// What it reads.
+    #[must_use]
+    pub const fn lines(&self) -> &Lines {
+        &self.lines
+    }
+}
+
+/// A reading whose signature has been verified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SignedReading {
+    reading: Reading,
+    signature: [u8; 64],
+}
+
+impl SignedReading {
+    /// `None` unless the text is a reading of this request, signed by the node of this cluster file that it names. Anybody could have made
+    /// whatever is not, so it says nothing against a node.
+    #[must_use]
+    pub fn verify(
+        cluster: &ClusterFile,
+        request: &[u8; 32],
+        text: &[u8],
+        signature: &[u8],
+    ) -> Option<Self> {
+        let reading = Reading::parse(text).ok()?;
+        let signature = signature.try_into().ok()?;
+        let identity = &cluster.node(reading.node)?.identity;
+        let holds = reading.cluster == cluster.cluster_id.as_str()
+            && reading.request == *request
+            && verify_ed25519(identity, &reading.digest(), &signature);
+        holds.then_some(Self { reading, signature })
+    }
+
+    /// What the node says.
+    #[must_use]
+    pub const fn reading(&self) -> &Reading {
+        &self.reading
+    }
+
+    /// The text whose tagged hash is signed.
+    #[must_use]
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.reading.render()).into_owned()
+    }
+
+    /// Ed25519 by the node's identity key over [`Reading::digest`].
+    #[must_use]
+    pub const fn signature(&self) -> &[u8; 64] {
+        &self.signature
+    }
+}

@@ -1,0 +1,39 @@
+//! Amounts in the units that the policy or the chain gives.
+
+use crate::amount::Amount;
+use crate::chain::{Asset, Chain};
+use crate::document::Document;
+use crate::transaction::decimal;
+
+/// The name and the decimals of an asset; `None` for a token that the policy does not name.
+#[must_use]
+pub fn unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8)> {
+    let mut entries = document.assets().iter();
+    match entries.find(|entry| entry.chain == chain && entry.asset == asset) {
+        Some(entry) => Some((&entry.name, entry.decimals)),
+        None => {
+            let coin = chain.coin();
+            (asset == Asset::Native).then_some((coin.name, coin.decimals))
+        }
+    }
+}
+
+/// An amount with its unit, never rounded: `25,000 USDC`, or `7 base units of erc20:0x…` for a token without a name.
+#[must_use]
+pub fn amount_in_words(document: &Document, chain: Chain, asset: Asset, amount: Amount) -> String {
+    match unit(document, chain, asset) {
+        Some((name, decimals)) => format!("{} {name}", grouped(amount, decimals)),
+        None => format!("{} base units of {asset}", grouped(amount, 0)),
+    }
+}
+
+/// With a comma between thousands.
+fn grouped(amount: Amount, decimals: u8) -> String {
+    let mut text = decimal(amount, decimals);
+    let mut end = text.find('.').unwrap_or(text.len());
+    while let Some(start @ 1..) = end.checked_sub(3) {
+        text.insert(start, ',');
+        end = start;
+    }
+    text
+}
