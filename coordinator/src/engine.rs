@@ -47,6 +47,7 @@ mod give_back;
 mod keepers;
 mod keys;
 pub(crate) mod orders;
+mod passkeys;
 mod peers;
 mod policy_book;
 mod readings;

@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use policy::{
     evaluate::Approved,
     ledger::{Debit, LedgerView},
+    passkey::{Assertion, Passkey},
 };
 use prost::bytes::Bytes;
 use proto::v1;
@@ -463,6 +464,20 @@ pub trait Store: Send + Sync + fmt::Debug {
 
     /// The nodes that are not chosen.
     fn drained(&self) -> Answer<'_, Vec<u16>>;
+
+    /// Keeps the sign counter of a verified answer if it is its passkey's highest. False, with a row in the audit trail, if it should be and
+    /// is not. It need not be if the passkey has only ever said zero, if this very answer showed the highest, or if `issued_ms` is given and
+    /// not after the highest was seen.
+    fn advance_sign_count(
+        &self,
+        _passkey: Passkey,
+        _assertion: Assertion,
+        _issued_ms: Option<u64>,
+        _now_ms: u64,
+    ) -> Answer<'_, bool> {
+        let error = StoreError::Unavailable("this store keeps no sign counters".to_owned());
+        Box::pin(core::future::ready(Err(error)))
+    }
 
     /// Keeps evidence against a node.
     fn add_evidence(&self, row: EvidenceRow) -> Answer<'_, ()>;

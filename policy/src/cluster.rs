@@ -38,6 +38,7 @@ use crate::document::Problem;
 use crate::document::problem::Problems;
 use crate::document::reader::{Table, Value, shown};
 use crate::id::{ClusterId, CredentialId, PersonId};
+use crate::passkey;
 
 /// The largest file, in bytes.
 pub const MAX_FILE: usize = 256 * 1024;
@@ -227,7 +228,7 @@ impl ClusterFile {
                 out,
                 "\n[[genesis.governor]]\nperson = \"{person}\"\ncredential = \"{credential}\""
             )?;
-            writeln!(out, "kind = \"{}\"\nkey = \"{key}\"", key.kind())?;
+            writeln!(out, "{}", key.toml_pairs().join("\n"))?;
         }
         Ok(())
     }
@@ -471,10 +472,13 @@ fn read_governor(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<G
         v.parsed(p, CredentialId::parse)
     });
     let kind = table.required("kind", problems, |v, p| v.text(p));
-    let key = table.required("key", problems, |v, p| {
-        let kind = kind?;
-        v.parsed(p, |text| CredentialKey::parse_governor(kind, text))
-    });
+    let key = match kind {
+        Some(passkey::KIND) => passkey::table::read(&mut table, problems),
+        _ => table.required("key", problems, |v, p| {
+            let kind = kind?;
+            v.parsed(p, |text| CredentialKey::parse_governor(kind, text))
+        }),
+    };
     table.finish(problems);
     Some(Governor {
         person: person?,

@@ -7,6 +7,8 @@ use core::fmt;
 
 use ed25519_dalek::VerifyingKey;
 
+use crate::passkey::{self, Passkey};
+
 /// A public key of one of the accepted kinds.
 ///
 /// The text `kind = "ed25519"` goes with 64 hexadecimal digits; `kind = "ssh"` with one line of an OpenSSH public key file
@@ -15,15 +17,15 @@ use ed25519_dalek::VerifyingKey;
 pub enum CredentialKey {
     /// An Ed25519 key, 32 bytes.
     Ed25519([u8; 32]),
-    /// An OpenSSH key: its algorithm name and base64 part, the comment cut off.
+    /// An OpenSSH key: its algorithm name and base64 part, the comment cut off. Or the line of a passkey; see [`CredentialKey::passkey`].
     Ssh(String),
 }
 
 /// Why a text is not a public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CredentialError {
-    /// The kind is neither `ed25519` nor `ssh`.
-    #[error("credential kind must be \"ed25519\" or \"ssh\"")]
+    /// The kind is none of `ed25519`, `passkey` and `ssh`.
+    #[error("credential kind must be \"ed25519\", \"passkey\" or \"ssh\"")]
     BadKind,
     /// Not 64 lower-case hexadecimal digits.
     #[error("ed25519 key must be 64 lower-case hexadecimal digits")]
@@ -41,7 +43,15 @@ pub enum CredentialError {
     WeakKey,
 }
 
-fn check_ed25519(bytes: &[u8; 32]) -> Result<(), CredentialError> {
+pub(crate) fn ed25519_material(point: &[u8; 32]) -> String {
+    format!("ed25519 {}", hex::encode(point))
+}
+
+pub(crate) fn p256_material(point: &[u8]) -> String {
+    format!("p256 {}", hex::encode(point))
+}
+
+pub(crate) fn check_ed25519(bytes: &[u8; 32]) -> Result<(), CredentialError> {
     match VerifyingKey::from_bytes(bytes) {
         // The library reads some points in a second encoding as well, which would be another key to whoever compares texts.
         Ok(key) if !key.is_weak() && key.to_edwards().compress().as_bytes() == bytes => Ok(()),
@@ -50,13 +60,17 @@ fn check_ed25519(bytes: &[u8; 32]) -> Result<(), CredentialError> {
 }
 
 impl CredentialKey {
-    /// Reads a key of the given kind.
+    /// Reads a key of the given kind. A passkey is read from the line that `Display` writes; a new one comes from [`Passkey::new`].
     ///
     /// # Errors
     /// An unknown kind, a malformed key, an algorithm that is not accepted, a weak Ed25519 point; any SSH key without the feature `ssh`.
     pub fn parse(kind: &str, text: &str) -> Result<Self, CredentialError> {
         match kind {
             "ed25519" => Self::parse_ed25519(text),
+            passkey::KIND => Passkey::from_line(text)
+                .as_ref()
+                .map(Self::from)
+                .ok_or(CredentialError::BadKind),
             "ssh" => ssh::parse(text).map(Self::Ssh),
             _ => Err(CredentialError::BadKind),
         }
@@ -90,23 +104,56 @@ impl CredentialKey {
         Ok(Self::Ssh(format!("{algorithm} {key}")))
     }
 
-    /// The kind as text: `ed25519` or `ssh`.
+    /// The kind as text: `ed25519`, `passkey` or `ssh`.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Ed25519(_) => "ed25519",
-            Self::Ssh(_) => "ssh",
+            Self::Ssh(line) => match line.as_bytes() {
+                // A constant function cannot compare strings.
+                [b'p', b'a', b's', b's', b'k', b'e', b'y', b' ', ..] => passkey::KIND,
+                _ => "ssh",
+            },
+        }
+    }
+
+    /// The passkey, if this is one.
+    #[must_use]
+    pub fn passkey(&self) -> Option<Passkey> {
+        match self {
+            Self::Ed25519(_) => None,
+            Self::Ssh(line) => Passkey::from_line(line),
+        }
+    }
+
+    /// Whether it is neither a passkey nor a security key.
+    pub(crate) fn is_plain(&self) -> bool {
+        let is_security_key = matches!(self, Self::Ssh(line) if line.starts_with("sk-"));
+        !is_security_key && self.kind() != passkey::KIND
+    }
+
+    /// The `name = value` pairs that enrol it in a policy or a cluster file, from `kind` on.
+    #[must_use]
+    pub fn toml_pairs(&self) -> Vec<String> {
+        match self.passkey() {
+            Some(passkey) => passkey::table::pairs(&passkey),
+            None => vec![
+                format!("kind = \"{}\"", self.kind()),
+                format!("key = \"{self}\""),
+            ],
         }
     }
 
     /// What the key material is, whatever text it was written in: the curve and the point. An `ssh-ed25519` line, a security
-    /// key's line of any application and the hexadecimal form of the same point give the same value. Two credentials of one document must differ in it, so that one key cannot vote for
+    /// key's line of any application, a passkey of any domain and the hexadecimal form of the same point give the same value. Two credentials of one document must differ in it, so that one key cannot vote for
     /// two people (attack A92).
     #[must_use]
     pub fn material(&self) -> String {
         match self {
-            Self::Ed25519(bytes) => format!("ed25519 {}", hex::encode(bytes)),
-            Self::Ssh(line) => ssh::material(line),
+            Self::Ed25519(bytes) => ed25519_material(bytes),
+            Self::Ssh(line) => self
+                .passkey()
+                .map_or_else(|| ssh::material(line), |passkey| passkey.material()),
         }
     }
 }

@@ -119,6 +119,11 @@ impl Hasher {
     }
 }
 
+/// WebAuthn's hash, which has no tag.
+pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
+    Sha256::digest(bytes).into()
+}
+
 /// Ethereum's hash.
 pub(crate) fn keccak256(bytes: &[u8]) -> [u8; 32] {
     sha3::Keccak256::digest(bytes).into()

@@ -19,6 +19,7 @@
 mod asset;
 mod authority;
 mod check;
+mod group;
 mod ledger;
 mod people;
 pub(crate) mod problem;
@@ -34,6 +35,7 @@ use toml::de::DeTable;
 
 pub use self::asset::AssetEntry;
 pub use self::authority::{Authority, Clause};
+pub use self::group::GroupOptions;
 pub use self::people::{Machine, Person};
 pub use self::problem::{DocumentError, MAX_PROBLEMS, Problem};
 pub use self::rule::{Destinations, Effect, Limit, Match, Requirement, Rule, Scope};
@@ -47,7 +49,10 @@ use self::reader::{Table, Value};
 use self::wallet::parse_hex32;
 use crate::credential::CredentialKey;
 use crate::digest::{self, Tag};
-use crate::id::{ClusterId, GroupId, MachineId, PersonId, PolicyId, PrincipalId, WalletId};
+use crate::id::{
+    ClusterId, CredentialId, GroupId, MachineId, PersonId, PolicyId, PrincipalId, WalletId,
+};
+use crate::passkey::{self, Passkey};
 use crate::records::RecordId;
 use crate::statement::MACHINE_CREDENTIAL;
 use crate::time::{Period, parse_utc};
@@ -105,6 +110,7 @@ pub struct Document {
     authority: Authority,
     people: BTreeMap<PersonId, Person>,
     machines: BTreeMap<MachineId, Machine>,
+    groups: BTreeMap<GroupId, GroupOptions>,
     wallets: BTreeMap<WalletId, Wallet>,
     addresses: Vec<AddressEntry>,
     assets: Vec<AssetEntry>,
@@ -310,12 +316,13 @@ impl Document {
         !self.suspended.is_empty() && self.suspended.contains(&key.material())
     }
 
-    /// Whether a person has a credential that is not suspended.
-    pub(crate) fn can_sign(&self, person: &PersonId) -> bool {
+    /// Whether a person has a credential that is not suspended and could count in a group.
+    pub(crate) fn can_sign(&self, person: &PersonId, group: &GroupId) -> bool {
+        let options = self.group_options(group);
         let person = self.people.get(person);
         person.is_some_and(|person| {
             let mut keys = person.credentials.values();
-            keys.any(|key| !self.is_suspended(key))
+            keys.any(|key| !self.is_suspended(key) && options.may_count(key))
         })
     }
 
@@ -342,6 +349,31 @@ impl Document {
             }
         };
         key.map(|key| (voter, key))
+    }
+
+    /// The passkeys of the person of that name that are not suspended.
+    #[must_use]
+    pub fn passkeys(&self, person: &str) -> Vec<(&CredentialId, Passkey)> {
+        let Some(Voter::Person(person)) = self.voter(person) else {
+            return Vec::new();
+        };
+        let usable = person
+            .credentials
+            .iter()
+            .filter(|(_, key)| !self.is_suspended(key));
+        usable
+            .filter_map(|(id, key)| Some((id, key.passkey()?)))
+            .collect()
+    }
+
+    /// Whether it has a passkey or a `[[group]]` table, for which a build from before passkeys refuses it.
+    #[must_use]
+    pub fn needs_passkey_support(&self) -> bool {
+        let mut keys = self
+            .people
+            .values()
+            .flat_map(|person| person.credentials.values());
+        !self.groups.is_empty() || keys.any(|key| key.kind() == passkey::KIND)
     }
 
     /// The Ed25519 keys with which that person or machine may sign a request.
@@ -450,6 +482,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         authority,
         people: read_all(&mut table, "person", problems, people::read_person),
         machines: read_all(&mut table, "machine", problems, people::read_machine),
+        groups: read_all(&mut table, "group", problems, group::read_group),
         wallets: read_all(&mut table, "wallet", problems, wallet::read_wallet),
         addresses: read_all(&mut table, "address", problems, wallet::read_address),
         assets: read_all(&mut table, "asset", problems, asset::read_asset),
@@ -477,6 +510,11 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         authority: parts.authority?.value,
         people: by_name(parts.people, |person| person.id.clone()),
         machines: by_name(parts.machines, |machine| machine.id.clone()),
+        groups: parts
+            .groups
+            .into_iter()
+            .map(|placed| placed.value)
+            .collect(),
         wallets: by_name(parts.wallets, |wallet| wallet.id.clone()),
         addresses: parts
             .addresses

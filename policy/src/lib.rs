@@ -31,6 +31,7 @@
 //! | [`message`] | messages that are signed and are no transactions |
 //! | [`meter`] | what one windowed limit adds up |
 //! | [`part`] | exact fractions of amounts |
+//! | [`passkey`] | WebAuthn credentials and the verifier of their answers |
 //! | [`reading`] | a request in the names of the policy, and what each node signs that it reads |
 //! | [`records`] | what people have decided, as every party keeps and hands it on |
 //! | [`solana`] | the decoder of Solana messages, and a builder |
@@ -79,6 +80,7 @@ pub mod lint;
 pub mod message;
 pub mod meter;
 pub mod part;
+pub mod passkey;
 pub mod reading;
 pub mod records;
 pub mod solana;
@@ -87,3 +89,4 @@ pub mod statement;
 pub mod text;
 pub mod time;
 pub mod transaction;
+mod verified;

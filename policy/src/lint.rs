@@ -1,11 +1,13 @@
 //! Remarks about a document that is valid and may still not mean what its author meant.
 
+mod credentials;
 mod limits;
 mod units;
 
 use core::fmt;
 use std::collections::BTreeSet;
 
+pub use self::credentials::{Advice, credentials};
 use crate::chain::{Asset, Family, Kind};
 use crate::document::{Destinations, Document, Effect, Match, Rule, Scope, Wallet};
 use crate::governance::rule_contains;
@@ -96,22 +98,30 @@ impl Warning {
     /// The first sentence, with the rule that it is about.
     #[must_use]
     pub fn headline(&self) -> String {
-        match &self.rule {
-            Some(rule) => format!("rule {rule}: {}", self.message),
-            None => self.message.clone(),
-        }
+        headline(self.rule.as_ref(), &self.message)
     }
 }
 
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.headline())?;
-        for (at, detail) in self.details.iter().enumerate() {
-            f.write_str(if at == 0 { ": " } else { "; " })?;
-            f.write_str(detail)?;
-        }
-        Ok(())
+        write_remark(f, &self.headline(), &self.details)
     }
+}
+
+fn headline(rule: Option<&RuleId>, message: &str) -> String {
+    match rule {
+        Some(rule) => format!("rule {rule}: {message}"),
+        None => message.to_owned(),
+    }
+}
+
+fn write_remark(f: &mut fmt::Formatter<'_>, headline: &str, details: &[String]) -> fmt::Result {
+    f.write_str(headline)?;
+    for (at, detail) in details.iter().enumerate() {
+        f.write_str(if at == 0 { ": " } else { "; " })?;
+        f.write_str(detail)?;
+    }
+    Ok(())
 }
 
 /// How many nodes sign, of how many.
@@ -406,22 +416,8 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
         );
     }
     let authority = document.authority();
-    let clauses = [&authority.loosen, &authority.tighten, &authority.unfreeze];
     let mut named: BTreeSet<&GroupId> = authority.freeze.iter().collect();
-    named.extend(
-        clauses
-            .iter()
-            .flat_map(|clause| &clause.quorum)
-            .map(|one| &one.group),
-    );
-    let quorums = [&authority.reshare, &authority.export];
-    named.extend(
-        quorums
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|one| &one.group),
-    );
+    named.extend(authority.quorum_groups());
     named.extend(
         document
             .rules()

@@ -8,6 +8,8 @@
 mod check;
 
 #[cfg(feature = "ssh")]
+pub(crate) use self::check::authenticate;
+#[cfg(feature = "ssh")]
 pub use self::check::verify;
 
 /// The namespace every signature must carry.
@@ -43,6 +45,10 @@ pub(crate) fn is_armour_text(pem: &str) -> bool {
 
 /// Without the feature `ssh` no signature is read, so none counts.
 #[cfg(not(feature = "ssh"))]
-pub(crate) fn verify(_: &str, _: &[u8], _: &str) -> Result<(), SshSigError> {
+pub(crate) fn authenticate(
+    _: &str,
+    _: &[u8],
+    _: &str,
+) -> Result<crate::statement::Assurance, SshSigError> {
     Err(SshSigError::Malformed)
 }

@@ -15,8 +15,10 @@
 //! Each kind has its keys in a fixed order, every line ends with LF, values are printable ASCII, at most 16 KiB in all. Only the note of
 //! a request, which people write, may be in other scripts ([`crate::text`]).
 //! What is parsed must render to the same bytes, so a statement has exactly one spelling. An Ed25519 credential signs the
-//! tagged hash of these bytes; an SSH credential signs the bytes as a file, `ssh-keygen -Y sign -n quorate`.
+//! tagged hash of these bytes, and a passkey takes that hash as its challenge; an SSH credential signs the bytes as a file,
+//! `ssh-keygen -Y sign -n quorate`.
 
+mod authenticate;
 mod keys;
 mod order;
 pub mod reshare;
@@ -24,6 +26,7 @@ pub(crate) mod text;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 
+pub use self::authenticate::{Assurance, AuthenticationError};
 pub use self::keys::{Export, Exportation, KeyRef, MAX_REASON, Retire, Retirement};
 pub use self::order::{
     Cancel, Freeze, LateBlockhash, Lift, MAX_LIFTED, PolicyConsent, Suspend, Unfreeze,
@@ -32,9 +35,7 @@ pub use self::reshare::{Plan, Reshare};
 use self::text::{TextReader, TextWriter, is_note, is_value, parse_hex, parse_time};
 use crate::approval::Approval;
 use crate::codec::{CodecError, MAX_IDENTIFIER, Reader, Writer, is_identifier};
-use crate::credential::CredentialKey;
 use crate::digest::{self, Tag};
-use crate::ed25519::verify_ed25519;
 use crate::initiator::{self, InitiatorKey, SignError};
 use crate::sshsig::{self, SshSigError};
 use crate::time::format_utc;
@@ -177,8 +178,8 @@ pub enum SignatureError {
     /// The Ed25519 signature does not verify under the enrolled key.
     #[error("the ed25519 signature does not verify under the enrolled key")]
     Ed25519,
-    /// The SSH signature does not verify; the inner error says why.
-    #[error("the ssh signature is refused: {0}")]
+    /// The SSH signature, or a passkey's answer, does not verify; the inner error says why.
+    #[error("the signature is refused: {0}")]
     Ssh(#[from] SshSigError),
     /// The signature is of another kind than the enrolled key.
     #[error("the signature is not of the kind of the enrolled key")]
@@ -429,7 +430,8 @@ pub fn is_display_line(text: &str) -> bool {
 pub enum Signature {
     /// Ed25519 (64 bytes, strict) over the tagged hash of the text.
     Ed25519([u8; 64]),
-    /// The armoured output of `ssh-keygen -Y sign -n quorate` over the text, at most 4 KiB.
+    /// The armoured output of `ssh-keygen -Y sign -n quorate` over the text, at most 4 KiB. Or the line of a passkey's answer; see
+    /// [`SignedStatement::assertion`].
     Ssh(String),
 }
 
@@ -582,32 +584,9 @@ impl SignedStatement {
     pub fn credential(&self) -> &str {
         &self.statement.common().credential
     }
-
-    /// Whether the signature is by this enrolled key over exactly this text. The caller looks the key up under
-    /// [`SignedStatement::person`] and [`SignedStatement::credential`].
-    ///
-    /// # Errors
-    /// [`SignatureError`].
-    ///
-    /// # Timing
-    /// Variable, on public values.
-    pub fn verify(&self, key: &CredentialKey) -> Result<(), SignatureError> {
-        match (&self.signature, key) {
-            (Signature::Ed25519(signature), CredentialKey::Ed25519(key)) => {
-                verify_ed25519(key, &signed_hash(&self.body), signature)
-                    .then_some(())
-                    .ok_or(SignatureError::Ed25519)
-            }
-            (Signature::Ssh(pem), CredentialKey::Ssh(key)) => {
-                Ok(sshsig::verify(key, &self.body, pem)?)
-            }
-            (Signature::Ed25519(_), CredentialKey::Ssh(_))
-            | (Signature::Ssh(_), CredentialKey::Ed25519(_)) => Err(SignatureError::WrongKind),
-        }
-    }
 }
 
-/// The 32 bytes an Ed25519 credential signs for a statement's text.
+/// The 32 bytes an Ed25519 credential signs for a statement's text, and the challenge of a passkey.
 #[must_use]
 pub fn signed_hash(body: &[u8]) -> [u8; 32] {
     digest::hash(Tag::STATEMENT, &[body])

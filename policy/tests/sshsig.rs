@@ -7,11 +7,14 @@
 #![expect(clippy::print_stdout, reason = "a skipped test says why")]
 #![expect(clippy::string_slice, reason = "the armour is ASCII")]
 
+#[path = "decisions/security_key.rs"]
+mod security_key;
+
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use ed25519_dalek::{Signer as _, SigningKey};
+use ed25519_dalek::SigningKey;
 use quorate_policy::approval::{Approval, Decision, summary_lines};
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::intent::Intent;
@@ -19,9 +22,10 @@ use quorate_policy::sshsig::{MAX_PEM, NAMESPACE, SshSigError, verify};
 use quorate_policy::statement::{
     Common, Freeze, Signature, SignatureError, SignedStatement, Statement, StatementError,
 };
-use sha2::{Digest as _, Sha256};
-use ssh_key::public::{Ed25519PublicKey, KeyData, SkEd25519};
+use ssh_key::public::{Ed25519PublicKey, KeyData};
 use ssh_key::{Algorithm, HashAlg, LineEnding, PublicKey, SshSig};
+
+use self::security_key::security_key_signature;
 
 /// Whether the tool is here; says so where it is not, because the test then proves nothing.
 fn ssh_keygen_is_here() -> bool {
@@ -248,40 +252,6 @@ fn a91_a_signature_of_the_other_kind_is_refused() {
         oversized,
         Err(StatementError::BadValue { key: "signature" })
     );
-}
-
-/// What a security key does: it signs the hash of the application, the flags, a counter and the hash of the data.
-fn security_key_signature(
-    key: &SigningKey,
-    application: &str,
-    flags: u8,
-    body: &[u8],
-) -> (String, String) {
-    let data = KeyData::SkEd25519(SkEd25519::new(
-        Ed25519PublicKey(key.verifying_key().to_bytes()),
-        application,
-    ));
-    let line = PublicKey::new(data.clone(), "").to_openssh().unwrap();
-    let trailer = [&[flags], 7_u32.to_be_bytes().as_slice()].concat();
-    let enveloped = SshSig::signed_data(NAMESPACE, HashAlg::Sha512, body).unwrap();
-    let message = [
-        Sha256::digest(application).as_slice(),
-        trailer.as_slice(),
-        Sha256::digest(enveloped).as_slice(),
-    ]
-    .concat();
-    let raw = [key.sign(&message).to_bytes().as_slice(), trailer.as_slice()].concat();
-    let signature = ssh_key::Signature::new(Algorithm::SkEd25519, raw).unwrap();
-    let pem = SshSig::new(data, NAMESPACE, HashAlg::Sha512, signature)
-        .unwrap()
-        .to_pem(LineEnding::LF)
-        .unwrap();
-    (
-        CredentialKey::parse("ssh", line.trim_end())
-            .unwrap()
-            .to_string(),
-        pem,
-    )
 }
 
 #[test]

@@ -13,14 +13,23 @@ pub const GREETING: u32 = 1;
 /// From this version on both sides know records.
 pub const RECORDS: u32 = 2;
 
+/// From this version on a node reads policies with passkeys, options of groups and names of assets. The frames stay as they are.
+pub const PASSKEYS: u32 = 3;
+
 /// Name and version of this software, as services say it, with the highest version of frames that it speaks.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.2");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.3");
 
 /// What each version adds, in words.
-const ADDED: &[(u32, &str)] = &[(
-    RECORDS,
-    "records: a node that was away learns from the other nodes what people have decided meanwhile",
-)];
+const ADDED: &[(u32, &str)] = &[
+    (
+        RECORDS,
+        "records: a node that was away learns from the other nodes what people have decided meanwhile",
+    ),
+    (
+        PASSKEYS,
+        "passkeys, options of groups and names of assets in policies",
+    ),
+];
 
 /// What is off with somebody who speaks no higher version than this.
 pub fn off_at(version: u32) -> impl Iterator<Item = &'static str> {
@@ -39,7 +48,7 @@ impl Versions {
     /// What this build speaks.
     pub const OURS: Self = Self {
         lowest: GREETING,
-        highest: RECORDS,
+        highest: PASSKEYS,
     };
 
     /// What somebody has said. Zero stands for [`GREETING`], and a highest below the lowest for the lowest.
@@ -160,7 +169,7 @@ mod tests {
     #[test]
     fn nothing_is_off_between_two_of_this_build() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 1);
+        assert_eq!(off_at(GREETING).count(), 2);
     }
 
     #[test]

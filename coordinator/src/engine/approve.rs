@@ -7,7 +7,8 @@ use policy::{
     evaluate::{Code, late_blockhash},
     governance::Installed,
     intent::SignedIntent,
-    statement::{MAX_SIGNED, SignedStatement, Statement},
+    passkey::AssertionError,
+    statement::{AuthenticationError, MAX_SIGNED, SignedStatement, Statement},
 };
 use prost::bytes::Bytes;
 use proto::v1::{self, Failure, FailureCode};
@@ -53,7 +54,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<SignedStatement, Failure> {
 }
 
 /// Whether the statement is by whom it says, by a credential that the policy has.
-fn verify(policy: &Installed, statement: &SignedStatement) -> Result<(), Failure> {
+pub(super) fn verify(policy: &Installed, statement: &SignedStatement) -> Result<(), Failure> {
     let stranger = || {
         let message =
             "the policy has no such person and credential, or the signature does not verify";
@@ -67,7 +68,18 @@ fn verify(policy: &Installed, statement: &SignedStatement) -> Result<(), Failure
         .document()
         .credential(statement.person(), statement.credential())
         .ok_or_else(stranger)?;
-    statement.verify(&key).map_err(|_| stranger())
+    match statement.authenticate(&key) {
+        Ok(_) => Ok(()),
+        // The enrolled key did sign, so the reason tells a stranger nothing.
+        Err(error @ AuthenticationError::Passkey(why)) if why != AssertionError::Signature => {
+            Err(refuse(
+                FailureCode::NotAuthorised,
+                error.to_string(),
+                "sign anew, on a page that the policy lists for this passkey",
+            ))
+        }
+        Err(_) => Err(stranger()),
+    }
 }
 
 impl Engine {
@@ -123,6 +135,8 @@ impl Engine {
             },
             statement: bytes,
         };
+        self.note_sign_counts(core::slice::from_ref(&statement))
+            .await?;
         let (intake, judge) = self.rejudge(&record)?;
         let reach = self.reach(&intake.key);
         let decided = self

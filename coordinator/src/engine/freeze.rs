@@ -162,7 +162,15 @@ impl Engine {
             let failure = Failure::new(FailureCode::Replayed, "this order was followed before");
             return Err(failure.hint("sign a new one"));
         }
+        if let [alone] = signed.as_slice()
+            && record.only_stops()
+            && alone.assertion().is_some()
+        {
+            // The records would refuse it too, without saying what is wrong with the answer.
+            approve::verify(&*self.policies.in_force(now_ms)?, alone)?;
+        }
         let after = self.policies.with(record, now_ms)?;
+        self.note_sign_counts(&signed).await?;
         let row = order_row(&signed, now_ms);
         self.store
             .add_order(row, word(kind))

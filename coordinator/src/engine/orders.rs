@@ -391,6 +391,7 @@ impl Engine {
         if request.dry_run {
             return Ok(status);
         }
+        self.note_sign_counts(&submitted.signed).await?;
         self.keep_order(signed.matter, status).await
     }
 

@@ -7,7 +7,7 @@ use std::{
 
 use policy::{
     cluster::ClusterFile,
-    document::{MAX_DOCUMENT, PolicyHash},
+    document::{Document, MAX_DOCUMENT, PolicyHash},
     governance::{
         Change, FreezeError, GovernanceError, Installed, MAX_SIGNATURES, SignedDocument,
         check_keepers, classify,
@@ -17,7 +17,10 @@ use policy::{
     time::format_utc,
 };
 use prost::bytes::Bytes;
-use proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
+use proto::{
+    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
+    versions,
+};
 
 use super::{Engine, approve, expiry::Wake, keepers::History};
 use crate::{
@@ -355,11 +358,36 @@ impl Engine {
         let installed = installed.ok_or_else(none_yet)?;
         check_keepers(installed.document(), &self.cluster)
             .map_err(|error| refused(&error.into()))?;
+        self.check_builds(before.as_ref(), installed)?;
         let row = policy_row(&signed, installed.document().version(), now_ms);
         let mut info = info(&row, installed.effective_ms(), false);
         info.change = installed.change().to_string();
         info.waits = waits(before.as_ref(), installed, now_ms);
         Ok((after, row, info))
+    }
+
+    /// Refuses a document that a connected node could not read, since that node would go on under the one before. Once such a document is
+    /// in force nothing is left to prevent, and a node must not be able to hold up every change by claiming to be old.
+    fn check_builds(&self, before: Option<&Installed>, after: &Installed) -> Result<(), Failure> {
+        let is_new =
+            |document: &Document| document.needs_passkey_support() || !document.assets().is_empty();
+        if !is_new(after.document()) || before.map(Installed::document).is_some_and(is_new) {
+            return Ok(());
+        }
+        let links = self.links.all();
+        let older = links
+            .iter()
+            .filter(|link| link.version() < versions::PASSKEYS);
+        let older: Vec<String> = older.map(|link| format!("node {}", link.index())).collect();
+        if older.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "the build of {} cannot read a policy with passkeys, [[group]] or [[asset]]",
+            older.join(", ")
+        );
+        Err(Failure::new(FailureCode::Version, message)
+            .hint("upgrade every node first; `quorate cluster upgrade-check` says which is next"))
     }
 
     /// Says what installing a document would do, without doing it.
@@ -395,6 +423,8 @@ impl Engine {
             self.policy_info(version)?
         } else {
             let (after, row, told) = self.prepare(&request, now_ms)?;
+            let signed = signed_document(&row.document, &row.signatures)?;
+            self.note_sign_counts(&signed.signatures).await?;
             self.store
                 .add_policy(row.clone())
                 .await

@@ -32,6 +32,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/booked.sql"),
     include_str!("sqlite/versions.sql"),
     include_str!("sqlite/keeping.sql"),
+    include_str!("sqlite/sign_count.sql"),
 ];
 
 /// How many read at one time.

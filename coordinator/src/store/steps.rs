@@ -4,6 +4,7 @@ use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{FutureExt as _, future::BoxFuture};
+use policy::passkey::{Assertion, Passkey};
 use prost::bytes::Bytes;
 
 use super::{
@@ -26,6 +27,7 @@ pub(super) mod pages;
 mod requests;
 mod returns;
 mod rows;
+mod sign_counts;
 pub(super) mod trail;
 mod turns;
 
@@ -226,6 +228,18 @@ impl<S: Runs + fmt::Debug> Store for S {
 
     fn keys(&self) -> Answer<'_, Vec<KeyRow>> {
         self.runner().read(rows::keys).boxed()
+    }
+
+    fn advance_sign_count(
+        &self,
+        passkey: Passkey,
+        assertion: Assertion,
+        issued_ms: Option<u64>,
+        now_ms: u64,
+    ) -> Answer<'_, bool> {
+        self.runner()
+            .write(move |db| sign_counts::advance(db, &passkey, &assertion, issued_ms, now_ms))
+            .boxed()
     }
 
     fn add_evidence(&self, row: EvidenceRow) -> Answer<'_, ()> {

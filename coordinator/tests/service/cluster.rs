@@ -484,7 +484,7 @@ impl Cluster {
         hash
     }
 
-    fn policy(&self) -> String {
+    pub(crate) fn policy(&self) -> String {
         let key = hex::encode(self.shares[0].public().key_id().as_bytes());
         let chain = self.chain();
         let people: String = [("alice", "treasury"), ("erin", "security")]
@@ -591,7 +591,7 @@ pub(crate) fn submission(intent: Intent) -> v1::SubmitRequest {
     }
 }
 
-fn common(name: &str) -> Common {
+pub(crate) fn common(name: &str) -> Common {
     let credential = if name.contains(':') { "key" } else { "laptop" };
     let mut nonce = [0; 16];
     getrandom::fill(&mut nonce).expect("random");
@@ -606,7 +606,7 @@ fn common(name: &str) -> Common {
     }
 }
 
-fn sign(statement: &Statement) -> prost::bytes::Bytes {
+pub(crate) fn sign(statement: &Statement) -> prost::bytes::Bytes {
     let key = person_key(&statement.common().person);
     SignedStatement::sign(statement, &key)
         .expect("signs")

@@ -20,6 +20,7 @@ mod limits;
 #[path = "../store/lock.rs"]
 mod lock;
 mod node;
+mod passkeys;
 mod peers;
 mod retention;
 #[path = "../store/server.rs"]

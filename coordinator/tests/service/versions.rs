@@ -19,7 +19,11 @@ async fn first_node(cluster: &Cluster, running: &Running) -> v1::NodeInfo {
 }
 
 /// Waits until the coordinator knows whether the first node is there.
-async fn connected(cluster: &Cluster, running: &Running, expected: bool) -> v1::NodeInfo {
+pub(crate) async fn connected(
+    cluster: &Cluster,
+    running: &Running,
+    expected: bool,
+) -> v1::NodeInfo {
     for _ in 0..LOOKS {
         let node = first_node(cluster, running).await;
         if node.connected == expected {
@@ -37,7 +41,7 @@ async fn a_link_speaks_the_highest_version_that_both_sides_know() {
     for (said, chosen, shown) in [
         ((0, 0), 1, (1, 1)),
         ((1, 2), 2, (1, 2)),
-        ((2, 3), 2, (2, 3)),
+        ((2, 4), 3, (2, 4)),
     ] {
         let hello = v1::Hello {
             lowest_version: said.0,
@@ -53,10 +57,10 @@ async fn a_link_speaks_the_highest_version_that_both_sides_know() {
         assert_eq!(asked.version, chosen, "after the greeting");
         let node = connected(&cluster, &running, true).await;
         assert_eq!((node.lowest_version, node.highest_version), shown);
-        assert_eq!(node.behind.is_empty(), chosen == 2, "{:?}", node.behind);
+        assert_eq!(node.behind.is_empty(), chosen == 3, "{:?}", node.behind);
         // A frame of another version than the agreed one ends the link.
         let frame = NodeFrame {
-            version: 3 - chosen,
+            version: chosen % 3 + 1,
             call_id: 0,
             body: Some(Answer::Status(v1::NodeStatus::default())),
         };
@@ -76,28 +80,28 @@ async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
         };
         greet_with(&cluster, &running, &cluster.identities[0], hello)
     };
-    let refused = greeting((3, 4)).await.expect_err("too new");
+    let refused = greeting((4, 5)).await.expect_err("too new");
     let failure = Failure::from(&refused);
     assert_eq!(failure.code(), FailureCode::Version);
     assert_eq!(
         failure.message,
-        "node 1 speaks versions 3 to 4 of the frames, this coordinator versions 1 to 2"
+        "node 1 speaks versions 4 to 5 of the frames, this coordinator versions 1 to 3"
     );
     assert_eq!(failure.hint, "upgrade the coordinator");
     let node = first_node(&cluster, &running).await;
     assert!(!node.connected);
-    assert_eq!((node.lowest_version, node.highest_version), (3, 4));
+    assert_eq!((node.lowest_version, node.highest_version), (4, 5));
     assert_eq!(
         node.behind,
         [
-            "it speaks versions 3 to 4 of the frames and the coordinator versions 1 to 2",
+            "it speaks versions 4 to 5 of the frames and the coordinator versions 1 to 3",
             "upgrade the coordinator"
         ]
     );
     // The node comes back with a build that has a version in common.
-    let _link = greeting((1, 2)).await.expect("greets");
+    let _link = greeting((1, 3)).await.expect("greets");
     let node = connected(&cluster, &running, true).await;
-    assert_eq!((node.highest_version, node.behind), (2, Vec::new()));
+    assert_eq!((node.highest_version, node.behind), (3, Vec::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,7 +3,7 @@
 use ssh_key::public::KeyData;
 use ssh_key::{Algorithm, EcdsaCurve};
 
-use super::{CredentialError, check_ed25519};
+use super::{CredentialError, check_ed25519, ed25519_material, p256_material};
 
 /// Whether a SEC 1 point is not in the form `04 || x || y`.
 const fn is_compressed(sec1: &[u8]) -> bool {
@@ -43,16 +43,10 @@ pub(super) fn parse(text: &str) -> Result<String, CredentialError> {
 /// The curve and the point.
 pub(super) fn material(line: &str) -> String {
     match ssh_key::PublicKey::from_openssh(line).map(|key| key.key_data().clone()) {
-        Ok(KeyData::Ed25519(public)) => format!("ed25519 {}", hex::encode(public.0)),
-        Ok(KeyData::SkEd25519(public)) => {
-            format!("ed25519 {}", hex::encode(public.public_key().0))
-        }
-        Ok(KeyData::Ecdsa(public)) => {
-            format!("p256 {}", hex::encode(public.as_sec1_bytes()))
-        }
-        Ok(KeyData::SkEcdsaSha2NistP256(public)) => {
-            format!("p256 {}", hex::encode(public.ec_point().as_bytes()))
-        }
+        Ok(KeyData::Ed25519(public)) => ed25519_material(&public.0),
+        Ok(KeyData::SkEd25519(public)) => ed25519_material(&public.public_key().0),
+        Ok(KeyData::Ecdsa(public)) => p256_material(public.as_sec1_bytes()),
+        Ok(KeyData::SkEcdsaSha2NistP256(public)) => p256_material(public.ec_point().as_bytes()),
         _ => line.to_owned(),
     }
 }

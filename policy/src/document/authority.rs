@@ -26,6 +26,15 @@ pub struct Authority {
     pub export: Option<Vec<Requirement>>,
 }
 
+impl Authority {
+    /// The groups that any quorum names.
+    pub(crate) fn quorum_groups(&self) -> impl Iterator<Item = &GroupId> {
+        let clauses = [&self.loosen, &self.tighten, &self.unfreeze].map(|clause| &clause.quorum);
+        let quorums = clauses.into_iter().chain(&self.reshare).chain(&self.export);
+        quorums.flatten().map(|one| &one.group)
+    }
+}
+
 /// People who must agree, and how long their agreement waits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clause {

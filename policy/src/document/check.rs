@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::asset::AssetEntry;
 use super::authority::Authority;
+use super::group::GroupOptions;
 use super::people::{Machine, Person};
 use super::problem::Problems;
 use super::rule::{Requirement, Rule};
@@ -27,6 +28,7 @@ pub(super) struct Parts {
     pub(super) authority: Option<Placed<Authority>>,
     pub(super) people: Vec<Placed<Person>>,
     pub(super) machines: Vec<Placed<Machine>>,
+    pub(super) groups: Vec<Placed<(GroupId, GroupOptions)>>,
     pub(super) wallets: Vec<Placed<Wallet>>,
     pub(super) addresses: Vec<Placed<AddressEntry>>,
     pub(super) assets: Vec<Placed<AssetEntry>>,
@@ -57,6 +59,7 @@ pub(super) fn check(parts: &Parts, problems: &mut Problems<'_>) {
     check_assets(parts, problems);
     check_rules(parts, problems);
     check_groups(parts, problems);
+    check_group_options(parts, problems);
     if let Some(authority) = &parts.authority {
         check_authority(authority, parts, problems);
     }
@@ -319,6 +322,26 @@ fn check_groups(parts: &Parts, problems: &mut Problems<'_>) {
     }
 }
 
+/// Options under a misspelt name would protect nothing.
+fn check_group_options(parts: &Parts, problems: &mut Problems<'_>) {
+    let groups = named_groups(parts);
+    let mut names = BTreeMap::new();
+    for Placed {
+        value: (id, _),
+        offset,
+        path,
+    } in &parts.groups
+    {
+        let path = format!("{path}.id");
+        unique(problems, &mut names, id, *offset, &path, |first| {
+            format!("group {id} is already defined by {first}")
+        });
+        if !groups.contains(id) {
+            problems.add(*offset, &path, format!("nobody is in group {id}"));
+        }
+    }
+}
+
 fn check_authority(authority: &Placed<Authority>, parts: &Parts, problems: &mut Problems<'_>) {
     let Placed {
         value,
@@ -334,14 +357,26 @@ fn check_authority(authority: &Placed<Authority>, parts: &Parts, problems: &mut 
     ];
     for (name, quorum) in quorums {
         for one in quorum {
-            let members = parts
-                .people
-                .iter()
-                .filter(|person| person.value.groups.contains(&one.group))
-                .count();
+            let table = parts.groups.iter().find(|table| table.value.0 == one.group);
+            let options = table.map(|table| table.value.1).unwrap_or_default();
+            let people = parts.people.iter().map(|person| &person.value);
+            let (able, unable): (Vec<&Person>, Vec<&Person>) = people
+                .filter(|person| person.groups.contains(&one.group))
+                .partition(|person| {
+                    person
+                        .credentials
+                        .values()
+                        .any(|key| options.may_count(key))
+                });
+            let members = able.len();
             if u32::try_from(members).unwrap_or(u32::MAX) < one.min {
+                let which = if unable.is_empty() {
+                    ""
+                } else {
+                    " whose credentials count there"
+                };
                 let message = format!(
-                    "{} people of group {} are asked for and it has {members}: nobody could ever do this",
+                    "{} people of group {} are asked for and it has {members}{which}: nobody could ever do this",
                     one.min, one.group
                 );
                 problems.add(*offset, &format!("{path}.{name}.quorum"), message);

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::problem::Problems;
 use super::reader::{Table, Value};
-use crate::credential::CredentialKey;
+use crate::credential::{CredentialError, CredentialKey};
 use crate::id::{CredentialId, GroupId, MachineId, PersonId};
+use crate::passkey;
 
 /// A human being. A person, not a credential, counts in a quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,18 +90,22 @@ fn read_credential(
 ) -> Option<(CredentialId, CredentialKey)> {
     let mut table = value.table(problems)?;
     let id = table.required("id", problems, |v, p| v.parsed(p, CredentialId::parse));
-    let kind = table.required("kind", problems, |v, p| {
-        v.parsed(p, |text| match text {
-            "ed25519" | "ssh" => Ok(text.to_owned()),
-            _ => Err(crate::credential::CredentialError::BadKind),
-        })
+    let kind = table.required("kind", problems, |v, p| match v.text(p)? {
+        // Its holder's rejections could not be verified, and would not count.
+        passkey::KIND if !cfg!(feature = "passkey") => {
+            v.fault("this program was built without the feature `passkey`", p)
+        }
+        kind @ ("ed25519" | passkey::KIND | "ssh") => Some(kind),
+        _ => v.fault(CredentialError::BadKind.to_string(), p),
     });
-    let key = table.need("key", problems);
-    table.finish(problems);
-    let key = match (kind, key) {
-        (Some(kind), Some(key)) => key.parsed(problems, |text| CredentialKey::parse(&kind, text)),
-        _ => None,
+    let key = match kind {
+        Some(passkey::KIND) => passkey::table::read(&mut table, problems),
+        _ => table.required("key", problems, |v, p| {
+            let kind = kind?;
+            v.parsed(p, |text| CredentialKey::parse(kind, text))
+        }),
     };
+    table.finish(problems);
     Some((id?, key?))
 }
 

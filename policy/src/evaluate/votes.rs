@@ -11,13 +11,15 @@ use crate::document::{Document, PolicyHash, Voter};
 use crate::id::{GroupId, PrincipalId, RuleId};
 use crate::intent::Intent;
 use crate::reading::Lines;
-use crate::statement::{SignedStatement, Statement};
+use crate::statement::{Assurance, SignedStatement, Statement};
 
 /// The votes on one request.
 #[derive(Debug)]
 pub(super) struct Votes {
     /// Whose approval counts.
     pub(super) approvers: BTreeSet<PrincipalId>,
+    /// How each of them signed, which decides in which of their groups they count.
+    assurances: Vec<(PrincipalId, Assurance)>,
     /// Who said no.
     rejecters: BTreeSet<PrincipalId>,
     /// What was handed in and does not count.
@@ -35,7 +37,7 @@ pub(super) struct Asked<'a> {
 }
 
 enum Vote {
-    Approve(PrincipalId),
+    Approve(PrincipalId, Assurance),
     Reject(PrincipalId),
 }
 
@@ -50,6 +52,7 @@ impl Votes {
     ) -> Self {
         let mut votes = Self {
             approvers: BTreeSet::new(),
+            assurances: Vec::new(),
             rejecters: BTreeSet::new(),
             ignored: Vec::new(),
         };
@@ -66,7 +69,8 @@ impl Votes {
                 (ground.signed.intent(), &ground.lines)
             });
             match vote(document, hash, matched, intent, signed, lines, now_ms) {
-                Ok(Vote::Approve(id)) => {
+                Ok(Vote::Approve(id, assurance)) => {
+                    votes.assurances.push((id.clone(), assurance));
                     votes.approvers.insert(id);
                 }
                 Ok(Vote::Reject(id)) => {
@@ -114,8 +118,12 @@ impl Votes {
         for (group, (min, rule)) in strictest {
             let members = document.members(group);
             let able = || members.iter().filter(|id| id.as_str() != intent.initiator);
-            let have = u32::try_from(able().filter(|id| self.approvers.contains(id)).count())
-                .unwrap_or(u32::MAX);
+            let counts = |id: &PrincipalId| {
+                self.assurances.iter().any(|(by, assurance)| {
+                    by == id && document.objection(group, *assurance).is_none()
+                })
+            };
+            let have = u32::try_from(able().filter(|id| counts(id)).count()).unwrap_or(u32::MAX);
             let possible = u32::try_from(able().count()).unwrap_or(u32::MAX);
             if have >= min {
                 continue;
@@ -126,10 +134,7 @@ impl Votes {
                 );
                 denials.push(Reason::new(Code::ApprovalsUnreachable, message).rule(rule));
             }
-            let candidates = able()
-                .filter(|id| !self.approvers.contains(id))
-                .cloned()
-                .collect();
+            let candidates = able().filter(|id| !counts(id)).cloned().collect();
             missing.push(Missing {
                 group: group.clone(),
                 rule: rule.clone(),
@@ -176,7 +181,9 @@ fn vote(
                 None => format!("the policy has no credential {credential} of that name"),
             }
         })?;
-    signed.verify(&key).map_err(|error| error.to_string())?;
+    let assurance = signed
+        .authenticate(&key)
+        .map_err(|error| error.to_string())?;
     match approval.decision {
         Decision::Reject => reject(voter, matched, intent, approval),
         Decision::Approve => {
@@ -190,9 +197,23 @@ fn vote(
             if signed.person() == intent.initiator {
                 return Err("the initiator cannot approve the own request".to_owned());
             }
-            Ok(Vote::Approve(voter.id()))
+            match document.objection_of_all(asked_groups(voter, matched), assurance) {
+                Some(why) => Err(why),
+                None => Ok(Vote::Approve(voter.id(), assurance)),
+            }
         }
     }
+}
+
+/// The groups of a voter that a rule that applies asks.
+fn asked_groups<'a>(
+    voter: Voter<'a>,
+    matched: &'a Matched<'_>,
+) -> impl Iterator<Item = &'a GroupId> {
+    voter.groups().iter().filter(|group| {
+        let mut required = matched.allows().flat_map(|rule| &rule.require);
+        required.any(|one| one.group == **group)
+    })
 }
 
 /// A no counts whatever lines its signer saw, under whichever policy, and does not age: it can only stop. Every person may
@@ -206,13 +227,7 @@ fn reject(
     if approval.common.cluster != intent.cluster_id || approval.request != intent.digest() {
         return Err("it is about another request".to_owned());
     }
-    let asked = || {
-        matched
-            .allows()
-            .flat_map(|rule| &rule.require)
-            .any(|one| voter.groups().contains(&one.group))
-    };
-    if voter.is_person() || asked() {
+    if voter.is_person() || asked_groups(voter, matched).next().is_some() {
         Ok(Vote::Reject(voter.id()))
     } else {
         Err("no rule that applies asks this machine".to_owned())

@@ -7,6 +7,7 @@
 //! # What is shown
 //! * Cluster, policy, governance, its quorums' members, and people with their keys are the same; more groups may freeze.
 //! * Machines may go, unless they could freeze or reject. Nobody joins a group that a rule of the old document asks.
+//! * A group may ask more of credentials, unless governance counts it.
 //! * Wallets may go, lose kinds, pay less. Allow-list entries may go, lose assets, wait longer.
 //! * Labels, and the names and decimals of assets, are the same: people approve by them.
 //! * Each new allow rule matches within an old one: nothing new is let through.
@@ -59,6 +60,7 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     compare_people(old, new, &mut loosened);
     compare_machines(old, new, &mut loosened);
     compare_groups(old, new, &mut loosened);
+    compare_group_options(old, new, &mut loosened);
     compare_wallets(old, new, &mut loosened);
     compare_addresses(old, new, &mut loosened);
     compare_assets(old, new, &mut loosened);
@@ -218,6 +220,30 @@ fn compare_groups(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     for group in groups {
         if !new.members(group).is_subset(&old.members(group)) {
             loosened.push(format!("somebody new counts in group {group}"));
+        }
+    }
+}
+
+fn compare_group_options(old: &Document, new: &Document, loosened: &mut Vec<String>) {
+    let groups: BTreeSet<_> = old
+        .groups_with_options()
+        .chain(new.groups_with_options())
+        .collect();
+    for group in groups {
+        let (before, after) = (old.group_options(group), new.group_options(group));
+        if after.synced_passkeys && !before.synced_passkeys {
+            loosened.push(format!("synced passkeys count in group {group}"));
+        }
+        if before.user_verification && !after.user_verification {
+            loosened.push(format!(
+                "group {group} no longer asks for user verification"
+            ));
+        }
+        // Otherwise the few who may tighten could shut the other governors out.
+        if before != after && old.authority().quorum_groups().any(|one| one == group) {
+            loosened.push(format!(
+                "other credentials count in group {group}, which governs"
+            ));
         }
     }
 }

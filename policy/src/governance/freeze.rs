@@ -91,7 +91,7 @@ pub(crate) fn resuming_quorum(
         }
     };
     let clause = &document.authority().unfreeze.quorum;
-    let all = Consent::count(document, signatures, now_ms, about);
+    let all = Consent::count(document, signatures, now_ms, about).for_quorum(document, clause);
     let missing = all.missing(document, clause);
     if !missing.is_empty() {
         return Err(FreezeError::Quorum {

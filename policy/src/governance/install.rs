@@ -303,10 +303,10 @@ pub(super) fn governors(
         let counted = quorum::check(statement, cluster.cluster_id.as_str(), now_ms, &about)
             .and_then(|()| {
                 let governor = key.ok_or("the cluster file names no such governor")?;
-                statement
-                    .verify(&governor.key)
+                let assurance = statement
+                    .authenticate(&governor.key)
                     .map_err(|error| error.to_string())?;
-                Ok(governor.person.clone())
+                Ok((governor.person.clone(), assurance))
             });
         consent.note(statement, counted);
     }
@@ -319,7 +319,7 @@ pub(super) fn governors(
     let able: BTreeSet<&str> = governors
         .iter()
         .map(|governor| &governor.person)
-        .filter(|person| !consent.people.contains(*person))
+        .filter(|person| !consent.people.contains_key(*person))
         .map(PersonId::as_str)
         .collect();
     let able: Vec<&str> = able.into_iter().collect();
@@ -382,7 +382,7 @@ fn check_any_governor(before: &Document, consent: &Consent) -> Result<(), Govern
             .into_iter()
             .any(|one| groups.is_some_and(|groups| groups.contains(&one.group)))
     };
-    if consent.people.iter().any(governs) {
+    if consent.people.keys().any(governs) {
         Ok(())
     } else {
         Err(GovernanceError::Unsigned {
@@ -402,6 +402,7 @@ fn check_quorum(
         Change::Loosen => &before.authority().loosen,
         Change::Tighten => &before.authority().tighten,
     };
+    let consent = consent.for_quorum(before, &clause.quorum);
     let missing = consent.missing(before, &clause.quorum);
     if missing.is_empty() {
         Ok(now_ms.saturating_add(clause.delay.as_ms()))

@@ -178,7 +178,7 @@ pub fn authorise(
         return Ok(matter);
     };
     let clause = clause(document, &matter).ok_or(OrderError::Never)?;
-    let consent = Consent::count(document, signatures, now_ms, about);
+    let consent = Consent::count(document, signatures, now_ms, about).for_quorum(document, clause);
     let mut missing = consent.missing(document, clause);
     if matches!(matter, Matter::Export(_)) && consent.people.len() < EXPORT_PEOPLE {
         missing.push(format!("at least {EXPORT_PEOPLE} people"));

@@ -1,19 +1,22 @@
 //! Counting people who agree.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::document::{Document, Requirement, Voter};
 use crate::evaluate::MAX_SKEW_MS;
-use crate::id::PersonId;
-use crate::statement::{SignedStatement, Statement};
+use crate::id::{GroupId, PersonId};
+use crate::statement::{Assurance, SignedStatement, Statement};
+
+/// People, each with how they signed: one may have signed with several credentials.
+type Signers = BTreeMap<PersonId, BTreeSet<Assurance>>;
 
 /// The people whose statement counts, and what does not count.
 #[derive(Debug, Default)]
 pub(crate) struct Consent {
-    pub(super) people: BTreeSet<PersonId>,
+    pub(super) people: Signers,
     /// Those who signed with a suspended credential. They count only where a group has too few others: whoever may suspend a credential
     /// must not be able to keep a quorum from ever being reached.
-    suspended: BTreeSet<PersonId>,
+    suspended: Signers,
     pub(super) ignored: Vec<String>,
 }
 
@@ -31,15 +34,21 @@ impl Consent {
                 check(signed, document.cluster_id().as_str(), now_ms, &about).and_then(|()| {
                     match document.enrolled(signed.person(), signed.credential()) {
                         Some((Voter::Person(person), key)) => {
-                            signed.verify(&key).map_err(|error| error.to_string())?;
+                            let assurance = signed
+                                .authenticate(&key)
+                                .map_err(|error| error.to_string())?;
                             if document.is_suspended(&key) {
-                                consent.suspended.insert(person.id.clone());
+                                consent
+                                    .suspended
+                                    .entry(person.id.clone())
+                                    .or_default()
+                                    .insert(assurance);
                                 return Err(format!(
                                     "the credential {} is suspended",
                                     signed.credential()
                                 ));
                             }
-                            Ok(person.id.clone())
+                            Ok((person.id.clone(), assurance))
                         }
                         Some((Voter::Machine(_), _)) => {
                             Err("a machine does not count here".to_owned())
@@ -55,10 +64,14 @@ impl Consent {
         consent
     }
 
-    pub(super) fn note(&mut self, signed: &SignedStatement, counted: Result<PersonId, String>) {
+    pub(super) fn note(
+        &mut self,
+        signed: &SignedStatement,
+        counted: Result<(PersonId, Assurance), String>,
+    ) {
         match counted {
-            Ok(person) => {
-                self.people.insert(person);
+            Ok((person, assurance)) => {
+                self.people.entry(person).or_default().insert(assurance);
             }
             Err(why) => self.ignored.push(format!("{} ({why})", signed.person())),
         }
@@ -69,15 +82,20 @@ impl Consent {
         let mut missing = Vec::new();
         for one in quorum {
             let members = document.people_of(&one.group);
-            let able = members.iter().filter(|id| document.can_sign(id)).count();
+            let able = members
+                .iter()
+                .filter(|id| document.can_sign(id, &one.group))
+                .count();
             let too_few = u32::try_from(able).is_ok_and(|able| able < one.min);
-            let counts = |id: &&PersonId| {
-                self.people.contains(*id) || too_few && self.suspended.contains(*id)
-            };
+            let agreed =
+                |signers: &Signers, id: &PersonId| counts_in(document, &one.group, signers, id);
+            let counts =
+                |id: &&PersonId| agreed(&self.people, id) || too_few && agreed(&self.suspended, id);
             let have = u32::try_from(members.iter().filter(counts).count()).unwrap_or(u32::MAX);
             if have < one.min {
                 let able: Vec<&str> = members
-                    .difference(&self.people)
+                    .iter()
+                    .filter(|id| !agreed(&self.people, id))
                     .map(PersonId::as_str)
                     .collect();
                 let more = one.min.saturating_sub(have);
@@ -90,6 +108,29 @@ impl Consent {
         }
         missing
     }
+
+    /// Sets the signatures aside that every group of their signer in this quorum objects to, and notes why.
+    pub(super) fn for_quorum(mut self, document: &Document, quorum: &[Requirement]) -> Self {
+        self.people.retain(|id, assurances| {
+            let person = document.people().get(id);
+            let is_theirs =
+                |group: &&GroupId| person.is_some_and(|person| person.groups.contains(*group));
+            assurances.retain(|assurance| {
+                let groups = quorum.iter().map(|one| &one.group).filter(is_theirs);
+                let objection = document.objection_of_all(groups, *assurance);
+                self.ignored
+                    .extend(objection.iter().map(|why| format!("{id} ({why})")));
+                objection.is_none()
+            });
+            !assurances.is_empty()
+        });
+        self
+    }
+}
+
+fn counts_in(document: &Document, group: &GroupId, signers: &Signers, id: &PersonId) -> bool {
+    let mut assurances = signers.get(id).into_iter().flatten();
+    assurances.any(|assurance| document.objection(group, *assurance).is_none())
 }
 
 /// Whether a statement is for this cluster, in force now, and about the matter.

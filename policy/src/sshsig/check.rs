@@ -5,9 +5,9 @@ use ssh_key::{LineEnding, PublicKey, SshSig};
 
 use super::{MAX_PEM, NAMESPACE, SshSigError, is_armour_text};
 use crate::ed25519::verify_ed25519;
+use crate::passkey::authenticator_data::{USER_PRESENT, USER_VERIFIED};
+use crate::statement::Assurance;
 
-/// The flag of a security key that says a person touched it.
-const USER_PRESENT: u8 = 0x01;
 /// A security key's signature ends with one byte of flags and four of a counter.
 const FLAGS_FROM_END: usize = 4;
 
@@ -20,6 +20,15 @@ const FLAGS_FROM_END: usize = 4;
 /// # Timing
 /// Variable, on public values.
 pub fn verify(enrolled: &str, body: &[u8], pem: &str) -> Result<(), SshSigError> {
+    authenticate(enrolled, body, pem).map(drop)
+}
+
+/// As [`verify`], and tells what the signature says about its key.
+pub(crate) fn authenticate(
+    enrolled: &str,
+    body: &[u8],
+    pem: &str,
+) -> Result<Assurance, SshSigError> {
     if pem.len() > MAX_PEM || !is_armour_text(pem) {
         return Err(SshSigError::Malformed);
     }
@@ -41,16 +50,22 @@ pub fn verify(enrolled: &str, body: &[u8], pem: &str) -> Result<(), SshSigError>
     if signature.algorithm() != key.algorithm() {
         return Err(SshSigError::Malformed);
     }
-    if matches!(key, KeyData::SkEd25519(_) | KeyData::SkEcdsaSha2NistP256(_)) {
+    let assurance = if matches!(key, KeyData::SkEd25519(_) | KeyData::SkEcdsaSha2NistP256(_)) {
         let flags = signature.signature_bytes().iter().rev().nth(FLAGS_FROM_END);
-        if flags.is_none_or(|flags| flags & USER_PRESENT == 0) {
-            return Err(SshSigError::NotTouched);
+        let flags = flags
+            .filter(|flags| *flags & USER_PRESENT != 0)
+            .ok_or(SshSigError::NotTouched)?;
+        Assurance::SecurityKey {
+            user_verified: flags & USER_VERIFIED != 0,
         }
-    }
+    } else {
+        Assurance::PlainKey
+    };
     enrolled
         .verify(NAMESPACE, body, &signature)
         .map_err(|_| SshSigError::Invalid)?;
-    strict(key, body, &signature)
+    strict(key, body, &signature)?;
+    Ok(assurance)
 }
 
 /// For plain Ed25519 keys, the stricter equation that everything else of this crate is verified with.

@@ -21,6 +21,7 @@ mod lint;
 mod manual;
 mod messages;
 mod orders;
+mod passkeys;
 mod properties;
 #[path = "../chains/psbt.rs"]
 mod psbt;
@@ -28,6 +29,8 @@ mod readings;
 mod records;
 mod replacements;
 mod rules;
+mod security_key;
 mod solana;
 mod support;
 mod verdicts;
+mod webauthn;

@@ -70,7 +70,7 @@ fn export() -> Matter {
     })
 }
 
-fn retire() -> Matter {
+pub(crate) fn retire() -> Matter {
     Matter::Retire(Retirement {
         request: [8; 32],
         key: key_ref(),

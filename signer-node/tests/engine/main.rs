@@ -15,6 +15,7 @@ mod handing_on;
 mod life;
 mod limits;
 mod names;
+mod passkeys;
 mod reshare;
 mod restore;
 mod secrets;

@@ -260,7 +260,11 @@ mod tests {
         NodeInfo {
             index,
             connected: true,
-            highest_version: if upgraded { 2 } else { 1 },
+            highest_version: if upgraded {
+                versions::Versions::OURS.highest()
+            } else {
+                1
+            },
             status: Some(NodeStatus {
                 clock_ms: 1,
                 software: software.to_owned(),

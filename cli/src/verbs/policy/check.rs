@@ -6,7 +6,7 @@ use policy::{
     cluster::ClusterFile,
     document::PolicyHash,
     governance::{GovernanceError, check_keepers},
-    lint::{Level, Nodes, Warning, lint, waits_on_solana},
+    lint::{Advice, Level, Nodes, credentials, lint, waits_on_solana},
 };
 use serde_json::{Value, json};
 
@@ -28,9 +28,11 @@ pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fai
             other => Fail::new(Exit::CheckFailed, other),
         })?;
     }
-    let mut found = lint(&document, cluster.as_ref().and_then(nodes));
-    found.extend(waits_on_solana(&document));
-    found.sort_by_key(|one| std::cmp::Reverse(one.lint.level()));
+    let warnings = lint(&document, cluster.as_ref().and_then(nodes));
+    let warnings = warnings.into_iter().chain(waits_on_solana(&document));
+    let mut found: Vec<Advice> = warnings.map(Advice::from).collect();
+    found.extend(credentials(&document));
+    found.sort_by_key(|one| std::cmp::Reverse(one.level));
     let hash = PolicyHash::of(&bytes);
     let mut human = format!(
         "policy   {} version {}\ncluster  {}\nhash     {hash}\npeople   {}\nwallets  {}\nrules    {}\n",
@@ -55,7 +57,7 @@ pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fai
         "warnings": found.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "findings": found.iter().map(object).collect::<Vec<_>>(),
     });
-    let warned = found.iter().any(|one| one.lint.level() == Level::Warning);
+    let warned = found.iter().any(|one| one.level == Level::Warning);
     let exit = if args.strict && warned {
         Exit::CheckFailed
     } else {
@@ -65,17 +67,17 @@ pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fai
 }
 
 /// A finding for people: what is the case, then what follows, a line each.
-fn lines(found: &Warning) -> String {
-    let mut text = format!("{:<8} {}\n", found.lint.level().as_str(), found.headline());
+fn lines(found: &Advice) -> String {
+    let mut text = format!("{:<8} {}\n", found.level.as_str(), found.headline());
     for detail in &found.details {
         text.push_str(&format!("           {detail}\n"));
     }
     text
 }
 
-fn object(found: &Warning) -> Value {
+fn object(found: &Advice) -> Value {
     json!({
-        "level": found.lint.level().as_str(), "rule": found.rule.as_ref().map(AsRef::<str>::as_ref),
+        "level": found.level.as_str(), "rule": found.rule.as_ref().map(AsRef::<str>::as_ref),
         "message": found.message, "details": found.details,
     })
 }

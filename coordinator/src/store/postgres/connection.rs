@@ -23,6 +23,9 @@ use super::{
 /// Applied in order, once each; the table `layout` counts those that are in.
 const MIGRATIONS: &[&str] = &[include_str!("schema.sql")];
 
+/// Applied where the named table is missing. They are no new layout: coordinators of earlier builds still start on the database.
+const ADDITIONS: &[(&str, &str)] = &[("sign_count", include_str!("sign_count.sql"))];
+
 /// Held by the one coordinator that writes. The letters `quorate1`.
 const WRITING: i64 = 0x7175_6f72_6174_6531;
 
@@ -79,6 +82,12 @@ impl Server {
             for (number, tables) in (1_i64..).zip(MIGRATIONS).skip(done) {
                 migration.batch_execute(tables)?;
                 migration.execute("INSERT INTO layout (version) VALUES ($1)", &[&number])?;
+            }
+            for (table, tables) in ADDITIONS {
+                let missing = migration.query_one("SELECT to_regclass($1) IS NULL", &[table])?;
+                if missing.try_get(0)? {
+                    migration.batch_execute(tables)?;
+                }
             }
             let number = migration.query_one(
                 "INSERT INTO coordinator (alive_until) VALUES (clock_timestamp() + interval '10 s') RETURNING number",

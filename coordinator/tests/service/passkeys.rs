@@ -1,0 +1,245 @@
+//! Answers of passkeys as they come in: their sign counters, and nodes that could not read them.
+
+use policy::{
+    approval::{Approval, Decision},
+    credential::CredentialKey,
+    document::PolicyHash,
+    passkey::SoftwareAuthenticator,
+    statement::{Common, Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze, signed_hash},
+};
+use prost::bytes::Bytes;
+use proto::{
+    channel::identity::Role,
+    v1::{self, Failure, FailureCode, operator_client::OperatorClient},
+};
+
+use super::{
+    cluster::{Cluster, Running, common, now_ms, sign, start, start_again, submission},
+    node::{greet_with, hello},
+    versions::connected,
+};
+
+fn device(secret: u8, origin: &str) -> SoftwareAuthenticator {
+    SoftwareAuthenticator::new(&[secret; 32], "example.org", origin).expect("valid")
+}
+
+fn phone() -> SoftwareAuthenticator {
+    device(1, "https://example.org")
+}
+
+/// The usual policy and Heidi, who approves and governs with a passkey.
+fn policy(cluster: &Cluster) -> String {
+    let pairs = CredentialKey::from(phone().passkey())
+        .toml_pairs()
+        .join("\n");
+    let heidi = "[[person]]\nid = \"heidi\"\ngroups = [\"treasury\", \"security\"]\n";
+    format!(
+        "{}{heidi}[[person.credential]]\nid = \"laptop\"\n{pairs}\n",
+        cluster.policy()
+    )
+}
+
+fn touch(device: &SoftwareAuthenticator, statement: &Statement, count: u32) -> Bytes {
+    let body = statement.render();
+    let answer = device.assert(&signed_hash(&body), count).expect("answers");
+    SignedStatement::with_assertion(body, &answer)
+        .expect("a statement")
+        .encode()
+        .into()
+}
+
+fn consent(text: &str, version: u64, common: Common) -> Statement {
+    Statement::Policy(PolicyConsent {
+        common,
+        policy_id: "main".to_owned(),
+        version,
+        policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
+    })
+}
+
+fn outcome<T>(answer: Result<T, tonic::Status>) -> Result<(), Failure> {
+    answer.map(drop).map_err(|status| Failure::from(&status))
+}
+
+async fn install(
+    cluster: &Cluster,
+    running: &Running,
+    text: &str,
+    signatures: Vec<Bytes>,
+) -> Result<(), Failure> {
+    let mut operator = OperatorClient::new(cluster.channel(Role::Operator, running).await);
+    outcome(
+        operator
+            .install_policy(v1::InstallPolicy {
+                document: text.to_owned().into(),
+                signatures,
+            })
+            .await,
+    )
+}
+
+#[track_caller]
+fn refused(outcome: Result<(), Failure>, code: FailureCode, words: &str) {
+    let failure = outcome.expect_err("refused");
+    assert!(
+        failure.code() == code && failure.message.contains(words),
+        "{failure:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
+    let (cluster, running) = start("");
+    let (text, phone) = (policy(&cluster), phone());
+    let hash = PolicyHash::of(text.as_bytes());
+    install(
+        &cluster,
+        &running,
+        &text,
+        vec![sign(&consent(&text, 1, common("erin")))],
+    )
+    .await
+    .expect("installed");
+    let earlier = common("heidi");
+    let vote = async |running: &Running, number, decision, count| {
+        let mut client = cluster.client(running).await;
+        let intent = cluster.intent(number, 2_000_000);
+        let status = client
+            .submit(submission(intent.clone()))
+            .await
+            .expect("waits")
+            .into_inner();
+        let vote = Approval::new(
+            common("heidi"),
+            &intent,
+            *hash.as_bytes(),
+            decision,
+            status.intent_lines,
+        );
+        let signed_statement = touch(&phone, &Statement::Approval(vote), count);
+        outcome(
+            client
+                .approve(v1::ApproveRequest {
+                    request_id: status.request_id,
+                    signed_statement,
+                })
+                .await,
+        )
+    };
+    let behind = |outcome| {
+        refused(
+            outcome,
+            FailureCode::Replayed,
+            "laptop of heidi: the sign counter",
+        )
+    };
+    vote(&running, 1, Decision::Approve, 7)
+        .await
+        .expect("counts");
+    running.stop().await;
+    let running = start_again(&cluster);
+    behind(vote(&running, 2, Decision::Approve, 6).await);
+    vote(&running, 3, Decision::Reject, 6)
+        .await
+        .expect("a no always counts");
+
+    // A consent from before the highest counter may be lower, a later one may not, and a forged one moves nothing.
+    let next = text.replace(
+        "version = 1",
+        &format!("version = 2\nprev_hash = \"{hash}\""),
+    );
+    let fresh = || Common {
+        issued_ms: now_ms(),
+        ..common("heidi")
+    };
+    let late = consent(&next, 2, fresh());
+    behind(install(&cluster, &running, &next, vec![touch(&phone, &late, 5)]).await);
+    let forged = touch(&device(2, "https://example.org"), &late, u32::MAX);
+    install(
+        &cluster,
+        &running,
+        &next,
+        vec![touch(&phone, &consent(&next, 2, earlier), 5), forged],
+    )
+    .await
+    .expect("installed");
+
+    let mut client = cluster.client(&running).await;
+    let order = |device: &SoftwareAuthenticator, statement: &Statement, count| v1::OrderRequest {
+        statements: vec![touch(device, statement, count)],
+    };
+    let stop = Statement::Freeze(Freeze { common: fresh() });
+    let cloned_page = order(&device(1, "https://clone.example.org"), &stop, 8);
+    refused(
+        outcome(client.freeze(cloned_page).await),
+        FailureCode::NotAuthorised,
+        "(client_data_json): it was made at an origin",
+    );
+    let frozen = client
+        .freeze(order(&phone, &stop, 1))
+        .await
+        .expect("a freeze always counts")
+        .into_inner();
+    while now_ms() <= frozen.since_ms {
+        tokio::task::yield_now().await;
+    }
+    let resume = Statement::Unfreeze(Unfreeze { common: fresh() });
+    behind(outcome(client.unfreeze(order(&phone, &resume, 7)).await));
+    client
+        .unfreeze(order(&phone, &resume, 8))
+        .await
+        .expect("resumes");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_policy_with_a_passkey_is_refused_while_a_node_is_older() {
+    let (cluster, running) = start("");
+    let text = policy(&cluster);
+    let link = async |highest_version| {
+        let hello = v1::Hello {
+            highest_version,
+            ..hello(&cluster, 1, [7; 16])
+        };
+        let link = greet_with(&cluster, &running, &cluster.identities[0], hello)
+            .await
+            .expect("greets");
+        connected(&cluster, &running, true).await;
+        link
+    };
+    let signatures = |text: &str, version| vec![sign(&consent(text, version, common("erin")))];
+    let propose = async |text: &str, version| {
+        let mut operator = OperatorClient::new(cluster.channel(Role::Operator, &running).await);
+        outcome(
+            operator
+                .propose_policy(v1::InstallPolicy {
+                    document: text.to_owned().into(),
+                    signatures: signatures(text, version),
+                })
+                .await,
+        )
+    };
+    let older = link(2).await;
+    refused(
+        install(&cluster, &running, &text, signatures(&text, 1)).await,
+        FailureCode::Version,
+        "the build of node 1 cannot read",
+    );
+    drop(older);
+    connected(&cluster, &running, false).await;
+    let upgraded = link(3).await;
+    propose(&text, 1).await.expect("every node reads it");
+    drop(upgraded);
+    connected(&cluster, &running, false).await;
+    install(&cluster, &running, &text, signatures(&text, 1))
+        .await
+        .expect("installed");
+
+    let _older = link(2).await;
+    let next = format!(
+        "version = 2\nprev_hash = \"{}\"",
+        PolicyHash::of(text.as_bytes())
+    );
+    propose(&text.replace("version = 1", &next), 2)
+        .await
+        .expect("later changes are not held up");
+}

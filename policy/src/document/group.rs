@@ -1,0 +1,93 @@
+//! What a group asks of the credentials with which its people agree.
+
+use super::Document;
+use super::problem::Problems;
+use super::reader::Value;
+use crate::credential::CredentialKey;
+use crate::id::GroupId;
+use crate::statement::Assurance;
+
+/// The options of one group. They hold wherever the group is counted, and never for what only stops something: a rejection, a freeze, a
+/// suspension.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupOptions {
+    /// Whether passkeys count that can be copied to other devices. They do unless the document says otherwise.
+    pub synced_passkeys: bool,
+    /// Whether an SSH security key must have verified its user, as a passkey always must.
+    pub user_verification: bool,
+}
+
+impl Default for GroupOptions {
+    fn default() -> Self {
+        Self {
+            synced_passkeys: true,
+            user_verification: false,
+        }
+    }
+}
+
+impl GroupOptions {
+    /// Whether a signature by this credential could count, as far as the document tells.
+    pub(crate) fn may_count(self, key: &CredentialKey) -> bool {
+        self.synced_passkeys || !key.passkey().is_some_and(|passkey| passkey.is_synced())
+    }
+}
+
+impl Document {
+    /// The options of a group; the defaults where it has no `[[group]]` table.
+    #[must_use]
+    pub fn group_options(&self, group: &GroupId) -> GroupOptions {
+        self.groups.get(group).copied().unwrap_or_default()
+    }
+
+    /// The groups that have a `[[group]]` table.
+    pub fn groups_with_options(&self) -> impl Iterator<Item = &GroupId> {
+        self.groups.keys()
+    }
+
+    /// Why a valid signature does not count in a group, if it does not.
+    pub(crate) fn objection(&self, group: &GroupId, assurance: Assurance) -> Option<String> {
+        let options = self.group_options(group);
+        match assurance {
+            Assurance::Passkey { synced: true } if !options.synced_passkeys => Some(format!(
+                "group {group} takes no synced passkey; sign with one that is bound to its device"
+            )),
+            Assurance::SecurityKey {
+                user_verified: false,
+            } if options.user_verification => Some(format!(
+                "group {group} asks for user verification; sign with a security key made with `-O verify-required`"
+            )),
+            _ => None,
+        }
+    }
+
+    /// Why a valid signature counts in none of these groups; `None` if it counts in one, or there is none.
+    pub(crate) fn objection_of_all<'g>(
+        &self,
+        groups: impl Iterator<Item = &'g GroupId>,
+        assurance: Assurance,
+    ) -> Option<String> {
+        let objections: Option<Vec<String>> = groups
+            .map(|group| self.objection(group, assurance))
+            .collect();
+        objections?.into_iter().next()
+    }
+}
+
+pub(super) fn read_group(
+    value: &Value<'_, '_>,
+    problems: &mut Problems<'_>,
+) -> Option<(GroupId, GroupOptions)> {
+    let mut table = value.table(problems)?;
+    let id = table.required("id", problems, |v, p| v.parsed(p, GroupId::parse));
+    let synced = table.optional("synced_passkeys", problems, Value::boolean);
+    let verification = table.optional("user_verification", problems, Value::boolean);
+    table.finish(problems);
+    let default = GroupOptions::default();
+    let options = GroupOptions {
+        synced_passkeys: synced?.unwrap_or(default.synced_passkeys),
+        user_verification: verification?.unwrap_or(default.user_verification),
+    };
+    Some((id?, options))
+}

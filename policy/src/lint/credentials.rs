@@ -1,0 +1,166 @@
+//! Remarks about what people sign with: what one loss would take away, and options that do less than they seem to.
+
+use core::fmt;
+use std::collections::BTreeSet;
+
+use super::{Level, Warning, write_remark};
+use crate::credential::CredentialKey;
+use crate::document::{Document, Person};
+use crate::id::{GroupId, RuleId};
+use crate::passkey::is_within;
+
+/// A remark that carries its own level. Every [`Warning`] can be turned into one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Advice {
+    /// How much it weighs.
+    pub level: Level,
+    /// The rule, if it is about one.
+    pub rule: Option<RuleId>,
+    /// What is the case, in one sentence.
+    pub message: String,
+    /// What follows from it, a short sentence each.
+    pub details: Vec<String>,
+}
+
+impl Advice {
+    fn new(level: Level, message: String, details: &[&str]) -> Self {
+        let details = details.iter().copied().map(str::to_owned).collect();
+        Self {
+            level,
+            rule: None,
+            message,
+            details,
+        }
+    }
+
+    /// The first sentence, with the rule that it is about.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        super::headline(self.rule.as_ref(), &self.message)
+    }
+}
+
+impl From<Warning> for Advice {
+    fn from(warning: Warning) -> Self {
+        Self {
+            level: warning.lint.level(),
+            rule: warning.rule,
+            message: warning.message,
+            details: warning.details,
+        }
+    }
+}
+
+impl fmt::Display for Advice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_remark(f, &self.headline(), &self.details)
+    }
+}
+
+/// Every remark about the credentials of a document's people.
+#[must_use]
+pub fn credentials(document: &Document) -> Vec<Advice> {
+    let keys = document
+        .people()
+        .values()
+        .flat_map(|person| person.credentials.values());
+    let passkeys = keys.filter_map(CredentialKey::passkey);
+    let domains: BTreeSet<String> = passkeys.map(|passkey| passkey.rp_id().to_owned()).collect();
+    let mut found = Vec::from_iter(single_credential(document));
+    found.extend(
+        domains
+            .iter()
+            .filter_map(|domain| single_domain(document, domain)),
+    );
+    for group in document.groups_with_options() {
+        found.extend(never_counted(document, group));
+        found.extend(plain_keys(document, group));
+    }
+    found
+}
+
+/// The people of whom something is true, if there are any.
+fn names(document: &Document, is_meant: impl Fn(&Person) -> bool) -> Option<String> {
+    let people = document.people().values().filter(|person| is_meant(person));
+    let names: Vec<&str> = people.map(|person| person.id.as_str()).collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}
+
+fn single_credential(document: &Document) -> Option<Advice> {
+    // Whoever has left stays in the document without groups, and needs no spare.
+    let names = names(document, |person| {
+        person.credentials.len() == 1 && !person.groups.is_empty()
+    })?;
+    // A document that passes `--strict` with a build without passkeys must pass it with this one.
+    let level = if document.needs_passkey_support() {
+        Level::Warning
+    } else {
+        Level::Note
+    };
+    Some(Advice::new(
+        level,
+        format!("only one credential is enrolled for {names}"),
+        &[
+            "replacing a lost one is a loosening and waits for its delay",
+            "enrol a second one",
+        ],
+    ))
+}
+
+fn single_domain(document: &Document, domain: &str) -> Option<Advice> {
+    let is_there = |key: &CredentialKey| {
+        key.passkey()
+            .is_some_and(|passkey| is_within(passkey.rp_id(), domain))
+    };
+    let depends = |person: &Person| person.credentials.values().all(is_there);
+    let names = names(document, depends)?;
+    let locks = document.authority().loosen.quorum.iter().any(|one| {
+        let people = document.people().values();
+        let others = people.filter(|person| person.groups.contains(&one.group) && !depends(person));
+        u32::try_from(others.count()).is_ok_and(|others| others < one.min)
+    });
+    let (level, loss) = if locks {
+        (
+            Level::Warning,
+            "if that domain is lost, too few are left to enrol other credentials",
+        )
+    } else {
+        (
+            Level::Note,
+            "if that domain is lost, they cannot sign until others are enrolled",
+        )
+    };
+    Some(Advice::new(
+        level,
+        format!("all credentials of {names} are passkeys of {domain}"),
+        &[loss, "enrol an SSH key, or a passkey of another domain"],
+    ))
+}
+
+fn never_counted(document: &Document, group: &GroupId) -> Option<Advice> {
+    let names = names(document, |person| {
+        person.groups.contains(group) && !document.can_sign(&person.id, group)
+    })?;
+    Some(Advice::new(
+        Level::Warning,
+        format!("no credential of {names} counts in group {group}"),
+        &["enrol a passkey that is bound to its device"],
+    ))
+}
+
+fn plain_keys(document: &Document, group: &GroupId) -> Option<Advice> {
+    if !document.group_options(group).user_verification {
+        return None;
+    }
+    let names = names(document, |person| {
+        person.groups.contains(group) && person.credentials.values().any(CredentialKey::is_plain)
+    })?;
+    Some(Advice::new(
+        Level::Warning,
+        format!(
+            "group {group} asks for user verification, and a plain key of {names} counts without it"
+        ),
+        &["replace it with a security key or a passkey"],
+    ))
+}

@@ -1,0 +1,38 @@
+//! ECDSA on P-256 with SHA-256, signatures in DER.
+//!
+//! Anybody can turn `(r, s)` into `(r, -s)`, and authenticators give either. Only the lower one is kept and verifies, so that one answer
+//! is one string of bytes.
+
+use p256::ecdsa::signature::Verifier as _;
+use p256::ecdsa::{Signature, VerifyingKey};
+
+use crate::verified;
+
+pub(super) fn is_point(point: &[u8; 65]) -> bool {
+    VerifyingKey::from_sec1_bytes(point).is_ok()
+}
+
+/// The signature with the lower `s`; what is no ES256 signature stays as it is.
+pub(super) fn normalise(signature: &[u8]) -> Vec<u8> {
+    match Signature::from_der(signature) {
+        // One of Ed25519 may happen to read as DER.
+        Ok(read) if signature.len() != ed25519_dalek::SIGNATURE_LENGTH => low_der(&read),
+        _ => signature.to_vec(),
+    }
+}
+
+fn low_der(signature: &Signature) -> Vec<u8> {
+    signature.normalize_s().to_der().as_bytes().to_vec()
+}
+
+pub(super) fn verify(point: &[u8; 65], message: &[u8], der: &[u8]) -> bool {
+    verified::once(point, message, der, || {
+        let (Ok(key), Ok(signature)) = (
+            VerifyingKey::from_sec1_bytes(point),
+            Signature::from_der(der),
+        ) else {
+            return false;
+        };
+        low_der(&signature) == der && key.verify(message, &signature).is_ok()
+    })
+}

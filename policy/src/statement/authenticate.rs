@@ -1,0 +1,107 @@
+//! Whether a statement is its signer's, and what the signature tells about the key that made it.
+
+use super::{Signature, SignatureError, SignedStatement, StatementError, signed_hash};
+use crate::credential::CredentialKey;
+use crate::ed25519::verify_ed25519;
+use crate::passkey::{Assertion, AssertionError};
+use crate::sshsig::{self, SshSigError};
+
+/// What a verified signature tells about its key. A group may ask for more than a valid signature; see
+/// [`GroupOptions`](crate::document::GroupOptions).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Assurance {
+    /// An Ed25519 or SSH key that says nothing about itself.
+    PlainKey,
+    /// A passkey that verified its user.
+    Passkey {
+        /// Whether it can be copied to other devices.
+        synced: bool,
+    },
+    /// An SSH security key that was touched.
+    SecurityKey {
+        /// Whether it also asked for a PIN or a fingerprint.
+        user_verified: bool,
+    },
+}
+
+/// Why a statement is not its signer's.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum AuthenticationError {
+    /// The credential is a passkey, and its answer is refused.
+    #[error("the passkey's answer is refused ({field}): {0}", field = .0.field())]
+    Passkey(#[from] AssertionError),
+    /// Any other signature is refused.
+    #[error(transparent)]
+    Signature(#[from] SignatureError),
+}
+
+impl SignedStatement {
+    /// Puts a text together with a passkey's answer to its [`signed_hash`].
+    ///
+    /// # Errors
+    /// [`StatementError`] if the text is no statement.
+    pub fn with_assertion(body: Vec<u8>, assertion: &Assertion) -> Result<Self, StatementError> {
+        Self::new(body, Signature::Ssh(assertion.to_line()))
+    }
+
+    /// The passkey's answer, unverified, if the signature is one.
+    #[must_use]
+    pub fn assertion(&self) -> Option<Assertion> {
+        match &self.signature {
+            Signature::Ed25519(_) => None,
+            Signature::Ssh(line) => Assertion::from_line(line),
+        }
+    }
+
+    /// Whether the signature is by this enrolled key over exactly this text. The caller looks the key up under
+    /// [`SignedStatement::person`] and [`SignedStatement::credential`].
+    ///
+    /// # Errors
+    /// [`AuthenticationError`].
+    ///
+    /// # Timing
+    /// Variable, on public values.
+    pub fn authenticate(&self, key: &CredentialKey) -> Result<Assurance, AuthenticationError> {
+        match (key.passkey(), self.assertion()) {
+            (Some(passkey), Some(assertion)) => {
+                passkey.verify(&signed_hash(&self.body), &assertion)?;
+                let synced = passkey.is_synced() || assertion.is_backup_eligible();
+                Ok(Assurance::Passkey { synced })
+            }
+            (None, None) => Ok(self.authenticate_key(key)?),
+            _ => Err(SignatureError::WrongKind.into()),
+        }
+    }
+
+    fn authenticate_key(&self, key: &CredentialKey) -> Result<Assurance, SignatureError> {
+        match (&self.signature, key) {
+            (Signature::Ed25519(signature), CredentialKey::Ed25519(key)) => {
+                verify_ed25519(key, &signed_hash(&self.body), signature)
+                    .then_some(Assurance::PlainKey)
+                    .ok_or(SignatureError::Ed25519)
+            }
+            (Signature::Ssh(pem), CredentialKey::Ssh(key)) => {
+                Ok(sshsig::authenticate(key, &self.body, pem)?)
+            }
+            (Signature::Ed25519(_), CredentialKey::Ssh(_))
+            | (Signature::Ssh(_), CredentialKey::Ed25519(_)) => Err(SignatureError::WrongKind),
+        }
+    }
+
+    /// As [`Self::authenticate`], for whoever needs only yes or no.
+    ///
+    /// # Errors
+    /// [`SignatureError`]; whatever is wrong with a passkey's answer is [`SshSigError::Invalid`].
+    ///
+    /// # Timing
+    /// Variable, on public values.
+    pub fn verify(&self, key: &CredentialKey) -> Result<(), SignatureError> {
+        match self.authenticate(key) {
+            Ok(_) => Ok(()),
+            Err(AuthenticationError::Passkey(_)) => Err(SshSigError::Invalid.into()),
+            Err(AuthenticationError::Signature(error)) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,470 @@
+//! Passkeys in a policy, and what groups ask of credentials.
+
+use quorate_policy::approval::Decision;
+use quorate_policy::cluster::{ClusterFile, NodeEntry};
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::document::{Document, PolicyHash};
+use quorate_policy::governance::{Change, Matter, SignedDocument, authorise, classify, install};
+use quorate_policy::id::CredentialId;
+use quorate_policy::lint::{self, Level};
+use quorate_policy::passkey::{Passkey, SoftwareAuthenticator};
+use quorate_policy::records::{Book, Moment, Record};
+use quorate_policy::statement::{
+    Freeze, PolicyConsent, Signature, SignedStatement, Statement, Suspend, Unfreeze, signed_hash,
+};
+
+use crate::security_key::security_key_signature;
+use crate::support::*;
+use crate::webauthn::{
+    BOUND, ORIGIN, RP_ID, SYNCED, answer, authenticator_data, client_data, passkey,
+};
+
+const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\", to = \"any\" }\nrequire = [{ group = \"treasury\", min = 2 }]\n";
+const GOVERNORS: [&str; 3] = ["erin", "frank", "grace"];
+const NO_SYNCED: &str = "synced_passkeys = false";
+const VERIFY: &str = "user_verification = true";
+
+fn group(id: &str, option: &str) -> String {
+    format!("[[group]]\nid = \"{id}\"\n{option}\n")
+}
+
+fn table(id: &str, key: &CredentialKey) -> String {
+    format!(
+        "[[person.credential]]\nid = \"{id}\"\n{}\n",
+        key.toml_pairs().join("\n")
+    )
+}
+
+fn laptop(name: &str) -> String {
+    table("laptop", &CredentialKey::Ed25519(public(name, "laptop")))
+}
+
+fn enrolled(passkey: &Passkey) -> String {
+    table("passkey", &passkey.into())
+}
+
+/// The usual document, in which Bob and the governors have a passkey too.
+fn text(more: &str) -> String {
+    let names = GOVERNORS.into_iter().chain(["bob"]);
+    names.fold(document(&format!("{RULE}{more}")), |text, name| {
+        text.replace(&laptop(name), &(laptop(name) + &enrolled(&passkey(name))))
+    })
+}
+
+fn successor(text: &str) -> String {
+    text.replace(
+        "version = 1",
+        &format!(
+            "version = 2\nprev_hash = \"{}\"",
+            PolicyHash::of(text.as_bytes())
+        ),
+    )
+}
+
+fn touch(statement: &Statement, flags: u8) -> SignedStatement {
+    let body = statement.render();
+    let json = client_data(&signed_hash(&body));
+    let assertion = answer(
+        &statement.common().person,
+        &authenticator_data(RP_ID, flags),
+        json.as_bytes(),
+    );
+    SignedStatement::with_assertion(body, &assertion.unwrap()).unwrap()
+}
+
+fn consented(text: &str, flags: u8) -> SignedDocument {
+    let consent = |name| {
+        Statement::Policy(PolicyConsent {
+            common: common(name, "passkey", NOW),
+            policy_id: "treasury".to_owned(),
+            version: parse(text).version(),
+            policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
+        })
+    };
+    SignedDocument {
+        document: text.into(),
+        signatures: GOVERNORS.map(|name| touch(&consent(name), flags)).into(),
+    }
+}
+
+fn book(text: &str) -> Book {
+    let first = Record::Policy(signed_document(text, &GOVERNORS, NOW));
+    Book::new(cluster())
+        .with(first, Moment::of_wall(NOW))
+        .unwrap()
+}
+
+fn suspend(book: &Book, holder: &str, credential: &str) -> Book {
+    let order = Statement::Suspend(Suspend {
+        common: common("frank", "passkey", NOW),
+        holder: holder.to_owned(),
+        suspended: credential.to_owned(),
+    });
+    book.with(
+        Record::Order(vec![touch(&order, SYNCED)]),
+        Moment::of_wall(NOW),
+    )
+    .unwrap()
+}
+
+#[track_caller]
+fn says(error: &impl ToString, expected: &str) {
+    let said = error.to_string();
+    assert!(said.contains(expected), "{said}");
+}
+
+#[track_caller]
+fn refused(text: &str, expected: &str) {
+    says(&Document::parse(text.as_bytes()).unwrap_err(), expected);
+}
+
+#[test]
+fn a_passkey_reads_back_as_it_was_written_and_faults_name_their_key() {
+    let id = CredentialId::parse("phone").unwrap();
+    let full = passkey("heidi")
+        .with_credential_id(&[0xff; 1023])
+        .unwrap()
+        .with_synced(true);
+    let text = document(&format!(
+        "[[person]]\nid = \"heidi\"\ncredential = [{}]\n",
+        full.to_toml(&id)
+    ));
+    let key = CredentialKey::from(&full);
+    assert_eq!(
+        CredentialKey::parse(key.kind(), &key.to_string()).unwrap(),
+        key
+    );
+    assert!(CredentialKey::parse("ssh", &key.to_string()).is_err());
+    assert_eq!(parse(&text).passkeys("heidi"), [(&id, full)]);
+    assert_eq!(parse(&text.replace("____", "////")), parse(&text));
+    refused(
+        &text.replace(ORIGIN, "https://example.com"),
+        "credential[0].origins: the host",
+    );
+    refused(
+        &text.replace("rp_id", "rpid"),
+        "credential[0].rp_id: this key is missing",
+    );
+    refused(
+        &document(&group("tresury", VERIFY)),
+        "group[0].id: nobody is in group tresury",
+    );
+    refused(
+        &document(&group("risk", VERIFY).repeat(2)),
+        "already defined by group[0]",
+    );
+}
+
+#[test]
+fn a92_the_key_of_a_passkey_is_nobody_elses_under_any_kind_or_domain() {
+    let es256 = |rp_id, origin| {
+        CredentialKey::from(
+            SoftwareAuthenticator::new(&[1; 32], rp_id, origin)
+                .unwrap()
+                .passkey(),
+        )
+    };
+    let secret = p256::ecdsa::SigningKey::from_slice(&[1; 32]).unwrap();
+    let point = secret.verifying_key().to_sec1_point(false);
+    let ssh = ssh_key::public::EcdsaPublicKey::from_sec1_bytes(point.as_bytes()).unwrap();
+    let ssh = ssh_key::PublicKey::from(ssh).to_openssh().unwrap();
+    for (one, other) in [
+        (
+            (&passkey("bob")).into(),
+            CredentialKey::Ed25519(public("bob", "passkey")),
+        ),
+        (
+            es256(RP_ID, ORIGIN),
+            es256("example.com", "https://example.com"),
+        ),
+        (
+            es256(RP_ID, ORIGIN),
+            CredentialKey::parse("ssh", &ssh).unwrap(),
+        ),
+    ] {
+        let text = document("")
+            .replace(&laptop("bob"), &table("a", &one))
+            .replace(&laptop("carol"), &table("b", &other));
+        refused(&text, "one key cannot speak for two");
+    }
+}
+
+#[test]
+fn a95_a_synced_passkey_approves_only_in_groups_that_take_it_and_rejects_in_all() {
+    let intent = pay(place(1), SOL);
+    let decide = |text: &str, flags, decision, other| {
+        let policy = installed(text);
+        let bobs = Statement::Approval(vote(
+            intent.intent(),
+            policy.hash(),
+            "bob",
+            "passkey",
+            decision,
+        ));
+        Case::new(&policy).decide(
+            &intent,
+            &[touch(&bobs, flags), approve(&intent, &policy, other)],
+        )
+    };
+    let with_alice = |text: &str, flags| decide(text, flags, Decision::Approve, "alice");
+    let strict = text(&group("treasury", NO_SYNCED));
+    assert!(is_approved(&with_alice(&text(""), SYNCED)));
+    assert!(is_approved(&with_alice(&strict, BOUND)));
+    assert!(
+        !is_approved(&decide(&strict, BOUND, Decision::Approve, "bob")),
+        "one person is one vote"
+    );
+    let declared = strict.replace("rp_id", "synced = true\nrp_id");
+    // 0x0d: it can be copied and has not been yet.
+    for (text, flags) in [(&strict, SYNCED), (&strict, 0x0d), (&declared, BOUND)] {
+        says(
+            &sentences(&with_alice(text, flags)).concat(),
+            "group treasury takes no synced passkey",
+        );
+    }
+    says(
+        &sentences(&decide(&strict, SYNCED, Decision::Reject, "alice")).concat(),
+        "bob said no",
+    );
+
+    let both = strict
+        .replace("\"bob\"\ngroups = [", "\"bob\"\ngroups = [\"risk\", ")
+        .replace("require = [", "require = [{ group = \"risk\", min = 1 }, ");
+    let missing = sentences(&with_alice(&both, SYNCED)).concat();
+    says(&missing, "needs 1 more of treasury (bob, carol)");
+    assert!(!missing.contains("risk"), "{missing}");
+}
+
+#[test]
+fn a95_a_group_may_ask_security_keys_to_verify_their_user() {
+    let token =
+        |flags, body: &[u8]| security_key_signature(&key("bob", "token"), "ssh:", flags, body);
+    let credential = table(
+        "token",
+        &CredentialKey::parse("ssh", &token(0, b"").0).unwrap(),
+    );
+    let intent = pay(place(1), SOL);
+    for (option, flags, counts) in [
+        ("", 0x01, true),
+        (VERIFY, 0x01, false),
+        (VERIFY, 0x05, true),
+    ] {
+        let policy =
+            installed(&text(&group("treasury", option)).replace(&laptop("bob"), &credential));
+        let body = Statement::Approval(vote(
+            intent.intent(),
+            policy.hash(),
+            "bob",
+            "token",
+            Decision::Approve,
+        ))
+        .render();
+        let signature = Signature::Ssh(token(flags, &body).1);
+        let votes = [
+            SignedStatement::new(body, signature).unwrap(),
+            approve(&intent, &policy, "alice"),
+        ];
+        assert_eq!(
+            is_approved(&Case::new(&policy).decide(&intent, &votes)),
+            counts,
+            "{option} {flags}"
+        );
+    }
+}
+
+#[test]
+fn every_quorum_of_governance_follows_its_groups_and_records_verify_a_month_later() {
+    let text = text(&group("security", NO_SYNCED));
+    let objection = "erin (group security takes no synced passkey";
+    let retire: Matter = crate::orders::retire();
+    let order = |flags| {
+        GOVERNORS.map(|name| {
+            touch(
+                &retire.clone().statement(common(name, "passkey", NOW)),
+                flags,
+            )
+        })
+    };
+    let judge = |text: &str, flags| authorise(Some(&parse(text)), &cluster(), &order(flags), NOW);
+    assert!(judge(&text, BOUND).is_ok());
+    says(&judge(&text, SYNCED).unwrap_err(), objection);
+    let both = text.replace(
+        "groups = [\"security\"]",
+        "groups = [\"security\", \"board\"]",
+    );
+    says(
+        &judge(&both, SYNCED).unwrap_err(),
+        "2 more of security (erin, frank)",
+    );
+
+    let stop = Statement::Freeze(Freeze {
+        common: common("erin", "passkey", NOW),
+    });
+    let mut book = book(&text)
+        .with(
+            Record::Order(vec![touch(&stop, SYNCED)]),
+            Moment::of_wall(NOW),
+        )
+        .unwrap();
+    let soon = Moment::of_wall(NOW + MINUTE);
+    let resume = |name| {
+        Statement::Unfreeze(Unfreeze {
+            common: common(name, "passkey", soon.wall_ms),
+        })
+    };
+    let records = |flags| {
+        [
+            Record::Order(GOVERNORS.map(|name| touch(&resume(name), flags)).into()),
+            Record::Policy(consented(&successor(&text), flags)),
+        ]
+    };
+    for (synced, bound) in records(SYNCED).into_iter().zip(records(BOUND)) {
+        says(&book.with(synced, soon).unwrap_err(), objection);
+        book = book.with(bound, soon).unwrap();
+    }
+    let mut newcomer = Book::new(cluster());
+    newcomer.take(book.records().map(|(_, record, at)| (record.clone(), *at)));
+    assert_eq!(newcomer.left_out().count(), 0);
+    let later = Moment::of_wall(NOW + 31 * 24 * HOUR);
+    assert_eq!(newcomer.in_force(&later).unwrap().document().version(), 2);
+}
+
+#[test]
+fn first_governors_may_have_passkeys() {
+    let mut cluster = cluster();
+    for governor in &mut cluster.genesis.governors {
+        governor.credential = CredentialId::parse("passkey").unwrap();
+        governor.key = (&passkey(governor.person.as_str())).into();
+    }
+    cluster.nodes = (1..=3)
+        .map(|index: u16| NodeEntry {
+            index,
+            identity: public(&index.to_string(), "identity"),
+            exchange: public(&index.to_string(), "exchange"),
+        })
+        .collect();
+    assert_eq!(
+        ClusterFile::parse(cluster.render().as_bytes()).unwrap(),
+        cluster
+    );
+    assert!(install(None, &cluster, &consented(&text(""), SYNCED), NOW).is_ok());
+    says(
+        &install(None, &cluster, &consented(&text(""), 0x01), NOW).unwrap_err(),
+        "did not verify its user",
+    );
+}
+
+#[test]
+fn a_suspended_passkey_counts_no_more() {
+    let book = suspend(&book(&text("")), "bob", "passkey");
+    let policy = book.in_force(&Moment::of_wall(NOW)).unwrap();
+    assert_eq!(policy.document().passkeys("bob"), []);
+    let intent = pay(place(1), SOL);
+    let bobs = Statement::Approval(vote(
+        intent.intent(),
+        policy.hash(),
+        "bob",
+        "passkey",
+        Decision::Approve,
+    ));
+    says(
+        &sentences(&Case::new(policy).decide(&intent, &[touch(&bobs, BOUND)])).concat(),
+        "is suspended",
+    );
+}
+
+#[test]
+fn passkeys_that_cannot_count_do_not_lock_governance() {
+    let text = text(&group("security", NO_SYNCED)).replace("rp_id", "synced = true\nrp_id");
+    refused(
+        &text.replace(&laptop("erin"), ""),
+        "it has 1 whose credentials count there",
+    );
+    // Erin has nothing else that counts, so her suspended key completes the quorum.
+    let book = suspend(&book(&text), "erin", "laptop");
+    let looser = signed_document(&successor(&text).replace(NO_SYNCED, ""), &GOVERNORS, NOW);
+    book.with(Record::Policy(looser), Moment::of_wall(NOW))
+        .unwrap();
+}
+
+#[test]
+fn asking_more_of_approvers_tightens_and_every_other_change_loosens() {
+    let change = |old: &str, new: &str| classify(&parse(old), &parse(new)).change;
+    let plain = text("");
+    for option in [NO_SYNCED, VERIFY] {
+        let strict = text(&group("treasury", option));
+        assert_eq!(change(&plain, &strict), Change::Tighten);
+        assert_eq!(change(&strict, &plain), Change::Loosen);
+        assert_eq!(
+            change(&plain, &text(&group("board", option))),
+            Change::Loosen
+        );
+    }
+    assert_eq!(
+        change(&plain, &text(&group("board", "synced_passkeys = true"))),
+        Change::Tighten
+    );
+    for other in [
+        document(RULE),
+        plain.replace("origins = [", "origins = [\"https://pay.example.org\", "),
+        plain.replace("rp_id = \"example.", "rp_id = \""),
+        plain.replace("rp_id", "credential_id = \"AA\"\nrp_id"),
+        plain.replace("rp_id", "synced = true\nrp_id"),
+    ] {
+        assert_eq!(
+            [change(&plain, &other), change(&other, &plain)],
+            [Change::Loosen; 2]
+        );
+    }
+}
+
+#[test]
+fn lint_says_what_one_loss_would_take_away() {
+    let level = |text: &str, message: &str| {
+        let found = lint::credentials(&parse(text));
+        found
+            .iter()
+            .find(|one| one.message.contains(message))
+            .map(|one| one.level)
+    };
+    let without_laptop = |more: &str, name| text(more).replace(&laptop(name), "");
+    assert_eq!(
+        level(
+            &document(RULE),
+            "only one credential is enrolled for bob, carol"
+        ),
+        Some(Level::Note)
+    );
+    assert_eq!(
+        level(&text(""), "only one credential is enrolled for carol, dave"),
+        Some(Level::Warning)
+    );
+    assert_eq!(level(&text(""), RP_ID), None);
+    assert_eq!(
+        level(
+            &without_laptop("", "bob"),
+            "of bob are passkeys of example.org"
+        ),
+        Some(Level::Note)
+    );
+    assert_eq!(
+        level(
+            &without_laptop("", "grace"),
+            "of grace are passkeys of example.org"
+        ),
+        Some(Level::Warning)
+    );
+    assert_eq!(
+        level(
+            &without_laptop(&group("treasury", VERIFY), "bob"),
+            "plain key of alice, carol"
+        ),
+        Some(Level::Warning)
+    );
+    let synced = without_laptop(&group("treasury", NO_SYNCED), "bob")
+        .replace("rp_id", "synced = true\nrp_id");
+    assert_eq!(
+        level(&synced, "no credential of bob counts"),
+        Some(Level::Warning)
+    );
+}
