@@ -12,11 +12,17 @@ use std::{
 use policy::time::parse_utc;
 pub use proto::settings::{ConfigError, Problem};
 use proto::{
+    channel::{config::Files, web::WebAcceptor},
     limits::ANSWER,
     settings::{
         Reader, check_public_file, check_readable, check_secret_file, public_file, read_text,
     },
 };
+
+pub(crate) use self::http::is_this_machine;
+pub use self::http::{Http, HttpTls, Origin, Proxies};
+
+mod http;
 
 /// The annotated file that is shipped: every option, its unit, its bounds and its default.
 pub const FULL_EXAMPLE: &str = include_str!("../coordinator.full.toml");
@@ -165,6 +171,8 @@ pub struct Config {
     pub links: Links,
     /// What the store keeps.
     pub retention: Retention,
+    /// The HTTP API and the console, if they are served.
+    pub http: Option<Http>,
 }
 
 impl Default for Limits {
@@ -273,7 +281,26 @@ impl Config {
         (config.filter(|_| problems.is_empty()), problems)
     }
 
+    /// The files of the HTTP listener, if it ends TLS itself.
+    #[must_use]
+    pub fn http_files(&self) -> Option<Files> {
+        let HttpTls::Files { cert, key, .. } = &self.http.as_ref()?.tls else {
+            return None;
+        };
+        Some(Files {
+            ca: self.tls.ca.clone(),
+            crl: self.tls.crl.clone(),
+            cert: cert.clone(),
+            key: key.clone(),
+        })
+    }
+
     fn check_files(&self, problems: &mut Vec<Problem>) {
+        if let Some(files) = self.http_files()
+            && let Err(error) = WebAcceptor::load(files, None)
+        {
+            problems.push(Problem::of_file(format!("http: {error}")));
+        }
         if let Err(message) = check_secret_file(&self.tls.key) {
             problems.push(Problem::of_file(message));
         }
@@ -291,7 +318,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let path = |text: String| base.join(text);
     let schema = reader.integer("", "schema", None, 1, 1);
     let cluster = reader.text("", "cluster", None).map(path);
-    let listen = read_listen(reader);
+    let listen = read_listen(reader, "", Some("127.0.0.1:7443"));
     let store = reader.text("", "store", Some("coordinator.db")).map(path);
     let postgres = reader.text("", "postgres", Some(""));
     let authority = reader.text("", "postgres_ca", Some(""));
@@ -304,6 +331,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let signing = read_signing(reader);
     let links = read_links(reader);
     let retention = read_retention(reader, base);
+    let http = http::read(reader, base);
     schema?;
     Some(Config {
         cluster: cluster?,
@@ -325,6 +353,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
         signing: signing?,
         links: links?,
         retention: retention?,
+        http,
     })
 }
 
@@ -341,12 +370,12 @@ fn read_retention(reader: &mut Reader<'_>, base: &Path) -> Option<Retention> {
     })
 }
 
-fn read_listen(reader: &mut Reader<'_>) -> Option<SocketAddr> {
-    let text = reader.text("", "listen", Some("127.0.0.1:7443"))?;
+fn read_listen(reader: &mut Reader<'_>, table: &str, default: Option<&str>) -> Option<SocketAddr> {
+    let text = reader.text(table, "listen", default)?;
     let address = text.parse().ok();
     if address.is_none() {
         let message = "listen must be an address and a port, such as \"127.0.0.1:7443\"";
-        reader.complain("", "listen", message);
+        reader.complain(table, "listen", message);
     }
     address
 }

@@ -31,7 +31,7 @@ use crate::{
     signing::Signing,
     state::State,
     store::{
-        Decided, Judge, Reach, Record, RequestId, Store, StoreError,
+        Decided, EventRow, Judge, Reach, Record, RequestId, Store, StoreError,
         bookings::Plan,
         lists::{Page, Query},
     },
@@ -394,14 +394,7 @@ impl Engine {
         self: &Arc<Self>,
         bytes: prost::bytes::Bytes,
     ) -> Result<v1::RequestStatus, Failure> {
-        if self.draining.load(Ordering::Relaxed) {
-            let failure = Failure::new(
-                v1::FailureCode::Unavailable,
-                "the coordinator is shutting down",
-            );
-            return Err(failure.hint("send the same bytes again in a moment"));
-        }
-        clock::believed()?;
+        self.takes_requests()?;
         let arrived = Instant::now();
         let now_ms = clock::now_ms();
         let policy = self.policies.in_force(now_ms)?;
@@ -433,6 +426,21 @@ impl Engine {
                 .await;
         }
         Ok(record.status.clone())
+    }
+
+    /// Whether new requests are taken in.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` at shutdown, and while the clock is not believed.
+    pub(crate) fn takes_requests(&self) -> Result<(), Failure> {
+        if self.draining.load(Ordering::Relaxed) {
+            let failure = Failure::new(
+                v1::FailureCode::Unavailable,
+                "the coordinator is shutting down",
+            );
+            return Err(failure.hint("send the same bytes again in a moment"));
+        }
+        clock::believed()
     }
 
     /// What became of a submission of exactly these bytes, if there was one.
@@ -493,6 +501,14 @@ impl Engine {
     /// `UNAVAILABLE`.
     pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {
         self.store.page(query).await.map_err(from_store)
+    }
+
+    /// Rows of the audit trail that follow this one, oldest first.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE`; `INTERNAL` if they do not chain.
+    pub(crate) async fn events(&self, after: u64, limit: u32) -> Result<Vec<EventRow>, Failure> {
+        self.store.events(after, limit).await.map_err(from_store)
     }
 
     /// How far a positive decision may go now.

@@ -76,6 +76,15 @@ pub(crate) fn store_failure(error: &StoreError) -> Failure {
     }
 }
 
+/// The request that has the idempotency key, if that is why a submission failed. A [`Failure`] has room for it in its message only.
+pub(crate) fn holder_of_key(failure: &Failure) -> Option<[u8; 32]> {
+    let (_, rest) = failure
+        .message
+        .strip_prefix("idempotency key")?
+        .split_once(" request ")?;
+    hex::FromHex::from_hex(rest.get(..64)?).ok()
+}
+
 /// The one answer about whatever the caller cannot know of: nothing tells a wrong id from another's.
 pub(crate) fn unknown() -> Failure {
     Failure::new(FailureCode::Unknown, "not found").hint("check the id")

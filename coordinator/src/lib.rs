@@ -14,6 +14,7 @@
 //! | `signing` | one signature from the nodes that can be had |
 //! | `links` | the links that nodes dial |
 //! | `api` | the services that callers see |
+//! | `http` | the same as JSON, and the listener that it shares with the console |
 #![forbid(unsafe_code)]
 
 mod api;
@@ -22,6 +23,7 @@ pub mod config;
 mod division;
 mod engine;
 mod error;
+mod http;
 mod intake;
 mod keys;
 mod links;

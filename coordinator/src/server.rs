@@ -26,6 +26,7 @@ use crate::{
     clock,
     engine::Engine,
     error::RunError,
+    http,
     intake::unread::{Counted, Unread},
     links::{LinkService, Links},
     store::{Postgres, Sqlite, Store},
@@ -103,8 +104,9 @@ async fn serve(
         stopping.clone(),
     )
     .await?;
-    let (incoming, _monitor) =
+    let (incoming, monitor) =
         acceptor::accept(listener, options).map_err(|error| RunError::Tls(error.to_string()))?;
+    let http = http::Listener::bind(&config, monitor).await?;
     engine.start(reports);
 
     let api = Api::new(
@@ -126,6 +128,9 @@ async fn serve(
             ))
         })?;
     let unread = Unread::new(&config.limits);
+    if let Some(http) = http {
+        tasks.spawn(http.serve(api.clone(), Arc::clone(&unread), stopping.clone()));
+    }
     let server = acceptor::server()
         .concurrency_limit_per_connection(CALLS_PER_CONNECTION)
         .max_concurrent_streams(u32::try_from(CALLS_PER_CONNECTION).ok())

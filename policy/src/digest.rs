@@ -27,6 +27,8 @@ impl Tag {
     pub const EXPORT: Self = Self("export");
     /// What an operator of one node signs to let it hand its share out.
     pub const EXPORT_CONSENT: Self = Self("export/consent");
+    /// What a key signs to make one HTTP call.
+    pub const HTTP_TOKEN: Self = Self("http-token");
     /// An encoded intent; the result is the request id.
     pub const INTENT: Self = Self("intent");
     /// What the initiator's key signs for an intent.
@@ -119,7 +121,7 @@ impl Hasher {
     }
 }
 
-/// WebAuthn's hash, which has no tag.
+/// Without a tag: WebAuthn's hash, and that of an HTTP body.
 pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
     Sha256::digest(bytes).into()
 }

@@ -8,10 +8,15 @@ use crate::verified;
 /// where it is read, see [`CredentialKey::parse`](crate::credential::CredentialKey::parse).
 pub(crate) fn verify_ed25519(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     verified::once(key, message, signature, || {
-        VerifyingKey::from_bytes(key)
-            .and_then(|key| key.verify_strict(message, &Signature::from_bytes(signature)))
-            .is_ok()
+        verify_unremembered(key, message, signature)
     })
+}
+
+/// The same for a signature that does not come again, and would only push out one that does.
+pub(crate) fn verify_unremembered(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
+    VerifyingKey::from_bytes(key)
+        .and_then(|key| key.verify_strict(message, &Signature::from_bytes(signature)))
+        .is_ok()
 }
 
 #[cfg(test)]

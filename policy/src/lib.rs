@@ -38,6 +38,7 @@
 //! | [`sshsig`] | signatures made with `ssh-keygen` |
 //! | [`statement`] | the text form of everything a person signs |
 //! | [`text`] | which characters a note for people may have |
+//! | [`token`] | who makes an HTTP call |
 //! | [`transaction`] | what every decoder makes of raw bytes, and what is to be signed |
 //! | [`time`] | durations and UTC instants as text |
 
@@ -88,5 +89,6 @@ pub mod sshsig;
 pub mod statement;
 pub mod text;
 pub mod time;
+pub mod token;
 pub mod transaction;
 mod verified;

@@ -10,6 +10,7 @@
 //! | [`nested`] | the session between two nodes, inside the frames a coordinator relays |
 //! | [`pki`] | a small certificate authority |
 //! | [`reload`] | takes changed files into use |
+//! | [`web`] | the listening end for browsers and HTTP clients |
 #[cfg(feature = "server")]
 pub mod acceptor;
 pub mod config;
@@ -26,3 +27,5 @@ pub mod pki;
 mod registry;
 pub mod reload;
 mod stream;
+#[cfg(feature = "server")]
+pub mod web;

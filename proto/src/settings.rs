@@ -231,6 +231,41 @@ impl<'t> Reader<'t> {
         }
     }
 
+    /// Whether the file has this table.
+    #[must_use]
+    pub fn has_table(&self, table: &str) -> bool {
+        self.tables.contains_key(table)
+    }
+
+    /// `true` or `false`.
+    pub fn flag(&mut self, table: &str, key: &str, default: bool) -> Option<bool> {
+        let flag = self
+            .field(table, key, false)
+            .map_or(Some(default), |value| value.as_bool());
+        if flag.is_none() {
+            let message = format!("{} must be true or false", full_name(table, key));
+            self.complain(table, key, message);
+        }
+        flag
+    }
+
+    /// A list of strings; empty if it is left out.
+    pub fn texts(&mut self, table: &str, key: &str) -> Option<Vec<String>> {
+        let texts = match self.field(table, key, false) {
+            None => Some(Vec::new()),
+            Some(DeValue::Array(items)) => items
+                .iter()
+                .map(|item| item.get_ref().as_str().map(str::to_owned))
+                .collect(),
+            Some(_) => None,
+        };
+        if texts.is_none() {
+            let message = format!("{} must be a list of strings", full_name(table, key));
+            self.complain(table, key, message);
+        }
+        texts
+    }
+
     /// One of a few words, required.
     pub fn choice(&mut self, table: &str, key: &str, words: &[&str]) -> Option<String> {
         let text = self.text(table, key, None)?;

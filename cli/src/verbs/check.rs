@@ -100,7 +100,9 @@ fn coordinator(path: &Path, user: &User) -> Vec<String> {
     let mut problems = listed(path, found);
     if let Some(config) = config {
         let tls = &config.tls;
-        let files = [&config.cluster, &tls.ca, &tls.crl, &tls.cert, &tls.key];
+        let http = config.http_files();
+        let mut files = vec![&config.cluster, &tls.ca, &tls.crl, &tls.cert, &tls.key];
+        files.extend(http.iter().flat_map(|http| [&http.cert, &http.key]));
         problems.extend(log(path, &config.log).err());
         problems.extend(user.uses(&files, &config.store));
     }

@@ -9,10 +9,10 @@ use crate::{
 };
 
 /// Requests on one page at most.
-const MOST: u32 = 500;
+pub(crate) const MOST: u32 = 500;
 
 /// Requests on a page that does not say how many.
-const USUAL: u32 = 100;
+pub(crate) const USUAL: u32 = 100;
 
 fn malformed(message: &str, hint: &str) -> Failure {
     Failure::new(FailureCode::Malformed, message).hint(hint)

@@ -1,20 +1,15 @@
-//! What only operators may ask.
+//! The gRPC service for operators.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures_util::{Stream, StreamExt as _, stream};
-use policy::governance::MAX_STATEMENTS;
 use prost::Message as _;
-use proto::{
-    channel::identity::RoleKind,
-    convert::at_most,
-    v1::{self, Failure, FailureCode, operator_server::Operator},
-};
+use proto::v1::{self, Failure, operator_server::Operator};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Extensions, Request, Response, Status};
 
-use super::{Api, LIST_BYTES};
+use super::{Api, Caller, LIST_BYTES, OperatorCalls};
 use crate::engine::orders::is_over;
 
 /// Changes of an order that come closer together than this are told as one.
@@ -40,8 +35,8 @@ type Watching = (
 type OrderStream = Pin<Box<dyn Stream<Item = Result<v1::OrderStatus, Status>> + Send>>;
 
 impl Api {
-    fn admit_operator(&self, extensions: &Extensions) -> Result<(), Failure> {
-        self.admit(extensions, &[RoleKind::Operator])
+    fn operator(&self, extensions: &Extensions) -> Result<OperatorCalls, Failure> {
+        self.admit_operator(&Caller::of(extensions)?)
     }
 }
 
@@ -54,25 +49,19 @@ impl Operator for Api {
         &self,
         request: Request<v1::KeyOrderRequest>,
     ) -> Result<Response<v1::OrderStatus>, Status> {
-        self.admit_operator(request.extensions())?;
-        let (engine, request) = (Arc::clone(&self.engine), request.into_inner());
-        at_most("statements", &request.statements, MAX_STATEMENTS)?;
-        self.to_the_end(async move { engine.submit_order(request).await })
-            .await
+        let calls = self.operator(request.extensions())?;
+        Ok(Response::new(
+            calls.submit_order(request.into_inner()).await?,
+        ))
     }
 
     async fn watch_order(
         &self,
         request: Request<v1::OrderQuery>,
     ) -> Result<Response<OrderStream>, Status> {
-        self.admit_operator(request.extensions())?;
-        let place = Arc::clone(&self.watchers)
-            .try_acquire_owned()
-            .map_err(|_| {
-                let failure = Failure::new(FailureCode::Limit, "too many watchers");
-                failure.hint("ask for the list of orders instead")
-            })?;
-        let followed = self.engine.follow_order(&request.into_inner().request_id)?;
+        let calls = self.operator(request.extensions())?;
+        let followed = calls.follow_order(&request.into_inner().request_id)?;
+        let place = calls.watcher()?;
         let stopping = self.stopping.clone().cancelled_owned();
         let stream = stream::unfold(
             Some((followed, None, place)),
@@ -96,9 +85,9 @@ impl Operator for Api {
         &self,
         request: Request<v1::ListOrdersQuery>,
     ) -> Result<Response<v1::OrderList>, Status> {
-        self.admit_operator(request.extensions())?;
+        let calls = self.operator(request.extensions())?;
         let query = request.into_inner();
-        let mut orders = self.engine.list_orders(query.ended, query.limit);
+        let mut orders = calls.orders(query.ended, query.limit);
         let mut room = LIST_BYTES;
         orders.retain(|order| {
             let size = order.encoded_len();
@@ -113,35 +102,29 @@ impl Operator for Api {
         &self,
         request: Request<v1::OrderQuery>,
     ) -> Result<Response<v1::OrderStatus>, Status> {
-        self.admit_operator(request.extensions())?;
-        let (engine, query) = (Arc::clone(&self.engine), request.into_inner());
-        self.to_the_end(async move { engine.cancel_order(&query.request_id).await })
-            .await
+        let calls = self.operator(request.extensions())?;
+        let id = request.into_inner().request_id;
+        Ok(Response::new(calls.cancel_order(id).await?))
     }
 
     async fn drain_node(
         &self,
         request: Request<v1::DrainRequest>,
     ) -> Result<Response<v1::NodeInfo>, Status> {
-        self.admit_operator(request.extensions())?;
-        let (engine, request) = (Arc::clone(&self.engine), request.into_inner());
-        let index = self
-            .to_the_end(async move { engine.drain_node(request.index, request.drained).await })
-            .await?
-            .into_inner();
-        Ok(Response::new(self.node_info(index)))
+        let calls = self.operator(request.extensions())?;
+        let v1::DrainRequest { index, drained } = request.into_inner();
+        Ok(Response::new(calls.drain_node(index, drained).await?))
     }
 
     async fn create_key(
         &self,
         request: Request<v1::CreateKeyRequest>,
     ) -> Result<Response<ProgressStream>, Status> {
-        self.admit_operator(request.extensions())?;
+        self.operator(request.extensions())?;
         let (engine, request) = (Arc::clone(&self.engine), request.into_inner());
         let progress = self
             .to_the_end(async move { engine.create_key(request).await })
-            .await?
-            .into_inner();
+            .await?;
         let stopping = self.stopping.clone().cancelled_owned();
         let stream = ReceiverStream::new(progress).map(Ok).take_until(stopping);
         Ok(Response::new(Box::pin(stream)))
@@ -151,7 +134,7 @@ impl Operator for Api {
         &self,
         request: Request<v1::ImportMessage>,
     ) -> Result<Response<v1::ImportPassed>, Status> {
-        self.admit_operator(request.extensions())?;
+        self.operator(request.extensions())?;
         self.engine.pass_import(&request.into_inner())?;
         Ok(Response::new(v1::ImportPassed {}))
     }
@@ -160,7 +143,7 @@ impl Operator for Api {
         &self,
         request: Request<v1::ListKeysQuery>,
     ) -> Result<Response<v1::KeyList>, Status> {
-        self.admit_operator(request.extensions())?;
+        self.operator(request.extensions())?;
         Ok(Response::new(v1::KeyList {
             keys: self.engine.key_infos(),
         }))
@@ -170,27 +153,25 @@ impl Operator for Api {
         &self,
         request: Request<v1::InstallPolicy>,
     ) -> Result<Response<v1::PolicyInfo>, Status> {
-        self.admit_operator(request.extensions())?;
-        let (engine, request) = (Arc::clone(&self.engine), request.into_inner());
-        self.to_the_end(async move { engine.install_policy(request).await })
-            .await
+        let calls = self.operator(request.extensions())?;
+        Ok(Response::new(
+            calls.install_policy(request.into_inner()).await?,
+        ))
     }
 
     async fn propose_policy(
         &self,
         request: Request<v1::InstallPolicy>,
     ) -> Result<Response<v1::PolicyInfo>, Status> {
-        self.admit_operator(request.extensions())?;
-        Ok(Response::new(
-            self.engine.propose_policy(&request.into_inner())?,
-        ))
+        let calls = self.operator(request.extensions())?;
+        Ok(Response::new(calls.propose_policy(request.get_ref())?))
     }
 
     async fn export_records(
         &self,
         request: Request<v1::RecordsQuery>,
     ) -> Result<Response<v1::Records>, Status> {
-        self.admit_operator(request.extensions())?;
+        self.operator(request.extensions())?;
         let records = self.engine.export_records(&request.into_inner()).await?;
         Ok(Response::new(records))
     }
@@ -199,9 +180,9 @@ impl Operator for Api {
         &self,
         request: Request<v1::Records>,
     ) -> Result<Response<v1::PolicyInfo>, Status> {
-        self.admit_operator(request.extensions())?;
+        self.operator(request.extensions())?;
         let (engine, records) = (Arc::clone(&self.engine), request.into_inner());
-        self.to_the_end(async move { engine.import_records(records).await })
-            .await
+        let imported = self.to_the_end(async move { engine.import_records(records).await });
+        Ok(Response::new(imported.await?))
     }
 }

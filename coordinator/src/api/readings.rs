@@ -4,7 +4,7 @@ use policy::reading::Verdict;
 use proto::v1::{self, readings_server::Readings};
 use tonic::{Request, Response, Status};
 
-use super::{Api, request_id};
+use super::{Api, quorate::request_id};
 
 #[tonic::async_trait]
 impl Readings for Api {
@@ -12,9 +12,9 @@ impl Readings for Api {
         &self,
         request: Request<v1::RequestQuery>,
     ) -> Result<Response<v1::ReadingList>, Status> {
-        self.admit_caller(request.extensions())?;
+        let calls = self.admit_caller(request.extensions())?;
         let id = request_id(&request.into_inner().request_id)?;
-        let readings = self.engine.readings(id).await?;
+        let readings = calls.readings(id).await?;
         let signed = readings.nodes().iter().filter_map(|it| it.signed.as_ref());
         let signed = signed.map(|signed| v1::SignedReading {
             text: signed.text(),

@@ -37,6 +37,7 @@ fn the_shipped_example_names_every_option() {
     {
         let key = field.strip_suffix("_ms").unwrap_or(field);
         let named = FULL_EXAMPLE.lines().any(|line| {
+            let line = line.trim_start_matches('#');
             line.starts_with(&format!("{key} =")) || line.starts_with(&format!("[{key}]"))
         });
         assert!(named, "{key} is not in the example");

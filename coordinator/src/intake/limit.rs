@@ -1,6 +1,10 @@
-//! How often one certificate may call.
+//! How often one caller may call.
 
-use std::num::NonZeroU32;
+use std::{
+    hash::Hash,
+    num::NonZeroU32,
+    sync::atomic::{AtomicUsize, Ordering},
+};
 
 use governor::{
     Quota, RateLimiter,
@@ -11,27 +15,45 @@ use proto::{
     channel::identity::SpkiPin,
     v1::{Failure, FailureCode},
 };
+use sha2::{Digest as _, Sha256};
 
-use crate::config;
+/// After this many calls those who have been quiet are forgotten.
+const SWEEP_EVERY: usize = 4_096;
 
-/// Above this many remembered callers those that have been quiet are forgotten.
-const REMEMBERED: usize = 4_096;
-
-/// A bucket of calls per certificate key.
-#[derive(Debug)]
-pub(crate) struct CallLimit {
-    buckets: RateLimiter<[u8; 32], HashMapStateStore<[u8; 32]>, DefaultClock>,
-    clock: DefaultClock,
+/// Whom calls and unread answers are counted for: the key of a certificate, or a name of the policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Account {
+    Certificate(SpkiPin),
+    Name([u8; 32]),
 }
 
-impl CallLimit {
-    pub(crate) fn new(limits: &config::Limits) -> Self {
+impl Account {
+    pub(crate) fn named(name: &str) -> Self {
+        Self::Name(Sha256::digest(name).into())
+    }
+}
+
+/// A bucket of calls per caller.
+#[derive(Debug)]
+pub(crate) struct CallLimit<K: Clone + Eq + Hash = Account> {
+    buckets: RateLimiter<K, HashMapStateStore<K>, DefaultClock>,
+    clock: DefaultClock,
+    calls: AtomicUsize,
+}
+
+impl<K: Clone + Eq + Hash> CallLimit<K> {
+    pub(crate) fn new(per_second: u32, burst: u32) -> Self {
         let at_least_one = |number| NonZeroU32::new(number).unwrap_or(NonZeroU32::MIN);
-        let quota = Quota::per_second(at_least_one(limits.requests_per_second))
-            .allow_burst(at_least_one(limits.burst));
+        Self::with_quota(
+            Quota::per_second(at_least_one(per_second)).allow_burst(at_least_one(burst)),
+        )
+    }
+
+    pub(crate) fn with_quota(quota: Quota) -> Self {
         Self {
             buckets: RateLimiter::hashmap(quota),
             clock: DefaultClock::default(),
+            calls: AtomicUsize::new(0),
         }
     }
 
@@ -39,17 +61,19 @@ impl CallLimit {
     ///
     /// # Errors
     /// `LIMIT`, with how long to wait.
-    pub(crate) fn check(&self, caller: &SpkiPin) -> Result<(), Failure> {
-        if self.buckets.len() > REMEMBERED {
+    pub(crate) fn check(&self, caller: &K) -> Result<(), Failure> {
+        if self
+            .calls
+            .fetch_add(1, Ordering::Relaxed)
+            .is_multiple_of(SWEEP_EVERY)
+        {
             self.buckets.retain_recent();
         }
-        self.buckets
-            .check_key(caller.as_bytes())
-            .map_err(|not_until| {
-                let wait = not_until.wait_time_from(self.clock.now());
-                let wait_ms = wait.as_millis().max(1);
-                Failure::new(FailureCode::Limit, "this certificate calls too often")
-                    .hint(format!("call again in {wait_ms} ms"))
-            })
+        self.buckets.check_key(caller).map_err(|not_until| {
+            let wait = not_until.wait_time_from(self.clock.now());
+            let wait_ms = wait.as_millis().max(1);
+            Failure::new(FailureCode::Limit, "this caller calls too often")
+                .hint(format!("call again in {wait_ms} ms"))
+        })
     }
 }

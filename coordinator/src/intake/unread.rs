@@ -14,7 +14,7 @@ use futures_util::future::{self, BoxFuture, FutureExt as _};
 use http_body::Frame;
 use prost::bytes::Bytes;
 use proto::{
-    channel::identity::{Peer, RoleKind, SpkiPin},
+    channel::identity::{Peer, RoleKind},
     limits::ANSWER,
     v1::{Failure, FailureCode},
 };
@@ -25,13 +25,14 @@ use tonic::{
 };
 use tower::Service;
 
+use super::limit::Account;
 use crate::config;
 
 /// Bytes of answers that have not left.
 #[derive(Debug, Default)]
 struct Table {
     total: usize,
-    callers: BTreeMap<SpkiPin, usize>,
+    callers: BTreeMap<Account, usize>,
 }
 
 /// The count, and its bounds.
@@ -59,20 +60,20 @@ impl Unread {
     ///
     /// # Errors
     /// `LIMIT` if that is too much. There is always room for one answer, whatever others leave unread.
-    fn check(&self, table: &Table, caller: &SpkiPin, bytes: usize) -> Result<usize, Failure> {
+    fn check(&self, table: &Table, caller: &Account, bytes: usize) -> Result<usize, Failure> {
         let own = table.callers.get(caller).copied().unwrap_or_default();
         let after = own.saturating_add(bytes);
         let total = table.total.saturating_add(bytes);
-        if after <= ANSWER || (after <= self.most && total <= self.most_total) {
+        if own == 0 || after <= ANSWER || (after <= self.most && total <= self.most_total) {
             return Ok(after);
         }
-        let message = format!("{own} bytes of answers wait for this certificate to read them");
+        let message = format!("{own} bytes of answers wait for this caller to read them");
         Err(Failure::new(FailureCode::Limit, message)
             .hint("read the answers you have asked for, then ask again"))
     }
 
     /// Counts bytes until they are dropped.
-    fn hold(self: &Arc<Self>, caller: SpkiPin, bytes: Bytes) -> Result<Bytes, Failure> {
+    pub(crate) fn hold(self: &Arc<Self>, caller: Account, bytes: Bytes) -> Result<Bytes, Failure> {
         let mut table = self.table();
         let after = self.check(&table, &caller, bytes.len())?;
         table.total = table.total.saturating_add(bytes.len());
@@ -85,7 +86,7 @@ impl Unread {
         }))
     }
 
-    fn release(&self, caller: &SpkiPin, bytes: usize) {
+    fn release(&self, caller: &Account, bytes: usize) {
         let mut table = self.table();
         table.total = table.total.saturating_sub(bytes);
         if let Some(own) = table.callers.get_mut(caller) {
@@ -100,7 +101,7 @@ impl Unread {
 /// Bytes that are counted as long as they are here.
 struct Held {
     unread: Arc<Unread>,
-    caller: SpkiPin,
+    caller: Account,
     bytes: Bytes,
 }
 
@@ -147,7 +148,7 @@ where
         let peer = request.extensions().get::<Peer>();
         // What waits for a node is bounded by its link.
         let peer = peer.filter(|peer| peer.role.kind() != RoleKind::Node);
-        let Some(caller) = peer.map(|peer| peer.pin) else {
+        let Some(caller) = peer.map(|peer| Account::Certificate(peer.pin)) else {
             return self.services.call(request).boxed();
         };
         // Whoever is full already is not worth the work.
@@ -172,7 +173,7 @@ where
 /// The body of an answer: what there is no room for is refused in its place.
 struct Answer {
     body: Body,
-    caller: SpkiPin,
+    caller: Account,
     unread: Arc<Unread>,
     refused: bool,
 }
@@ -234,7 +235,7 @@ mod tests {
 
     #[test]
     fn answers_count_until_their_last_part_is_gone() {
-        let (unread, caller) = (unread(), SpkiPin::from_bytes([1; 32]));
+        let (unread, caller) = (unread(), Account::Name([1; 32]));
         let mut held: Vec<Bytes> = (0..4)
             .map(|_| unread.hold(caller, answer()).unwrap())
             .collect();
@@ -255,7 +256,7 @@ mod tests {
     #[test]
     fn nobody_is_kept_from_one_answer_by_what_others_leave() {
         let unread = unread();
-        let callers = [1, 2, 3].map(|byte| SpkiPin::from_bytes([byte; 32]));
+        let callers = [1, 2, 3].map(|byte| Account::Name([byte; 32]));
         let most = (0..4).map(|_| unread.hold(callers[0], answer()).unwrap());
         let _most: Vec<Bytes> = most.collect();
         for caller in callers.into_iter().skip(1) {

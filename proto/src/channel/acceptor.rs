@@ -167,6 +167,15 @@ impl Stream for Incoming {
 pub struct Monitor(Arc<Shared>);
 
 impl Monitor {
+    /// What judges certificates at this moment.
+    pub(super) fn verifier(&self) -> Arc<dyn ClientCertVerifier> {
+        Arc::clone(&self.0.live.load().verifier)
+    }
+
+    pub(super) fn cluster(&self) -> &ClusterId {
+        &self.0.options.cluster
+    }
+
     /// Events from now on. A listener that falls far behind loses the oldest.
     #[must_use]
     pub fn events(&self) -> broadcast::Receiver<Event> {

@@ -23,7 +23,7 @@ use thiserror::Error;
 use x509_parser::{certificate::X509Certificate, prelude::FromDer};
 use zeroize::Zeroize;
 
-use self::{files::certificates, time::HostClock};
+pub(super) use self::{files::certificates, time::HostClock};
 pub use self::{
     files::{Contents, FileKind, Files, MAX_FILE},
     time::now,

@@ -139,7 +139,7 @@ fn check_mode(_: &std::fs::Metadata) -> Result<(), ConfigError> {
     Ok(())
 }
 
-pub(super) fn certificates(
+pub(crate) fn certificates(
     file: FileKind,
     pem: &[u8],
 ) -> Result<Vec<CertificateDer<'static>>, ConfigError> {

@@ -13,7 +13,7 @@ pub fn now() -> UnixTime {
 
 /// Tells rustls the same.
 #[derive(Debug)]
-pub(super) struct HostClock;
+pub(crate) struct HostClock;
 
 impl TimeProvider for HostClock {
     fn current_time(&self) -> Option<UnixTime> {

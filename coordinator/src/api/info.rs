@@ -1,0 +1,113 @@
+//! What callers are told of wallets, nodes and the cluster.
+
+use std::sync::Arc;
+
+use mpc_core::id::PartyIndex;
+use policy::{address, transaction::WalletKeys as _};
+use prost::bytes::Bytes;
+use proto::{
+    convert::wallet_keys::PackageKeys,
+    v1,
+    versions::{SOFTWARE, Versions},
+};
+
+use super::Api;
+use crate::{clock, links::Link};
+
+impl Api {
+    pub(super) fn cluster_info(&self) -> v1::ClusterInfo {
+        v1::ClusterInfo {
+            cluster_id: self.engine.cluster.cluster_id.to_string(),
+            threshold: u32::from(self.engine.cluster.threshold),
+            nodes: self
+                .engine
+                .links
+                .roster()
+                .by_index()
+                .map(|(index, _)| self.node_info(index))
+                .collect(),
+            clock_ms: clock::now_ms(),
+            freeze: Some(self.engine.freeze_state()),
+            policy: Some(self.engine.policy_state()),
+            software: SOFTWARE.to_owned(),
+            stopped: self.engine.stopped_sets(),
+            convicted: self.engine.convicts(),
+            suspended: self.engine.suspended(),
+            records: self.engine.records_summary(),
+            clock: self.clock_state(),
+        }
+    }
+
+    pub(super) fn wallet_info(&self, wallet: &policy::document::Wallet) -> v1::WalletInfo {
+        let mut info = v1::WalletInfo {
+            id: wallet.id.to_string(),
+            chain: wallet.chain.to_string(),
+            key_id: Bytes::copy_from_slice(&wallet.key_id),
+            ..Default::default()
+        };
+        if let Some(key) = self.engine.keys.get(&wallet.key_id) {
+            info.scheme.clone_from(&key.row.scheme);
+            info.public_key = Bytes::copy_from_slice(&key.public_key);
+            let keys = PackageKeys(&key.package);
+            info.address = keys
+                .public_key_at(&wallet.path)
+                .and_then(|own| address::at(wallet.chain, keys.scheme()?, &own).ok())
+                .map(|address| address.to_string())
+                .unwrap_or_default();
+            info.path.clone_from(&wallet.path);
+            info.public_package = key.package.encode().into();
+            info.ready = !key.ended
+                && self.engine.active_on(&key).len()
+                    >= usize::from(key.package.params().threshold());
+        }
+        info
+    }
+
+    /// What a node does not know, because nobody has told it or because its build is older, and last the next step.
+    fn behind(&self, index: u16) -> Vec<String> {
+        let links = &self.engine.links;
+        let status = links.get(index).and_then(|link| link.status());
+        let mut behind = status.map_or_else(Vec::new, |status| self.engine.behind(&status));
+        if let Some((what, next)) = links.behind(index) {
+            if behind.is_empty() {
+                behind.push(next);
+            }
+            behind.insert(0, what);
+        }
+        behind
+    }
+
+    /// What is wrong with the coordinator's own clock.
+    fn clock_state(&self) -> Option<v1::ClockState> {
+        let links = self.engine.links.all();
+        let has_clock = |link: &&Arc<Link>| link.status().is_some_and(|it| it.clock_ms > 0);
+        let offsets = links.iter().filter(has_clock).map(|link| link.offset_ms());
+        clock::state(offsets.collect())
+    }
+
+    pub(super) fn node_info(&self, index: PartyIndex) -> v1::NodeInfo {
+        let node = self.engine.links.roster().node_id(index);
+        let link = self.engine.links.get(index.get());
+        let versions = self.engine.links.versions(index.get());
+        v1::NodeInfo {
+            index: u32::from(index.get()),
+            node_id: node
+                .map(|node| Bytes::copy_from_slice(node.as_bytes()))
+                .unwrap_or_default(),
+            connected: link.is_some(),
+            status: link.as_ref().and_then(|link| link.status()).map(|status| {
+                let mut status = v1::NodeStatus::clone(&status);
+                for key in &mut status.keys {
+                    key.certificate_part.clear();
+                }
+                status
+            }),
+            rtt_us: link.as_ref().map_or(0, |link| link.rtt_us()),
+            clock_offset_ms: link.as_ref().map_or(0, |link| link.offset_ms()),
+            drained: self.engine.is_drained(index.get()),
+            lowest_version: versions.map_or(0, Versions::lowest),
+            highest_version: versions.map_or(0, Versions::highest),
+            behind: self.behind(index.get()),
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Who calls the API: the signer of the token if there is one, otherwise the holder of the connection's certificate.
+
+use std::sync::{Arc, PoisonError, atomic::Ordering};
+
+use axum::{
+    extract::Request,
+    http::{HeaderValue, StatusCode, header},
+};
+use policy::token::{Call, SCHEME, Token, TokenError};
+use proto::v1::FailureCode;
+
+use super::{Problem, Site, listener::Connection};
+use crate::{api::Caller, clock};
+
+/// A caller whose body has not been read yet.
+pub(super) struct Authenticated {
+    pub(super) caller: Caller,
+    token: Option<Token>,
+}
+
+impl Authenticated {
+    pub(super) fn check_body(&self, body: &[u8]) -> Result<(), Problem> {
+        if self.token.as_ref().is_none_or(|token| token.covers(body)) {
+            return Ok(());
+        }
+        Err(refuse("the token was made for another body")
+            .hint("hash exactly the bytes that are sent"))
+    }
+}
+
+pub(super) fn authenticate(site: &Site, request: &Request) -> Result<Authenticated, Problem> {
+    let connection = request
+        .extensions()
+        .get::<Arc<Connection>>()
+        .ok_or_else(nobody)?;
+    let found = match request.headers().get(header::AUTHORIZATION) {
+        Some(value) => by_token(site, request, value),
+        // A browser shows its certificate whichever page makes it call.
+        None if request.headers().contains_key(header::ORIGIN) => Err(nobody()),
+        None => by_certificate(connection),
+    };
+    connection
+        .is_authenticated
+        .store(found.is_ok(), Ordering::Relaxed);
+    found
+}
+
+fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authenticated, Problem> {
+    let parts = value.to_str().ok().and_then(|text| text.split_once(' '));
+    let (_, text) = parts
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME))
+        .ok_or_else(nobody)?;
+    let token: Token = text.trim_start().parse().map_err(bad_token)?;
+    let call = Call {
+        cluster_id: site.engine.cluster.cluster_id.as_str(),
+        method: request.method().as_str(),
+        target: request
+            .uri()
+            .path_and_query()
+            .map_or("", |target| target.as_str()),
+    };
+    let policy = site
+        .engine
+        .policy()
+        .map_err(|failure| refuse(failure.message).hint(failure.hint))?;
+    let keys = policy.document().initiator_keys(token.name());
+    token
+        .verify(&call, &keys, clock::now_ms())
+        .map_err(bad_token)?;
+    let mut operators = site
+        .engine
+        .config
+        .http
+        .iter()
+        .flat_map(|http| &http.operators);
+    let mut caller = Caller::named(token.name());
+    if operators.any(|name| name == token.name()) {
+        caller = caller.as_operator();
+    }
+    Ok(Authenticated {
+        caller,
+        token: Some(token),
+    })
+}
+
+fn by_certificate(connection: &Connection) -> Result<Authenticated, Problem> {
+    let presented = connection.certificate.get().ok_or_else(nobody)?;
+    let mut presented = presented.lock().unwrap_or_else(PoisonError::into_inner);
+    let leaf = presented.admitted().map_err(|why| {
+        let problem = refuse(format!("the certificate is no longer admitted: {why:?}"));
+        problem
+            .field("certificate")
+            .hint("ask the cluster's operator, then connect again")
+    })?;
+    Ok(Authenticated {
+        caller: Caller::certified(leaf.role, leaf.pin),
+        token: None,
+    })
+}
+
+fn refuse(detail: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::UNAUTHORIZED, FailureCode::NotAuthorised, detail)
+        .field("Authorization")
+}
+
+fn nobody() -> Problem {
+    refuse("the call does not say who makes it").hint(
+        "send `Authorization: Quorate <token>`; outside browsers a client certificate does too",
+    )
+}
+
+fn bad_token(error: TokenError) -> Problem {
+    refuse(error.to_string()).hint(match error {
+        TokenError::Time { .. } => "sign a fresh token that lives for a minute, and check the clock",
+        TokenError::Signature => "check cluster, method and target, and that the active policy has this Ed25519 key, not suspended",
+        _ => "sign a token of that form",
+    })
+}

@@ -1,0 +1,307 @@
+//! What holds for every call, before and after its handler: host, origin, rate, time, and the headers of answers.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use axum::{
+    Router,
+    extract::Request,
+    http::{HeaderMap, HeaderValue, Method, StatusCode, header, uri::Authority},
+    response::{IntoResponse as _, Response},
+};
+use proto::v1::{Failure, FailureCode};
+use tokio::time::{sleep, timeout};
+use tower::ServiceExt as _;
+
+use super::{Problem, Remote, Site, input::BodyTimeout, listener::Connection, pages, route};
+use crate::{
+    config::{Http, HttpTls, is_this_machine},
+    intake::{limit::CallLimit, unread::Unread},
+};
+
+/// Bytes of a target, and of all headers, at most.
+const HEAD_BYTES: usize = 16 << 10;
+
+/// Calls without a certificate or a good token for one address: per second, and at once.
+const ANONYMOUS: (u32, u32) = (50, 200);
+
+/// How long the refusal of a bad token waits when there have been too many.
+const PENALTY: Duration = Duration::from_secs(1);
+
+/// Of every answer that does not have its own.
+const SECURITY_HEADERS: [(&str, &str); 7] = [
+    ("cache-control", "no-store"),
+    (
+        "content-security-policy",
+        "default-src 'none'; frame-ancestors 'none'",
+    ),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "same-origin"),
+    ("x-content-type-options", "nosniff"),
+    ("x-frame-options", "DENY"),
+];
+
+/// What a page of `cors_origins` may send. Never credentials: it signs tokens.
+const PREFLIGHT_HEADERS: [(&str, &str); 3] = [
+    (
+        "access-control-allow-headers",
+        "authorization, content-type",
+    ),
+    ("access-control-allow-methods", "GET, POST"),
+    ("access-control-max-age", "600"),
+];
+
+/// Stands before the API and the console.
+pub(super) struct Guard {
+    pub(super) site: Site,
+    pub(super) config: Http,
+    api: Router,
+    pages: Router,
+    anonymous: CallLimit<Remote>,
+}
+
+impl Guard {
+    pub(super) fn new(site: Site, config: Http, unread: &Arc<Unread>) -> Self {
+        Self {
+            api: route::router(site.clone(), unread),
+            pages: if config.console {
+                pages(&site)
+            } else {
+                Router::new()
+            },
+            anonymous: CallLimit::new(ANONYMOUS.0, ANONYMOUS.1),
+            site,
+            config,
+        }
+    }
+
+    pub(super) async fn answer(
+        self: Arc<Self>,
+        connection: Arc<Connection>,
+        request: Request,
+    ) -> Response {
+        let cors_origin = self.cors_origin(&request).cloned();
+        let mut answer = match self.pass(connection, request).await {
+            Ok(answer) => explained(answer),
+            Err(problem) => problem.into_response(),
+        };
+        let headers = answer.headers_mut();
+        let strict = self
+            .site
+            .origin
+            .is_https()
+            .then_some(("strict-transport-security", "max-age=31536000"));
+        for (name, value) in SECURITY_HEADERS.into_iter().chain(strict) {
+            headers
+                .entry(name)
+                .or_insert_with(|| HeaderValue::from_static(value));
+        }
+        if let Some(origin) = cors_origin {
+            headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+            headers.insert(
+                header::ACCESS_CONTROL_EXPOSE_HEADERS,
+                header::RETRY_AFTER.into(),
+            );
+            headers.append(header::VARY, header::ORIGIN.into());
+        }
+        answer
+    }
+
+    async fn pass(
+        &self,
+        connection: Arc<Connection>,
+        mut request: Request,
+    ) -> Result<Response, Problem> {
+        check_size(&request)?;
+        // Load balancers ask by address, and from wherever they are.
+        if request.uri().path() == route::HEALTH {
+            return self.run(&self.api, request).await;
+        }
+        let remote = self.remote(connection.address, request.headers())?;
+        self.check_host(request.headers())?;
+        let extensions = request.extensions_mut();
+        extensions.insert(remote);
+        extensions.insert(connection);
+        extensions.insert(BodyTimeout(self.config.client_timeout));
+        if !is_api(&request) {
+            self.anonymous.check(&remote)?;
+            return self.run(&self.pages, request).await;
+        }
+        if self.cors_origin(&request).is_none() {
+            self.check_own_origin(request.headers())?;
+        } else if request.method() == Method::OPTIONS {
+            return Ok((StatusCode::NO_CONTENT, PREFLIGHT_HEADERS).into_response());
+        }
+        if request.uri().path() == route::DESCRIPTION {
+            self.anonymous.check(&remote)?;
+        }
+        let answer = self.run(&self.api, request).await?;
+        // Counted afterwards, so that bad tokens do not lock out a good one from the same address.
+        if answer.status() == StatusCode::UNAUTHORIZED
+            && let Err(failure) = self.anonymous.check(&remote)
+        {
+            sleep(PENALTY).await;
+            return Err(failure.into());
+        }
+        Ok(answer)
+    }
+
+    async fn run(&self, router: &Router, request: Request) -> Result<Response, Problem> {
+        let patience = self.site.engine.config.limits.call_timeout;
+        let Ok(answer) = timeout(patience, router.clone().oneshot(request))
+            .await
+            .map_err(|_| {
+                Failure::new(
+                    FailureCode::TimedOut,
+                    "the call took too long, and may still take effect",
+                )
+                .hint("send the same bytes again")
+            })?;
+        Ok(answer)
+    }
+
+    /// Each proxy appends whom it has heard. What stands before the first address that is no proxy's is that caller's own claim.
+    fn remote(&self, mut address: IpAddr, headers: &HeaderMap) -> Result<Remote, Problem> {
+        let HttpTls::Proxy(proxies) = &self.config.tls else {
+            return Ok(Remote::of(address));
+        };
+        if !proxies.contains(address) {
+            let failure = Failure::new(
+                FailureCode::NotAuthorised,
+                format!("{address} is not in `http.proxies`"),
+            );
+            return Err(failure.hint("call through the proxy").into());
+        }
+        let lines = headers.get_all("x-forwarded-for").iter().rev();
+        let hops = lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b','));
+        for hop in hops.map_while(forwarded) {
+            address = hop;
+            if !proxies.contains(hop) {
+                break;
+            }
+        }
+        Ok(Remote::of(address))
+    }
+
+    /// Keeps out pages whose own name has been pointed at this address.
+    fn check_host(&self, headers: &HeaderMap) -> Result<(), Problem> {
+        let mut hosts = headers.get_all(header::HOST).iter();
+        let only = hosts.next().filter(|_| hosts.next().is_none());
+        let authority = only.and_then(|host| Authority::try_from(host.as_bytes()).ok());
+        let authority =
+            authority.ok_or_else(|| Problem::malformed("Host", "a call names exactly one host"))?;
+        let (host, origin) = (authority.host(), &self.site.origin);
+        if host.eq_ignore_ascii_case(origin.host()) || (!origin.is_https() && is_this_machine(host))
+        {
+            return Ok(());
+        }
+        let problem = Problem::new(
+            StatusCode::MISDIRECTED_REQUEST,
+            FailureCode::Malformed,
+            "this host is not served here",
+        );
+        Err(problem
+            .field("Host")
+            .hint("call the address in `http.origin`; a proxy passes the header on unchanged"))
+    }
+
+    fn check_own_origin(&self, headers: &HeaderMap) -> Result<(), Problem> {
+        if headers
+            .get(header::ORIGIN)
+            .is_none_or(|origin| origin == self.site.origin.as_str())
+        {
+            return Ok(());
+        }
+        let problem = Problem::new(
+            StatusCode::FORBIDDEN,
+            FailureCode::NotAuthorised,
+            "pages of this origin may not call the API",
+        );
+        Err(problem
+            .field("Origin")
+            .hint("the operator lists those that may in `http.cors_origins`"))
+    }
+
+    /// The origin of a call of the API, if it is one of `cors_origins`.
+    fn cors_origin<'r>(&self, request: &'r Request) -> Option<&'r HeaderValue> {
+        let origin = request.headers().get(header::ORIGIN)?;
+        let is_listed = self
+            .config
+            .cors_origins
+            .iter()
+            .any(|listed| origin == listed.as_str());
+        (is_listed && is_api(request)).then_some(origin)
+    }
+}
+
+fn is_api(request: &Request) -> bool {
+    request.uri().path().split('/').nth(1) == Some("v1")
+}
+
+/// An entry of `X-Forwarded-For`; some proxies add the port.
+fn forwarded(entry: &[u8]) -> Option<IpAddr> {
+    let text = str::from_utf8(entry).ok()?.trim();
+    text.parse()
+        .or_else(|_| text.parse().map(|both: SocketAddr| both.ip()))
+        .ok()
+}
+
+fn check_size(request: &Request) -> Result<(), Problem> {
+    let target = request
+        .uri()
+        .path_and_query()
+        .map_or(0, |target| target.as_str().len());
+    let headers = request
+        .headers()
+        .iter()
+        .flat_map(|(name, value)| [name.as_str().len(), value.len()]);
+    for (field, size, status) in [
+        ("target", target, StatusCode::URI_TOO_LONG),
+        (
+            "headers",
+            headers.sum(),
+            StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
+        ),
+    ] {
+        if size > HEAD_BYTES {
+            let problem = Problem::new(
+                status,
+                FailureCode::Malformed,
+                format!("{size} bytes of {field}"),
+            );
+            return Err(problem
+                .field(field)
+                .hint(format!("send at most {HEAD_BYTES}")));
+        }
+    }
+    Ok(())
+}
+
+/// Gives the bare refusals of a router their problem document.
+fn explained(answer: Response) -> Response {
+    let (code, detail, hint) = match answer.status() {
+        _ if answer.headers().contains_key(header::CONTENT_TYPE) => return answer,
+        StatusCode::NOT_FOUND => (
+            FailureCode::Unknown,
+            "nothing is at this path",
+            "/v1/openapi.json lists the calls",
+        ),
+        StatusCode::METHOD_NOT_ALLOWED => (
+            FailureCode::Malformed,
+            "this path does not take this method",
+            "use one of the header `Allow`",
+        ),
+        _ => return answer,
+    };
+    let mut problem = Problem::new(answer.status(), code, detail)
+        .hint(hint)
+        .into_response();
+    if let Some(allowed) = answer.headers().get(header::ALLOW) {
+        problem.headers_mut().insert(header::ALLOW, allowed.clone());
+    }
+    problem
+}

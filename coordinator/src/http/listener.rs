@@ -1,0 +1,252 @@
+//! Connections: TLS, how many, how slow, and their end.
+//!
+//! HTTP/1.1 only: a connection has one call at a time, so the bound on connections bounds calls and bodies too.
+
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    io,
+    net::IpAddr,
+    pin::{Pin, pin},
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use axum::body::Body;
+use futures_util::FutureExt as _;
+use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use proto::channel::{
+    acceptor::Monitor,
+    web::{Presented, WebAcceptor},
+};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    task::{AbortHandle, JoinSet, spawn_blocking},
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Remote, Site,
+    guard::Guard,
+    stream::{TimedStream, Transport},
+};
+use crate::{
+    Config, RunError,
+    api::Api,
+    config::{Http, HttpTls},
+    intake::unread::Unread,
+};
+
+/// The pause after the system has refused to accept, for want of file descriptors for instance.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// How often the certificate is read again.
+const RELOAD: Duration = Duration::from_secs(1);
+
+/// How long a last answer may take to reach its reader.
+const LINGER: Duration = Duration::from_secs(2);
+
+/// Bytes that are buffered for a connection. Headers beyond them are refused unread.
+const BUFFER: usize = 64 << 10;
+
+/// What is known of the other end; an extension of every request.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) address: IpAddr,
+    pub(super) certificate: OnceLock<Mutex<Presented>>,
+    /// Its last call of the API was by somebody known.
+    pub(super) is_authenticated: AtomicBool,
+}
+
+/// The port, before it is served.
+#[derive(Debug)]
+pub(crate) struct Listener {
+    socket: TcpListener,
+    tls: Option<Arc<WebAcceptor>>,
+    config: Http,
+}
+
+impl Listener {
+    /// `None` if none is configured. `members` judges client certificates.
+    ///
+    /// # Errors
+    /// The address or the files cannot be used.
+    pub(crate) async fn bind(config: &Config, members: Monitor) -> Result<Option<Self>, RunError> {
+        let Some(http) = &config.http else {
+            return Ok(None);
+        };
+        let asks = matches!(
+            http.tls,
+            HttpTls::Files {
+                client_certificates: true,
+                ..
+            }
+        );
+        let tls = config
+            .http_files()
+            .map(|files| WebAcceptor::load(files, asks.then_some(members)));
+        let tls = tls
+            .transpose()
+            .map_err(|error| RunError::Tls(format!("http: {error}")))?;
+        let address = http.listen;
+        let socket = TcpListener::bind(address).await;
+        let socket = socket.map_err(|source| RunError::Listen { address, source })?;
+        tracing::info!(%address, origin = http.origin.as_str(), "listening for http");
+        Ok(Some(Self {
+            socket,
+            tls: tls.map(Arc::new),
+            config: http.clone(),
+        }))
+    }
+
+    /// Serves until `stopping`, then finishes the calls under way.
+    pub(crate) async fn serve(self, api: Api, unread: Arc<Unread>, stopping: CancellationToken) {
+        let Self {
+            socket,
+            tls,
+            config,
+        } = self;
+        let site = Site {
+            engine: Arc::clone(&api.engine),
+            api,
+            origin: config.origin.clone(),
+            stopping: stopping.clone(),
+        };
+        let guard = Arc::new(Guard::new(site, config, &unread));
+        let (mut tasks, mut open) = (JoinSet::new(), Open::default());
+        if let Some(tls) = &tls {
+            tasks.spawn(reload(Arc::clone(tls), stopping.clone()));
+        }
+        while let Some(accepted) = stopping.run_until_cancelled(socket.accept()).await {
+            while tasks.try_join_next().is_some() {}
+            let (tcp, address) = match accepted {
+                Ok((tcp, address)) => (tcp, address.ip()),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept an http connection; going on");
+                    sleep(ACCEPT_PAUSE).await;
+                    continue;
+                }
+            };
+            open.make_room(guard.config.connections);
+            let connection = Arc::new(Connection {
+                address,
+                certificate: OnceLock::new(),
+                is_authenticated: AtomicBool::new(false),
+            });
+            let served = converse(
+                tcp,
+                tls.clone(),
+                Arc::clone(&connection),
+                Arc::clone(&guard),
+            );
+            let task = tasks.spawn(async move {
+                if let Err(error) = served.await {
+                    tracing::debug!(%address, %error, "http connection ended");
+                }
+            });
+            open.0.push((connection, task));
+        }
+        drop(socket);
+        let finished = async { while tasks.join_next().await.is_some() {} };
+        if timeout(LINGER, finished).await.is_err() {
+            tracing::warn!("some http connections did not end in time");
+        }
+    }
+}
+
+/// Open connections, oldest first.
+#[derive(Default)]
+struct Open(Vec<(Arc<Connection>, AbortHandle)>);
+
+impl Open {
+    /// Closes the oldest connection of the address that has the most, a stranger's first. Refusing the newcomer instead would give
+    /// the port to whoever has filled it.
+    fn make_room(&mut self, most: usize) {
+        if self.0.len() >= most {
+            self.0.retain(|(_, task)| !task.is_finished());
+        }
+        if self.0.len() < most {
+            return;
+        }
+        let mut groups = BTreeMap::new();
+        for (position, (connection, _)) in self.0.iter().enumerate() {
+            let is_stranger = !connection.is_authenticated.load(Ordering::Relaxed);
+            let group = groups.entry((is_stranger, Remote::of(connection.address)));
+            let (count, _oldest) = group.or_insert((0_usize, position));
+            *count = count.saturating_add(1);
+        }
+        let crowded = groups
+            .into_iter()
+            .max_by_key(|((is_stranger, _), (count, oldest))| {
+                (*is_stranger, *count, core::cmp::Reverse(*oldest))
+            });
+        if let Some((_, (_, oldest))) = crowded {
+            self.0.remove(oldest).1.abort();
+        }
+    }
+}
+
+async fn converse(
+    tcp: TcpStream,
+    tls: Option<Arc<WebAcceptor>>,
+    connection: Arc<Connection>,
+    guard: Arc<Guard>,
+) -> io::Result<()> {
+    let (patience, stopping) = (guard.config.client_timeout, &guard.site.stopping);
+    tcp.set_nodelay(true)?;
+    let transport: Pin<Box<dyn Transport>> = match tls {
+        None => Box::pin(tcp),
+        Some(tls) => {
+            let (stream, presented) = timeout(patience, tls.accept(tcp)).await??;
+            if let Some(presented) = presented {
+                connection.certificate.get_or_init(|| Mutex::new(presented));
+            }
+            Box::pin(stream)
+        }
+    };
+    let mut stream = TimedStream::new(transport, patience);
+    {
+        let guard = Arc::clone(&guard);
+        let service = service_fn(move |request: Request<Incoming>| {
+            let answer = Arc::clone(&guard).answer(Arc::clone(&connection), request.map(Body::new));
+            answer.map(Ok::<_, Infallible>).boxed()
+        });
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new())
+            .header_read_timeout(patience)
+            .max_buf_size(BUFFER);
+        let mut served = pin!(http.serve_connection(TokioIo::new(&mut stream), service));
+        let Some(ended) = stopping.run_until_cancelled(served.as_mut()).await else {
+            served.as_mut().graceful_shutdown();
+            return served.await.map_err(io::Error::other);
+        };
+        ended.map_err(io::Error::other)?;
+    }
+    // Closing on a body that was refused unread resets the connection, and its sender would never see why (RFC 9112, section 9.6).
+    timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await??;
+    Ok(())
+}
+
+/// Takes a renewed certificate into use. Bad files are reported once and tried again, since a key may arrive after its certificate.
+async fn reload(tls: Arc<WebAcceptor>, stopping: CancellationToken) {
+    let mut reported = None;
+    while timeout(RELOAD, stopping.cancelled()).await.is_err() {
+        let tls = Arc::clone(&tls);
+        let Ok(outcome) = spawn_blocking(move || tls.reload()).await else {
+            return;
+        };
+        match &outcome {
+            Ok(true) => tracing::info!("new tls files are in use for http"),
+            Err(error) if reported.as_ref() != Some(error) => {
+                tracing::warn!(%error, "the earlier tls files stay in use for http");
+            }
+            _ => {}
+        }
+        reported = outcome.err();
+    }
+}

@@ -1,0 +1,311 @@
+//! One operation of the API. Its handler and its description are made of the same value, so they cannot drift apart.
+
+use std::{borrow::Cow, fmt::Display, sync::Arc, time::Duration};
+
+use axum::{
+    Router,
+    extract::{FromRequestParts as _, RawPathParams, Request},
+    http::header,
+    response::{IntoResponse as _, Response},
+    routing::{MethodFilter, on},
+};
+use futures_util::{FutureExt as _, future::BoxFuture};
+use proto::{
+    limits,
+    v1::{Failure, FailureCode},
+};
+use serde::{Serialize, de::DeserializeOwned};
+use utoipa::{
+    ToSchema,
+    openapi::{RefOr, schema::Schema},
+};
+
+use super::{
+    Problem, Site,
+    auth::authenticate,
+    input::{self, JSON, Query},
+    openapi, v1,
+};
+use crate::{api::Calls, intake::unread::Unread};
+
+pub(super) const HEALTH: &str = "/v1/health";
+pub(super) const DESCRIPTION: &str = "/v1/openapi.json";
+
+/// What gRPC takes, as hexadecimal digits.
+const BODY_BYTES: usize = 2 * limits::REQUEST;
+
+/// The largest number that JavaScript holds exactly.
+pub(super) const MAX_NUMBER: u64 = (1 << 53) - 1;
+
+pub(super) type Schemas = Vec<(String, RefOr<Schema>)>;
+
+/// Adds the schema of a type and of its parts, and gives its name.
+pub(super) type Shape = fn(&mut Schemas) -> Cow<'static, str>;
+
+pub(super) fn shape<T: ToSchema>(all: &mut Schemas) -> Cow<'static, str> {
+    all.push((T::name().into_owned(), T::schema()));
+    T::schemas(all);
+    T::name()
+}
+
+/// A parameter of the query, or of the path if that names it.
+pub(super) struct Parameter {
+    pub(super) name: &'static str,
+    pub(super) about: &'static str,
+    pub(super) form: Form,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Form {
+    /// From, and up to.
+    Number(u64, u64),
+    Pattern(&'static str),
+    Shape(Shape),
+}
+
+type Answer = Result<Vec<u8>, Problem>;
+type Handler = dyn Fn(Call, Vec<u8>) -> BoxFuture<'static, Answer> + Send + Sync;
+
+/// Who is answered, and by what.
+pub(super) enum Access {
+    Anybody(fn(&Site) -> Answer),
+    Admitted {
+        operators_only: bool,
+        handler: Box<Handler>,
+    },
+}
+
+pub(super) struct Route {
+    pub(super) method: MethodFilter,
+    pub(super) path: &'static str,
+    pub(super) id: &'static str,
+    pub(super) summary: &'static str,
+    pub(super) parameters: &'static [Parameter],
+    pub(super) body: Option<Shape>,
+    /// Any object, if there is none.
+    pub(super) answer: Option<Shape>,
+    pub(super) access: Access,
+}
+
+impl Route {
+    fn new(path: &'static str, access: Access) -> Self {
+        Self {
+            method: MethodFilter::GET,
+            path,
+            id: "",
+            summary: "",
+            parameters: &[],
+            body: None,
+            answer: None,
+            access,
+        }
+    }
+
+    fn admitted(path: &'static str, answer: Shape, handler: Box<Handler>) -> Self {
+        let access = Access::Admitted {
+            operators_only: false,
+            handler,
+        };
+        Self {
+            answer: Some(answer),
+            ..Self::new(path, access)
+        }
+    }
+
+    pub(super) fn get<A, F>(path: &'static str, handler: fn(Call) -> F) -> Self
+    where
+        A: Serialize + ToSchema,
+        F: Future<Output = Result<A, Problem>> + Send + 'static,
+    {
+        let handler = move |call, _| async move { encode(&handler(call).await?) }.boxed();
+        Self::admitted(path, shape::<A>, Box::new(handler))
+    }
+
+    pub(super) fn post<B, A, F>(path: &'static str, handler: fn(Call, B) -> F) -> Self
+    where
+        B: DeserializeOwned + ToSchema + Send + 'static,
+        A: Serialize + ToSchema,
+        F: Future<Output = Result<A, Problem>> + Send + 'static,
+    {
+        let handler = move |call, bytes: Vec<u8>| {
+            let body = input::parse(&bytes);
+            async move { encode(&handler(call, body?).await?) }.boxed()
+        };
+        Self {
+            method: MethodFilter::POST,
+            body: Some(shape::<B>),
+            ..Self::admitted(path, shape::<A>, Box::new(handler))
+        }
+    }
+
+    pub(super) fn named(self, id: &'static str, summary: &'static str) -> Self {
+        Self {
+            id,
+            summary,
+            ..self
+        }
+    }
+
+    pub(super) fn with(self, parameters: &'static [Parameter]) -> Self {
+        Self { parameters, ..self }
+    }
+
+    /// Says so in the description, and refuses others before their body is read. The handler needs [`Calls::operator`] anyway.
+    pub(super) fn for_operators(mut self) -> Self {
+        if let Access::Admitted { operators_only, .. } = &mut self.access {
+            *operators_only = true;
+        }
+        self
+    }
+
+    pub(super) fn is_in_path(&self, parameter: &Parameter) -> bool {
+        self.path.split(['{', '}']).nth(1) == Some(parameter.name)
+    }
+
+    /// The parameters that a call gives; any other is refused.
+    async fn arguments(&self, request: Request) -> Result<(Arguments, Request), Problem> {
+        let (mut head, body) = request.into_parts();
+        let path = RawPathParams::from_request_parts(&mut head, &()).await;
+        let path = path.map_err(|_| Problem::malformed("target", "the path is not UTF-8"))?;
+        let mut query = Query::parse(head.uri.query())?;
+        let given = self.parameters.iter().filter_map(|parameter| {
+            let text = match path.iter().find(|(name, _)| *name == parameter.name) {
+                Some((_, text)) => text.to_owned(),
+                None => query.text(parameter.name)?,
+            };
+            Some((parameter.name, text))
+        });
+        let given = given.collect();
+        query.finish()?;
+        Ok((given, Request::from_parts(head, body)))
+    }
+
+    async fn answer(
+        &self,
+        site: Arc<Site>,
+        unread: &Arc<Unread>,
+        request: Request,
+    ) -> Result<Response, Problem> {
+        let bytes = match &self.access {
+            Access::Anybody(handler) => {
+                self.arguments(request).await?;
+                handler(&site)?.into()
+            }
+            Access::Admitted {
+                operators_only,
+                handler,
+            } => {
+                let who = authenticate(&site, &request)?;
+                let calls = site.api.admit(&who.caller)?;
+                if *operators_only {
+                    calls.operator()?;
+                }
+                let (arguments, request) = self.arguments(request).await?;
+                if self.body.is_some() {
+                    input::check_json(request.headers())?;
+                }
+                let body = input::body(request, self.body.map_or(0, |_| BODY_BYTES)).await?;
+                who.check_body(&body)?;
+                let answer = handler(
+                    Call {
+                        calls,
+                        site,
+                        arguments,
+                    },
+                    body,
+                )
+                .await?;
+                unread.hold(who.caller.account, answer.into())?
+            }
+        };
+        Ok(([(header::CONTENT_TYPE, JSON)], bytes).into_response())
+    }
+}
+
+type Arguments = Vec<(&'static str, String)>;
+
+/// An admitted call.
+pub(super) struct Call {
+    pub(super) calls: Calls,
+    site: Arc<Site>,
+    arguments: Arguments,
+}
+
+impl Call {
+    pub(super) fn text(&self, parameter: &Parameter) -> Option<&str> {
+        let given = self
+            .arguments
+            .iter()
+            .find(|(name, _)| *name == parameter.name);
+        given.map(|(_, text)| text.as_str())
+    }
+
+    pub(super) fn parsed<T, E: Display>(
+        &self,
+        parameter: &Parameter,
+        parse: fn(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, Problem> {
+        let parsed = self.text(parameter).map(parse).transpose();
+        parsed.map_err(|error| Problem::malformed(parameter.name, error.to_string()))
+    }
+
+    /// A number within the bounds of its parameter.
+    pub(super) fn number<T: TryFrom<u64>>(
+        &self,
+        parameter: &Parameter,
+    ) -> Result<Option<T>, Problem> {
+        let (Some(text), Form::Number(least, most)) = (self.text(parameter), parameter.form) else {
+            return Ok(None);
+        };
+        Ok(input::number(parameter.name, text, least..=most)?
+            .try_into()
+            .ok())
+    }
+
+    /// Ends when a long poll has to answer: after its time, before that of the call is over, or at shutdown.
+    pub(super) async fn patience(&self, wait_ms: u64) {
+        let longest = self.site.engine.config.limits.call_timeout.mul_f32(0.9);
+        let time = Duration::from_millis(wait_ms).min(longest);
+        let _either = tokio::time::timeout(time, self.site.stopping.cancelled()).await;
+    }
+}
+
+fn encode(answer: &impl Serialize) -> Answer {
+    serde_json::to_vec(answer)
+        .map_err(|error| Failure::new(FailureCode::Internal, error.to_string()).into())
+}
+
+fn health(site: &Site) -> Answer {
+    // The reason is nothing for strangers.
+    site.engine.takes_requests().map_err(|_| {
+        Failure::new(
+            FailureCode::Unavailable,
+            "this coordinator takes no requests now",
+        )
+        .hint("see `quorate cluster status`")
+    })?;
+    Ok(b"{}".to_vec())
+}
+
+/// Every operation.
+pub(super) fn all() -> Vec<Route> {
+    let mut routes = v1::routes();
+    routes.extend([
+        Route::new(HEALTH, Access::Anybody(health))
+            .named("getHealth", "Whether this coordinator takes requests"),
+        Route::new(DESCRIPTION, Access::Anybody(|_| Ok(openapi::text().into())))
+            .named("getOpenApi", "This document"),
+    ]);
+    routes
+}
+
+pub(super) fn router(site: Site, unread: &Arc<Unread>) -> Router {
+    let site = Arc::new(site);
+    all().into_iter().fold(Router::new(), |router, route| {
+        let (path, method) = (route.path, route.method);
+        let (route, site, unread) = (Arc::new(route), Arc::clone(&site), Arc::clone(unread));
+        let handler =
+            move |request: Request| async move { route.answer(site, &unread, request).await };
+        router.route(path, on(method, handler))
+    })
+}

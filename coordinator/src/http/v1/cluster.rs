@@ -1,0 +1,255 @@
+//! The cluster and its nodes, and the orders that stop and resume signing.
+
+use proto::v1 as wire;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{
+    CURSOR, Call, Form, Hex, LIMIT, Parameter, Problem, Route, SignedStatements, each,
+    policies::PolicyState, present,
+};
+
+const INDEX: Parameter = Parameter {
+    name: "index",
+    about: "The node's number in the cluster file.",
+    form: Form::Number(1, u16::MAX as u64),
+};
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/cluster", cluster).named("getCluster", "Read the state of the cluster"),
+        Route::get("/v1/nodes", nodes)
+            .named("listNodes", "List the nodes")
+            .with(&[LIMIT, CURSOR]),
+        Route::post("/v1/nodes/{index}/drain", drain)
+            .named("drainNode", "Stop or resume choosing a node")
+            .with(&[INDEX])
+            .for_operators(),
+        Route::post("/v1/freeze", freeze).named("freeze", "Stop all signing; one person is enough"),
+        Route::post("/v1/unfreeze", unfreeze).named(
+            "unfreeze",
+            "Resume signing, with the statements of a quorum",
+        ),
+        Route::post("/v1/suspend", suspend)
+            .named("suspend", "Suspend a credential; one person is enough"),
+    ]
+}
+
+/// The cluster as its coordinator sees it.
+#[derive(Serialize, ToSchema)]
+struct Cluster {
+    cluster_id: String,
+    threshold: u32,
+    software: String,
+    clock_ms: u64,
+    /// What is wrong with the coordinator's clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    clock_fault: Option<String>,
+    freeze: FreezeState,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    policy: Option<PolicyState>,
+    suspended: Vec<Suspension>,
+    /// Numbers of the nodes that evidence stands against.
+    convicted: Vec<u32>,
+    /// Sets of nodes whose signatures did not verify; they are not asked together.
+    stopped: Vec<Vec<u32>>,
+}
+
+/// Whether signing is stopped.
+#[derive(Serialize, ToSchema)]
+struct FreezeState {
+    frozen: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    since_ms: Option<u64>,
+    /// When an unfreeze that has been signed takes effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lifts_ms: Option<u64>,
+    /// The freezes that an unfreeze has to name.
+    standing: Vec<Freeze>,
+}
+
+/// One person's order to stop.
+#[derive(Serialize, ToSchema)]
+struct Freeze {
+    record: Hex,
+    by: String,
+    since_ms: u64,
+}
+
+impl From<wire::FreezeState> for FreezeState {
+    fn from(wire: wire::FreezeState) -> Self {
+        let standing = wire.standing.into_iter().map(|one| Freeze {
+            record: Hex(one.record),
+            by: one.by,
+            since_ms: one.since_ms,
+        });
+        Self {
+            frozen: wire.frozen,
+            since_ms: present(wire.since_ms),
+            lifts_ms: present(wire.lifts_ms),
+            standing: standing.collect(),
+        }
+    }
+}
+
+/// A credential that does not count until a policy reinstates it.
+#[derive(Serialize, ToSchema)]
+struct Suspension {
+    record: Hex,
+    person: String,
+    credential: String,
+    by: String,
+    since_ms: u64,
+}
+
+impl From<wire::Suspended> for Suspension {
+    fn from(wire: wire::Suspended) -> Self {
+        Self {
+            record: Hex(wire.record),
+            person: wire.person,
+            credential: wire.credential,
+            by: wire.by,
+            since_ms: wire.since_ms,
+        }
+    }
+}
+
+/// All credentials that are suspended.
+#[derive(Serialize, ToSchema)]
+struct Suspensions {
+    suspended: Vec<Suspension>,
+}
+
+/// A signer node.
+#[derive(Serialize, ToSchema)]
+struct Node {
+    index: u32,
+    node_id: Hex,
+    connected: bool,
+    /// An operator has taken it out of the choice of signers.
+    drained: bool,
+    /// What it does not know yet, and last the next step.
+    behind: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<NodeStatus>,
+}
+
+/// What is known of a connected node.
+#[derive(Serialize, ToSchema)]
+struct NodeStatus {
+    software: String,
+    /// A round trip, in microseconds.
+    rtt_us: u64,
+    clock_offset_ms: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    clock_fault: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    policy: Option<PolicyState>,
+    frozen: bool,
+    /// It came back from a backup and waits for its peers.
+    catching_up: bool,
+    /// Until its certificate expires.
+    certificate_days: i64,
+    /// On the disk of its store.
+    free_bytes: u64,
+}
+
+impl From<wire::NodeInfo> for Node {
+    fn from(wire: wire::NodeInfo) -> Self {
+        let status = wire.status.map(|status| NodeStatus {
+            software: status.software,
+            rtt_us: wire.rtt_us,
+            clock_offset_ms: wire.clock_offset_ms,
+            clock_fault: status.clock.and_then(|clock| present(clock.fault)),
+            policy: PolicyState::of(status.policy),
+            frozen: status.freeze.is_some_and(|freeze| freeze.frozen),
+            catching_up: !status.catching_up.is_empty(),
+            certificate_days: status.certificate_days,
+            free_bytes: status.free_bytes,
+        });
+        Self {
+            index: wire.index,
+            node_id: Hex(wire.node_id),
+            connected: wire.connected,
+            drained: wire.drained,
+            behind: wire.behind,
+            status,
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct NodePage {
+    items: Vec<Node>,
+    /// Left out on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
+}
+
+/// Whether a node is to be out of the choice of signers.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Drain {
+    drained: bool,
+}
+
+async fn cluster(call: Call) -> Result<Cluster, Problem> {
+    let wire = call.calls.cluster();
+    Ok(Cluster {
+        cluster_id: wire.cluster_id,
+        threshold: wire.threshold,
+        software: wire.software,
+        clock_ms: wire.clock_ms,
+        clock_fault: wire.clock.and_then(|clock| present(clock.fault)),
+        freeze: wire.freeze.unwrap_or_default().into(),
+        policy: PolicyState::of(wire.policy),
+        suspended: each(wire.suspended),
+        convicted: wire.convicted,
+        stopped: wire.stopped.into_iter().map(|set| set.signers).collect(),
+    })
+}
+
+async fn nodes(call: Call) -> Result<NodePage, Problem> {
+    let first = call.cursor(|bytes| bytes.try_into().ok().map(u32::from_be_bytes))?;
+    let mut nodes = call
+        .calls
+        .cluster()
+        .nodes
+        .into_iter()
+        .filter(|node| Some(node.index) >= first);
+    Ok(NodePage {
+        items: nodes
+            .by_ref()
+            .take(call.page_length()?)
+            .map(Node::from)
+            .collect(),
+        next_cursor: nodes
+            .next()
+            .map(|next| hex::encode(next.index.to_be_bytes())),
+    })
+}
+
+async fn drain(call: Call, body: Drain) -> Result<Node, Problem> {
+    let (calls, index) = (
+        call.calls.operator()?,
+        call.number(&INDEX)?.unwrap_or_default(),
+    );
+    Ok(calls.drain_node(index, body.drained).await?.into())
+}
+
+async fn freeze(call: Call, body: SignedStatements) -> Result<FreezeState, Problem> {
+    let state = call.calls.freeze(Hex::bytes(body.statements)).await;
+    Ok(state.map_err(Problem::about("statements"))?.into())
+}
+
+async fn unfreeze(call: Call, body: SignedStatements) -> Result<FreezeState, Problem> {
+    let state = call.calls.unfreeze(Hex::bytes(body.statements)).await;
+    Ok(state.map_err(Problem::about("statements"))?.into())
+}
+
+async fn suspend(call: Call, body: SignedStatements) -> Result<Suspensions, Problem> {
+    let all = call.calls.suspend(Hex::bytes(body.statements)).await;
+    Ok(Suspensions {
+        suspended: each(all.map_err(Problem::about("statements"))?),
+    })
+}

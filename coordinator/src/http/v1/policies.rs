@@ -1,0 +1,164 @@
+//! Policies: read, try, install.
+
+use policy::{governance::MAX_SIGNATURES, statement::SignedStatement};
+use proto::{convert::at_most, v1 as wire};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{Call, Failure, Form, Hex, Parameter, Problem, Route, each, present};
+use crate::http::route::MAX_NUMBER;
+
+const VERSION: Parameter = Parameter {
+    name: "version",
+    about: "Versions count from 1. The cluster names the one that waits.",
+    form: Form::Number(1, MAX_NUMBER),
+};
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/policies/active", read)
+            .named("getActivePolicy", "Read the policy in force"),
+        Route::get("/v1/policies/{version}", read)
+            .named("getPolicy", "Read a policy by its version")
+            .with(&[VERSION]),
+        Route::post("/v1/policies", install)
+            .named("installPolicy", "Install a signed policy")
+            .for_operators(),
+        Route::post("/v1/policies/explain", explain)
+            .named(
+                "explainPolicy",
+                "Say what installing would do, and keep nothing",
+            )
+            .for_operators(),
+    ]
+}
+
+/// A document and its governors' consents.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SignedPolicy {
+    /// The TOML text, exactly as it was signed; at most 1 MiB.
+    document: String,
+    /// Each an encoded statement with its signature.
+    #[schema(max_items = 64)]
+    signatures: Vec<Hex>,
+}
+
+impl SignedPolicy {
+    /// The statements are read here, so that what the engine finds malformed is the document.
+    fn checked(self) -> Result<wire::InstallPolicy, Problem> {
+        let signatures = Hex::bytes(self.signatures);
+        let counted = at_most("signatures", &signatures, MAX_SIGNATURES);
+        for (index, bytes) in counted
+            .map_err(|error| Problem::malformed("signatures", error.to_string()))?
+            .iter()
+            .enumerate()
+        {
+            SignedStatement::decode(bytes).map_err(|error| {
+                Problem::malformed(&format!("signatures[{index}]"), error.to_string())
+            })?;
+        }
+        Ok(wire::InstallPolicy {
+            document: self.document.into(),
+            signatures,
+        })
+    }
+}
+
+/// One version of the policy.
+#[derive(Serialize, ToSchema)]
+struct Policy {
+    version: u64,
+    /// The tagged hash of the document.
+    hash: Hex,
+    /// The TOML text, exactly as it was signed.
+    document: String,
+    signatures: Vec<Hex>,
+    effective_ms: u64,
+    active: bool,
+    /// Of one that is handed in: `tighten` or `loosen`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    change: Option<String>,
+    /// Of one that is handed in: why it is not in force at once.
+    waits: Vec<String>,
+    /// Of one that is installed: what each connected node has answered.
+    nodes: Vec<NodePolicy>,
+}
+
+impl From<wire::PolicyInfo> for Policy {
+    fn from(wire: wire::PolicyInfo) -> Self {
+        Self {
+            version: wire.version,
+            hash: Hex(wire.hash),
+            // Nothing is lost: what is not UTF-8 was never a policy.
+            document: String::from_utf8_lossy(&wire.document).into_owned(),
+            signatures: Hex::all(wire.signatures),
+            effective_ms: wire.effective_ms,
+            active: wire.active,
+            change: present(wire.change),
+            waits: wire.waits,
+            nodes: each(wire.nodes),
+        }
+    }
+}
+
+/// What a node made of a policy.
+#[derive(Serialize, ToSchema)]
+struct NodePolicy {
+    index: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    state: Option<PolicyState>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<Failure>,
+}
+
+impl From<wire::NodePolicy> for NodePolicy {
+    fn from(wire: wire::NodePolicy) -> Self {
+        Self {
+            index: wire.index,
+            state: PolicyState::of(wire.state),
+            failure: wire.failure.map(Failure::from),
+        }
+    }
+}
+
+/// Which policy somebody follows.
+#[derive(Serialize, ToSchema)]
+pub(super) struct PolicyState {
+    version: u64,
+    hash: Hex,
+    effective_ms: u64,
+    active: bool,
+    /// The version that waits for its time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pending_version: Option<u64>,
+}
+
+impl PolicyState {
+    /// `None` before the first policy.
+    pub(super) fn of(wire: Option<wire::PolicyState>) -> Option<Self> {
+        let wire = wire?;
+        Some(Self {
+            version: present(wire.version)?,
+            hash: Hex(wire.hash),
+            effective_ms: wire.effective_ms,
+            active: wire.active,
+            pending_version: present(wire.pending_version),
+        })
+    }
+}
+
+async fn read(call: Call) -> Result<Policy, Problem> {
+    let version = call.number(&VERSION)?.unwrap_or(0);
+    Ok(call.calls.policy(version)?.into())
+}
+
+async fn install(call: Call, body: SignedPolicy) -> Result<Policy, Problem> {
+    let info = call.calls.operator()?.install_policy(body.checked()?).await;
+    Ok(info.map_err(Problem::about("document"))?.into())
+}
+
+async fn explain(call: Call, body: SignedPolicy) -> Result<Policy, Problem> {
+    let info = call.calls.operator()?.propose_policy(&body.checked()?);
+    Ok(info.map_err(Problem::about("document"))?.into())
+}

@@ -1,0 +1,74 @@
+//! What each node reads in a request.
+
+use policy::reading;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::{Call, Hex, ID, Problem, Route};
+use crate::store::RequestId;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/requests/{id}/readings", read)
+            .named("getReadings", "Ask every node what it reads in a request")
+            .with(&[ID]),
+    ]
+}
+
+/// The nodes' readings. Only their signed texts prove anything; the rest is the coordinator's comparison.
+#[derive(Serialize, ToSchema)]
+struct Readings {
+    /// Such as "3 of 3 nodes read: ...".
+    summary: String,
+    /// In the names of the policy. The first sums up the whole request.
+    headlines: Vec<String>,
+    details: Vec<String>,
+    /// The lines that an approval carries.
+    to_sign: Vec<String>,
+    policy_hash: Hex,
+    /// False where a node reads something else.
+    allow_approval: bool,
+    nodes: Vec<NodeReading>,
+}
+
+/// What one node has said.
+#[derive(Serialize, ToSchema)]
+struct NodeReading {
+    node: u16,
+    /// `agrees`, `behind`, `differs`, `set_aside` or `silent`.
+    verdict: String,
+    /// What the node has signed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+    /// Verify it under the node's identity in your own cluster file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signature: Option<Hex>,
+}
+
+impl From<&reading::NodeReading> for NodeReading {
+    fn from(said: &reading::NodeReading) -> Self {
+        let signed = said.signed.as_ref();
+        Self {
+            node: said.node,
+            verdict: said.verdict.as_str().to_owned(),
+            text: signed.map(reading::SignedReading::text),
+            signature: signed.map(|signed| Hex::of(signed.signature())),
+        }
+    }
+}
+
+async fn read(call: Call) -> Result<Readings, Problem> {
+    let readings = call
+        .calls
+        .readings(RequestId::from_bytes(call.id()?))
+        .await?;
+    Ok(Readings {
+        summary: readings.summary(),
+        headlines: readings.lines().headlines().to_vec(),
+        details: readings.lines().details().to_vec(),
+        to_sign: readings.to_sign().to_vec(),
+        policy_hash: Hex::of(readings.policy().as_bytes()),
+        allow_approval: readings.allow_approval(),
+        nodes: readings.nodes().iter().map(NodeReading::from).collect(),
+    })
+}

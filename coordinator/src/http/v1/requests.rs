@@ -1,0 +1,268 @@
+//! Requests: submit, explain, follow, list, cancel, approve.
+
+use policy::{
+    codec::CodecError,
+    id::WalletId,
+    intent::{self, IntentError},
+    text::check_line,
+};
+use prost::bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{
+    CURSOR, ID, LIMIT, NAME, WAIT, each,
+    status::{Request, RequestState, revision},
+};
+use crate::{
+    api::LIST_BYTES,
+    http::{
+        Problem,
+        hexadecimal::{self, Hex},
+        input,
+        route::{Call, Form, MAX_NUMBER, Parameter, Route, shape},
+    },
+    state::State,
+    store::{
+        RequestId,
+        lists::{Place, Query},
+    },
+};
+
+const REVISION: Parameter = Parameter {
+    name: "revision",
+    about: "With `wait_ms`: answers as soon as the request's revision is another than this.",
+    form: Form::Pattern("^[0-9a-fA-F]{16}$"),
+};
+pub(super) const STATE: Parameter = Parameter {
+    name: "state",
+    about: "Only those in this state.",
+    form: Form::Shape(shape::<RequestState>),
+};
+pub(super) const WALLET: Parameter = Parameter {
+    name: "wallet",
+    about: "Only those of this wallet.",
+    form: NAME,
+};
+pub(super) const FROM: Parameter = Parameter {
+    name: "from_ms",
+    about: "Only those submitted then or later.",
+    form: Form::Number(0, MAX_NUMBER),
+};
+pub(super) const UNTIL: Parameter = Parameter {
+    name: "until_ms",
+    about: "Only those submitted before then.",
+    form: Form::Number(0, MAX_NUMBER),
+};
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/requests", submit).named(
+            "submitRequest",
+            "Submit a signed intent; the same again gives the same request",
+        ),
+        Route::post("/v1/requests/explain", explain).named(
+            "explainRequest",
+            "Say what would become of an intent, and keep nothing",
+        ),
+        Route::get("/v1/requests", list)
+            .named("listRequests", "List requests, newest first")
+            .with(&[STATE, WALLET, FROM, UNTIL, LIMIT, CURSOR]),
+        Route::get("/v1/requests/{id}", status)
+            .named("getRequest", "Read a request, or wait for it")
+            .with(&[ID, WAIT, REVISION]),
+        Route::post("/v1/requests/{id}/cancel", cancel)
+            .named("cancelRequest", "Take a request back, as its initiator")
+            .with(&[ID]),
+        Route::post("/v1/requests/{id}/approve", approve)
+            .named(
+                "approveRequest",
+                "Hand in an approval, a rejection or a late blockhash",
+            )
+            .with(&[ID]),
+    ]
+}
+
+/// An intent, signed by its initiator.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Submission {
+    #[serde(deserialize_with = "input::object")]
+    intent: Intent,
+    /// Ed25519, over the tagged hash of the intent's digest.
+    #[schema(pattern = "^[0-9a-fA-F]{128}$")]
+    signature: String,
+}
+
+/// What is asked for: one transaction or message of one wallet.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Intent {
+    #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
+    cluster_id: String,
+    /// The wallet's.
+    #[schema(pattern = "^[0-9a-fA-F]{64}$")]
+    key_id: String,
+    #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
+    wallet: String,
+    /// The wallet's, such as `ethereum:1`.
+    #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
+    chain: String,
+    /// The unsigned transaction; 1 byte to 1 MiB.
+    raw_tx: Hex,
+    /// The machine or person of the policy that signs this.
+    #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
+    initiator: String,
+    /// The initiator's own name for the payment. It never stands for two requests.
+    #[schema(min_length = 1, max_length = 128, pattern = "^[!-~]([ -~]*[!-~])?$")]
+    idempotency_key: String,
+    created_ms: u64,
+    /// After `created_ms`, by 30 days at most.
+    expires_ms: u64,
+    /// Why, for people: one line of at most 256 bytes, in NFC, without invisible characters.
+    #[serde(default)]
+    #[schema(max_length = 256)]
+    note: String,
+}
+
+impl Submission {
+    /// The bytes that gRPC is given.
+    fn encode(self) -> Result<Bytes, Problem> {
+        let Self { intent, signature } = self;
+        let intent = intent::Intent {
+            cluster_id: intent.cluster_id,
+            key_id: hexadecimal::array("intent.key_id", &intent.key_id)?,
+            wallet: intent.wallet,
+            chain: intent.chain,
+            raw_tx: intent.raw_tx.0.into(),
+            initiator: intent.initiator,
+            idempotency_key: intent.idempotency_key,
+            created_ms: intent.created_ms,
+            expires_ms: intent.expires_ms,
+            note: intent.note,
+        };
+        intent.check().map_err(|error| refused(&intent, error))?;
+        if intent.expires_ms > MAX_NUMBER {
+            return Err(Problem::malformed(
+                "intent.expires_ms",
+                "times are Unix milliseconds",
+            ));
+        }
+        let mut bytes = intent.encode();
+        bytes.extend(hexadecimal::array::<64>("signature", &signature)?);
+        Ok(bytes.into())
+    }
+}
+
+fn refused(intent: &intent::Intent, error: IntentError) -> Problem {
+    let (field, detail) = match error {
+        IntentError::Codec(CodecError::TooLong { field, len, max }) => (
+            field,
+            format!("{field} has {len} bytes, at most {max} are allowed"),
+        ),
+        IntentError::Codec(CodecError::Truncated { field }) => (field, format!("{field} is empty")),
+        IntentError::Codec(CodecError::BadText { field }) => {
+            let why = match (field, check_line(&intent.note)) {
+                ("note", Err(flaw)) => flaw.to_string(),
+                ("idempotency_key", _) => {
+                    "it is printable ASCII, not empty, with no space at an end".to_owned()
+                }
+                _ => "a name is 1 to 64 of a-z 0-9 . _ : -".to_owned(),
+            };
+            (field, format!("{field}: {why}"))
+        }
+        IntentError::Lifetime => ("expires_ms", error.to_string()),
+        _ => return Problem::malformed("intent", error.to_string()),
+    };
+    Problem::malformed(&format!("intent.{field}"), detail)
+}
+
+/// What one person or machine has signed.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SignedStatement {
+    /// The encoded statement with its signature.
+    statement: Hex,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RequestPage {
+    items: Vec<Request>,
+    /// Left out on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
+}
+
+async fn submit(call: Call, body: Submission) -> Result<Request, Problem> {
+    Ok(call.calls.submit(body.encode()?).await?.into())
+}
+
+async fn explain(call: Call, body: Submission) -> Result<Request, Problem> {
+    Ok(call.calls.explain(body.encode()?).await?.into())
+}
+
+async fn status(call: Call) -> Result<Request, Problem> {
+    let id = RequestId::from_bytes(call.id()?);
+    let known = call
+        .text(&REVISION)
+        .map(|text| hexadecimal::array(REVISION.name, text))
+        .transpose()?;
+    let Some(wait_ms @ 1..) = call.number::<u64>(&WAIT)? else {
+        return Ok(call.calls.status(id).await?.into());
+    };
+    // The channel closes when the request has ended.
+    let (mut changes, _place) = call.calls.follow(id).await?;
+    tokio::select! {
+        _ = changes.wait_for(|status| known.is_some_and(|known| revision(status) != known)) => {}
+        () = call.patience(wait_ms) => {}
+    }
+    let latest = changes.borrow().clone();
+    Ok(latest.into())
+}
+
+/// What lists of requests and of payments have in common.
+pub(super) fn query(call: &Call) -> Result<Query, Problem> {
+    let state = |word: &str| {
+        State::parse(word).ok_or_else(|| {
+            format!(
+                "a state is one of: {}",
+                State::ALL.map(State::as_str).join(", ")
+            )
+        })
+    };
+    let query = Query {
+        state: call.parsed(&STATE, state)?,
+        wallet: call
+            .parsed(&WALLET, WalletId::parse)?
+            .map(|id| id.to_string()),
+        from_ms: call.number(&FROM)?.unwrap_or(0),
+        until_ms: call.number(&UNTIL)?.unwrap_or(MAX_NUMBER),
+        after: call.cursor(Place::from_bytes)?,
+        limit: call.limit()?,
+        bytes: LIST_BYTES / 2,
+    };
+    if query.until_ms < query.from_ms {
+        return Err(Problem::malformed(UNTIL.name, "until_ms is before from_ms"));
+    }
+    Ok(query)
+}
+
+async fn list(call: Call) -> Result<RequestPage, Problem> {
+    let page = call.calls.page(query(&call)?).await?;
+    Ok(RequestPage {
+        items: each(page.requests),
+        next_cursor: page.next.map(|place| hex::encode(place.to_bytes())),
+    })
+}
+
+async fn cancel(call: Call, body: SignedStatement) -> Result<Request, Problem> {
+    let id = RequestId::from_bytes(call.id()?);
+    let status = call.calls.cancel(id, body.statement.0).await;
+    Ok(status.map_err(Problem::about("statement"))?.into())
+}
+
+async fn approve(call: Call, body: SignedStatement) -> Result<Request, Problem> {
+    let id = RequestId::from_bytes(call.id()?);
+    let status = call.calls.approve(id, body.statement.0).await;
+    Ok(status.map_err(Problem::about("statement"))?.into())
+}

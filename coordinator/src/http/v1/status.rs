@@ -1,0 +1,210 @@
+//! A request as it stands.
+
+use std::collections::BTreeMap;
+
+use prost::Message as _;
+use proto::v1 as wire;
+use serde::Serialize;
+use sha2::{Digest as _, Sha256};
+use utoipa::{
+    PartialSchema, ToSchema,
+    openapi::{ObjectBuilder, RefOr, Schema, Type},
+};
+
+use super::{Failure, Hex, each, present};
+use crate::state::State;
+
+/// The word for a [`State`].
+#[derive(Serialize)]
+pub(super) struct RequestState(pub(super) String);
+
+impl PartialSchema for RequestState {
+    fn schema() -> RefOr<Schema> {
+        let about = "`announced` waits for people or time. `released` has its signature. It and those after it are final.";
+        let words = ObjectBuilder::new()
+            .schema_type(Type::String)
+            .enum_values(Some(State::ALL.map(State::as_str)));
+        words.description(Some(about)).into()
+    }
+}
+
+impl ToSchema for RequestState {}
+
+/// A request as the coordinator sees it. Verify its signatures before you use them.
+#[derive(Serialize, ToSchema)]
+pub(super) struct Request {
+    /// The digest of the intent.
+    id: Hex,
+    state: RequestState,
+    /// Changes with the state, the approvals, and what it waits for.
+    revision: String,
+    wallet: String,
+    idempotency_key: String,
+    /// The encoded intent and its signature, as submitted.
+    signed_intent: Hex,
+    /// What the coordinator reads in the transaction.
+    lines: Vec<String>,
+    /// Why it was denied, or what it waits for.
+    reasons: Vec<Reason>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    needs: Option<Needs>,
+    approvals: Vec<Approval>,
+    /// One for each that the transaction takes, in its order.
+    signatures: Vec<Hex>,
+    /// Ready for its chain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signed_tx: Option<Hex>,
+    /// Numbers of the nodes that signed.
+    signers: Vec<u32>,
+    /// Of the policy that judged it.
+    policy_hash: Hex,
+    created_ms: u64,
+    updated_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<Failure>,
+    /// Until when it counts in some limit over time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    booked_until_ms: Option<u64>,
+    /// The request whose place it takes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replaces: Option<Hex>,
+    /// How long each part took, in microseconds.
+    timings_us: BTreeMap<String, u64>,
+}
+
+/// A digest and no counter, so that it means the same at every coordinator and after a restart.
+pub(super) fn revision(status: &wire::RequestStatus) -> [u8; 8] {
+    let changing = wire::RequestStatus {
+        state: status.state,
+        reasons: status.reasons.clone(),
+        needs: status.needs.clone(),
+        approvals: status.approvals.clone(),
+        failure: status.failure.clone(),
+        policy_hash: status.policy_hash.clone(),
+        ..Default::default()
+    };
+    Sha256::digest(changing.encode_to_vec())
+        .first_chunk()
+        .copied()
+        .unwrap_or_default()
+}
+
+impl From<wire::RequestStatus> for Request {
+    fn from(mut wire: wire::RequestStatus) -> Self {
+        // A record may name its only signature alone.
+        if wire.signatures.is_empty() && !wire.signature.is_empty() {
+            wire.signatures.push(wire.signature.clone());
+        }
+        let state = wire
+            .state()
+            .as_str_name()
+            .trim_start_matches("REQUEST_STATE_");
+        Self {
+            state: RequestState(state.to_ascii_lowercase()),
+            revision: hex::encode(revision(&wire)),
+            id: Hex(wire.request_id),
+            wallet: wire.wallet,
+            idempotency_key: wire.idempotency_key,
+            signed_intent: Hex(wire.signed_intent),
+            lines: wire.intent_lines,
+            reasons: each(wire.reasons),
+            needs: wire.needs.map(Needs::from),
+            approvals: each(wire.approvals),
+            signatures: Hex::all(wire.signatures),
+            signed_tx: Hex::present(wire.signed_tx),
+            signers: wire.signers,
+            policy_hash: Hex(wire.policy_hash),
+            created_ms: wire.created_ms,
+            updated_ms: wire.updated_ms,
+            failure: wire.failure.map(Failure::from),
+            booked_until_ms: present(wire.booked_until_ms),
+            replaces: Hex::present(wire.replaces),
+            timings_us: wire.timings_us.into_iter().collect(),
+        }
+    }
+}
+
+/// One reason of a verdict.
+#[derive(Serialize, ToSchema)]
+struct Reason {
+    /// A stable word for programs.
+    code: String,
+    /// The rule of the policy that it comes from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rule: Option<String>,
+    message: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remedy: Option<String>,
+}
+
+impl From<wire::Reason> for Reason {
+    fn from(wire: wire::Reason) -> Self {
+        Self {
+            code: wire.code,
+            rule: present(wire.rule),
+            message: wire.message,
+            remedy: present(wire.remedy),
+        }
+    }
+}
+
+/// What a request waits for.
+#[derive(Serialize, ToSchema)]
+struct Needs {
+    groups: Vec<GroupNeed>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_before_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_ms: Option<u64>,
+}
+
+impl From<wire::Needs> for Needs {
+    fn from(wire: wire::Needs) -> Self {
+        Self {
+            groups: each(wire.groups),
+            not_before_ms: present(wire.not_before_ms),
+            expires_ms: present(wire.expires_ms),
+        }
+    }
+}
+
+/// How many of a group must approve, how many have, and who could.
+#[derive(Serialize, ToSchema)]
+struct GroupNeed {
+    group: String,
+    min: u32,
+    have: u32,
+    candidates: Vec<String>,
+}
+
+impl From<wire::GroupNeed> for GroupNeed {
+    fn from(wire: wire::GroupNeed) -> Self {
+        Self {
+            group: wire.group,
+            min: wire.min,
+            have: wire.have,
+            candidates: wire.candidates,
+        }
+    }
+}
+
+/// A decision that was handed in.
+#[derive(Serialize, ToSchema)]
+struct Approval {
+    person: String,
+    /// Such as `approve` or `reject`.
+    decision: String,
+    credential: String,
+    issued_ms: u64,
+}
+
+impl From<wire::ApprovalInfo> for Approval {
+    fn from(wire: wire::ApprovalInfo) -> Self {
+        Self {
+            person: wire.person,
+            decision: wire.decision,
+            credential: wire.credential,
+            issued_ms: wire.issued_ms,
+        }
+    }
+}

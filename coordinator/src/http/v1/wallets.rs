@@ -1,0 +1,285 @@
+//! Wallets, their addresses, and the allow-list.
+
+use mpc_core::{
+    hd::{ChildKey, DerivationPath},
+    keys::PublicKeyPackage,
+};
+use policy::{address, chain::Chain, document::AddressEntry, id::WalletId};
+use proto::v1::{self as wire, Failure, FailureCode};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::{CURSOR, Call, Form, Hex, LIMIT, NAME, Parameter, Problem, Route, each, present};
+
+/// The last step of a path that is not hardened.
+const LAST_INDEX: u32 = (1 << 31) - 1;
+
+const WALLET: Parameter = Parameter {
+    name: "id",
+    about: "The wallet's id in the policy.",
+    form: NAME,
+};
+const BRANCH: Parameter = Parameter {
+    name: "branch",
+    about: "Bitcoin only: the addresses below the wallet, 0 for receiving and 1 for change. Left out: the wallet's own.",
+    form: Form::Number(0, 1),
+};
+const FIRST: Parameter = Parameter {
+    name: "from_index",
+    about: "With `branch`: the index to begin at.",
+    form: Form::Number(0, LAST_INDEX as u64),
+};
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/wallets", list)
+            .named("listWallets", "List the wallets of the active policy")
+            .with(&[LIMIT, CURSOR]),
+        Route::get("/v1/wallets/{id}", one)
+            .named("getWallet", "Read a wallet")
+            .with(&[WALLET]),
+        Route::get("/v1/wallets/{id}/addresses", addresses)
+            .named(
+                "listAddresses",
+                "List addresses that a wallet can spend from",
+            )
+            .with(&[WALLET, BRANCH, FIRST, LIMIT, CURSOR]),
+        Route::get("/v1/allowlist", allowlist)
+            .named(
+                "listAllowlist",
+                "List the recipients that the active policy names",
+            )
+            .with(&[LIMIT, CURSOR]),
+    ]
+}
+
+/// A wallet. Its key and address are the coordinator's word: compare them with your own records before anybody pays there.
+#[derive(Serialize, ToSchema)]
+struct Wallet {
+    id: String,
+    chain: String,
+    key_id: Hex,
+    /// Whether enough nodes are connected to sign.
+    ready: bool,
+    /// From the key that the nodes hold shares of to the wallet's own.
+    path: Vec<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<WalletKey>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    address: Option<String>,
+}
+
+/// The public side of a wallet's key, once that is active.
+#[derive(Serialize, ToSchema)]
+struct WalletKey {
+    /// `ecdsa`, `bip340` or `ed25519`.
+    scheme: String,
+    /// At the wallet's path: 32 bytes for Ed25519, 33 for secp256k1.
+    public_key: Hex,
+    /// At the wallet's path.
+    chain_code: Hex,
+    root_public_key: Hex,
+    root_chain_code: Hex,
+    /// Everything public about the key, encoded.
+    public_package: Hex,
+}
+
+fn child(package: &PublicKeyPackage, path: &[u32]) -> Option<ChildKey> {
+    package.derive(&DerivationPath::new(path).ok()?).ok()
+}
+
+impl From<wire::WalletInfo> for Wallet {
+    fn from(wire: wire::WalletInfo) -> Self {
+        let key = PublicKeyPackage::decode(&wire.public_package)
+            .ok()
+            .and_then(|package| {
+                let own = child(&package, &wire.path)?;
+                Some(WalletKey {
+                    scheme: wire.scheme,
+                    public_key: Hex::of(&own.public_key),
+                    chain_code: Hex::of(&own.chain_code),
+                    root_public_key: Hex(wire.public_key),
+                    root_chain_code: Hex::of(package.chain_code()),
+                    public_package: Hex(wire.public_package),
+                })
+            });
+        Self {
+            id: wire.id,
+            chain: wire.chain,
+            key_id: Hex(wire.key_id),
+            ready: wire.ready,
+            path: wire.path,
+            key,
+            address: present(wire.address),
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct WalletPage {
+    items: Vec<Wallet>,
+    /// Left out on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
+}
+
+/// An address of a wallet.
+#[derive(Serialize, ToSchema)]
+struct Address {
+    /// From the key that the nodes hold shares of.
+    path: Vec<u32>,
+    public_key: Hex,
+    address: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct AddressPage {
+    items: Vec<Address>,
+    /// Left out on the last page. A branch has 2^31 addresses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
+}
+
+/// An entry of the allow-list.
+#[derive(Serialize, ToSchema)]
+struct Recipient {
+    label: String,
+    chain: String,
+    address: String,
+    /// What may be sent there.
+    assets: Vec<String>,
+    usable_after_ms: u64,
+}
+
+impl From<&AddressEntry> for Recipient {
+    fn from(entry: &AddressEntry) -> Self {
+        Self {
+            label: entry.label.clone(),
+            chain: entry.chain.to_string(),
+            address: entry.to.to_string(),
+            assets: entry.assets.iter().map(ToString::to_string).collect(),
+            usable_after_ms: entry.usable_after_ms,
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct RecipientPage {
+    items: Vec<Recipient>,
+    /// Left out on the last page. It holds as long as the policy does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
+}
+
+async fn list(call: Call) -> Result<WalletPage, Problem> {
+    let first = call.cursor(|bytes| WalletId::parse(str::from_utf8(bytes).ok()?).ok())?;
+    let length = call.page_length()?;
+    let mut wallets = call.calls.wallets_from(
+        first.as_ref().map_or("", WalletId::as_str),
+        length.saturating_add(1),
+    )?;
+    let next_cursor = wallets.get(length).map(|next| hex::encode(&next.id));
+    wallets.truncate(length);
+    Ok(WalletPage {
+        items: each(wallets),
+        next_cursor,
+    })
+}
+
+fn find(call: &Call) -> Result<wire::WalletInfo, Problem> {
+    let id = call.text(&WALLET).unwrap_or_default();
+    let found = call
+        .calls
+        .wallets_from(id, 1)?
+        .pop()
+        .filter(|wallet| wallet.id == id);
+    found.ok_or_else(|| {
+        let failure = Failure::new(FailureCode::Unknown, "the active policy has no such wallet");
+        Problem::from(failure.hint("list the wallets")).field(WALLET.name)
+    })
+}
+
+async fn one(call: Call) -> Result<Wallet, Problem> {
+    Ok(find(&call)?.into())
+}
+
+fn read_index(bytes: &[u8]) -> Option<u32> {
+    bytes
+        .try_into()
+        .ok()
+        .map(u32::from_be_bytes)
+        .filter(|index| *index <= LAST_INDEX)
+}
+
+async fn addresses(call: Call) -> Result<AddressPage, Problem> {
+    let first = call
+        .cursor(read_index)?
+        .or(call.number(&FIRST)?)
+        .unwrap_or(0);
+    let end = first.saturating_add(call.limit()?);
+    let wallet = find(&call)?;
+    let (paths, next): (Vec<Vec<u32>>, _) = match call.number(&BRANCH)? {
+        None => (vec![wallet.path.clone()], None),
+        Some(branch) if matches!(Chain::parse(&wallet.chain), Ok(Chain::Bitcoin(_))) => {
+            let paths = (first..end).map(|index| [&wallet.path[..], &[branch, index]].concat());
+            (paths.collect(), Some(end).filter(|end| *end <= LAST_INDEX))
+        }
+        // What is paid to such an address this wallet could not spend.
+        Some(_) => {
+            let problem = Problem::malformed(BRANCH.name, "a wallet of this chain has one address");
+            return Err(problem
+                .hint("leave `branch` out; a further address is a further wallet of the policy"));
+        }
+    };
+    let package = PublicKeyPackage::decode(&wallet.public_package).map_err(|_| {
+        Failure::new(FailureCode::NotYet, "the wallet's key is not active")
+            .hint("see `quorate key list`")
+    })?;
+    let mut items = Vec::new();
+    for path in paths {
+        if let Some(key) = child(&package, &path)
+            && let Ok(address) = address::of(&wallet.chain, &wallet.scheme, &key.public_key)
+        {
+            items.push(Address {
+                path,
+                public_key: Hex::of(&key.public_key),
+                address,
+            });
+        }
+        // A page takes tens of milliseconds, and signatures run on the same threads.
+        tokio::task::yield_now().await;
+    }
+    let next_cursor = next
+        .filter(|_| !items.is_empty())
+        .map(|index| hex::encode(index.to_be_bytes()));
+    Ok(AddressPage { items, next_cursor })
+}
+
+async fn allowlist(call: Call) -> Result<RecipientPage, Problem> {
+    let policy = call.calls.active_policy()?;
+    let hash = policy.hash().as_bytes();
+    let place = call.cursor(|bytes| {
+        let (hash, index) = bytes.split_first_chunk::<32>()?;
+        Some((*hash, read_index(index)?))
+    })?;
+    let (of_policy, first) = place.unwrap_or((*hash, 0));
+    if of_policy != *hash {
+        let failure = Failure::new(
+            FailureCode::Conflict,
+            "the policy has changed since the page before",
+        );
+        return Err(Problem::from(failure.hint("begin the list again")).field(CURSOR.name));
+    }
+    let mut entries = (0_u32..)
+        .zip(policy.document().addresses())
+        .filter(|(index, _)| *index >= first);
+    let items = entries
+        .by_ref()
+        .take(call.page_length()?)
+        .map(|(_, entry)| entry.into())
+        .collect();
+    let next_cursor = entries
+        .next()
+        .map(|(index, _)| hex::encode([&hash[..], &index.to_be_bytes()].concat()));
+    Ok(RecipientPage { items, next_cursor })
+}

@@ -1,0 +1,168 @@
+//! Tokens: how the holder of a key of the policy says who makes one HTTP call, where no certificate reaches the coordinator.
+//!
+//! ```text
+//! <name>.<expires_ms>.<SHA-256 of the body>.<signature>
+//! signature = Ed25519(H("http-token"; cluster, name, u64be(expires_ms), method, target, SHA-256 of the body))
+//! ```
+//!
+//! A token admits, as a certificate does, and orders nothing. It carries the digest of its body so that it is verified before a
+//! stranger's body is read.
+
+use core::{fmt, str::FromStr};
+
+use ed25519_dalek::{Signer as _, SigningKey};
+
+use crate::codec::is_identifier;
+use crate::digest::{Hasher, Tag, sha256};
+use crate::ed25519::verify_unremembered;
+
+/// The scheme in the header `Authorization`.
+pub const SCHEME: &str = "Quorate";
+/// How far ahead a token may expire, in milliseconds. One that lives half as long passes with clocks a minute apart.
+pub const MAX_LIFETIME_MS: u64 = 120_000;
+
+/// The call that a token is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Call<'a> {
+    /// The cluster that is asked.
+    pub cluster_id: &'a str,
+    /// In upper case.
+    pub method: &'a str,
+    /// Path and query, exactly as sent.
+    pub target: &'a str,
+}
+
+/// Why a token is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TokenError {
+    /// It is not of the form of one.
+    #[error(
+        "a token is <name>.<expires_ms>.<SHA-256 of the body>.<signature>, the last two hexadecimal"
+    )]
+    Form,
+    /// It has expired, or lives too long.
+    #[error(
+        "the token expires at {expires_ms} ms, which is not within {MAX_LIFETIME_MS} ms after now, {now_ms} ms"
+    )]
+    Time {
+        /// From the token.
+        expires_ms: u64,
+        /// The clock.
+        now_ms: u64,
+    },
+    /// One error for an unknown name, another key and another call, so that it does not say which names there are.
+    #[error("the token is not signed for this call by a key that counts for its name")]
+    Signature,
+}
+
+/// A token. Holding one does not say that it was verified.
+pub struct Token {
+    name: String,
+    expires_ms: u64,
+    body: [u8; 32],
+    signature: [u8; 64],
+}
+
+impl Token {
+    /// Signs for one call with this body.
+    #[must_use]
+    pub fn sign(
+        name: &str,
+        expires_ms: u64,
+        call: &Call<'_>,
+        body: &[u8],
+        key: &SigningKey,
+    ) -> Self {
+        let mut token = Self {
+            name: name.to_owned(),
+            expires_ms,
+            body: sha256(body),
+            signature: [0; 64],
+        };
+        token.signature = key.sign(&token.signed_hash(call)).to_bytes();
+        token
+    }
+
+    /// The machine or person that it names.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Whether one of these keys has signed it for this call, and it is in force. [`Self::covers`] checks the body.
+    ///
+    /// # Errors
+    /// [`TokenError::Time`], [`TokenError::Signature`].
+    pub fn verify(
+        &self,
+        call: &Call<'_>,
+        keys: &[[u8; 32]],
+        now_ms: u64,
+    ) -> Result<(), TokenError> {
+        let expires_ms = self.expires_ms;
+        if !(1..=MAX_LIFETIME_MS).contains(&expires_ms.saturating_sub(now_ms)) {
+            return Err(TokenError::Time { expires_ms, now_ms });
+        }
+        let message = self.signed_hash(call);
+        let is_signed = keys
+            .iter()
+            .any(|key| verify_unremembered(key, &message, &self.signature));
+        is_signed.then_some(()).ok_or(TokenError::Signature)
+    }
+
+    /// Whether it was made for this body.
+    #[must_use]
+    pub fn covers(&self, body: &[u8]) -> bool {
+        self.body == sha256(body)
+    }
+
+    fn signed_hash(&self, call: &Call<'_>) -> [u8; 32] {
+        Hasher::new(Tag::HTTP_TOKEN)
+            .field(call.cluster_id.as_bytes())
+            .field(self.name.as_bytes())
+            .number(self.expires_ms)
+            .field(call.method.as_bytes())
+            .field(call.target.as_bytes())
+            .field(&self.body)
+            .finish()
+    }
+}
+
+impl FromStr for Token {
+    type Err = TokenError;
+
+    fn from_str(text: &str) -> Result<Self, TokenError> {
+        // From the end, because a name may have dots.
+        let mut parts = text.rsplitn(4, '.');
+        let mut next = || parts.next().ok_or(TokenError::Form);
+        let (mut signature, mut body) = ([0; 64], [0; 32]);
+        hex::decode_to_slice(next()?, &mut signature).map_err(|_| TokenError::Form)?;
+        hex::decode_to_slice(next()?, &mut body).map_err(|_| TokenError::Form)?;
+        let expires_ms = next()?.parse().map_err(|_| TokenError::Form)?;
+        let name = next()?;
+        if !is_identifier(name) {
+            return Err(TokenError::Form);
+        }
+        Ok(Self {
+            name: name.to_owned(),
+            expires_ms,
+            body,
+            signature,
+        })
+    }
+}
+
+impl fmt::Display for Token {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (body, signature) = (hex::encode(self.body), hex::encode(self.signature));
+        write!(f, "{}.{}.{body}.{signature}", self.name, self.expires_ms)
+    }
+}
+
+impl fmt::Debug for Token {
+    /// Whoever has the signature can repeat the call, so it stays out of logs.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Token({})", self.name)
+    }
+}

@@ -1,0 +1,220 @@
+//! TLS for browsers and HTTP clients: a server certificate of any authority, and client certificates of the cluster for those who have one.
+//!
+//! Client certificates are judged by the [acceptor](super::acceptor), so that both ports follow one revocation list.
+use std::{io, sync::Arc};
+
+use arc_swap::ArcSwap;
+use rustls::{
+    DigitallySignedStruct, DistinguishedName, RootCertStore, ServerConfig, SignatureScheme,
+    client::danger::HandshakeSignatureValid,
+    crypto::aws_lc_rs,
+    pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject as _},
+    server::{
+        NoClientAuth, NoServerSessionStorage,
+        danger::{ClientCertVerified, ClientCertVerifier},
+    },
+    version::TLS13,
+};
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
+
+use super::{
+    acceptor::Monitor,
+    config::{ConfigError, Contents, FileKind, Files, HostClock, certificates, now},
+    event::Refusal,
+    identity::Leaf,
+};
+
+/// The TLS side of an HTTP listener.
+#[derive(Debug)]
+pub struct WebAcceptor {
+    files: Files,
+    members: Option<Monitor>,
+    /// With the digests of the files that it was made of.
+    live: ArcSwap<(Arc<ServerConfig>, Digests)>,
+}
+
+type Digests = [[u8; 32]; 2];
+
+fn digests(contents: &Contents) -> Digests {
+    [contents.trust_digest(), contents.credential_digest()]
+}
+
+impl WebAcceptor {
+    /// Reads the files. Client certificates are asked for if there is an acceptor to judge them. Blocking.
+    ///
+    /// # Errors
+    /// What is wrong with the files.
+    pub fn load(files: Files, members: Option<Monitor>) -> Result<Self, ConfigError> {
+        let contents = Contents::read(&files)?;
+        let config = server_config(&contents, members.as_ref())?;
+        let live = ArcSwap::from_pointee((config, digests(&contents)));
+        Ok(Self {
+            files,
+            members,
+            live,
+        })
+    }
+
+    /// Takes changed files into use, and says whether there were any. Blocking.
+    ///
+    /// # Errors
+    /// What is wrong with the files; the earlier ones stay in use.
+    pub fn reload(&self) -> Result<bool, ConfigError> {
+        let contents = Contents::read(&self.files)?;
+        let found = digests(&contents);
+        let has_changed = found != self.live.load().1;
+        if has_changed {
+            let config = server_config(&contents, self.members.as_ref())?;
+            self.live.store(Arc::new((config, found)));
+        }
+        Ok(has_changed)
+    }
+
+    /// Shakes hands. The caller bounds the time.
+    ///
+    /// # Errors
+    /// The handshake fails, for one because of a client certificate that is not admitted.
+    pub async fn accept(
+        &self,
+        tcp: TcpStream,
+    ) -> io::Result<(TlsStream<TcpStream>, Option<Presented>)> {
+        let config = Arc::clone(&self.live.load().0);
+        let tls = TlsAcceptor::from(config).accept(tcp).await?;
+        let chain = tls.get_ref().1.peer_certificates();
+        let (Some((first, rest)), Some(members)) =
+            (chain.and_then(<[_]>::split_first), &self.members)
+        else {
+            return Ok((tls, None));
+        };
+        let presented = Presented {
+            leaf: Leaf::read(first, members.cluster()).map_err(io::Error::other)?,
+            first: first.clone(),
+            rest: rest.to_vec(),
+            members: members.clone(),
+            admitted_at: now().as_secs(),
+        };
+        Ok((tls, Some(presented)))
+    }
+}
+
+/// The client certificate of a connection.
+#[derive(Debug)]
+pub struct Presented {
+    leaf: Leaf,
+    first: CertificateDer<'static>,
+    rest: Vec<CertificateDer<'static>>,
+    members: Monitor,
+    /// The second in which it was last found good.
+    admitted_at: u64,
+}
+
+impl Presented {
+    /// What it says, if a fresh handshake in this second would admit it.
+    ///
+    /// # Errors
+    /// It has been revoked, or it or the revocation list has expired.
+    pub fn admitted(&mut self) -> Result<&Leaf, Refusal> {
+        let now = now();
+        if now.as_secs() != self.admitted_at {
+            let judged = self
+                .members
+                .verifier()
+                .verify_client_cert(&self.first, &self.rest, now);
+            judged.map_err(|error| Refusal::of_tls(&error))?;
+            self.admitted_at = now.as_secs();
+        }
+        Ok(&self.leaf)
+    }
+}
+
+fn server_config(
+    contents: &Contents,
+    members: Option<&Monitor>,
+) -> Result<Arc<ServerConfig>, ConfigError> {
+    let refused = |error: rustls::Error| match error {
+        rustls::Error::InconsistentKeys(_) => ConfigError::KeyMismatch,
+        other => ConfigError::Refused(other.to_string()),
+    };
+    let verifier: Arc<dyn ClientCertVerifier> = match members {
+        None => Arc::new(NoClientAuth),
+        Some(members) => {
+            let mut roots = RootCertStore::empty();
+            roots.add_parsable_certificates(certificates(FileKind::Ca, &contents.ca)?);
+            Arc::new(Optional {
+                members: members.clone(),
+                authorities: roots.subjects(),
+            })
+        }
+    };
+    let chain = certificates(FileKind::Certificate, &contents.cert)?;
+    let key = PrivateKeyDer::from_pem_slice(&contents.key)
+        .map_err(|_| ConfigError::Malformed(FileKind::Key))?;
+    // With the NIST curves, which some clients are confined to.
+    let mut config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+        .with_protocol_versions(&[&TLS13])
+        .map_err(refused)?
+        .with_client_cert_verifier(verifier)
+        .with_single_cert(chain, key)
+        .map_err(refused)?;
+    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    config.time_provider = Arc::new(HostClock);
+    config.send_tls13_tickets = 0;
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    Ok(Arc::new(config))
+}
+
+/// The acceptor's verifier of the moment, for those who show a certificate.
+#[derive(Debug)]
+struct Optional {
+    members: Monitor,
+    /// Without them a browser asks its user to choose among certificates that have nothing to do with the cluster.
+    authorities: Vec<DistinguishedName>,
+}
+
+impl ClientCertVerifier for Optional {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &self.authorities
+    }
+
+    fn client_auth_mandatory(&self) -> bool {
+        false
+    }
+
+    fn verify_client_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, rustls::Error> {
+        self.members
+            .verifier()
+            .verify_client_cert(leaf, intermediates, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.members
+            .verifier()
+            .verify_tls12_signature(message, cert, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.members
+            .verifier()
+            .verify_tls13_signature(message, cert, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.members.verifier().supported_verify_schemes()
+    }
+}
