@@ -101,7 +101,7 @@ pub(crate) fn cluster_id() -> ClusterId {
     ClusterId::parse("c-test").expect("valid")
 }
 
-fn person_key(name: &str) -> SigningKey {
+pub(crate) fn person_key(name: &str) -> SigningKey {
     let mut seed = [b'.'; 32];
     seed[..name.len()].copy_from_slice(name.as_bytes());
     SigningKey::from_bytes(&seed)
@@ -114,7 +114,7 @@ fn public_hex(name: &str) -> String {
 /// Everything that outlives a coordinator's process.
 pub(crate) struct Cluster {
     folder: tempfile::TempDir,
-    authority: Authority,
+    pub(crate) authority: Authority,
     pub(crate) identities: Vec<Arc<IdentityKey>>,
     pub(crate) shares: Vec<Arc<KeyShare>>,
     /// The dealt ECDSA key that takes the place of the Ed25519 key, and the pair setups that go with it.
@@ -645,7 +645,13 @@ pub(crate) fn freeze(name: &str) -> prost::bytes::Bytes {
     }))
 }
 
-fn issue(authority: &Authority, base: &Path, name: &str, role: Role, names: &[&str]) -> SpkiPin {
+pub(crate) fn issue(
+    authority: &Authority,
+    base: &Path,
+    name: &str,
+    role: Role,
+    names: &[&str],
+) -> SpkiPin {
     let issued = authority
         .issue(role, names, Validity::days(now_ms() / 1_000, 30))
         .expect("issues");

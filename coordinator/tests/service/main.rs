@@ -15,6 +15,7 @@ mod clock;
 mod cluster;
 mod ecdsa;
 mod faults;
+mod http;
 mod keys;
 mod limits;
 #[path = "../store/lock.rs"]

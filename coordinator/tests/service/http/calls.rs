@@ -1,0 +1,312 @@
+//! What the API does for those whom it admits.
+
+use ed25519_dalek::{Signature, VerifyingKey};
+use policy::{
+    approval::Decision,
+    document::PolicyHash,
+    intent::Intent,
+    statement::{PolicyConsent, Statement, Suspend, Unfreeze},
+};
+use proto::v1;
+use serde_json::{Value, json};
+
+use super::{MACHINE, Served, anonymous, call, serve, submission};
+use crate::{
+    cluster::{LOOKS, cancellation, common, freeze, sign, vote},
+    node::{Script, connect_all},
+};
+
+const OPERATOR: &str = "erin";
+
+fn text(value: &Value) -> &str {
+    value.as_str().expect("a string")
+}
+
+fn path(intent: &Intent) -> String {
+    format!("/v1/requests/{}", hex::encode(intent.digest()))
+}
+
+/// One member of every item of a list, over all of its pages.
+async fn all(served: &Served, target: &str, member: &str) -> Vec<Value> {
+    let (mut found, mut next) = (Vec::new(), target.to_owned());
+    loop {
+        let page = served.get(OPERATOR, &next).await.ok();
+        let items = page["items"].as_array().expect("a list");
+        found.extend(items.iter().map(|item| item[member].clone()));
+        match page.get("next_cursor") {
+            Some(cursor) => next = format!("{target}&cursor={}", text(cursor)),
+            None => return found,
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backend_and_its_people_need_nothing_but_http() {
+    let served = serve("tls = \"none\"\noperators = [\"erin\"]");
+    let policy = served.cluster.install_policy(&served.running).await;
+    let _nodes = connect_all(&served.cluster, &served.running, [Script::Honest; 3]).await;
+    pay(&served).await;
+    approve_and_cancel(&served, &policy).await;
+    list(&served).await;
+    operate(&served).await;
+    order(&served).await;
+}
+
+async fn pay(served: &Served) {
+    let intent = served.cluster.intent(1, 1_000);
+    let body = submission(&intent);
+    let explained = served.post(MACHINE, "/v1/requests/explain", &body).await;
+    assert_eq!(explained.ok()["state"], "approved");
+    served.get(MACHINE, &path(&intent)).await.refused(404, "");
+
+    let paid = served.post(MACHINE, "/v1/requests", &body).await.ok();
+    let signature = hex::decode(text(&paid["signatures"][0])).expect("hex");
+    let signature = Signature::from_slice(&signature).expect("64 bytes");
+    let key = VerifyingKey::from_bytes(&served.cluster.wallet_key()).expect("a key");
+    key.verify_strict(&intent.raw_tx, &signature)
+        .expect("verifies");
+    let wallet = served.get(MACHINE, "/v1/wallets/h%6Ft").await.ok();
+    assert_eq!(wallet["key"]["public_key"], hex::encode(key));
+
+    let again = served.post(MACHINE, "/v1/requests", &body).await.ok();
+    assert_eq!(again["signed_tx"], paid["signed_tx"]);
+    let query = v1::RequestQuery {
+        request_id: intent.digest().to_vec().into(),
+    };
+    let mut grpc = served.cluster.client(&served.running).await;
+    let same = grpc.get_request(query).await.expect("known").into_inner();
+    assert_eq!(paid["signed_tx"], hex::encode(same.signed_tx));
+
+    let other = submission(&served.cluster.intent(1, 2_000));
+    let conflict = served.post(MACHINE, "/v1/requests", &other).await;
+    assert_eq!(
+        conflict.refused(409, "intent.idempotency_key")["request"],
+        paid["id"]
+    );
+
+    // A good token alone moves no money.
+    let mut unsigned = submission(&served.cluster.intent(9, 1_000));
+    unsigned["signature"] = body["signature"].clone();
+    served
+        .post(MACHINE, "/v1/requests", &unsigned)
+        .await
+        .refused(403, "");
+}
+
+async fn approve_and_cancel(served: &Served, policy: &PolicyHash) {
+    let intent = served.cluster.intent(2, 5_000_000);
+    let at = path(&intent);
+    let waits = served
+        .post(MACHINE, "/v1/requests", &submission(&intent))
+        .await
+        .ok();
+    assert_eq!(waits["needs"]["groups"][0]["candidates"], json!(["alice"]));
+    let unchanged = served.get(MACHINE, &format!("{at}?wait_ms=1")).await.ok();
+    assert_eq!(unchanged["state"], "announced");
+
+    let (mut for_end, mut for_change) = (served.connect().await, served.connect().await);
+    let target = format!("{at}?wait_ms=25000");
+    for_end.write(&call(MACHINE, "GET", &target, "", b"")).await;
+    let target = format!("{target}&revision={}", text(&unchanged["revision"]));
+    for_change
+        .write(&call(MACHINE, "GET", &target, "", b""))
+        .await;
+
+    let lines: Vec<String> = serde_json::from_value(waits["lines"].clone()).expect("lines");
+    let over = |lines| json!({ "statement": hex::encode(vote("alice", &intent, policy, Decision::Approve, lines)) });
+    let target = format!("{at}/approve");
+    let stale = served.post("alice", &target, &over(&lines[1..])).await;
+    assert_eq!(stale.refused(409, "")["action"], "fix");
+    served.post("alice", &target, &over(&lines)).await.ok();
+    let changed = for_change.read().await.expect("an answer").ok();
+    assert_ne!(changed["revision"], unchanged["revision"]);
+    assert_eq!(
+        for_end.read().await.expect("an answer").ok()["state"],
+        "released"
+    );
+
+    let intent = served.cluster.intent(3, 6_000_000);
+    served
+        .post(MACHINE, "/v1/requests", &submission(&intent))
+        .await
+        .ok();
+    let body = json!({ "statement": hex::encode(cancellation(MACHINE, intent.digest())) });
+    let cancelled = served
+        .post(MACHINE, &format!("{}/cancel", path(&intent)), &body)
+        .await;
+    assert_eq!(cancelled.ok()["state"], "cancelled");
+}
+
+async fn list(served: &Served) {
+    let names = |target| all(served, target, "idempotency_key");
+    assert_eq!(
+        names("/v1/requests?limit=1").await,
+        ["pay-3", "pay-2", "pay-1"]
+    );
+    assert_eq!(
+        names("/v1/requests?state=cancelled&wallet=hot").await,
+        ["pay-3"]
+    );
+    assert_eq!(all(served, "/v1/nodes?limit=2", "index").await, [1, 2, 3]);
+    assert_eq!(
+        all(served, "/v1/wallets?limit=1", "address").await,
+        all(served, "/v1/wallets/hot/addresses", "address").await
+    );
+    let numbers = all(served, "/v1/audit?limit=3&after_seq=2", "seq").await;
+    assert!(
+        numbers.len() > 6 && numbers.iter().zip(3..).all(|(found, due)| *found == due),
+        "{numbers:?}"
+    );
+}
+
+async fn operate(served: &Served) {
+    let drained = served
+        .post(OPERATOR, "/v1/nodes/3/drain", &json!({ "drained": true }))
+        .await;
+    assert_eq!(drained.ok()["drained"], true);
+
+    let active = served.get(MACHINE, "/v1/policies/active").await.ok();
+    let version = format!("version = 2\nprev_hash = {}", active["hash"]);
+    let document = text(&active["document"]).replace("version = 1", &version);
+    let consent = sign(&Statement::Policy(PolicyConsent {
+        common: common(OPERATOR),
+        policy_id: "main".into(),
+        version: 2,
+        policy: *PolicyHash::of(document.as_bytes()).as_bytes(),
+    }));
+    let body = json!({ "document": document, "signatures": [hex::encode(consent)] });
+    served
+        .post(MACHINE, "/v1/policies", &body)
+        .await
+        .refused(403, "");
+    served
+        .post(OPERATOR, "/v1/policies/explain", &body)
+        .await
+        .ok();
+    served.get(MACHINE, "/v1/policies/2").await.refused(404, "");
+    served.post(OPERATOR, "/v1/policies", &body).await.ok();
+    assert_eq!(
+        served.get(MACHINE, "/v1/policies/2").await.ok()["document"],
+        document
+    );
+}
+
+async fn order(served: &Served) {
+    let of = |statement| json!({ "statements": [hex::encode(statement)] });
+    let unfreeze = of(sign(&Statement::Unfreeze(Unfreeze {
+        common: common(OPERATOR),
+    })));
+    served
+        .post(MACHINE, "/v1/unfreeze", &unfreeze)
+        .await
+        .refused(409, "");
+    let body = of(freeze(OPERATOR));
+    assert_eq!(
+        served.post(MACHINE, "/v1/freeze", &body).await.ok()["frozen"],
+        true
+    );
+    assert_eq!(
+        served
+            .post(MACHINE, "/v1/freeze", &body)
+            .await
+            .refused(409, "")["code"],
+        "replayed"
+    );
+
+    let suspend = of(sign(&Statement::Suspend(Suspend {
+        common: common(OPERATOR),
+        holder: MACHINE.into(),
+        suspended: "key".into(),
+    })));
+    served.post(MACHINE, "/v1/suspend", &suspend).await.ok();
+    served
+        .get(MACHINE, "/v1/cluster")
+        .await
+        .refused(401, "Authorization");
+    assert_eq!(
+        served.get("alice", "/v1/cluster").await.ok()["suspended"][0]["person"],
+        MACHINE
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_polls_are_bounded_and_answered_at_shutdown() {
+    let served = serve("tls = \"none\"\n[limits]\nwatchers = 1");
+    served.cluster.install_policy(&served.running).await;
+    let intent = served.cluster.intent(1, 5_000_000);
+    served
+        .post(MACHINE, "/v1/requests", &submission(&intent))
+        .await
+        .ok();
+    let poll = call(
+        MACHINE,
+        "GET",
+        &format!("{}?wait_ms=25000", path(&intent)),
+        "",
+        b"",
+    );
+    let (mut one, mut other) = (served.connect().await, served.connect().await);
+    one.write(&poll).await;
+    other.write(&poll).await;
+    let (refused, mut waiting) = tokio::select! {
+        answer = one.read() => (answer, other),
+        answer = other.read() => (answer, one),
+    };
+    refused.expect("an answer").refused(429, "");
+    served.running.stop().await;
+    assert_eq!(
+        waiting.read().await.expect("an answer").ok()["state"],
+        "announced"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_are_counted_for_each_name() {
+    let served = serve("tls = \"none\"\n[limits]\nrequests_per_second = 1\nburst = 3");
+    served.cluster.install_policy(&served.running).await;
+    for _ in 0..LOOKS {
+        let answer = served.get(MACHINE, "/v1/cluster").await;
+        if answer.status != 200 {
+            assert_eq!(answer.refused(429, "")["action"], "retry");
+            assert_eq!(answer.header("retry-after"), Some("1"));
+            served.get("alice", "/v1/cluster").await.ok();
+            return;
+        }
+    }
+    panic!("no limit");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_description_is_the_one_in_the_docs_and_says_who_is_admitted() {
+    let served = serve("tls = \"none\"");
+    served.cluster.install_policy(&served.running).await;
+    let answer = served
+        .send(&anonymous("GET", "/v1/openapi.json", "", b""))
+        .await;
+    let document = answer.ok();
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/openapi.json");
+    if std::env::var_os("QUORATE_GENERATE").is_some() {
+        std::fs::write(file, &answer.body).expect("writes");
+    }
+    assert!(
+        std::fs::read_to_string(file).expect("reads") == answer.body,
+        "run this test with QUORATE_GENERATE=1"
+    );
+    let required = document["components"]["schemas"]["Intent"]["required"].as_array();
+    assert!(
+        required
+            .expect("a list")
+            .contains(&json!("idempotency_key"))
+    );
+
+    for (path, methods) in document["paths"].as_object().expect("paths") {
+        for (method, operation) in methods.as_object().expect("methods") {
+            let (method, target) = (method.to_uppercase(), path.replace(['{', '}'], ""));
+            let stranger = served.send(&anonymous(&method, &target, "", b"")).await;
+            let client = served.send(&call(MACHINE, &method, &target, "", b"")).await;
+            let tag = text(&operation["tags"][0]);
+            assert_eq!(stranger.status == 401, tag != "anybody", "{method} {path}");
+            assert_eq!(client.status == 403, tag == "operators", "{method} {path}");
+        }
+    }
+}
