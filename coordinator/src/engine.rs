@@ -55,6 +55,7 @@ mod records;
 mod release;
 mod retention;
 mod rooms;
+mod search;
 mod sign;
 
 /// A request that has not ended.
@@ -100,6 +101,8 @@ pub(crate) struct Engine {
     admin: tokio::sync::Mutex<()>,
     /// One look at what is to be given back at a time.
     returning: tokio::sync::Mutex<()>,
+    /// One batch for the index of payments at a time.
+    indexing: tokio::sync::Mutex<()>,
     tasks: TaskTracker,
     stopping: CancellationToken,
     /// No new requests: the service is about to stop.
@@ -178,6 +181,7 @@ impl Engine {
             deadlines: expiry::Deadlines::default(),
             admin: tokio::sync::Mutex::default(),
             returning: tokio::sync::Mutex::default(),
+            indexing: tokio::sync::Mutex::default(),
             tasks,
             stopping,
             draining: AtomicBool::new(false),

@@ -27,6 +27,7 @@ pub mod lists;
 pub mod postgres;
 mod rows;
 mod runner;
+pub mod search;
 mod sql;
 mod sqlite;
 mod steps;
@@ -39,6 +40,7 @@ pub use rows::{
     EventRow, EvidenceRow, FailedSet, KeyOrderRow, KeyRow, KeyStage, KeyStep, OrderRow, PolicyRow,
     SharingRow,
 };
+use search::{Found, Indexed, KeyFinder, Search};
 pub use sqlite::Sqlite;
 
 /// Digest of an intent, 32 bytes: what a request is called everywhere after submission.
@@ -407,6 +409,17 @@ pub trait Store: Send + Sync + fmt::Debug {
 
     /// One page of requests, newest first. Reads no more than it shows.
     fn page(&self, query: Query) -> Answer<'_, Page>;
+
+    /// Adds a batch of requests to the index of payments: new ones first, then those of before.
+    fn index_payments(&self, _keys: KeyFinder) -> Answer<'_, Indexed> {
+        Box::pin(core::future::ready(Ok(Indexed::All)))
+    }
+
+    /// One page of the payments that are indexed, newest first, for a search that passes [`Search::check`]. A store need not have an index.
+    fn search(&self, _search: Search) -> Answer<'_, Found> {
+        let none = StoreError::Unavailable("this store has no index of payments".into());
+        Box::pin(core::future::ready(Err(none)))
+    }
 
     /// Requests that ended before a moment and of which nothing is left to be done, oldest first: at most `limit`, and at most so many
     /// bytes together. Without regard to its size the first one is among them.

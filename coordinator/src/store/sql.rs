@@ -58,6 +58,17 @@ macro_rules! numbers {
 
 numbers!(i64, u32, u16);
 
+impl AsParam for Value {
+    fn param(&self) -> Param<'_> {
+        match self {
+            Self::Null => Param::Null,
+            Self::Number(number) => Param::Number(*number),
+            Self::Text(text) => Param::Text(text),
+            Self::Bytes(bytes) => Param::Bytes(bytes),
+        }
+    }
+}
+
 impl AsParam for bool {
     fn param(&self) -> Param<'_> {
         Param::Number(i64::from(*self))

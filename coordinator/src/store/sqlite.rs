@@ -33,6 +33,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/versions.sql"),
     include_str!("sqlite/keeping.sql"),
     include_str!("sqlite/sign_count.sql"),
+    include_str!("sqlite/search.sql"),
 ];
 
 /// How many read at one time.
@@ -184,7 +185,7 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     connection.busy_timeout(Duration::from_secs(5))?;
     // Otherwise SQLite compiles a statement again for every value that is bound to an indexed column.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-    connection.set_prepared_statement_cache_capacity(64);
+    connection.set_prepared_statement_cache_capacity(96);
     let done: i64 = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;
     let done = usize::try_from(done).map_err(|_| StoreError::Damaged("its version is negative"))?;
     if done > MIGRATIONS.len() {

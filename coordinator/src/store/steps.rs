@@ -15,6 +15,7 @@ use super::{
     lists::{Page, Query},
     postgres::Peers,
     runner::Runs,
+    search::{Found, Indexed, KeyFinder, Search},
     sql::{self, Database, Kind, Param, Row, from_sql, params, to_sql},
 };
 
@@ -28,6 +29,7 @@ mod requests;
 mod returns;
 mod rows;
 mod sign_counts;
+mod search;
 pub(super) mod trail;
 mod turns;
 
@@ -164,6 +166,14 @@ impl<S: Runs + fmt::Debug> Store for S {
         self.runner()
             .read(move |db| pages::page(db, &query))
             .boxed()
+    }
+
+    fn index_payments(&self, keys: KeyFinder) -> Answer<'_, Indexed> {
+        search::index::step(self.runner(), keys).boxed()
+    }
+
+    fn search(&self, search: Search) -> Answer<'_, Found> {
+        self.runner().read(move |db| search::search(db, &search)).boxed()
     }
 
     fn ended(&self, before_ms: u64, limit: u32, bytes: usize) -> Answer<'_, Vec<Record>> {

@@ -95,6 +95,7 @@ fn strip(db: &dyn Database, id: RequestId, now_ms: u64) -> Result<(), StoreError
     for table in [
         "DELETE FROM approval WHERE request = ?",
         "DELETE FROM receipt WHERE request = ?",
+        "DELETE FROM payment WHERE number = (SELECT rowid FROM request WHERE id = ?)",
     ] {
         db.change(table, params![id.as_bytes()])?;
     }

@@ -17,13 +17,24 @@ use crate::{
 /// Requests read at one time.
 const CHUNK: u16 = 32;
 
+/// The index that has all requests in order, or those of a wallet, of a state, or of both.
+pub(super) const fn index(wallet: bool, state: bool) -> &'static str {
+    match (wallet, state) {
+        (false, false) => "request_page",
+        (true, false) => "request_page_wallet",
+        (false, true) => "request_page_state",
+        (true, true) => "request_page_both",
+    }
+}
+
 /// A list of requests, newest first. Its index is named, so that a plan that reads more is refused.
 pub(in crate::store) fn statement(wallet: bool, state: bool) -> String {
-    let (index, filter) = match (wallet, state) {
-        (false, false) => ("request_page", ""),
-        (true, false) => ("request_page_wallet", "AND wallet = ?5"),
-        (false, true) => ("request_page_state", "AND state = ?5"),
-        (true, true) => ("request_page_both", "AND wallet = ?5 AND state = ?6"),
+    let index = index(wallet, state);
+    let filter = match (wallet, state) {
+        (false, false) => "",
+        (true, false) => "AND wallet = ?5",
+        (false, true) => "AND state = ?5",
+        (true, true) => "AND wallet = ?5 AND state = ?6",
     };
     format!(
         "SELECT {COLUMNS}, rowid FROM request INDEXED BY {index} WHERE archived_ms IS NULL {filter} \
@@ -32,7 +43,7 @@ pub(in crate::store) fn statement(wallet: bool, state: bool) -> String {
 }
 
 /// No row has a time or a number above this.
-fn bound(value: u64) -> i64 {
+pub(super) fn bound(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 

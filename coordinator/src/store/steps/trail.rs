@@ -10,7 +10,7 @@ pub(in crate::store) const ROWS: &str =
     "SELECT seq, at_ms, kind, request, detail, hash FROM event WHERE seq > ? ORDER BY seq LIMIT ?";
 
 /// Number and hash of the last row that was archived; zeros if none was.
-fn cut_at(db: &dyn Database) -> Result<(i64, [u8; 32]), StoreError> {
+pub(super) fn cut_at(db: &dyn Database) -> Result<(i64, [u8; 32]), StoreError> {
     match db.row("SELECT seq, hash FROM trail_cut", params![])? {
         Some(mut row) => Ok((row.take(0)?, row.take(1)?)),
         None => Ok((0, [0; 32])),

@@ -1,0 +1,49 @@
+//! What the index knows texts, chains and amounts by. These forms are stored: a change of one needs a new index.
+
+use std::collections::BTreeSet;
+
+use policy::{amount::Amount, chain::Chain, text::composed};
+
+/// Thai and Lao, Kana, and the Han characters: scripts without blanks between words.
+const fn stands_alone(letter: char) -> bool {
+    matches!(
+        letter,
+        '\u{e00}'..='\u{eff}' | '\u{3040}'..='\u{9fff}' | '\u{f900}'..='\u{faff}' | '\u{20000}'..='\u{3ffff}'
+    )
+}
+
+/// The runs of letters and digits, in lower case.
+pub(in crate::store) fn words(text: &str) -> BTreeSet<String> {
+    let mut spaced = String::with_capacity(text.len());
+    for letter in composed(text).to_lowercase().chars() {
+        if stands_alone(letter) {
+            spaced.extend([' ', letter, ' ']);
+        } else {
+            spaced.push(letter);
+        }
+    }
+    let words = spaced.split(|letter: char| !letter.is_alphanumeric());
+    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+}
+
+/// It has a colon, so it is no word.
+pub(in crate::store) fn of_chain(chain: Chain) -> String {
+    chain.to_string()
+}
+
+/// Bytes that sort as amounts do: how many follow, then the number without leading zeros.
+pub(in crate::store) fn of_amount(amount: Amount) -> Vec<u8> {
+    let digits = amount.to_be_bytes().into_iter();
+    let mut bytes: Vec<u8> = digits.skip_while(|byte| *byte == 0).collect();
+    bytes.insert(0, u8::try_from(bytes.len()).unwrap_or(u8::MAX));
+    bytes
+}
+
+/// Reads what [`of_amount`] made.
+pub(in crate::store) fn amount(bytes: &[u8]) -> Option<Amount> {
+    let (_, digits) = bytes.split_first()?;
+    let mut whole = [0; 32];
+    let first = whole.len().checked_sub(digits.len())?;
+    whole.get_mut(first..)?.copy_from_slice(digits);
+    Some(Amount::from_be_bytes(whole))
+}

@@ -1,0 +1,145 @@
+//! One thing that must hold of a payment, as SQL. What callers ask for is only ever a value of a statement.
+
+use crate::store::{
+    StoreError,
+    lists::Place,
+    sql::{AsParam, Database, Row, Value},
+    steps::pages::bound,
+};
+
+/// The places from one, which belongs to them, up to another, which does not.
+#[derive(Clone, Copy)]
+pub(super) struct Span {
+    pub(super) from: Place,
+    pub(super) before: Place,
+}
+
+impl Span {
+    fn has(self, number: &str) -> Sql {
+        let ends = [self.from, self.before].map(|end| [end.created_ms, end.number]);
+        Sql::new(
+            &format!("(created_ms, {number}) >= (?, ?) AND (created_ms, {number}) < (?, ?)"),
+            ends.into_iter().flatten().map(|end| Value::Number(bound(end))),
+        )
+    }
+}
+
+/// A piece of a statement with its values.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Sql {
+    text: String,
+    values: Vec<Value>,
+}
+
+impl Sql {
+    pub(super) fn new(text: &str, values: impl IntoIterator<Item = Value>) -> Self {
+        Self::default().then(text, values)
+    }
+
+    fn then(mut self, text: &str, values: impl IntoIterator<Item = Value>) -> Self {
+        self.text.push_str(text);
+        self.values.extend(values);
+        self
+    }
+
+    fn with(self, other: &Self) -> Self {
+        self.then(&other.text, other.values.iter().cloned())
+    }
+
+    /// Both tests.
+    pub(super) fn and(self, other: &Self) -> Self {
+        self.then(" AND ", []).with(other)
+    }
+
+    fn rows(&self, db: &dyn Database) -> Result<Vec<Row>, StoreError> {
+        let values: Vec<_> = self.values.iter().map(AsParam::param).collect();
+        db.rows(&self.text, &values)
+    }
+}
+
+/// Rows of a table, each of which stands for a payment.
+#[derive(Clone, PartialEq)]
+pub(super) struct Rows {
+    pub(super) table: &'static str,
+    /// Absent for the primary key.
+    pub(super) index: Option<&'static str>,
+    pub(super) test: Sql,
+}
+
+impl Rows {
+    /// The column with the payment's number.
+    fn number(&self) -> &'static str {
+        if self.table == "request" { "rowid" } else { "number" }
+    }
+
+    fn select(&self, columns: &str, alias: &str) -> Sql {
+        let index = self.index.map(|index| format!(" INDEXED BY {index}"));
+        let (table, index) = (self.table, index.unwrap_or_default());
+        Sql::new(&format!("SELECT {columns} FROM {table} AS {alias}{index} WHERE "), []).with(&self.test)
+    }
+
+    /// Whether the payment with this number, and the time of `leader`, is among them. As a value, so that no planner makes a join of it.
+    fn has(&self, number: &str) -> Sql {
+        let same = format!(
+            " AND created_ms = leader.created_ms AND {} = leader.{number} LIMIT 1) IS NOT NULL",
+            self.number()
+        );
+        Sql::new("(", []).with(&self.select("1", "other")).then(&same, [])
+    }
+}
+
+/// A condition: where payments are listed that may meet it, and where that is looked up.
+#[derive(Clone)]
+pub(super) struct Condition {
+    /// One stretch of an index.
+    pub(super) list: Rows,
+    /// Whether that is in the order of places.
+    pub(super) is_ordered: bool,
+    /// Absent where another condition says the same or more.
+    pub(super) lookup: Option<Rows>,
+}
+
+fn place(mut row: Row) -> Result<Place, StoreError> {
+    Ok(Place { created_ms: row.count(0)?, number: row.count(1)? })
+}
+
+impl Condition {
+    /// Met by exactly these rows, which are in the order of places.
+    pub(super) fn of(rows: Rows) -> Self {
+        Self { lookup: Some(rows.clone()), list: rows, is_ordered: true }
+    }
+
+    fn within(&self, quantifier: &str, span: Span) -> Sql {
+        let number = self.list.number();
+        let columns = format!("{quantifier} created_ms, {number}");
+        self.list.select(&columns, "leader").and(&span.has(number))
+    }
+
+    /// How far back into a span so many entries of its list reach. A list in another order reaches all the way, or nowhere.
+    pub(super) fn horizon(&self, db: &dyn Database, span: Span, reach: usize) -> Result<Option<Place>, StoreError> {
+        let reach = [Value::Number(i64::try_from(reach).unwrap_or(i64::MAX))];
+        if !self.is_ordered {
+            let beyond = self.list.select("1", "leader").then(" LIMIT 1 OFFSET ?", reach);
+            return Ok(beyond.rows(db)?.is_empty().then_some(span.from));
+        }
+        let last = self.within("ALL", span).then(" ORDER BY 1 DESC, 2 DESC LIMIT 1 OFFSET ?", reach);
+        last.rows(db)?.pop().map_or(Ok(span.from), place).map(Some)
+    }
+
+    /// The newest places of its list at which all conditions are met.
+    pub(super) fn places(&self, db: &dyn Database, all: &[Self], span: Span, limit: u32) -> Result<Vec<Place>, StoreError> {
+        let mut sql = if self.is_ordered { self.within("DISTINCT", span) } else {
+            // Read first, or a server would go through a longer list that is in order.
+            Sql::new("WITH leader AS MATERIALIZED (", [])
+                .with(&self.list.select("created_ms, number", "listed"))
+                .then(") SELECT DISTINCT created_ms, number FROM leader WHERE ", [])
+                .with(&span.has("number"))
+        };
+        let lookups = all.iter().filter_map(|one| one.lookup.as_ref());
+        for rows in lookups.filter(|rows| **rows != self.list) {
+            sql = sql.and(&rows.has(self.list.number()));
+        }
+        let sql = sql.then(" ORDER BY 1 DESC, 2 DESC LIMIT ?", [Value::Number(limit.into())]);
+        sql.rows(db)?.into_iter().map(place).collect()
+    }
+}

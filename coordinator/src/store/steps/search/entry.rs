@@ -1,0 +1,157 @@
+//! What the index keeps of a request: decoded by a reader, so that the one writer only has to insert it.
+
+use std::collections::BTreeMap;
+
+use policy::{
+    chain::Chain,
+    document::Document,
+    id::WalletId,
+    intent::{Intent, SignedIntent},
+    transaction::{self, Transfer},
+};
+use prost::{Message as _, bytes::Bytes};
+use proto::v1;
+
+use crate::store::{
+    RequestId, StoreError,
+    search::{KeyFinder, terms},
+    sql::{AsParam, Database, Value, params},
+};
+
+/// The most requests, bytes of intents and transfers of a batch; payments wait while it is written.
+pub(super) const BATCH: (u16, usize, usize) = (128, 2 << 20, 512);
+
+pub(super) struct Entry {
+    id: RequestId,
+    number: i64,
+    created_ms: i64,
+    chain: String,
+    note: String,
+    /// Rows of `payment_term`.
+    terms: Vec<[Value; 3]>,
+    /// Rows of `payment_transfer`.
+    transfers: Vec<[Value; 7]>,
+}
+
+/// Gathers the entries of one batch.
+pub(super) struct Gatherer<'a> {
+    db: &'a dyn Database,
+    keys: &'a KeyFinder,
+    policies: BTreeMap<Bytes, Option<Document>>,
+    bytes: usize,
+    pub(super) entries: Vec<Entry>,
+}
+
+impl<'a> Gatherer<'a> {
+    pub(super) fn new(db: &'a dyn Database, keys: &'a KeyFinder) -> Self {
+        Self { db, keys, policies: BTreeMap::new(), bytes: 0, entries: Vec::new() }
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        let transfers: usize = self.entries.iter().map(|one| one.transfers.len()).sum();
+        self.entries.len() >= usize::from(BATCH.0) || self.bytes >= BATCH.1 || transfers >= BATCH.2
+    }
+
+    /// Adds a request, unless it is gone or indexed. One that does not decode is found by the rest.
+    pub(super) fn add(&mut self, id: RequestId) -> Result<(), StoreError> {
+        let sql = "SELECT rowid, created_ms, initiator, idempotency_key, signed_intent, detail, archived_ms, \
+             (SELECT number FROM payment WHERE number = request.rowid) FROM request WHERE id = ?";
+        let Some(mut row) = self.db.row(sql, params![id.as_bytes()])? else {
+            return Ok(());
+        };
+        let (archived, indexed): (Option<i64>, Option<i64>) = (row.take(6)?, row.take(7)?);
+        if archived.or(indexed).is_some() {
+            return Ok(());
+        }
+        let (number, created_ms) = (row.take(0)?, row.take(1)?);
+        let bytes: Vec<u8> = row.take(4)?;
+        self.bytes = self.bytes.saturating_add(bytes.len());
+        let (chain, note, transfers) = match SignedIntent::decode(&bytes) {
+            Ok(signed) => {
+                let status = v1::RequestStatus::decode(row.take::<Bytes>(5)?).unwrap_or_default();
+                self.read_policy(&status.policy_hash)?;
+                let intent = signed.intent();
+                let transfers = self.transfers(intent, &status.policy_hash);
+                (intent.chain.clone(), intent.note.clone(), transfers.unwrap_or_default())
+            }
+            Err(_) => Default::default(),
+        };
+        let mut words = terms::words(&[row.take(2)?, row.take(3)?, note.clone()].join(" "));
+        words.extend(Chain::parse(&chain).map(terms::of_chain));
+        let term = |term| [Value::Number(number), Value::Number(created_ms), Value::Text(term)];
+        let transfer = |(ordinal, transfer): (i64, Transfer)| {
+            [
+                Value::Number(number),
+                Value::Number(created_ms),
+                Value::Number(ordinal),
+                Value::Text(transfer.kind.to_string()),
+                Value::Text(transfer.asset.to_string()),
+                Value::Text(transfer.to.to_string()),
+                Value::Bytes(terms::of_amount(transfer.amount)),
+            ]
+        };
+        self.entries.push(Entry {
+            id,
+            number,
+            created_ms,
+            chain,
+            note,
+            terms: words.into_iter().map(term).collect(),
+            transfers: (0..).zip(transfers).map(transfer).collect(),
+        });
+        Ok(())
+    }
+
+    fn read_policy(&mut self, hash: &Bytes) -> Result<(), StoreError> {
+        if !self.policies.contains_key(hash) {
+            let row = self.db.row("SELECT install FROM policy WHERE hash = ?", params![hash.as_ref()])?;
+            let install = row.map(|mut row| row.take::<Bytes>(0)).transpose()?;
+            let install = install.and_then(|bytes| v1::InstallPolicy::decode(bytes).ok());
+            let document = install.and_then(|install| Document::parse(&install.document).ok());
+            self.policies.insert(hash.clone(), document);
+        }
+        Ok(())
+    }
+
+    /// Decoded under the policy of its day: today's may not have the wallet any more.
+    fn transfers(&self, intent: &Intent, policy: &Bytes) -> Option<Vec<Transfer>> {
+        let document = self.policies.get(policy)?.as_ref()?;
+        let wallet = document.wallets().get(&WalletId::parse(&intent.wallet).ok()?)?;
+        let keys = (self.keys)(&wallet.key_id)?;
+        let decoded = transaction::decode(wallet.chain, &intent.raw_tx, &*keys, &wallet.path);
+        Some(decoded.ok()?.transfers)
+    }
+}
+
+/// Inserts the entries whose requests are still those that were read.
+pub(super) fn insert(db: &dyn Database, entries: Vec<Entry>) -> Result<(), StoreError> {
+    let (mut terms, mut transfers) = (Vec::new(), Vec::new());
+    for entry in entries {
+        let count = i64::try_from(entry.transfers.len()).unwrap_or(i64::MAX);
+        let added = db.change(
+            "INSERT INTO payment (number, id, chain, note, transfers) SELECT rowid, id, ?, ?, ? FROM request \
+             WHERE id = ? AND rowid = ? AND created_ms = ? AND archived_ms IS NULL ON CONFLICT DO NOTHING",
+            params![entry.chain, entry.note, count, entry.id.as_bytes(), entry.number, entry.created_ms],
+        )?;
+        if added == 1 {
+            terms.extend(entry.terms);
+            transfers.extend(entry.transfers);
+        }
+    }
+    insert_rows(db, "payment_term", &terms)?;
+    insert_rows(db, "payment_transfer", &transfers)
+}
+
+/// Many rows at a time, since each statement is a round trip to a server; in few sizes, since each is prepared and kept.
+fn insert_rows<const COLUMNS: usize>(db: &dyn Database, table: &str, mut rows: &[[Value; COLUMNS]]) -> Result<(), StoreError> {
+    let row = format!("({})", ["?"; COLUMNS].join(", "));
+    for size in [16, 1] {
+        let sql = format!("INSERT INTO {table} VALUES {}", vec![row.as_str(); size].join(", "));
+        while let Some((now, later)) = rows.split_at_checked(size) {
+            let values: Vec<_> = now.iter().flatten().map(AsParam::param).collect();
+            db.change(&sql, &values)?;
+            rows = later;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! Keeps the index up with the requests. New ones are heard of from the audit trail, which coordinators of every build write, in the order
+//! of their commits. Those of before are taken from the list of all, newest first.
+
+use super::{
+    entry::{self, BATCH, Entry, Gatherer},
+    insist_on_indexes, start_of,
+};
+use crate::store::{
+    StoreError,
+    lists::Place,
+    runner::Runner,
+    search::{Indexed, KeyFinder},
+    sql::{Database, params},
+    steps::{pages::bound, trail},
+};
+
+/// With more rows of the trail to be read, the index begins again at the newest request: a search would wait too long for it.
+const BACKLOG: i64 = 50_000;
+
+/// The row of `payment_mark`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Mark {
+    seq: i64,
+    back_to: Place,
+}
+
+struct Batch {
+    before: Mark,
+    after: Mark,
+    entries: Vec<Entry>,
+    indexed: Indexed,
+}
+
+fn mark(db: &dyn Database) -> Result<Mark, StoreError> {
+    let row = db.row("SELECT seq, created_ms, number FROM payment_mark", params![])?;
+    let mut row = row.ok_or(StoreError::Damaged("the index of payments has no mark"))?;
+    Ok(Mark {
+        seq: row.take(0)?,
+        back_to: Place { created_ms: row.count(1)?, number: row.count(2)? },
+    })
+}
+
+/// From this place on no request is missing.
+pub(super) fn reaches_back_to(db: &dyn Database) -> Result<Place, StoreError> {
+    Ok(mark(db)?.back_to)
+}
+
+/// Indexes one batch.
+pub(in crate::store) async fn step(runner: &Runner, keys: KeyFinder) -> Result<Indexed, StoreError> {
+    let batch = runner.read(move |db| gather(db, &keys)).await?;
+    if batch.before == batch.after {
+        return Ok(batch.indexed);
+    }
+    runner.write(move |db| write(db, batch)).await
+}
+
+fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
+    insist_on_indexes(db)?;
+    let before = mark(db)?;
+    let (cut, _) = trail::cut_at(db)?;
+    let last = db.row("SELECT seq FROM event ORDER BY seq DESC LIMIT 1", params![])?;
+    let last = last.map_or(Ok(cut), |mut row| row.take(0))?;
+    let mut gatherer = Gatherer::new(db, keys);
+    let mut after = before;
+    if before.seq < cut.max(last.saturating_sub(BACKLOG)) {
+        after = Mark { seq: last, back_to: start_of(u64::MAX) };
+    } else {
+        after.seq = newer(db, &mut gatherer, before.seq)?.unwrap_or(last);
+    }
+    if after.back_to != start_of(0) && !gatherer.is_full() {
+        after.back_to = older(db, &mut gatherer, after.back_to)?;
+    }
+    let indexed = if after.seq < last {
+        Indexed::Behind
+    } else if after.back_to == start_of(0) {
+        Indexed::All
+    } else {
+        Indexed::Newest
+    };
+    Ok(Batch { before, after, entries: gatherer.entries, indexed })
+}
+
+/// Gathers what was submitted after a row of the trail. The row that it stopped at, unless that was all.
+fn newer(db: &dyn Database, gatherer: &mut Gatherer<'_>, seq: i64) -> Result<Option<i64>, StoreError> {
+    let sql = "SELECT seq, request FROM event WHERE seq > ? AND kind = 'submit' ORDER BY seq LIMIT ?";
+    for (count, mut row) in (1..).zip(db.rows(sql, params![seq, BATCH.0])?) {
+        gatherer.add(row.take(1)?)?;
+        if gatherer.is_full() || BATCH.0 == count {
+            return row.take(0);
+        }
+    }
+    Ok(None)
+}
+
+/// Gathers what comes before a place. How far back it came.
+fn older(db: &dyn Database, gatherer: &mut Gatherer<'_>, place: Place) -> Result<Place, StoreError> {
+    let rows = db.rows(
+        "SELECT created_ms, rowid, id FROM request INDEXED BY request_page WHERE archived_ms IS NULL AND (created_ms, rowid) < (?, ?) \
+         ORDER BY created_ms DESC, rowid DESC LIMIT ?",
+        params![bound(place.created_ms), bound(place.number), BATCH.0],
+    )?;
+    for (count, mut row) in (1..).zip(rows) {
+        gatherer.add(row.take(2)?)?;
+        if gatherer.is_full() || BATCH.0 == count {
+            return Ok(Place { created_ms: row.count(0)?, number: row.count(1)? });
+        }
+    }
+    Ok(start_of(0))
+}
+
+fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {
+    let now = mark(db)?;
+    if now != batch.before {
+        // Another coordinator was faster.
+        let is_behind = batch.indexed == Indexed::Behind || now.seq < batch.after.seq;
+        return Ok(if is_behind { Indexed::Behind } else { Indexed::Newest });
+    }
+    entry::insert(db, batch.entries)?;
+    let Mark { seq, back_to } = batch.after;
+    db.change(
+        "UPDATE payment_mark SET seq = ?, created_ms = ?, number = ?",
+        params![seq, bound(back_to.created_ms), bound(back_to.number)],
+    )?;
+    Ok(batch.indexed)
+}

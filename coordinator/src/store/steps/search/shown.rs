@@ -1,0 +1,92 @@
+//! Reads what a list shows of payments, and none of their large columns.
+
+use std::collections::BTreeMap;
+
+use policy::chain::{Address, Asset, Chain, Kind};
+
+use crate::{
+    state::State,
+    store::{
+        StoreError,
+        lists::Place,
+        search::{Payment, Transfer, terms},
+        sql::{Database, Param, Row},
+        steps::pages::bound,
+    },
+};
+
+/// Payments read by one statement.
+const CHUNK: usize = 50;
+
+/// A page takes no further payment once it has so many transfers.
+const TRANSFERS: u64 = 4_000;
+
+const UNREADABLE: StoreError = StoreError::Damaged("an indexed payment cannot be read");
+
+const PAYMENTS: &str = "SELECT number, transfers, payment.id, state, wallet, chain, initiator, idempotency_key, note, created_ms, updated_ms, \
+     expires_ms FROM payment JOIN request ON request.id = payment.id";
+
+const MOVED: &str = "SELECT number, ordinal, kind, asset, recipient, amount FROM payment_transfer";
+
+/// The payments at the first of these places, as many as a page has room for, and the last place that was read.
+pub(super) fn payments(db: &dyn Database, places: &[Place]) -> Result<(Vec<Payment>, Option<Place>), StoreError> {
+    let mut known = BTreeMap::new();
+    for mut row in rows(db, PAYMENTS, places)? {
+        known.insert(row.count(0)?, (row.count(1)?, payment(row)?));
+    }
+    let (mut taken, mut room) = (Vec::new(), TRANSFERS);
+    for place in places {
+        taken.push(*place);
+        room = room.saturating_sub(known.get(&place.number).map_or(0, |(count, _)| *count));
+        if room == 0 {
+            break;
+        }
+    }
+    let mut moved = BTreeMap::new();
+    for mut row in rows(db, MOVED, &taken)? {
+        moved.insert((row.count(0)?, row.count(1)?), transfer(row)?);
+    }
+    for ((number, _), transfer) in moved {
+        let (_, payment) = known.get_mut(&number).ok_or(UNREADABLE)?;
+        payment.transfers.push(transfer);
+    }
+    // A request that came after the search began is not indexed yet.
+    let found = taken.iter().filter_map(|place| known.remove(&place.number));
+    Ok((found.map(|(_, payment)| payment).collect(), taken.last().copied()))
+}
+
+fn rows(db: &dyn Database, select: &str, places: &[Place]) -> Result<Vec<Row>, StoreError> {
+    let sql = format!("{select} WHERE number IN ({})", ["?"; CHUNK].join(", "));
+    let mut rows = Vec::new();
+    for chunk in places.chunks(CHUNK) {
+        let mut numbers: Vec<_> = chunk.iter().map(|place| Param::Number(bound(place.number))).collect();
+        numbers.resize(CHUNK, Param::Null);
+        rows.extend(db.rows(&sql, &numbers)?);
+    }
+    Ok(rows)
+}
+
+fn payment(mut row: Row) -> Result<Payment, StoreError> {
+    Ok(Payment {
+        id: row.take(2)?,
+        state: State::parse(&row.take::<String>(3)?).ok_or(UNREADABLE)?,
+        wallet: row.take(4)?,
+        chain: Chain::parse(&row.take::<String>(5)?).ok(),
+        initiator: row.take(6)?,
+        idempotency_key: row.take(7)?,
+        note: row.take(8)?,
+        created_ms: row.count(9)?,
+        updated_ms: row.count(10)?,
+        expires_ms: row.count(11)?,
+        transfers: Vec::new(),
+    })
+}
+
+fn transfer(mut row: Row) -> Result<Transfer, StoreError> {
+    Ok(Transfer {
+        kind: Kind::parse(&row.take::<String>(2)?).map_err(|_| UNREADABLE)?,
+        asset: Asset::parse(&row.take::<String>(3)?).map_err(|_| UNREADABLE)?,
+        to: Address::parse(&row.take::<String>(4)?).map_err(|_| UNREADABLE)?,
+        amount: terms::amount(&row.take::<Vec<u8>>(5)?).ok_or(UNREADABLE)?,
+    })
+}

@@ -1,0 +1,150 @@
+//! The ways in which a payment can answer a search. A text may be words, an id or an address, and an address may stand for token accounts.
+
+use policy::{
+    amount::Amount,
+    chain::{Address, Asset, Misspelt},
+    solana::{TokenProgram, associated_token_account},
+};
+
+use super::condition::{Condition, Rows, Sql};
+use crate::store::{
+    StoreError,
+    search::{Search, terms},
+    sql::{Database, Value, params},
+    steps::{exists, pages},
+};
+
+/// The fewest digits that are taken for the beginning of a request id.
+const ID_DIGITS: usize = 8;
+
+/// The most tokens whose accounts an owner stands for in a search that names no asset.
+const MINTS: usize = 64;
+
+/// A payment is found if it meets all conditions of one way. Those that are likely to be rare come first.
+pub(super) fn of(db: &dyn Database, search: &Search) -> Result<Vec<Vec<Condition>>, StoreError> {
+    let recipients = match search.recipient {
+        Some(owner) => accounts(db, owner, search)?.into_iter().map(Some).collect(),
+        None => vec![None],
+    };
+    let text = search.text.as_deref().unwrap_or_default().trim();
+    let mut ways = Vec::new();
+    for reading in readings(db, text)? {
+        ways.extend(recipients.iter().map(|to| way(search, reading.clone(), *to)));
+    }
+    if let Ok(owner) | Err(Misspelt::Case(owner)) = Address::read(text) {
+        let named = accounts(db, owner, search)?.into_iter().map(Some);
+        let named = named.filter(|to| search.recipient.is_none() || recipients.contains(to));
+        ways.extend(named.map(|to| way(search, Vec::new(), to)));
+    }
+    Ok(ways)
+}
+
+fn way(search: &Search, mut conditions: Vec<Condition>, to: Option<Address>) -> Vec<Condition> {
+    conditions.extend(transfer(search, to));
+    conditions.extend(search.chain.map(|chain| term(&terms::of_chain(chain))));
+    conditions.push(request(search));
+    conditions
+}
+
+fn equal(column: &'static str, value: &dyn ToString) -> Sql {
+    Sql::new(&format!("{column} = ?"), [Value::Text(value.to_string())])
+}
+
+fn term(term: &str) -> Condition {
+    Condition::of(Rows { table: "payment_term", index: Some("payment_by_term"), test: equal("term", &term) })
+}
+
+/// A text as words, and as the beginning of ids.
+fn readings(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>, StoreError> {
+    let mut readings = Vec::new();
+    let words = terms::words(text);
+    if text.is_empty() || !words.is_empty() {
+        readings.push(words.iter().map(|word| term(word)).collect());
+    }
+    let ends = [format!("{text:0<64}"), format!("{text:f<64}")].map(hex::decode);
+    if let (ID_DIGITS.., [Ok(first), Ok(last)]) = (text.len(), ends) {
+        let sql = "SELECT created_ms, rowid FROM request WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 8";
+        for mut row in db.rows(sql, params![first, last])? {
+            let place = [row.take(0)?, row.take(1)?].map(Value::Number);
+            readings.push(vec![Condition::of(Rows {
+                table: "request",
+                index: None,
+                test: Sql::new("archived_ms IS NULL AND created_ms = ? AND rowid = ?", place),
+            })]);
+        }
+    }
+    Ok(readings)
+}
+
+/// Wallet and state. Without either it is the list of all requests, so that every way has a list that is in order.
+fn request(search: &Search) -> Condition {
+    let wallet = search.wallet.as_ref().map(|name| equal("wallet", name));
+    let state = search.state.map(|state| equal("state", &state.as_str()));
+    let kept = Sql::new("archived_ms IS NULL", []);
+    let list = Rows {
+        table: "request",
+        index: Some(pages::index(wallet.is_some(), state.is_some())),
+        test: wallet.iter().chain(&state).fold(kept, Sql::and),
+    };
+    Condition { lookup: wallet.or(state).map(|_| list.clone()), list, is_ordered: true }
+}
+
+/// Recipient, asset and amount: a list for each, and one look-up for all, because they must hold of the same transfer.
+fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
+    let rows = |index, test| Rows { table: "payment_transfer", index, test };
+    let to = to.map(|to| equal("recipient", &to));
+    let asset = search.asset.map(|asset| equal("asset", &asset));
+    let amount = search.min_amount.or(search.max_amount).map(|_| {
+        let ends = [search.min_amount.unwrap_or(Amount::ZERO), search.max_amount.unwrap_or(Amount::MAX)];
+        Sql::new("amount BETWEEN ? AND ?", ends.map(|end| Value::Bytes(terms::of_amount(end))))
+    });
+    let all = [&to, &asset, &amount].into_iter().flatten().cloned();
+    let all = all.reduce(|all, one| all.and(&one));
+    let by_amount = amount.map(|amount| match asset.clone() {
+        Some(asset) => rows(Some("payment_by_asset_amount"), asset.and(&amount)),
+        None => rows(Some("payment_by_amount"), amount),
+    });
+    let by_recipient = to.map(|test| rows(Some("payment_by_recipient"), test));
+    let by_asset = asset.map(|test| rows(Some("payment_by_asset"), test));
+    let index = by_recipient.as_ref().or(by_asset.as_ref()).and_then(|rows| rows.index);
+    let mut lookup = all.map(|test| rows(index, test));
+    let lists = [(by_recipient, true), (by_amount, false), (by_asset, true)];
+    let condition = |(list, is_ordered): (Option<Rows>, bool)| {
+        Some(Condition { list: list?, is_ordered, lookup: lookup.take() })
+    };
+    lists.into_iter().filter_map(condition).collect()
+}
+
+/// An address, and those of its token accounts that something was asked for.
+fn accounts(db: &dyn Database, owner: Address, search: &Search) -> Result<Vec<Address>, StoreError> {
+    let mints = match (owner, search.asset) {
+        (Address::Solana(_), None) => mints(db)?,
+        (Address::Solana(_), Some(Asset::SplMint(mint))) => vec![mint],
+        _ => Vec::new(),
+    };
+    let mut accounts = vec![owner];
+    for mint in mints.into_iter().map(Address::Solana) {
+        for program in [TokenProgram::Token, TokenProgram::Token2022] {
+            let paid = "SELECT 1 FROM payment_transfer WHERE recipient = ? LIMIT 1";
+            if let Some(account) = associated_token_account(&owner, &mint, program)
+                && exists(db, paid, params![account.to_string()])?
+            {
+                accounts.push(account);
+            }
+        }
+    }
+    Ok(accounts)
+}
+
+/// The Solana tokens in the index, by one look-up each.
+fn mints(db: &dyn Database) -> Result<Vec<[u8; 32]>, StoreError> {
+    let next = "SELECT asset FROM payment_transfer WHERE asset > ? ORDER BY asset LIMIT 1";
+    let (mut mints, mut last) = (Vec::new(), "spl:".to_owned());
+    while mints.len() < MINTS {
+        let Some(mut row) = db.row(next, params![last])? else { break };
+        last = row.take(0)?;
+        let Ok(Asset::SplMint(mint)) = Asset::parse(&last) else { break };
+        mints.push(mint);
+    }
+    Ok(mints)
+}
