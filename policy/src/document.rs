@@ -19,6 +19,8 @@
 mod asset;
 mod authority;
 mod check;
+pub mod compare;
+pub mod draft;
 mod group;
 mod ledger;
 mod people;

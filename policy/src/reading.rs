@@ -10,6 +10,7 @@ mod units;
 
 pub use self::signed::{Reading, SignedReading};
 pub use self::tally::{NodeReading, Readings, Verdict};
+pub(crate) use self::units::grouped;
 pub use self::units::{amount_in_words, unit};
 use crate::approval::{Approval, Mismatch, summary_lines};
 use crate::chain::Chain;

@@ -44,7 +44,8 @@ impl Engine {
     /// `MALFORMED` for what [`Search::check`] refuses; `UNAVAILABLE`.
     pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
         search.check().map_err(|bad| {
-            Failure::new(FailureCode::Malformed, bad.to_string()).hint("correct it, or leave it out")
+            Failure::new(FailureCode::Malformed, bad.to_string())
+                .hint("correct it, or leave it out")
         })?;
         while self.index_some().await.map_err(from_store)? == Indexed::Behind {}
         self.store.search(search).await.map_err(from_store)
@@ -74,7 +75,8 @@ impl Engine {
     async fn index_some(&self) -> Result<Indexed, StoreError> {
         let _turn = self.indexing.lock().await;
         let all = self.keys.all();
-        let keys: KeyFinder = Arc::new(move |id| Some(all.iter().find(|key| key.id() == *id).cloned()?));
+        let keys: KeyFinder =
+            Arc::new(move |id| Some(all.iter().find(|key| key.id() == *id).cloned()?));
         self.store.index_payments(keys).await
     }
 }

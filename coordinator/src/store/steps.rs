@@ -28,8 +28,8 @@ pub(super) mod pages;
 mod requests;
 mod returns;
 mod rows;
-mod sign_counts;
 mod search;
+mod sign_counts;
 pub(super) mod trail;
 mod turns;
 
@@ -173,7 +173,9 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn search(&self, search: Search) -> Answer<'_, Found> {
-        self.runner().read(move |db| search::search(db, &search)).boxed()
+        self.runner()
+            .read(move |db| search::search(db, &search))
+            .boxed()
     }
 
     fn ended(&self, before_ms: u64, limit: u32, bytes: usize) -> Answer<'_, Vec<Record>> {

@@ -28,7 +28,7 @@ pub fn amount_in_words(document: &Document, chain: Chain, asset: Asset, amount: 
 }
 
 /// With a comma between thousands.
-fn grouped(amount: Amount, decimals: u8) -> String {
+pub(crate) fn grouped(amount: Amount, decimals: u8) -> String {
     let mut text = decimal(amount, decimals);
     let mut end = text.find('.').unwrap_or(text.len());
     while let Some(start @ 1..) = end.checked_sub(3) {

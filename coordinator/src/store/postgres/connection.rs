@@ -24,7 +24,10 @@ use super::{
 const MIGRATIONS: &[&str] = &[include_str!("schema.sql")];
 
 /// Applied where the named table is missing. They are no new layout: coordinators of earlier builds still start on the database.
-const ADDITIONS: &[(&str, &str)] = &[("sign_count", include_str!("sign_count.sql")), ("payment", include_str!("search.sql"))];
+const ADDITIONS: &[(&str, &str)] = &[
+    ("sign_count", include_str!("sign_count.sql")),
+    ("payment", include_str!("search.sql")),
+];
 
 /// Held by the one coordinator that writes. The letters `quorate1`.
 const WRITING: i64 = 0x7175_6f72_6174_6531;

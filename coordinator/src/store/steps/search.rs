@@ -35,7 +35,10 @@ fn insist_on_indexes(db: &dyn Database) -> Result<(), StoreError> {
 
 /// Before every request of a moment: they are numbered from 1.
 const fn start_of(created_ms: u64) -> Place {
-    Place { created_ms, number: 0 }
+    Place {
+        created_ms,
+        number: 0,
+    }
 }
 
 pub(super) fn search(db: &dyn Database, search: &Search) -> Result<Found, StoreError> {
@@ -65,7 +68,11 @@ pub(super) fn search(db: &dyn Database, search: &Search) -> Result<Found, StoreE
         last
     };
     let partial = next.is_some() && payments.len() < limit;
-    Ok(Found { payments, next, partial })
+    Ok(Found {
+        payments,
+        next,
+        partial,
+    })
 }
 
 /// The condition whose next entries reach furthest back, and where to.
@@ -79,7 +86,9 @@ fn furthest<'w>(
     for condition in way {
         match condition.horizon(db, span, reach)? {
             Some(from) if from == span.from => return Ok(Some((from, condition))),
-            Some(from) if best.is_none_or(|(known, _)| from < known) => best = Some((from, condition)),
+            Some(from) if best.is_none_or(|(known, _)| from < known) => {
+                best = Some((from, condition))
+            }
             _ => {}
         }
     }

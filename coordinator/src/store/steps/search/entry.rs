@@ -44,7 +44,13 @@ pub(super) struct Gatherer<'a> {
 
 impl<'a> Gatherer<'a> {
     pub(super) fn new(db: &'a dyn Database, keys: &'a KeyFinder) -> Self {
-        Self { db, keys, policies: BTreeMap::new(), bytes: 0, entries: Vec::new() }
+        Self {
+            db,
+            keys,
+            policies: BTreeMap::new(),
+            bytes: 0,
+            entries: Vec::new(),
+        }
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -72,13 +78,23 @@ impl<'a> Gatherer<'a> {
                 self.read_policy(&status.policy_hash)?;
                 let intent = signed.intent();
                 let transfers = self.transfers(intent, &status.policy_hash);
-                (intent.chain.clone(), intent.note.clone(), transfers.unwrap_or_default())
+                (
+                    intent.chain.clone(),
+                    intent.note.clone(),
+                    transfers.unwrap_or_default(),
+                )
             }
             Err(_) => Default::default(),
         };
         let mut words = terms::words(&[row.take(2)?, row.take(3)?, note.clone()].join(" "));
         words.extend(Chain::parse(&chain).map(terms::of_chain));
-        let term = |term| [Value::Number(number), Value::Number(created_ms), Value::Text(term)];
+        let term = |term| {
+            [
+                Value::Number(number),
+                Value::Number(created_ms),
+                Value::Text(term),
+            ]
+        };
         let transfer = |(ordinal, transfer): (i64, Transfer)| {
             [
                 Value::Number(number),
@@ -104,7 +120,10 @@ impl<'a> Gatherer<'a> {
 
     fn read_policy(&mut self, hash: &Bytes) -> Result<(), StoreError> {
         if !self.policies.contains_key(hash) {
-            let row = self.db.row("SELECT install FROM policy WHERE hash = ?", params![hash.as_ref()])?;
+            let row = self.db.row(
+                "SELECT install FROM policy WHERE hash = ?",
+                params![hash.as_ref()],
+            )?;
             let install = row.map(|mut row| row.take::<Bytes>(0)).transpose()?;
             let install = install.and_then(|bytes| v1::InstallPolicy::decode(bytes).ok());
             let document = install.and_then(|install| Document::parse(&install.document).ok());
@@ -116,7 +135,9 @@ impl<'a> Gatherer<'a> {
     /// Decoded under the policy of its day: today's may not have the wallet any more.
     fn transfers(&self, intent: &Intent, policy: &Bytes) -> Option<Vec<Transfer>> {
         let document = self.policies.get(policy)?.as_ref()?;
-        let wallet = document.wallets().get(&WalletId::parse(&intent.wallet).ok()?)?;
+        let wallet = document
+            .wallets()
+            .get(&WalletId::parse(&intent.wallet).ok()?)?;
         let keys = (self.keys)(&wallet.key_id)?;
         let decoded = transaction::decode(wallet.chain, &intent.raw_tx, &*keys, &wallet.path);
         Some(decoded.ok()?.transfers)
@@ -143,10 +164,17 @@ pub(super) fn insert(db: &dyn Database, entries: Vec<Entry>) -> Result<(), Store
 }
 
 /// Many rows at a time, since each statement is a round trip to a server; in few sizes, since each is prepared and kept.
-fn insert_rows<const COLUMNS: usize>(db: &dyn Database, table: &str, mut rows: &[[Value; COLUMNS]]) -> Result<(), StoreError> {
+fn insert_rows<const COLUMNS: usize>(
+    db: &dyn Database,
+    table: &str,
+    mut rows: &[[Value; COLUMNS]],
+) -> Result<(), StoreError> {
     let row = format!("({})", ["?"; COLUMNS].join(", "));
     for size in [16, 1] {
-        let sql = format!("INSERT INTO {table} VALUES {}", vec![row.as_str(); size].join(", "));
+        let sql = format!(
+            "INSERT INTO {table} VALUES {}",
+            vec![row.as_str(); size].join(", ")
+        );
         while let Some((now, later)) = rows.split_at_checked(size) {
             let values: Vec<_> = now.iter().flatten().map(AsParam::param).collect();
             db.change(&sql, &values)?;

@@ -32,11 +32,17 @@ struct Batch {
 }
 
 fn mark(db: &dyn Database) -> Result<Mark, StoreError> {
-    let row = db.row("SELECT seq, created_ms, number FROM payment_mark", params![])?;
+    let row = db.row(
+        "SELECT seq, created_ms, number FROM payment_mark",
+        params![],
+    )?;
     let mut row = row.ok_or(StoreError::Damaged("the index of payments has no mark"))?;
     Ok(Mark {
         seq: row.take(0)?,
-        back_to: Place { created_ms: row.count(1)?, number: row.count(2)? },
+        back_to: Place {
+            created_ms: row.count(1)?,
+            number: row.count(2)?,
+        },
     })
 }
 
@@ -46,7 +52,10 @@ pub(super) fn reaches_back_to(db: &dyn Database) -> Result<Place, StoreError> {
 }
 
 /// Indexes one batch.
-pub(in crate::store) async fn step(runner: &Runner, keys: KeyFinder) -> Result<Indexed, StoreError> {
+pub(in crate::store) async fn step(
+    runner: &Runner,
+    keys: KeyFinder,
+) -> Result<Indexed, StoreError> {
     let batch = runner.read(move |db| gather(db, &keys)).await?;
     if batch.before == batch.after {
         return Ok(batch.indexed);
@@ -63,7 +72,10 @@ fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
     let mut gatherer = Gatherer::new(db, keys);
     let mut after = before;
     if before.seq < cut.max(last.saturating_sub(BACKLOG)) {
-        after = Mark { seq: last, back_to: start_of(u64::MAX) };
+        after = Mark {
+            seq: last,
+            back_to: start_of(u64::MAX),
+        };
     } else {
         after.seq = newer(db, &mut gatherer, before.seq)?.unwrap_or(last);
     }
@@ -77,12 +89,22 @@ fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
     } else {
         Indexed::Newest
     };
-    Ok(Batch { before, after, entries: gatherer.entries, indexed })
+    Ok(Batch {
+        before,
+        after,
+        entries: gatherer.entries,
+        indexed,
+    })
 }
 
 /// Gathers what was submitted after a row of the trail. The row that it stopped at, unless that was all.
-fn newer(db: &dyn Database, gatherer: &mut Gatherer<'_>, seq: i64) -> Result<Option<i64>, StoreError> {
-    let sql = "SELECT seq, request FROM event WHERE seq > ? AND kind = 'submit' ORDER BY seq LIMIT ?";
+fn newer(
+    db: &dyn Database,
+    gatherer: &mut Gatherer<'_>,
+    seq: i64,
+) -> Result<Option<i64>, StoreError> {
+    let sql =
+        "SELECT seq, request FROM event WHERE seq > ? AND kind = 'submit' ORDER BY seq LIMIT ?";
     for (count, mut row) in (1..).zip(db.rows(sql, params![seq, BATCH.0])?) {
         gatherer.add(row.take(1)?)?;
         if gatherer.is_full() || BATCH.0 == count {
@@ -93,7 +115,11 @@ fn newer(db: &dyn Database, gatherer: &mut Gatherer<'_>, seq: i64) -> Result<Opt
 }
 
 /// Gathers what comes before a place. How far back it came.
-fn older(db: &dyn Database, gatherer: &mut Gatherer<'_>, place: Place) -> Result<Place, StoreError> {
+fn older(
+    db: &dyn Database,
+    gatherer: &mut Gatherer<'_>,
+    place: Place,
+) -> Result<Place, StoreError> {
     let rows = db.rows(
         "SELECT created_ms, rowid, id FROM request INDEXED BY request_page WHERE archived_ms IS NULL AND (created_ms, rowid) < (?, ?) \
          ORDER BY created_ms DESC, rowid DESC LIMIT ?",
@@ -102,7 +128,10 @@ fn older(db: &dyn Database, gatherer: &mut Gatherer<'_>, place: Place) -> Result
     for (count, mut row) in (1..).zip(rows) {
         gatherer.add(row.take(2)?)?;
         if gatherer.is_full() || BATCH.0 == count {
-            return Ok(Place { created_ms: row.count(0)?, number: row.count(1)? });
+            return Ok(Place {
+                created_ms: row.count(0)?,
+                number: row.count(1)?,
+            });
         }
     }
     Ok(start_of(0))
@@ -113,7 +142,11 @@ fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {
     if now != batch.before {
         // Another coordinator was faster.
         let is_behind = batch.indexed == Indexed::Behind || now.seq < batch.after.seq;
-        return Ok(if is_behind { Indexed::Behind } else { Indexed::Newest });
+        return Ok(if is_behind {
+            Indexed::Behind
+        } else {
+            Indexed::Newest
+        });
     }
     entry::insert(db, batch.entries)?;
     let Mark { seq, back_to } = batch.after;

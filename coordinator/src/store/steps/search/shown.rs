@@ -29,7 +29,10 @@ const PAYMENTS: &str = "SELECT number, transfers, payment.id, state, wallet, cha
 const MOVED: &str = "SELECT number, ordinal, kind, asset, recipient, amount FROM payment_transfer";
 
 /// The payments at the first of these places, as many as a page has room for, and the last place that was read.
-pub(super) fn payments(db: &dyn Database, places: &[Place]) -> Result<(Vec<Payment>, Option<Place>), StoreError> {
+pub(super) fn payments(
+    db: &dyn Database,
+    places: &[Place],
+) -> Result<(Vec<Payment>, Option<Place>), StoreError> {
     let mut known = BTreeMap::new();
     for mut row in rows(db, PAYMENTS, places)? {
         known.insert(row.count(0)?, (row.count(1)?, payment(row)?));
@@ -52,14 +55,20 @@ pub(super) fn payments(db: &dyn Database, places: &[Place]) -> Result<(Vec<Payme
     }
     // A request that came after the search began is not indexed yet.
     let found = taken.iter().filter_map(|place| known.remove(&place.number));
-    Ok((found.map(|(_, payment)| payment).collect(), taken.last().copied()))
+    Ok((
+        found.map(|(_, payment)| payment).collect(),
+        taken.last().copied(),
+    ))
 }
 
 fn rows(db: &dyn Database, select: &str, places: &[Place]) -> Result<Vec<Row>, StoreError> {
     let sql = format!("{select} WHERE number IN ({})", ["?"; CHUNK].join(", "));
     let mut rows = Vec::new();
     for chunk in places.chunks(CHUNK) {
-        let mut numbers: Vec<_> = chunk.iter().map(|place| Param::Number(bound(place.number))).collect();
+        let mut numbers: Vec<_> = chunk
+            .iter()
+            .map(|place| Param::Number(bound(place.number)))
+            .collect();
         numbers.resize(CHUNK, Param::Null);
         rows.extend(db.rows(&sql, &numbers)?);
     }

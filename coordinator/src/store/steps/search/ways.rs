@@ -29,7 +29,11 @@ pub(super) fn of(db: &dyn Database, search: &Search) -> Result<Vec<Vec<Condition
     let text = search.text.as_deref().unwrap_or_default().trim();
     let mut ways = Vec::new();
     for reading in readings(db, text)? {
-        ways.extend(recipients.iter().map(|to| way(search, reading.clone(), *to)));
+        ways.extend(
+            recipients
+                .iter()
+                .map(|to| way(search, reading.clone(), *to)),
+        );
     }
     if let Ok(owner) | Err(Misspelt::Case(owner)) = Address::read(text) {
         let named = accounts(db, owner, search)?.into_iter().map(Some);
@@ -51,7 +55,11 @@ fn equal(column: &'static str, value: &dyn ToString) -> Sql {
 }
 
 fn term(term: &str) -> Condition {
-    Condition::of(Rows { table: "payment_term", index: Some("payment_by_term"), test: equal("term", &term) })
+    Condition::of(Rows {
+        table: "payment_term",
+        index: Some("payment_by_term"),
+        test: equal("term", &term),
+    })
 }
 
 /// A text as words, and as the beginning of ids.
@@ -63,13 +71,17 @@ fn readings(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>, StoreE
     }
     let ends = [format!("{text:0<64}"), format!("{text:f<64}")].map(hex::decode);
     if let (ID_DIGITS.., [Ok(first), Ok(last)]) = (text.len(), ends) {
-        let sql = "SELECT created_ms, rowid FROM request WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 8";
+        let sql =
+            "SELECT created_ms, rowid FROM request WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 8";
         for mut row in db.rows(sql, params![first, last])? {
             let place = [row.take(0)?, row.take(1)?].map(Value::Number);
             readings.push(vec![Condition::of(Rows {
                 table: "request",
                 index: None,
-                test: Sql::new("archived_ms IS NULL AND created_ms = ? AND rowid = ?", place),
+                test: Sql::new(
+                    "archived_ms IS NULL AND created_ms = ? AND rowid = ?",
+                    place,
+                ),
             })]);
         }
     }
@@ -86,17 +98,31 @@ fn request(search: &Search) -> Condition {
         index: Some(pages::index(wallet.is_some(), state.is_some())),
         test: wallet.iter().chain(&state).fold(kept, Sql::and),
     };
-    Condition { lookup: wallet.or(state).map(|_| list.clone()), list, is_ordered: true }
+    Condition {
+        lookup: wallet.or(state).map(|_| list.clone()),
+        list,
+        is_ordered: true,
+    }
 }
 
 /// Recipient, asset and amount: a list for each, and one look-up for all, because they must hold of the same transfer.
 fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
-    let rows = |index, test| Rows { table: "payment_transfer", index, test };
+    let rows = |index, test| Rows {
+        table: "payment_transfer",
+        index,
+        test,
+    };
     let to = to.map(|to| equal("recipient", &to));
     let asset = search.asset.map(|asset| equal("asset", &asset));
     let amount = search.min_amount.or(search.max_amount).map(|_| {
-        let ends = [search.min_amount.unwrap_or(Amount::ZERO), search.max_amount.unwrap_or(Amount::MAX)];
-        Sql::new("amount BETWEEN ? AND ?", ends.map(|end| Value::Bytes(terms::of_amount(end))))
+        let ends = [
+            search.min_amount.unwrap_or(Amount::ZERO),
+            search.max_amount.unwrap_or(Amount::MAX),
+        ];
+        Sql::new(
+            "amount BETWEEN ? AND ?",
+            ends.map(|end| Value::Bytes(terms::of_amount(end))),
+        )
     });
     let all = [&to, &asset, &amount].into_iter().flatten().cloned();
     let all = all.reduce(|all, one| all.and(&one));
@@ -106,17 +132,28 @@ fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
     });
     let by_recipient = to.map(|test| rows(Some("payment_by_recipient"), test));
     let by_asset = asset.map(|test| rows(Some("payment_by_asset"), test));
-    let index = by_recipient.as_ref().or(by_asset.as_ref()).and_then(|rows| rows.index);
+    let index = by_recipient
+        .as_ref()
+        .or(by_asset.as_ref())
+        .and_then(|rows| rows.index);
     let mut lookup = all.map(|test| rows(index, test));
     let lists = [(by_recipient, true), (by_amount, false), (by_asset, true)];
     let condition = |(list, is_ordered): (Option<Rows>, bool)| {
-        Some(Condition { list: list?, is_ordered, lookup: lookup.take() })
+        Some(Condition {
+            list: list?,
+            is_ordered,
+            lookup: lookup.take(),
+        })
     };
     lists.into_iter().filter_map(condition).collect()
 }
 
 /// An address, and those of its token accounts that something was asked for.
-fn accounts(db: &dyn Database, owner: Address, search: &Search) -> Result<Vec<Address>, StoreError> {
+fn accounts(
+    db: &dyn Database,
+    owner: Address,
+    search: &Search,
+) -> Result<Vec<Address>, StoreError> {
     let mints = match (owner, search.asset) {
         (Address::Solana(_), None) => mints(db)?,
         (Address::Solana(_), Some(Asset::SplMint(mint))) => vec![mint],
@@ -141,9 +178,13 @@ fn mints(db: &dyn Database) -> Result<Vec<[u8; 32]>, StoreError> {
     let next = "SELECT asset FROM payment_transfer WHERE asset > ? ORDER BY asset LIMIT 1";
     let (mut mints, mut last) = (Vec::new(), "spl:".to_owned());
     while mints.len() < MINTS {
-        let Some(mut row) = db.row(next, params![last])? else { break };
+        let Some(mut row) = db.row(next, params![last])? else {
+            break;
+        };
         last = row.take(0)?;
-        let Ok(Asset::SplMint(mint)) = Asset::parse(&last) else { break };
+        let Ok(Asset::SplMint(mint)) = Asset::parse(&last) else {
+            break;
+        };
         mints.push(mint);
     }
     Ok(mints)

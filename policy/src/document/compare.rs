@@ -1,0 +1,308 @@
+//! What a document changes, for the people who are to sign it.
+//!
+//! Only [`classify`] says what tightens. It is asked about each difference by itself: made alone in the old document, and taken back alone
+//! in the new one. A loosening has at least one difference that loosens, and a tightening has none.
+
+mod parts;
+mod words;
+
+use std::collections::BTreeSet;
+
+use self::parts::{Part, Visitor};
+pub use self::words::{KEYS, PARTS};
+use super::{Document, Limit, Requirement};
+use crate::amount::Amount;
+use crate::governance::{Change, classify};
+use crate::id::{GroupId, PersonId};
+use crate::time::Period;
+
+/// Pairs of entries that are looked at to judge differences one by one. Those beyond it count as what the whole change is.
+const WORK: usize = 100_000_000;
+
+/// What a document changes, and what it takes to put it in force.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Comparison {
+    /// What the whole change is.
+    pub change: Change,
+    /// All but `version`, `prev_hash` and what has no meaning: comments, spelling and the order of entries.
+    pub differences: Vec<Difference>,
+    /// Why it is a loosening, in the sentences of [`classify`].
+    pub reasons: Vec<String>,
+    /// All of these must sign.
+    pub signers: Vec<Signers>,
+    /// How long it waits once it is installed. Its `not_before` may be later still.
+    pub delay: Period,
+}
+
+/// So many people of a group of the old document.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Signers {
+    /// The group.
+    pub group: GroupId,
+    /// How many.
+    pub min: u32,
+    /// Who is in it.
+    pub people: BTreeSet<PersonId>,
+}
+
+/// An entry that comes or goes, or one key of it that changes. It is displayed in English.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Difference {
+    /// One of [`PARTS`].
+    pub part: &'static str,
+    /// Which entry; empty where a document has only one.
+    pub name: String,
+    /// What happens to it.
+    pub action: Action,
+    /// The one key that changes, or all that the entry says.
+    pub fields: Vec<FieldChange>,
+    /// What that counts as.
+    pub direction: Direction,
+}
+
+/// What happens to an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Only the new document has it.
+    Added,
+    /// Both have it.
+    Changed,
+    /// Only the old document has it.
+    Removed,
+}
+
+/// What a difference counts as.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// It cannot be shown to permit nothing new.
+    Loosens,
+    /// It permits the same, or other differences make up for it.
+    Neutral,
+    /// It permits nothing new, and to take it back would be a loosening.
+    Tightens,
+}
+
+/// What a key says in each document; an empty list is "none".
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FieldChange {
+    /// One of [`KEYS`].
+    pub key: &'static str,
+    /// In the old document.
+    pub before: Vec<Value>,
+    /// In the new document.
+    pub after: Vec<Value>,
+}
+
+/// One thing that a key says. It is displayed in English.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Value {
+    /// The entries of the allow-list.
+    Allowlist,
+    /// Base units.
+    Amount(Amount),
+    /// Everything matches.
+    Any,
+    /// Yes or no.
+    Flag(bool),
+    /// A limit of a rule.
+    Limit(Limit),
+    /// A duration.
+    Period(Period),
+    /// So many of a group.
+    Quorum(Requirement),
+    /// A name, an address, a key or an instant: the same in every language.
+    Text(String),
+}
+
+impl FieldChange {
+    /// What only the old document says.
+    #[must_use]
+    pub fn removed(&self) -> Vec<Value> {
+        without(&self.before, &self.after)
+    }
+
+    /// What only the new document says.
+    #[must_use]
+    pub fn added(&self) -> Vec<Value> {
+        without(&self.after, &self.before)
+    }
+}
+
+fn without(all: &[Value], others: &[Value]) -> Vec<Value> {
+    all.iter()
+        .filter(|one| !others.contains(one))
+        .cloned()
+        .collect()
+}
+
+/// Compares a document with the one that it follows.
+#[must_use]
+pub fn compare(old: &Document, new: &Document) -> Comparison {
+    let whole = classify(old, new);
+    let size = size(old).max(size(new));
+    let mut walk = Walk {
+        old,
+        new,
+        change: whole.change,
+        judgements: WORK.checked_div(size.saturating_mul(size)).unwrap_or(WORK),
+        found: Vec::new(),
+    };
+    parts::visit(&mut walk);
+    let mut differences = walk.found;
+    if whole.change == Change::Loosen
+        && differences
+            .iter()
+            .all(|one| one.direction != Direction::Loosens)
+    {
+        // They only do so together.
+        for one in &mut differences {
+            one.direction = Direction::Loosens;
+        }
+    }
+    let clause = match whole.change {
+        Change::Loosen => &old.authority.loosen,
+        Change::Tighten => &old.authority.tighten,
+    };
+    let signers = clause.quorum.iter().map(|one| Signers {
+        group: one.group.clone(),
+        min: one.min,
+        people: old.people_of(&one.group),
+    });
+    Comparison {
+        change: whole.change,
+        differences,
+        reasons: whole.loosened,
+        signers: signers.collect(),
+        delay: clause.delay,
+    }
+}
+
+/// All that a document says, as if it were added to nothing.
+#[must_use]
+pub fn contents(document: &Document) -> Vec<Difference> {
+    struct All<'d>(&'d Document, Vec<Difference>);
+    impl Visitor for All<'_> {
+        fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>) {
+            let entries = (part.entries)(self.0).into_iter();
+            self.1.extend(entries.map(|(name, entry)| Difference {
+                part: part.name,
+                name,
+                action: Action::Added,
+                fields: said(part, None, Some(&entry)),
+                direction: Direction::Loosens,
+            }));
+        }
+    }
+    let mut all = All(document, Vec::new());
+    parts::visit(&mut all);
+    all.1
+}
+
+/// What the time of [`classify`] grows with, squared.
+fn size(document: &Document) -> usize {
+    const RULE: usize = 16;
+    let rules = document
+        .rules
+        .iter()
+        .map(|rule| rule.limits.len().saturating_add(RULE));
+    let others = [
+        document.people.len(),
+        document.machines.len(),
+        document.wallets.len(),
+        document.assets.len(),
+        document.addresses.len(),
+    ];
+    rules.chain(others).sum()
+}
+
+/// The keys of an entry that say something.
+fn said<T>(part: &Part<T>, before: Option<&T>, after: Option<&T>) -> Vec<FieldChange> {
+    let fields = part.keys.iter().map(|key| key.compare(before, after));
+    fields.filter(|field| field.before != field.after).collect()
+}
+
+struct Walk<'d> {
+    old: &'d Document,
+    new: &'d Document,
+    change: Change,
+    /// How many more differences are judged by themselves.
+    judgements: usize,
+    found: Vec<Difference>,
+}
+
+impl Visitor for Walk<'_> {
+    fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>) {
+        let (old, new) = ((part.entries)(self.old), (part.entries)(self.new));
+        for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
+            let mut note = |action, fields, made, unmade| {
+                let direction = self.direction(part, name, made, unmade);
+                self.found.push(Difference {
+                    part: part.name,
+                    name: name.clone(),
+                    action,
+                    fields,
+                    direction,
+                });
+            };
+            match (old.get(name), new.get(name)) {
+                (before, after) if before == after => {}
+                (Some(before), Some(after)) => {
+                    for key in part.keys {
+                        let field = key.compare(Some(before), Some(after));
+                        if field.before == field.after {
+                            continue;
+                        }
+                        let (mut made, mut unmade) = (before.clone(), after.clone());
+                        (key.swap)(&mut made, &mut unmade);
+                        note(Action::Changed, vec![field], Some(made), Some(unmade));
+                    }
+                }
+                (before, after) => {
+                    let action = before.map_or(Action::Added, |_| Action::Removed);
+                    note(
+                        action,
+                        said(part, before, after),
+                        after.cloned(),
+                        before.cloned(),
+                    );
+                }
+            }
+        }
+    }
+}
+
+impl Walk<'_> {
+    /// `made` is the old entry with the difference, `unmade` the new one without it.
+    fn direction<T>(
+        &mut self,
+        part: &Part<T>,
+        name: &str,
+        made: Option<T>,
+        unmade: Option<T>,
+    ) -> Direction {
+        let Some(left) = self.judgements.checked_sub(1) else {
+            return match self.change {
+                Change::Loosen => Direction::Loosens,
+                Change::Tighten => Direction::Tightens,
+            };
+        };
+        self.judgements = left;
+        let (mut first, mut all_others) = (self.old.clone(), self.new.clone());
+        (part.put)(&mut first, name, made);
+        (part.put)(&mut all_others, name, unmade);
+        let loosens = |from, to| classify(from, to).change == Change::Loosen;
+        let loosens_last = loosens(&all_others, self.new);
+        if self.change == Change::Loosen && (loosens_last || loosens(self.old, &first)) {
+            Direction::Loosens
+        } else if !loosens_last && loosens(self.new, &all_others) {
+            Direction::Tightens
+        } else {
+            Direction::Neutral
+        }
+    }
+}

@@ -1,0 +1,324 @@
+//! Every part of a document with every key: how it is read, and how it alone is changed. A key that is missing here is signed unseen.
+
+use core::mem::swap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{FieldChange, Value};
+use crate::credential::CredentialKey;
+use crate::document::{
+    AddressEntry, Allowed, AssetEntry, Destinations, Document, Effect, GroupOptions, Machine,
+    Person, Requirement, Rule, Wallet,
+};
+use crate::id::{CredentialId, GroupId};
+use crate::time::{Period, format_utc};
+use crate::transaction::path_text;
+
+/// The entries of one sort.
+pub(super) struct Part<T: 'static> {
+    pub(super) name: &'static str,
+    /// By names that tell them apart.
+    pub(super) entries: fn(&Document) -> BTreeMap<String, T>,
+    /// Puts an entry, or none, in the place of the one with a name.
+    pub(super) put: fn(&mut Document, &str, Option<T>),
+    pub(super) keys: &'static [Key<T>],
+}
+
+pub(super) struct Key<T> {
+    name: &'static str,
+    read: fn(&T) -> Vec<Value>,
+    /// Exchanges what two entries say under it.
+    pub(super) swap: fn(&mut T, &mut T),
+}
+
+impl<T> Key<T> {
+    pub(super) fn compare(&self, before: Option<&T>, after: Option<&T>) -> FieldChange {
+        FieldChange {
+            key: self.name,
+            before: before.map(self.read).unwrap_or_default(),
+            after: after.map(self.read).unwrap_or_default(),
+        }
+    }
+}
+
+pub(super) trait Visitor {
+    fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>);
+}
+
+/// Goes through the parts in the order of a usual text.
+pub(super) fn visit(visitor: &mut impl Visitor) {
+    visitor.part(&DOCUMENT);
+    visitor.part(&GOVERNANCE);
+    visitor.part(&LEDGER);
+    visitor.part(&GROUP);
+    visitor.part(&PERSON);
+    visitor.part(&CREDENTIAL);
+    visitor.part(&MACHINE);
+    visitor.part(&WALLET);
+    visitor.part(&TOKEN);
+    visitor.part(&ADDRESS);
+    visitor.part(&RULE);
+}
+
+/// Keys, each with its field and what reads that.
+macro_rules! keys {
+    ($($name:literal: $($field:ident).+ => $read:expr,)+) => {
+        &[$(Key {
+            name: $name,
+            read: |entry| apply(&entry.$($field).+, $read),
+            swap: |one, other| swap(&mut one.$($field).+, &mut other.$($field).+),
+        }),+]
+    };
+}
+
+fn apply<'f, F>(field: &'f F, read: impl Fn(&'f F) -> Vec<Value>) -> Vec<Value> {
+    read(field)
+}
+
+/// A part that every document has once.
+const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Part<Document> {
+    Part {
+        name,
+        entries: |document| [(String::new(), document.clone())].into(),
+        put: |document, _, changed| {
+            if let Some(changed) = changed {
+                *document = changed;
+            }
+        },
+        keys,
+    }
+}
+
+const DOCUMENT: Part<Document> = single(
+    "document",
+    keys![
+        "policy_id": policy_id => text,
+        "cluster_id": cluster_id => text,
+        "not_before": not_before_ms => instant,
+        "reinstate": reinstates => texts,
+    ],
+);
+
+const GOVERNANCE: Part<Document> = single(
+    "governance",
+    keys![
+        "tighten.quorum": authority.tighten.quorum => quorum,
+        "tighten.delay": authority.tighten.delay => period,
+        "loosen.quorum": authority.loosen.quorum => quorum,
+        "loosen.delay": authority.loosen.delay => period,
+        "freeze.any_of": authority.freeze => texts,
+        "unfreeze.quorum": authority.unfreeze.quorum => quorum,
+        "unfreeze.delay": authority.unfreeze.delay => period,
+        "reshare.quorum": authority.reshare => |all| quorum(all.iter().flatten()),
+        "export.quorum": authority.export => |all| quorum(all.iter().flatten()),
+    ],
+);
+
+const LEDGER: Part<Document> = single(
+    "ledger",
+    keys![
+        "nodes": ledger.keepers => named_or_any,
+        "names": ledger.names => period,
+    ],
+);
+
+const GROUP: Part<GroupOptions> = Part {
+    name: "group",
+    entries: |document| by_id(&document.groups),
+    put: |document, name, entry| put_by_id(&mut document.groups, GroupId::parse(name), entry),
+    keys: keys![
+        "synced_passkeys": synced_passkeys => flag,
+        "user_verification": user_verification => flag,
+    ],
+};
+
+const PERSON: Part<Person> = Part {
+    name: "person",
+    entries: |document| by_id(&document.people),
+    put: |document, name, entry| put_by_id(&mut document.people, name.parse(), entry),
+    keys: keys!["groups": groups => texts,],
+};
+
+const CREDENTIAL: Part<CredentialKey> = Part {
+    name: "credential",
+    entries: |document| {
+        let all = document.people.values().flat_map(|person| {
+            let own = person.credentials.iter();
+            own.map(|(id, key)| (format!("{}/{id}", person.id), key.clone()))
+        });
+        all.collect()
+    },
+    put: |document, name, entry| {
+        if let Some((person, id)) = name.split_once('/')
+            && let Some(person) = document
+                .people
+                .values_mut()
+                .find(|one| one.id.as_str() == person)
+        {
+            put_by_id(&mut person.credentials, CredentialId::parse(id), entry);
+        }
+    },
+    keys: &[Key {
+        name: "key",
+        read: |key| texts(key.toml_pairs()),
+        swap,
+    }],
+};
+
+const MACHINE: Part<Machine> = Part {
+    name: "machine",
+    entries: |document| by_id(&document.machines),
+    put: |document, name, entry| put_by_id(&mut document.machines, name.parse(), entry),
+    keys: keys![
+        "groups": groups => texts,
+        "key": key => |key| text(&hex::encode(key)),
+        "may_count_as_human": may_count_as_human => flag,
+    ],
+};
+
+const WALLET: Part<Wallet> = Part {
+    name: "wallet",
+    entries: |document| by_id(&document.wallets),
+    put: |document, name, entry| put_by_id(&mut document.wallets, name.parse(), entry),
+    keys: keys![
+        "chain": chain => text,
+        "key_id": key_id => |key| text(&hex::encode(key)),
+        "path": path => |path| text(&path_text(path)),
+        "kinds": kinds => texts,
+        "max_fee": max_fee => |fee| vec![Value::Amount(*fee)],
+        "max_replacement_fee": max_replacement_fee => |fee| Vec::from_iter(fee.map(Value::Amount)),
+        "refresh_every": refresh_every => |every| Vec::from_iter(every.map(Value::Period)),
+    ],
+};
+
+const TOKEN: Part<AssetEntry> = Part {
+    name: "token",
+    entries: |document| by_name(&document.assets, token_name),
+    put: |document, name, entry| put_by_name(&mut document.assets, token_name, name, entry),
+    keys: keys![
+        "name": name => text,
+        "decimals": decimals => text,
+    ],
+};
+
+const ADDRESS: Part<AddressEntry> = Part {
+    name: "address",
+    entries: |document| by_name(&document.addresses, address_name),
+    put: |document, name, entry| put_by_name(&mut document.addresses, address_name, name, entry),
+    keys: keys![
+        "to": to => text,
+        "assets": assets => texts,
+        "added": added_ms => instant,
+        "usable_after": usable_after_ms => instant,
+    ],
+};
+
+const RULE: Part<Rule> = Part {
+    name: "rule",
+    entries: |document| by_name(&document.rules, rule_name),
+    put: |document, name, entry| put_by_name(&mut document.rules, rule_name, name, entry),
+    keys: keys![
+        "effect": effect => effect,
+        "match.wallet": matches.wallets => named_or_any,
+        "match.kind": matches.kinds => named_or_any,
+        "match.to": matches.to => destinations,
+        "match.initiator": matches.initiators => named_or_any,
+        "match.asset": matches.assets => named_or_any,
+        "match.amount_over": matches.amount_over => |over| Vec::from_iter(over.map(Value::Amount)),
+        "match.contract": matches.contracts => |all| texts(all.iter().flatten()),
+        "match.selector": matches.selectors => |all| texts(all.iter().flatten()),
+        "match.type": matches.types => |all| texts(all.iter().flatten()),
+        "match.fields": matches.fields => |all| texts(all.iter().map(allowed)),
+        "limits": limits => |all| all.iter().cloned().map(Value::Limit).collect(),
+        "require": require => quorum,
+        "delay": delay => period,
+        "expires": expires => |after| Vec::from_iter(after.map(Value::Period)),
+    ],
+};
+
+fn by_id<K: ToString, T: Clone>(all: &BTreeMap<K, T>) -> BTreeMap<String, T> {
+    all.iter()
+        .map(|(id, entry)| (id.to_string(), entry.clone()))
+        .collect()
+}
+
+fn put_by_id<K: Ord, T, E>(all: &mut BTreeMap<K, T>, id: Result<K, E>, entry: Option<T>) {
+    if let Ok(id) = id {
+        all.remove(&id);
+        all.extend(entry.map(|entry| (id, entry)));
+    }
+}
+
+fn by_name<T: Clone>(all: &[T], name_of: fn(&T) -> String) -> BTreeMap<String, T> {
+    all.iter()
+        .map(|entry| (name_of(entry), entry.clone()))
+        .collect()
+}
+
+fn put_by_name<T>(all: &mut Vec<T>, name_of: fn(&T) -> String, name: &str, entry: Option<T>) {
+    all.retain(|one| name_of(one) != name);
+    all.extend(entry);
+}
+
+fn token_name(entry: &AssetEntry) -> String {
+    format!("{} ({})", entry.asset, entry.chain)
+}
+
+/// In quotes, so that a label cannot pass for a part of the sentence.
+fn address_name(entry: &AddressEntry) -> String {
+    format!("{:?} ({})", entry.label, entry.chain)
+}
+
+fn rule_name(rule: &Rule) -> String {
+    rule.id.to_string()
+}
+
+fn text(value: &impl ToString) -> Vec<Value> {
+    vec![Value::Text(value.to_string())]
+}
+
+fn texts(all: impl IntoIterator<Item: ToString>) -> Vec<Value> {
+    all.into_iter().flat_map(|one| text(&one)).collect()
+}
+
+fn named_or_any<T: core::fmt::Display>(all: &Option<BTreeSet<T>>) -> Vec<Value> {
+    all.as_ref().map_or_else(|| vec![Value::Any], texts)
+}
+
+fn instant(ms: &u64) -> Vec<Value> {
+    text(&format_utc(*ms))
+}
+
+fn period(period: &Period) -> Vec<Value> {
+    Vec::from_iter((*period != Period::ZERO).then_some(Value::Period(*period)))
+}
+
+fn flag(flag: &bool) -> Vec<Value> {
+    vec![Value::Flag(*flag)]
+}
+
+fn quorum<'r>(all: impl IntoIterator<Item = &'r Requirement>) -> Vec<Value> {
+    all.into_iter().cloned().map(Value::Quorum).collect()
+}
+
+fn effect(effect: &Effect) -> Vec<Value> {
+    text(&match effect {
+        Effect::Allow => "allow",
+        Effect::Deny => "deny",
+    })
+}
+
+fn destinations(to: &Destinations) -> Vec<Value> {
+    match to {
+        Destinations::Addresses(all) => texts(all),
+        Destinations::Allowlist => vec![Value::Allowlist],
+        Destinations::Any => vec![Value::Any],
+    }
+}
+
+/// Escaped, because any character may stand in these texts.
+fn allowed((path, allowed): (&String, &Allowed)) -> String {
+    match allowed {
+        Allowed::AtMost(max) => format!("{path} <= {max}"),
+        Allowed::OneOf(all) => format!("{path} = {all:?}"),
+    }
+}

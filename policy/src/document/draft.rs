@@ -1,0 +1,111 @@
+//! The text of a next version. Whatever is not changed stays byte for byte, comments included.
+
+use core::ops::Range;
+
+use toml::de::DeTable;
+
+use super::{Document, DocumentError, PolicyHash};
+use crate::credential::CredentialKey;
+use crate::id::{CredentialId, PersonId};
+
+/// Why there is no draft.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum DraftError {
+    /// The text is no document, or would be none afterwards: a credential's name or key may be there already.
+    #[error(transparent)]
+    Document(#[from] DocumentError),
+    /// The document has no such person.
+    #[error("the policy has no person {0}; add the person first")]
+    NoPerson(PersonId),
+    /// The place of the change was not found in the text.
+    #[error("the document is written in a way that cannot be changed here; use an editor")]
+    Unusual,
+}
+
+/// The document that follows this one and says the same: `version` is one more, and `prev_hash` the hash of these bytes.
+///
+/// # Errors
+/// [`DraftError`].
+pub fn successor(active: &[u8]) -> Result<String, DraftError> {
+    let version = Document::parse(active)?.version().saturating_add(1);
+    let text = String::from_utf8_lossy(active);
+    let hash = format!("\"{}\"", PolicyHash::of(active));
+    let next = set(&text, "version", &version.to_string()).ok_or(DraftError::Unusual)?;
+    checked(set(&next, "prev_hash", &hash).or_else(|| {
+        let version = span_of(&next, "version")?;
+        add_lines(&next, version, &[format!("prev_hash = {hash}")])
+    }))
+}
+
+/// The same text with one more credential of a person, written as that person's others are.
+///
+/// # Errors
+/// [`DraftError`].
+pub fn with_credential(
+    text: &str,
+    person: &PersonId,
+    credential: &CredentialId,
+    key: &CredentialKey,
+) -> Result<String, DraftError> {
+    if !Document::parse(text.as_bytes())?
+        .people()
+        .contains_key(person)
+    {
+        return Err(DraftError::NoPerson(person.clone()));
+    }
+    let mut pairs = key.toml_pairs();
+    pairs.insert(0, format!("id = \"{credential}\""));
+    checked(add_credential(text, person, pairs))
+}
+
+fn checked(text: Option<String>) -> Result<String, DraftError> {
+    let text = text.ok_or(DraftError::Unusual)?;
+    Document::parse(text.as_bytes())?;
+    Ok(text)
+}
+
+fn add_credential(text: &str, person: &PersonId, mut pairs: Vec<String>) -> Option<String> {
+    let root = DeTable::parse(text).ok()?.into_inner();
+    let people = root.get("person")?.get_ref().as_array()?.iter();
+    let mut people = people.filter_map(|one| one.get_ref().as_table());
+    let entry = people
+        .find(|one| one.get("id").and_then(|id| id.get_ref().as_str()) == Some(person.as_str()))?;
+    let last = entry.get("credential")?.get_ref().as_array()?.last()?;
+    if text.get(last.span())?.starts_with('{') {
+        let end = last.span().end;
+        return replace(text, end..end, &format!(", {{ {} }}", pairs.join(", ")));
+    }
+    let values = last.get_ref().as_table()?.values().map(toml::Spanned::span);
+    pairs.insert(0, "[[person.credential]]".to_owned());
+    add_lines(text, values.max_by_key(|span| span.end)?, &pairs)
+}
+
+/// Where the value of a key at the top of a document stands.
+fn span_of(text: &str, key: &str) -> Option<Range<usize>> {
+    Some(DeTable::parse(text).ok()?.get_ref().get(key)?.span())
+}
+
+fn set(text: &str, key: &str, value: &str) -> Option<String> {
+    replace(text, span_of(text, key)?, value)
+}
+
+fn replace(text: &str, span: Range<usize>, new: &str) -> Option<String> {
+    Some([text.get(..span.start)?, new, text.get(span.end..)?].concat())
+}
+
+/// Adds lines below a value, with its indentation and the line ends of the text.
+fn add_lines(text: &str, value: Range<usize>, lines: &[String]) -> Option<String> {
+    let line = text.get(..value.start)?.rsplit('\n').next()?;
+    let indent = line.strip_suffix(line.trim_start())?;
+    let rest = text.get(value.end..)?;
+    let end = value
+        .end
+        .checked_add(rest.find(['\r', '\n']).unwrap_or(rest.len()))?;
+    let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+    let added: String = lines
+        .iter()
+        .flat_map(|line| [line_end, indent, line])
+        .collect();
+    replace(text, end..end, &added)
+}
