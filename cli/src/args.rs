@@ -3,11 +3,13 @@
 mod backup;
 mod cert;
 mod drill;
+mod grafts;
 mod message;
 mod nonce_account;
 mod operator;
 mod order;
 mod pair;
+pub(crate) mod people;
 mod request;
 
 use std::path::PathBuf;
@@ -22,6 +24,8 @@ pub use cert::{
     CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, CertStatusArgs, NewKey, Place,
 };
 pub use drill::{DrillCommand, DrillRunArgs, Loss};
+pub use grafts::command;
+pub(crate) use grafts::{Line, Verb};
 pub use message::MessageArgs;
 pub use nonce_account::{
     BuiltArgs, NonceAccountAdvanceArgs, NonceAccountArgs, NonceAccountCloseArgs,
@@ -145,13 +149,13 @@ pub enum Command {
         after_help = "Examples:\n  quorate backup create --config node-1/node.toml --recipient 8a1f… --out backups\n  quorate backup verify backups"
     )]
     Backup(BackupCommand),
-    /// Certificates of nodes, coordinator and clients: status, renewal, revocation
+    /// Certificates of nodes, coordinator, clients and approvers: issue, status, renewal, revocation
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate cert status\n  quorate cert rotate all"
     )]
     Cert(CertCommand),
-    /// Check, try, sign and install the policy document
+    /// Edit, check, try, sign and install the policy document
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate policy lint policy.toml\n  quorate policy activate policy.toml --statement alice.statement"

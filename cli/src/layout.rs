@@ -6,6 +6,9 @@ use policy::cluster::{ClusterFile, MAX_COORDINATORS};
 
 use crate::{disk, fail::Fail};
 
+/// Who is given a certificate by name.
+pub(crate) const HOLDERS: [&str; 2] = ["approver", "client"];
+
 /// The name of the coordinator with this number, and of its directory: `coordinator`, `coordinator-2` and so on.
 #[must_use]
 pub fn coordinator_name(number: u16) -> String {
@@ -93,7 +96,7 @@ impl Layout {
             .collect()
     }
 
-    /// Gives the folder of every service that is here its own copies of the cluster's public files. Services that lie together read the
+    /// Gives the folder of every service, client and approver that is here its own copies of the cluster's public files. Services that lie together read the
     /// common ones; one that is moved to its host has all that it needs.
     ///
     /// # Errors
@@ -106,8 +109,7 @@ impl Layout {
             .filter(|folder| folder.is_dir())
             .chain(coordinators)
             .collect();
-        let public = [self.cluster(), self.ca().join("ca.pem"), self.crl()];
-        for file in public.iter().filter(|file| file.exists()) {
+        for file in self.public().iter().filter(|file| file.exists()) {
             let bytes = disk::read(file)?;
             for folder in &folders {
                 if let Some(name) = file.file_name() {
@@ -115,7 +117,33 @@ impl Layout {
                 }
             }
         }
-        Ok(())
+        let holders = HOLDERS
+            .iter()
+            .flat_map(|kind| self.holders(kind).read_dir());
+        let holders = holders
+            .flatten()
+            .flatten()
+            .map(|folder| Self::new(&folder.path()));
+        // A folder of somebody else's making, perhaps for another cluster, is left alone.
+        let authority = |of: &Self| std::fs::read(of.ca().join("ca.pem")).ok();
+        holders
+            .filter(|holder| authority(holder).is_some_and(|own| Some(own) == authority(self)))
+            .try_for_each(|holder| self.hand_to(&holder))
+    }
+
+    fn public(&self) -> [PathBuf; 3] {
+        [self.cluster(), self.ca().join("ca.pem"), self.crl()]
+    }
+
+    /// Copies the cluster's public files to the same places of another directory.
+    pub(crate) fn hand_to(&self, other: &Self) -> Result<(), Fail> {
+        let mut files = self.public().into_iter().zip(other.public());
+        files.try_for_each(|(from, to)| disk::replace(&to, &disk::read(&from)?))
+    }
+
+    /// Where the folders of one kind of [`HOLDERS`] are written.
+    pub(crate) fn holders(&self, kind: &str) -> PathBuf {
+        self.root.join(format!("{kind}s"))
     }
 
     /// The revocation list.

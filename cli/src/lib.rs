@@ -32,15 +32,16 @@ pub mod local;
 pub mod output;
 pub mod people;
 pub mod sample;
+mod terminal;
 pub mod transactions;
 pub mod verbs;
 
 use std::process::ExitCode;
 
-use clap::{Parser as _, error::ErrorKind};
+use clap::error::ErrorKind;
 
 use crate::{
-    args::Cli,
+    args::{Line, Verb},
     fail::{Exit, Fail},
     output::{Output, Reply},
 };
@@ -48,12 +49,12 @@ use crate::{
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
+    let line = match Line::parse() {
+        Ok(line) => line,
         Err(error) => return unparsed(&error),
     };
-    let output = Output::new(cli.common.json, cli.common.quiet);
-    let end = runtime().and_then(|runtime| runtime.block_on(until_interrupted(cli, output)));
+    let output = Output::new(line.common.json, line.common.quiet);
+    let end = runtime().and_then(|runtime| runtime.block_on(until_interrupted(line, output)));
     ExitCode::from(output.finish(end))
 }
 
@@ -89,9 +90,9 @@ fn runtime() -> Result<tokio::runtime::Runtime, Fail> {
 }
 
 /// Runs the verb; a signal drops it where it stands, and with it every child process and temporary directory.
-async fn until_interrupted(cli: Cli, output: Output) -> Result<Reply, Fail> {
-    if cli.command.handles_signals() {
-        return verbs::run(cli, output).await;
+async fn until_interrupted(line: Line, output: Output) -> Result<Reply, Fail> {
+    if matches!(&line.verb, Verb::Plain(command) if command.handles_signals()) {
+        return verbs::start(line, output).await;
     }
     tokio::select! {
         // The handlers are in place before the verb makes anything that has to be removed.
@@ -100,6 +101,6 @@ async fn until_interrupted(cli: Cli, output: Output) -> Result<Reply, Fail> {
             let name = signal?;
             Err(Fail::new(Exit::Interrupted, format_args!("stopped by {name}")))
         }
-        end = verbs::run(cli, output) => end,
+        end = verbs::start(line, output) => end,
     }
 }

@@ -13,6 +13,7 @@ pub mod node;
 pub mod nonce_account;
 pub mod order;
 pub mod pair;
+mod person;
 pub mod policy;
 pub mod request;
 pub mod services;
@@ -21,7 +22,7 @@ pub mod suspend;
 use std::pin::Pin;
 
 use crate::{
-    args::{Cli, Command},
+    args::{Cli, Command, Line, Verb},
     bench, demo, drill,
     fail::Fail,
     output::{Output, Reply},
@@ -33,7 +34,27 @@ pub use crate::{
 };
 
 /// A verb under way. Boxed, so that the futures of all verbs are not compiled into one.
-type Verb = Pin<Box<dyn Future<Output = Result<Reply, Fail>> + Send>>;
+type Running = Pin<Box<dyn Future<Output = Result<Reply, Fail>> + Send>>;
+
+/// Runs a command line of the whole tree, grafts included.
+pub(crate) fn start(line: Line, output: Output) -> Running {
+    let context = Context {
+        common: line.common,
+        output,
+    };
+    match line.verb {
+        Verb::Plain(command) => {
+            let (common, command) = (context.common, *command);
+            Box::pin(run(Cli { common, command }, output))
+        }
+        Verb::CertIssue(args) => Box::pin(async move { cert::holders::issue(&context, &args) }),
+        Verb::PersonKeygen(args) => Box::pin(async move { person::keygen(&args) }),
+        Verb::PolicyEdit(args) => Box::pin(async move { policy::edit::run(&context, &args).await }),
+        Verb::PolicySign(args, flags) => {
+            Box::pin(async move { policy::sign::run(&context, &args, &flags).await })
+        }
+    }
+}
 
 /// Runs one verb to its end.
 ///
@@ -44,7 +65,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<Reply, Fail> {
         common: cli.common,
         output,
     };
-    let verb: Verb = match cli.command {
+    let verb: Running = match cli.command {
         Command::Demo(args) => Box::pin(async move { demo::run(&args, output).await }),
         Command::Cluster(command) => Box::pin(async move { cluster::run(&context, command).await }),
         Command::Node(command) => Box::pin(async move { node::run(&context, command).await }),

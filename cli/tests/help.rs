@@ -1,7 +1,6 @@
 //! Every verb explains itself.
 
-use clap::CommandFactory as _;
-use cli::args::Cli;
+use cli::args::command;
 
 fn walk(command: &clap::Command, path: &str, seen: &mut Vec<String>) {
     for sub in command.get_subcommands() {
@@ -31,20 +30,37 @@ fn walk(command: &clap::Command, path: &str, seen: &mut Vec<String>) {
 
 #[test]
 fn every_verb_has_an_example_and_every_argument_a_meaning() {
-    let command = Cli::command();
+    let command = command();
     let mut seen = Vec::new();
     walk(&command, "quorate", &mut seen);
     assert!(seen.len() > 25, "the whole tree was walked: {seen:?}");
 }
 
 #[test]
+fn grafts_leave_every_verb_of_the_public_types_as_it_is() {
+    fn same(public: &clap::Command, whole: &clap::Command) {
+        assert_eq!(public.get_about(), whole.get_about());
+        assert_eq!(public.get_long_about(), whole.get_long_about());
+        for verb in public.get_subcommands() {
+            same(
+                verb,
+                whole.find_subcommand(verb.get_name()).expect("the verb"),
+            );
+        }
+    }
+    same(
+        &<cli::args::Cli as clap::CommandFactory>::command(),
+        &command(),
+    );
+}
+
+#[test]
 fn the_tree_is_consistent() {
-    Cli::command().debug_assert();
+    command().debug_assert();
 }
 
 #[test]
 fn every_example_parses() {
-    use clap::Parser as _;
     let mut examples = Vec::new();
     fn collect(command: &clap::Command, to: &mut Vec<String>) {
         let after = command
@@ -60,7 +76,7 @@ fn every_example_parses() {
         );
         command.get_subcommands().for_each(|sub| collect(sub, to));
     }
-    collect(&Cli::command(), &mut examples);
+    collect(&command(), &mut examples);
     assert!(
         examples.len() > 30,
         "examples were found: {}",
@@ -72,7 +88,7 @@ fn every_example_parses() {
             .next()
             .unwrap_or_default()
             .split_whitespace();
-        if let Err(error) = Cli::try_parse_from(words) {
+        if let Err(error) = command().try_get_matches_from(words) {
             panic!("`{example}`: {error}");
         }
     }

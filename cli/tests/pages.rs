@@ -10,8 +10,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use clap::{Parser as _, error::ErrorKind};
-use cli::args::Cli;
+use clap::error::ErrorKind;
+use cli::args::command;
 
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -83,7 +83,7 @@ fn problems(page: &str) -> (usize, Vec<String>) {
     let mut look = |text: &str, whole: bool| {
         for words in commands(text) {
             count += 1;
-            let Err(error) = Cli::try_parse_from(&words) else {
+            let Err(error) = command().try_get_matches_from(&words) else {
                 continue;
             };
             let kind = error.kind();

@@ -19,7 +19,7 @@ pub enum CertCommand {
     Rotate(CertRotateArgs),
     /// Refuse a certificate from now on, and close its connections
     #[command(
-        after_help = "Examples:\n  quorate cert revoke --serial 5c0a81…\n  quorate cert revoke client"
+        after_help = "Examples:\n  quorate cert revoke --serial 5c0a81…\n  quorate cert revoke client\n  quorate cert revoke alice"
     )]
     Revoke(CertRevokeArgs),
     /// Sign the revocation list again, with a later end
@@ -63,7 +63,7 @@ pub struct CertRotateArgs {
     /// Where the files are.
     #[command(flatten)]
     pub place: Place,
-    /// Whose: node-1, node-2, …, coordinator, coordinator-2, …, client, operator, or all
+    /// Whose: node-1, node-2, …, coordinator, coordinator-2, …, client, operator, a name of `cert issue`, or all
     #[arg(value_name = "WHO", required = true)]
     pub who: Vec<String>,
     /// How many days the new certificates are valid
@@ -86,7 +86,7 @@ pub struct CertRevokeArgs {
     /// Where the files are.
     #[command(flatten)]
     pub place: Place,
-    /// Whose present certificate
+    /// Whose present certificate; of a name of `cert issue`, all that it was given
     #[arg(value_name = "WHO", required_unless_present = "serials")]
     pub who: Vec<String>,
     /// A serial number, hexadecimal; repeat

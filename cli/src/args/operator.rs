@@ -315,7 +315,7 @@ pub enum PolicyCommand {
         after_help = "Examples:\n  quorate policy propose policy.toml --statement alice.statement"
     )]
     Propose(PolicyInstallArgs),
-    /// Sign a document as a person
+    /// Show what a document changes, ask, and sign it as a person
     #[command(
         after_help = "Examples:\n  quorate policy sign policy.toml --person alice --credential alice-key --key people/alice.key --out alice.statement"
     )]

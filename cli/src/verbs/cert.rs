@@ -1,6 +1,7 @@
 //! `quorate cert`: the certificates of a cluster, from the directory that holds its authority.
 
 pub(crate) mod files;
+pub(super) mod holders;
 
 use policy::{cluster::ClusterFile, time};
 use proto::channel::{
@@ -9,7 +10,7 @@ use proto::channel::{
 };
 use serde_json::{Value, json};
 
-use self::files::Place;
+use self::{files::Place, holders::Holder};
 use crate::{
     args::{CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, CertStatusArgs, NewKey},
     clock::now_ms,
@@ -51,6 +52,8 @@ fn day(seconds: u64) -> String {
 /// What one line of the status says.
 struct Row {
     who: String,
+    /// Of somebody who was given a certificate by name.
+    kind: Option<&'static str>,
     serial: String,
     until: u64,
     state: &'static str,
@@ -75,6 +78,7 @@ impl Row {
         };
         Self {
             who,
+            kind: None,
             serial,
             until,
             state,
@@ -107,16 +111,35 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
             at,
         ));
     }
-    let good = rows.iter().all(|row| row.state == "good");
+    for holder in holders::all(&place)? {
+        let Leaf {
+            serial, not_after, ..
+        } = holder.present;
+        rows.push(Row {
+            kind: Some(holder.kind),
+            ..Row::new(
+                holder.name,
+                serial.to_string(),
+                not_after,
+                holder.is_revoked,
+                at,
+            )
+        });
+    }
+    // Somebody who has left needs no care.
+    let good = rows
+        .iter()
+        .all(|row| row.state == "good" || row.kind.is_some() && row.state == "revoked");
     let mut human = String::new();
     for row in &rows {
         human.push_str(&format!(
-            "{:<16} {:<13} until {} ({} days)  {}\n",
+            "{:<16} {:<13} until {} ({} days)  {}{}\n",
             row.who,
             row.state,
             day(row.until),
             row.until.saturating_sub(now) / DAY,
-            row.serial
+            row.serial,
+            row.kind.map(|kind| format!("  {kind}")).unwrap_or_default()
         ));
     }
     if !good {
@@ -127,7 +150,7 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
         .map(|row| {
             json!({
                 "who": row.who, "serial": row.serial, "not_after": row.until,
-                "days": row.until.saturating_sub(now) / DAY, "state": row.state,
+                "days": row.until.saturating_sub(now) / DAY, "state": row.state, "kind": row.kind,
             })
         })
         .collect();
@@ -139,18 +162,61 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
     })
 }
 
+/// Whom some names stand for.
+struct Named {
+    /// Those that `cluster init` made, by their folders.
+    folders: Vec<(String, Role)>,
+    holders: Vec<Holder>,
+}
+
+/// `all` leaves out holders who were revoked: a rotation must not let them in again.
+fn named(place: &Place, names: &[String]) -> Result<Named, Fail> {
+    // A revocation by number depends on no record.
+    let mut holders = if names.is_empty() {
+        Vec::new()
+    } else {
+        holders::all(place)?
+    };
+    holders.retain(|one| names.contains(&one.name) || names == ["all"] && !one.is_revoked);
+    let mut others = names.to_vec();
+    others.retain(|name| holders.iter().all(|one| one.name != *name));
+    Ok(Named {
+        folders: place.named(&others)?,
+        holders,
+    })
+}
+
 fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
     let place = Place::open(context, &args.place)?;
     if let Some(step) = args.new_key {
         return new_key(&place, args, step);
     }
-    let whom = place.named(&args.who)?;
     let authority = place.authority()?;
+    let _alone = place.lock()?;
+    let whom = named(&place, &args.who)?;
+    if let Some(Holder { name, kind, .. }) = whom.holders.iter().find(|one| one.is_revoked) {
+        return Err(
+            Fail::new(Exit::Conflict, format_args!("{name} was revoked")).hint(format_args!(
+                "`quorate cert issue --{kind} {name}` admits {name} again"
+            )),
+        );
+    }
     let validity = Validity::days(now()?, u32::from(args.days));
     let mut human = String::new();
     let mut rows = Vec::new();
     let mut replaced = Vec::new();
-    for (who, role) in &whom {
+    let mut tell = |who: &str, issued: &Issued, old: Option<&Leaf>| {
+        human.push_str(&format!(
+            "{who:<16} until {}  {}\n",
+            day(issued.leaf.not_after),
+            issued.leaf.serial
+        ));
+        rows.push(json!({
+            "who": who, "serial": issued.leaf.serial.to_string(), "not_after": issued.leaf.not_after,
+            "replaces": old.map(|leaf| leaf.serial.to_string()),
+        }));
+    };
+    for (who, role) in &whom.folders {
         let old = place.leaf(who, *role)?;
         let issued = match role {
             // Everybody has pinned this key; a new one goes another way.
@@ -166,20 +232,29 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
         if !args.dry_run {
             place.install(who, &issued)?;
         }
-        human.push_str(&format!(
-            "{who:<16} until {}  {}\n",
-            day(issued.leaf.not_after),
-            issued.leaf.serial
-        ));
-        rows.push(json!({
-            "who": who, "serial": issued.leaf.serial.to_string(), "not_after": issued.leaf.not_after,
-            "replaces": old.as_ref().map(|leaf| leaf.serial.to_string()),
-        }));
+        tell(who, &issued, old.as_ref());
         replaced.extend(
             old.map(|leaf| leaf.serial)
                 .filter(|serial| *serial != issued.leaf.serial),
         );
     }
+    let mut handed = String::new();
+    for holder in whom.holders {
+        let issued = authority
+            .issue_client(&holder.name, validity)
+            .map_err(Fail::failed)?;
+        if !args.dry_run {
+            let folder = holders::hand_over(&place, holder.kind, &holder.name, &issued)?;
+            handed.push_str(&format!(
+                "the files of {} are in {}\n",
+                holder.name,
+                folder.display()
+            ));
+        }
+        tell(&holder.name, &issued, Some(&holder.present));
+        replaced.extend(holder.valid.into_iter().map(|leaf| leaf.serial));
+    }
+    human.push_str(&handed);
     if args.revoke_old && !args.dry_run {
         let number = sign_list(&place, &authority, &replaced, validity)?;
         human.push_str(&format!(
@@ -225,7 +300,9 @@ fn sign_list(
 
 fn crl(place: &Place, args: &CertCrlArgs) -> Result<Reply, Fail> {
     let validity = Validity::days(now()?, u32::from(args.days));
-    let number = sign_list(place, &place.authority()?, &[], validity)?;
+    let authority = place.authority()?;
+    let _alone = place.lock()?;
+    let number = sign_list(place, &authority, &[], validity)?;
     let until = place.revocations()?.next_update;
     let human = format!(
         "revocation list {number} is good until {}; copy {} {EVERYWHERE}",
@@ -251,7 +328,18 @@ fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
             })
         })
         .collect::<Result<Vec<_>, _>>()?;
-    for (who, role) in place.named(&args.who)? {
+    let authority = place.authority()?;
+    let _alone = place.lock()?;
+    let whom = named(&place, &args.who)?;
+    for holder in &whom.holders {
+        let earlier = holder.valid.iter().filter(|leaf| **leaf != holder.present);
+        serials.extend(
+            earlier
+                .chain([&holder.present])
+                .map(|leaf| leaf.serial.clone()),
+        );
+    }
+    for (who, role) in whom.folders {
         let leaf = place.leaf(&who, role)?.ok_or_else(|| {
             Fail::invalid(format_args!("{who} has no certificate here"))
                 .hint("name the certificate by its number, with --serial")
@@ -259,13 +347,16 @@ fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
         serials.push(leaf.serial);
     }
     let validity = Validity::days(now()?, u32::from(args.days));
-    let number = sign_list(&place, &place.authority()?, &serials, validity)?;
+    let number = sign_list(&place, &authority, &serials, validity)?;
     let revoked: Vec<String> = serials.iter().map(ToString::to_string).collect();
-    let human = format!(
+    let mut human = format!(
         "revoked by list {number}: {}\ncopy {} {EVERYWHERE}; connections with these certificates are closed within a second",
         revoked.join(", "),
         place.crl().display()
     );
+    if !whom.holders.is_empty() {
+        human.push_str("\nkeys and passkeys in the policy still count, also over HTTP: `quorate suspend` ends that");
+    }
     Ok(Reply::new(
         human,
         json!({"number": number, "revoked": revoked}),
@@ -274,8 +365,9 @@ fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
 
 /// A new key for a coordinator: pinned beside the old one, then presented, then in its place.
 fn new_key(place: &Place, args: &CertRotateArgs, step: NewKey) -> Result<Reply, Fail> {
-    let whom = place.named(&args.who)?;
-    let [(who, Role::Coordinator)] = whom.as_slice() else {
+    let whom = named(place, &args.who)?;
+    let ([(who, Role::Coordinator)], []) = (whom.folders.as_slice(), whom.holders.as_slice())
+    else {
         return Err(Fail::new(
             Exit::Usage,
             "--new-key is for one coordinator; everybody else gets a new key with every certificate",

@@ -1,10 +1,9 @@
 //! Help topics and shell completion.
 
-use clap::CommandFactory as _;
 use serde_json::json;
 
 use crate::{
-    args::{Cli, HelpArgs},
+    args::{HelpArgs, command},
     fail::{Exit, Fail},
     output::Reply,
 };
@@ -24,7 +23,7 @@ pub fn run(args: &HelpArgs) -> Result<Reply, Fail> {
     if let Some((_, text)) = TOPICS.into_iter().find(|(name, _)| *name == topic) {
         return Ok(Reply::new(text, json!({"topic": topic, "text": text})));
     }
-    let mut command = Cli::command();
+    let mut command = command();
     command.build();
     let mut found = &mut command;
     for word in &args.topic {
@@ -42,7 +41,7 @@ pub fn run(args: &HelpArgs) -> Result<Reply, Fail> {
 #[must_use]
 pub fn completion(shell: clap_complete::Shell) -> Reply {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "quorate", &mut script);
+    clap_complete::generate(shell, &mut command(), "quorate", &mut script);
     let script = String::from_utf8_lossy(&script).into_owned();
     let json = json!({"shell": shell.to_string(), "script": script});
     Reply::new(script, json)

@@ -5,24 +5,27 @@ use std::path::Path;
 use client::{Client, Error, Fix};
 use policy::{
     document::{Document, DocumentError, PolicyHash},
-    statement::{PolicyConsent, SignedStatement, Statement},
+    statement::SignedStatement,
     time::format_utc,
 };
 use proto::v1::PolicyInfo;
 use serde_json::{Value, json};
 
 use crate::{
-    args::{PolicyCommand, PolicyInstallArgs, PolicySignArgs},
+    args::{PolicyCommand, PolicyInstallArgs, people::PolicySignFlags},
     context::Context,
     disk,
     fail::{Exit, Fail},
     output::Reply,
-    people::{self, Signing},
+    people,
 };
 
+mod changes;
 mod check;
+pub(super) mod edit;
 mod eval;
 pub(super) mod records;
+pub(super) mod sign;
 
 /// Runs the verb.
 ///
@@ -33,7 +36,14 @@ pub async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fai
         PolicyCommand::Lint(args) => check::run(context, &args),
         PolicyCommand::Eval(args) => eval::run(&args),
         PolicyCommand::Propose(args) => install(context, &args, false).await,
-        PolicyCommand::Sign(args) => sign(&args),
+        PolicyCommand::Sign(args) => {
+            // A program that calls this has its own way to ask.
+            let flags = PolicySignFlags {
+                previous: None,
+                yes: true,
+            };
+            sign::run(context, &args, &flags).await
+        }
         PolicyCommand::Activate(args) => install(context, &args, true).await,
         PolicyCommand::Export(args) => records::export(context, &args).await,
         PolicyCommand::Import(args) => records::import(context, &args).await,
@@ -65,55 +75,6 @@ fn faults(path: &Path, error: &DocumentError) -> Fail {
         .collect();
     Fail::new(Exit::CheckFailed, lines.join("\n"))
         .hint("every problem is listed; correct them together")
-}
-
-fn sign(args: &PolicySignArgs) -> Result<Reply, Fail> {
-    let (bytes, document) = read(&args.document)?;
-    let hash = PolicyHash::of(&bytes);
-    let fresh = || {
-        let cluster = document.cluster_id().as_str();
-        let common = people::common(cluster, &args.person.person, &args.person.credential)?;
-        Ok(Statement::Policy(PolicyConsent {
-            common,
-            policy_id: document.policy_id().as_str().to_owned(),
-            version: document.version(),
-            policy: *hash.as_bytes(),
-        }))
-    };
-    let check = |statement: &Statement| match statement {
-        Statement::Policy(consent) if &consent.policy == hash.as_bytes() => Ok(()),
-        _ => Err(Fail::invalid("the signed body is not about this document")),
-    };
-    match people::sign(&args.person, fresh, check)? {
-        Signing::Done(signed) => {
-            let out = args.out.clone().unwrap_or_else(|| {
-                args.document
-                    .with_extension(format!("{}.statement", args.person.person))
-            });
-            let wrote = people::write_statement(&out, &signed)?;
-            let human = format!(
-                "signed {hash} as {}\n{wrote} {}\ninstall it when enough people have signed:\n  quorate policy activate {} --statement {} --statement …",
-                signed.person(),
-                out.display(),
-                args.document.display(),
-                out.display()
-            );
-            let json =
-                json!({"hash": hash.to_string(), "person": signed.person(), "statement": out});
-            Ok(Reply::new(human, json))
-        }
-        Signing::Written => {
-            let body = args.person.ssh_body.clone().unwrap_or_default();
-            let command = people::ssh_command(&body);
-            Ok(Reply::new(
-                format!(
-                    "wrote {}; sign it with\n  {command}\nand run this command again with --ssh-signature",
-                    body.display()
-                ),
-                json!({"body": body, "sign_with": command}),
-            ))
-        }
-    }
 }
 
 async fn install(
@@ -177,8 +138,8 @@ fn refused(error: Error, document: &Path) -> Fail {
     }
 }
 
-async fn show(context: &Context) -> Result<Reply, Fail> {
-    let client = context.connect("client").await?;
+/// The document in force, as the coordinator has it.
+async fn active(client: &Client) -> Result<PolicyInfo, Fail> {
     let info = client.policy(0).await.map_err(|error| {
         let fail = Fail::from(error);
         match fail.exit {
@@ -192,6 +153,11 @@ async fn show(context: &Context) -> Result<Reply, Fail> {
             "the document that the coordinator sent has another hash than it says",
         ));
     }
+    Ok(info)
+}
+
+async fn show(context: &Context) -> Result<Reply, Fail> {
+    let info = active(&context.connect("client").await?).await?;
     let text = String::from_utf8_lossy(&info.document).into_owned();
     let mut json = object(&info);
     if let Value::Object(fields) = &mut json {

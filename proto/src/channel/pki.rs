@@ -275,7 +275,21 @@ impl Authority {
         server_names: &[&str],
         validity: Validity,
     ) -> Result<Issued, PkiError> {
-        self.certify(&Signer::generate()?, role, server_names, validity)
+        self.certify(&Signer::generate()?, role, None, server_names, validity)
+    }
+
+    /// Issues a client's certificate with a fresh key. The holder's name is its subject, for people to read; it admits as any other.
+    ///
+    /// # Errors
+    /// [`PkiError::Validity`] or [`PkiError::Signing`].
+    pub fn issue_client(&self, holder: &str, validity: Validity) -> Result<Issued, PkiError> {
+        self.certify(
+            &Signer::generate()?,
+            Role::Client,
+            Some(holder),
+            &[],
+            validity,
+        )
     }
 
     /// Issues a certificate for a key that exists, so that whoever has pinned it need not learn anything.
@@ -289,17 +303,25 @@ impl Authority {
         validity: Validity,
         key_pem: &str,
     ) -> Result<Issued, PkiError> {
-        self.certify(&Signer::from_pem(key_pem)?, role, server_names, validity)
+        self.certify(
+            &Signer::from_pem(key_pem)?,
+            role,
+            None,
+            server_names,
+            validity,
+        )
     }
 
     fn certify(
         &self,
         key: &Signer,
         role: Role,
+        holder: Option<&str>,
         server_names: &[&str],
         validity: Validity,
     ) -> Result<Issued, PkiError> {
-        let mut params = params(&format!("{role} of {}", self.cluster), validity, key)?;
+        let nameless = format!("{role} of {}", self.cluster);
+        let mut params = params(holder.unwrap_or(&nameless), validity, key)?;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![match role {

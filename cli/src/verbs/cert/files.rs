@@ -46,6 +46,12 @@ fn replace(path: &Path, bytes: &[u8], secret: bool) -> Result<(), Fail> {
     write().map_err(|e| Fail::write(path, &e))
 }
 
+/// Puts certificate and key in their places; a service that reads between the two keeps what it has and reads again.
+pub(super) fn install_in(folder: &Path, issued: &Issued) -> Result<(), Fail> {
+    replace(&folder.join("tls.key"), issued.key_pem.as_bytes(), true)?;
+    replace(&folder.join("tls.pem"), issued.cert_pem.as_bytes(), false)
+}
+
 fn text(path: &Path) -> Result<Zeroizing<String>, Fail> {
     fs::read_to_string(path)
         .map(Zeroizing::new)
@@ -135,7 +141,7 @@ impl Place {
                 let found = everybody.iter().find(|(who, _)| who == name).cloned();
                 found.ok_or_else(|| {
                     Fail::invalid(format_args!("nobody is called {name}"))
-                        .hint("say node-1 and so on, coordinator, coordinator-2 and so on, client, operator, or all")
+                        .hint("say node-1 and so on, coordinator, coordinator-2 and so on, client, operator, another name that `quorate cert status` lists, or all")
                 })
             })
             .collect()
@@ -174,14 +180,15 @@ impl Place {
         text(&self.file(who, "tls.key"))
     }
 
-    /// Puts certificate and key in their places; a service that reads between the two keeps what it has and reads again.
     pub(super) fn install(&self, who: &str, issued: &Issued) -> Result<(), Fail> {
-        replace(&self.file(who, "tls.key"), issued.key_pem.as_bytes(), true)?;
-        replace(
-            &self.file(who, "tls.pem"),
-            issued.cert_pem.as_bytes(),
-            false,
-        )
+        install_in(&self.layout.identity(who), issued)
+    }
+
+    /// Held while the list or a holder's record is read and written again: of two revocations at a time none may be lost.
+    pub(super) fn lock(&self) -> Result<fs::File, Fail> {
+        let path = self.layout.ca();
+        let locked = fs::File::open(&path).and_then(|folder| folder.lock().map(|()| folder));
+        locked.map_err(|e| Fail::read(&path, &e))
     }
 
     /// The pins in the cluster file of all other coordinators.

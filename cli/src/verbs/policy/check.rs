@@ -4,7 +4,7 @@ use std::path::Path;
 
 use policy::{
     cluster::ClusterFile,
-    document::PolicyHash,
+    document::{Document, PolicyHash},
     governance::{GovernanceError, check_keepers},
     lint::{Advice, Level, Nodes, credentials, lint, waits_on_solana},
 };
@@ -20,14 +20,7 @@ use crate::{
 
 pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fail> {
     let (bytes, document) = read(&args.document)?;
-    let cluster = cluster(&context.common.cluster)
-        .filter(|cluster| cluster.cluster_id == *document.cluster_id());
-    if let Some(cluster) = &cluster {
-        check_keepers(&document, cluster).map_err(|error| match error {
-            GovernanceError::Document(error) => faults(&args.document, &error),
-            other => Fail::new(Exit::CheckFailed, other),
-        })?;
-    }
+    let cluster = cluster_of(context, &document, &args.document)?;
     let warnings = lint(&document, cluster.as_ref().and_then(nodes));
     let warnings = warnings.into_iter().chain(waits_on_solana(&document));
     let mut found: Vec<Advice> = warnings.map(Advice::from).collect();
@@ -80,6 +73,23 @@ fn object(found: &Advice) -> Value {
         "level": found.level.as_str(), "rule": found.rule.as_ref().map(AsRef::<str>::as_ref),
         "message": found.message, "details": found.details,
     })
+}
+
+/// The document's cluster, if its file is at hand; an error if the two do not go together.
+pub(super) fn cluster_of(
+    context: &Context,
+    document: &Document,
+    path: &Path,
+) -> Result<Option<ClusterFile>, Fail> {
+    let cluster = cluster(&context.common.cluster)
+        .filter(|cluster| cluster.cluster_id == *document.cluster_id());
+    if let Some(cluster) = &cluster {
+        check_keepers(document, cluster).map_err(|error| match error {
+            GovernanceError::Document(error) => faults(path, &error),
+            other => Fail::new(Exit::CheckFailed, other),
+        })?;
+    }
+    Ok(cluster)
 }
 
 /// The cluster file, if it is at hand: what a limit comes to depends on it.

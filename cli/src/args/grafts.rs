@@ -1,0 +1,88 @@
+//! Verbs and flags that are grafted onto the tree of [`Cli`].
+//!
+//! Programs build and match the public types of that tree, so those take no further field or variant. What is added has a private type,
+//! a line in [`GRAFTS`], and a variant of [`Verb`].
+
+use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches, Subcommand as _};
+
+use super::{
+    Cli, Command, Common, PolicySignArgs,
+    people::{
+        CertIssueArgs, CertVerbs, PersonKeygenArgs, PolicyEditArgs, PolicySignFlags, PolicyVerbs,
+        TopVerbs,
+    },
+};
+
+/// Adds verbs or flags to a verb.
+type Graft = fn(clap::Command) -> clap::Command;
+
+/// The words of a verb, and what it gets.
+const GRAFTS: &[(&[&str], Graft)] = &[
+    (&[], TopVerbs::augment_subcommands),
+    (&["cert"], CertVerbs::augment_subcommands),
+    (&["policy"], PolicyVerbs::augment_subcommands),
+    (&["policy", "sign"], PolicySignFlags::augment_args),
+];
+
+/// A verb with all of its arguments.
+#[derive(Debug)]
+pub(crate) enum Verb {
+    /// One that has no graft.
+    Plain(Box<Command>),
+    CertIssue(CertIssueArgs),
+    PersonKeygen(PersonKeygenArgs),
+    PolicyEdit(PolicyEditArgs),
+    PolicySign(PolicySignArgs, PolicySignFlags),
+}
+
+/// A whole command line.
+#[derive(Debug)]
+pub(crate) struct Line {
+    pub(crate) common: Common,
+    pub(crate) verb: Verb,
+}
+
+impl Line {
+    /// Reads the command line of this process.
+    pub(crate) fn parse() -> Result<Self, clap::Error> {
+        let all = command().try_get_matches()?;
+        let (mut words, mut last) = (Vec::new(), &all);
+        while let Some((word, below)) = last.subcommand() {
+            words.push(word);
+            last = below;
+        }
+        let verb = match words.as_slice() {
+            ["cert", "issue"] => Verb::CertIssue(read(last)?),
+            ["person", "keygen"] => Verb::PersonKeygen(read(last)?),
+            ["policy", "edit"] => Verb::PolicyEdit(read(last)?),
+            ["policy", "sign"] => Verb::PolicySign(read(last)?, read(last)?),
+            _ => Verb::Plain(read(&all)?),
+        };
+        Ok(Self {
+            common: read(&all)?,
+            verb,
+        })
+    }
+}
+
+fn read<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, clap::Error> {
+    T::from_arg_matches(matches)
+}
+
+/// The whole tree of `quorate`: that of [`Cli`], and the verbs and flags that those types have no place for.
+#[must_use]
+pub fn command() -> clap::Command {
+    let grafts = GRAFTS.iter();
+    grafts.fold(Cli::command(), |tree, (words, add)| {
+        graft(tree, words, *add)
+    })
+}
+
+fn graft(verb: clap::Command, words: &[&str], add: Graft) -> clap::Command {
+    if let Some((word, rest)) = words.split_first() {
+        return verb.mut_subcommand(word, |below| graft(below, rest, add));
+    }
+    // The comment of the grafted type would take its place.
+    let about = verb.get_about().cloned().unwrap_or_default();
+    add(verb).about(about)
+}

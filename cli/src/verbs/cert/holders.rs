@@ -1,0 +1,196 @@
+//! Backends and approvers with certificates of their own.
+//!
+//! The authority keeps every certificate that a holder was given, in `ca/issued/NAME.KIND.pem`. So a name is enough to revoke them all,
+//! after any rotation and wherever the holder's folder has gone.
+
+use std::{fs, io::ErrorKind, os::unix::fs::DirBuilderExt as _, path::PathBuf};
+
+use policy::id::PrincipalId;
+use proto::channel::{
+    identity::Leaf,
+    pki::{Issued, Validity},
+};
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use serde_json::json;
+
+use super::{
+    day,
+    files::{Place, install_in},
+    now,
+};
+use crate::{
+    args::people::CertIssueArgs,
+    context::Context,
+    disk,
+    fail::{Exit, Fail},
+    layout::{HOLDERS, Layout},
+    output::Reply,
+};
+
+/// Somebody who was given a certificate by name.
+pub(super) struct Holder {
+    pub(super) name: String,
+    /// One of [`HOLDERS`].
+    pub(super) kind: &'static str,
+    /// The certificates that still admit it, oldest first.
+    pub(super) valid: Vec<Leaf>,
+    /// The newest of those, or else the last one that it was given.
+    pub(super) present: Leaf,
+    pub(super) is_revoked: bool,
+}
+
+fn register(place: &Place) -> PathBuf {
+    place.layout().ca().join("issued")
+}
+
+fn record(place: &Place, kind: &str, name: &str) -> PathBuf {
+    register(place).join(format!("{name}.{kind}.pem"))
+}
+
+/// All of them, by name.
+pub(super) fn all(place: &Place) -> Result<Vec<Holder>, Fail> {
+    let folder = register(place);
+    let files = match fs::read_dir(&folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        files => files.map_err(|e| Fail::read(&folder, &e))?,
+    };
+    let mut holders = Vec::new();
+    for file in files {
+        let file = file.map_err(|e| Fail::read(&folder, &e))?.file_name();
+        for kind in HOLDERS {
+            let name = file
+                .to_str()
+                .and_then(|file| file.strip_suffix(&format!(".{kind}.pem")));
+            if let Some(name) = name.filter(|name| check_name(name).is_ok()) {
+                holders.push(read(place, kind, name)?);
+            }
+        }
+    }
+    holders.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(holders)
+}
+
+fn read(place: &Place, kind: &'static str, name: &str) -> Result<Holder, Fail> {
+    let path = record(place, kind, name);
+    let bad = |why: &dyn std::fmt::Display| {
+        Fail::invalid(format_args!("{}: {why}", path.display()))
+            .hint("put it back from a copy of the authority's folder")
+    };
+    let mut valid = Vec::new();
+    for der in CertificateDer::pem_slice_iter(&disk::read(&path)?) {
+        let der = der.map_err(|e| bad(&e))?;
+        valid.push(Leaf::read(&der, &place.cluster.cluster_id).map_err(|e| bad(&e))?);
+    }
+    let last = valid
+        .last()
+        .cloned()
+        .ok_or_else(|| bad(&"it holds no certificate"))?;
+    let (list, now) = (place.revocations()?, now()?);
+    valid.retain(|leaf| leaf.not_after >= now && !list.names(&leaf.serial));
+    let present = valid.last().cloned().unwrap_or(last);
+    Ok(Holder {
+        name: name.to_owned(),
+        kind,
+        is_revoked: list.names(&present.serial),
+        valid,
+        present,
+    })
+}
+
+/// A name is that of a folder, and a word of `cert rotate` and `cert revoke`.
+fn check_name(name: &str) -> Result<(), Fail> {
+    if PrincipalId::parse(name).is_err() || !name.starts_with(char::is_alphanumeric) {
+        return Err(Fail::invalid(format_args!("{name:?} is no name")).hint(
+            "a name has 1 to 64 characters of a-z 0-9 . _ : - and begins with a letter or a digit",
+        ));
+    }
+    let is_service = matches!(
+        name.trim_end_matches(char::is_numeric),
+        "node-" | "coordinator-"
+    );
+    if is_service || matches!(name, "all" | "client" | "coordinator" | "operator") {
+        return Err(Fail::invalid(format_args!(
+            "`quorate cert` means something else by {name}"
+        ))
+        .hint("choose another name"));
+    }
+    Ok(())
+}
+
+/// Writes the holder's folder, laid out as every verb expects it. The record comes first: no key leaves that could not be revoked.
+pub(super) fn hand_over(
+    place: &Place,
+    kind: &str,
+    name: &str,
+    issued: &Issued,
+) -> Result<PathBuf, Fail> {
+    let own = Layout::new(&place.layout().holders(kind).join(name));
+    for folder in [register(place), own.ca(), own.identity("client")] {
+        let made = fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o755)
+            .create(&folder);
+        made.map_err(|e| Fail::write(&folder, &e))?;
+    }
+    let record = record(place, kind, name);
+    proto::settings::sync_folder_of(&register(place)).map_err(|e| Fail::write(&record, &e))?;
+    let earlier = if record.exists() {
+        disk::read(&record)?
+    } else {
+        Vec::new()
+    };
+    disk::replace(&record, &[&earlier, issued.cert_pem.as_bytes()].concat())?;
+    place.layout().hand_to(&own)?;
+    install_in(&own.identity("client"), issued)?;
+    Ok(own.root().to_owned())
+}
+
+/// `quorate cert issue`.
+pub(in crate::verbs) fn issue(context: &Context, args: &CertIssueArgs) -> Result<Reply, Fail> {
+    let mut named = HOLDERS.into_iter().zip([&args.approver, &args.client]);
+    let named = named.find_map(|(kind, name)| Some((kind, name.as_ref()?)));
+    let (kind, name) =
+        named.ok_or_else(|| Fail::new(Exit::Usage, "name a --client or an --approver"))?;
+    check_name(name)?;
+    let place = Place::open(context, &args.place)?;
+    let _alone = place.lock()?;
+    match all(&place)?.iter().find(|holder| holder.name == *name) {
+        Some(other) if other.kind != kind => {
+            let message = format!("the name is that of {} {name}", other.kind);
+            return Err(Fail::new(Exit::Conflict, message).hint("choose another name"));
+        }
+        Some(same) if !same.valid.is_empty() => {
+            let message = format!(
+                "{name} has a certificate until {}",
+                day(same.present.not_after)
+            );
+            return Err(Fail::new(Exit::Conflict, message).hint(format_args!(
+                "`quorate cert rotate {name}` writes the folder anew; a second machine gets a name of its own"
+            )));
+        }
+        _ => {}
+    }
+    let validity = Validity::days(now()?, u32::from(args.days));
+    let issued = place
+        .authority()?
+        .issue_client(name, validity)
+        .map_err(Fail::failed)?;
+    let folder = hand_over(&place, kind, name, &issued)?;
+    let Leaf {
+        serial, not_after, ..
+    } = &issued.leaf;
+    let human = format!(
+        "{kind} {name} has certificate {serial} until {}\n\
+         move {} to its machine by a safe way: it holds a secret key\n\
+         there, run `quorate` in that folder, or name its cluster.toml in QUORATE_CLUSTER\n\
+         it needs a new copy of ca/crl.pem before {}\n\
+         a certificate only admits; signing takes a key in the policy (`quorate person keygen`)",
+        day(*not_after),
+        folder.display(),
+        day(place.revocations()?.next_update),
+    );
+    let json = json!({
+        "who": name, "kind": kind, "serial": serial.to_string(), "not_after": not_after, "dir": folder.to_string_lossy(),
+    });
+    Ok(Reply::new(human, json))
+}

@@ -1,0 +1,186 @@
+//! `quorate policy edit`. The draft is an ordinary file that is written once and never removed, so no mistake loses work.
+
+use std::{ffi::OsString, path::Path};
+
+use policy::{
+    document::{Document, PolicyHash, compare::compare, draft},
+    time::format_utc,
+};
+use serde_json::json;
+
+use super::{active, changes, check, read};
+use crate::{
+    args::people::PolicyEditArgs,
+    context::Context,
+    disk,
+    fail::{Exit, Fail},
+    output::Reply,
+    terminal,
+};
+
+/// The document that a draft follows.
+struct Base {
+    bytes: Vec<u8>,
+    document: Document,
+    /// From when on another successor of it will be in force, Unix milliseconds.
+    waiting_ms: Option<u64>,
+}
+
+pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> Result<Reply, Fail> {
+    let editor = (!args.no_editor).then(editor).transpose()?;
+    let base = base(context, args).await?;
+    let version = base.document.version().saturating_add(1);
+    let path = args
+        .draft
+        .clone()
+        .unwrap_or_else(|| format!("policy-{version}.toml").into());
+    let file = path.display();
+    if path.exists() {
+        // Nobody is to work on a draft that another version has overtaken.
+        if let Ok((_, document)) = read(&path) {
+            follows(&document, &base, &path)?;
+        }
+        context.output.note(&format!("going on with {file}"));
+    } else {
+        let text = draft::successor(&base.bytes).map_err(Fail::invalid)?;
+        disk::write_new(&path, text.as_bytes())?;
+    }
+    let edited = edit(context, editor.as_ref(), &path).await;
+    let (bytes, document) = edited.map_err(|fail| {
+        fail.hint(format_args!(
+            "what you saved is in {file}; the same command goes on with it"
+        ))
+    })?;
+    follows(&document, &base, &path)?;
+    let (hash, comparison) = (PolicyHash::of(&bytes), compare(&base.document, &document));
+    let mut human = format!(
+        "{file} is version {version} of policy {}\n  {}\n{}\n",
+        document.policy_id(),
+        changes::lines(&comparison).join("\n  "),
+        changes::needs(&comparison, &document)?,
+    );
+    if let Some(from) = base.waiting_ms.map(format_utc) {
+        human.push_str(&format!(
+            "another version {version} waits until {from}; only a tightening can take its place\n"
+        ));
+    }
+    human.push_str(&format!(
+        "nothing is installed yet; next:\n  quorate policy lint {file}\n  quorate policy sign {file} --person …"
+    ));
+    let json = json!({
+        "file": path.to_string_lossy(), "version": version, "hash": hash.to_string(), "comparison": changes::object(&comparison),
+    });
+    Ok(Reply::new(human, json))
+}
+
+async fn base(context: &Context, args: &PolicyEditArgs) -> Result<Base, Fail> {
+    if let Some(path) = &args.previous {
+        let (bytes, document) = read(path)?;
+        return Ok(Base {
+            bytes,
+            document,
+            waiting_ms: None,
+        });
+    }
+    let client = context.connect("client").await?;
+    let bytes = active(&client).await?.document.to_vec();
+    let document = Document::parse(&bytes).map_err(|error| {
+        Fail::invalid(format_args!(
+            "the active document cannot be read here: {error}"
+        ))
+        .hint("use the build that the coordinator runs")
+    })?;
+    let waiting = client.policy(document.version().saturating_add(1)).await;
+    Ok(Base {
+        bytes,
+        document,
+        waiting_ms: waiting.ok().map(|info| info.effective_ms),
+    })
+}
+
+/// Whether nodes would take the draft for the next document.
+fn follows(draft: &Document, base: &Base, path: &Path) -> Result<(), Fail> {
+    let (before, hash) = (&base.document, PolicyHash::of(&base.bytes));
+    let version = before.version().saturating_add(1);
+    let wanted = if draft.prev_hash() != Some(&hash) {
+        format!("prev_hash = \"{hash}\"")
+    } else if draft.version() != version {
+        format!("version = {version}")
+    } else if draft.policy_id() != before.policy_id() {
+        format!("policy_id = \"{}\"", before.policy_id())
+    } else if draft.cluster_id() != before.cluster_id() {
+        format!("cluster_id = \"{}\"", before.cluster_id())
+    } else {
+        return Ok(());
+    };
+    let message = format!(
+        "{} does not follow version {}: that takes {wanted}",
+        path.display(),
+        before.version()
+    );
+    Err(Fail::new(Exit::Conflict, message)
+        .hint("the file stays as it is; name a new one, and make your changes there"))
+}
+
+/// Has the draft edited until it is a document, or nobody wants to go on.
+async fn edit(
+    context: &Context,
+    editor: Option<&OsString>,
+    path: &Path,
+) -> Result<(Vec<u8>, Document), Fail> {
+    loop {
+        if let Some(editor) = editor {
+            open(editor, path).await?;
+        }
+        let checked =
+            read(path).and_then(|draft| check::cluster_of(context, &draft.1, path).map(|_| draft));
+        match checked {
+            Err(fail) if editor.is_some() && terminal::is_attended() => {
+                context.output.must_see(&fail.message);
+                let answer = terminal::ask("Edit it again? [Y/n] ").await?;
+                if answer.is_none_or(|answer| answer.starts_with(['n', 'N'])) {
+                    return Err(fail);
+                }
+            }
+            end => return end,
+        }
+    }
+}
+
+fn editor() -> Result<OsString, Fail> {
+    let mut named = ["VISUAL", "EDITOR"]
+        .into_iter()
+        .filter_map(std::env::var_os);
+    let editor = named.find(|editor| !editor.is_empty());
+    editor
+        .or_else(|| terminal::is_attended().then(|| "vi".into()))
+        .ok_or_else(|| {
+            Fail::new(Exit::Usage, "there is no terminal, and no editor is named")
+                .hint("set EDITOR, or add --no-editor")
+        })
+}
+
+/// An editor may come with arguments, so a shell reads it. The path is an argument of that shell and no part of its script.
+async fn open(editor: &OsString, path: &Path) -> Result<(), Fail> {
+    let mut script = editor.clone();
+    script.push(" \"$1\"");
+    let status = tokio::process::Command::new("sh")
+        .arg("-c")
+        .arg(script)
+        .arg("editor")
+        .arg(Path::new(".").join(path))
+        // Standard output is for the reply.
+        .stdout(std::io::stderr())
+        .status()
+        .await;
+    match status {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(Fail::failed(format_args!(
+            "the editor `{}` failed ({status})",
+            editor.display()
+        ))),
+        Err(error) => Err(Fail::failed(format_args!(
+            "cannot start the editor: {error}"
+        ))),
+    }
+}

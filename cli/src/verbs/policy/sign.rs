@@ -1,0 +1,159 @@
+//! `quorate policy sign`: compare here, show, ask, then sign.
+//!
+//! The version before may come from anybody: it is only believed if it has the hash that the new document names.
+
+use std::time::Duration;
+
+use policy::{
+    document::{
+        Document, PolicyHash,
+        compare::{Difference, compare, contents},
+    },
+    statement::{PolicyConsent, Statement},
+};
+use serde_json::{Value, json};
+
+use super::{changes, read};
+use crate::{
+    args::{PolicySignArgs, people::PolicySignFlags},
+    context::Context,
+    fail::{Exit, Fail},
+    output::Reply,
+    people::{self, Signing},
+    terminal,
+};
+
+/// How long the coordinator is waited for. People also sign on machines without a network.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+pub(in crate::verbs) async fn run(
+    context: &Context,
+    args: &PolicySignArgs,
+    flags: &PolicySignFlags,
+) -> Result<Reply, Fail> {
+    let (bytes, document) = read(&args.document)?;
+    let hash = PolicyHash::of(&bytes);
+    let previous = previous(context, &document, flags).await?;
+    let comparison = show(context, previous.as_ref(), &document)?;
+    context.output.must_see(&format!("hash       {hash}"));
+    // A signature of `ssh-keygen` that is handed in has been made already.
+    let asks = !flags.yes && args.person.ssh_signature.is_none() && terminal::is_attended();
+    if asks && terminal::ask("Type `sign` to sign it: ").await?.as_deref() != Some("sign") {
+        return Err(Fail::new(Exit::Interrupted, "nothing was signed"));
+    }
+    let fresh = || {
+        let cluster = document.cluster_id().as_str();
+        let common = people::common(cluster, &args.person.person, &args.person.credential)?;
+        Ok(Statement::Policy(PolicyConsent {
+            common,
+            policy_id: document.policy_id().as_str().to_owned(),
+            version: document.version(),
+            policy: *hash.as_bytes(),
+        }))
+    };
+    let check = |statement: &Statement| match statement {
+        Statement::Policy(consent) if &consent.policy == hash.as_bytes() => Ok(()),
+        _ => Err(Fail::invalid("the signed body is not about this document")),
+    };
+    match people::sign(&args.person, fresh, check)? {
+        Signing::Done(signed) => {
+            let out = args.out.clone().unwrap_or_else(|| {
+                args.document
+                    .with_extension(format!("{}.statement", args.person.person))
+            });
+            let wrote = people::write_statement(&out, &signed)?;
+            let human = format!(
+                "signed {hash} as {}\n{wrote} {}\ninstall it when enough people have signed:\n  quorate policy activate {} --statement {} --statement …",
+                signed.person(),
+                out.display(),
+                args.document.display(),
+                out.display()
+            );
+            let json = json!({"hash": hash.to_string(), "person": signed.person(), "statement": out, "comparison": comparison});
+            Ok(Reply::new(human, json))
+        }
+        Signing::Written => {
+            let body = args.person.ssh_body.clone().unwrap_or_default();
+            let command = people::ssh_command(&body);
+            Ok(Reply::new(
+                format!(
+                    "wrote {}; sign it with\n  {command}\nand run this command again with --ssh-signature",
+                    body.display()
+                ),
+                json!({"body": body, "sign_with": command, "comparison": comparison}),
+            ))
+        }
+    }
+}
+
+/// The document that this one follows, if there is one and it can be had.
+async fn previous(
+    context: &Context,
+    document: &Document,
+    flags: &PolicySignFlags,
+) -> Result<Option<Document>, Fail> {
+    if let Some(path) = &flags.previous {
+        let (bytes, previous) = read(path)?;
+        if document.prev_hash() != Some(&PolicyHash::of(&bytes)) {
+            let message = format!(
+                "{} is not the document that prev_hash names",
+                path.display()
+            );
+            return Err(Fail::invalid(message).hint(
+                "give the very file that was signed as the version before, or leave --previous out",
+            ));
+        }
+        return Ok(Some(previous));
+    }
+    let Some(hash) = document.prev_hash() else {
+        return Ok(None);
+    };
+    let version = document.version().saturating_sub(1);
+    let why = match tokio::time::timeout(PATIENCE, fetch(context, version, hash)).await {
+        Ok(Ok(previous)) => return Ok(Some(previous)),
+        Ok(Err(fail)) => fail.message,
+        Err(_) => "the coordinator does not answer".to_owned(),
+    };
+    // On one line: these may be the coordinator's words.
+    let why = crate::output::printable(&why);
+    context.output.must_see(&format!(
+        "warning: it cannot be compared with version {version}: {why}\nhint: --previous FILE names that document"
+    ));
+    Ok(None)
+}
+
+async fn fetch(context: &Context, version: u64, hash: &PolicyHash) -> Result<Document, Fail> {
+    let info = context.connect("client").await?.policy(version).await?;
+    if PolicyHash::of(&info.document) != *hash {
+        return Err(Fail::invalid(
+            "the coordinator's is not the one that prev_hash names",
+        ));
+    }
+    Document::parse(&info.document).map_err(Fail::invalid)
+}
+
+/// Shows what changes, or else all that the document says. The comparison as JSON.
+fn show(
+    context: &Context,
+    previous: Option<&Document>,
+    document: &Document,
+) -> Result<Option<Value>, Fail> {
+    let output = context.output;
+    let about = format!(
+        "You are about to sign version {} of policy {}.",
+        document.version(),
+        document.policy_id()
+    );
+    let Some(previous) = previous else {
+        output.must_see(&format!("{about} All that it says:"));
+        output.must_read(&Vec::from_iter(
+            contents(document).iter().map(Difference::to_string),
+        ));
+        return Ok(None);
+    };
+    let comparison = compare(previous, document);
+    output.must_see(&format!("{about} What it changes:"));
+    output.must_read(&changes::lines(&comparison));
+    output.must_see(&changes::needs(&comparison, document)?);
+    Ok(Some(changes::object(&comparison)))
+}
