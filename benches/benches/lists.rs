@@ -1,4 +1,4 @@
-//! A page of the coordinator's list of requests, as a client asks for it, in a store with many.
+//! A page of the coordinator's list of requests, and of a search among them, in a store with many.
 //!
 //! `cargo bench -p benches --bench lists` measures 20,000 requests and prints a table; the variable `REQUESTS` names another number. With
 //! `-- --test` everything runs once, on a few.
@@ -18,9 +18,17 @@ use benches::{Effort, Filter, compare};
 use coordinator::{
     state::{Event, State},
     store::{
-        Case, Decision, Judgement, Move, NewApproval, NewRequest, Reach, Release, RequestId,
-        Sqlite, Store as _, lists::Query,
+        Case, Decision, Judgement, Move, NewApproval, NewRequest, PolicyRow, Reach, Release,
+        RequestId, Sqlite, Store as _,
+        lists::Query,
+        search::{Indexed, KeyFinder, Search},
     },
+};
+use policy::{
+    chain::{Address, Asset},
+    intent::Intent,
+    solana::{Version, build},
+    transaction::{RootKey, Scheme},
 };
 use proto::v1;
 use rusqlite::{Connection, params};
@@ -29,6 +37,7 @@ use tokio::runtime::Runtime;
 /// 2026-12-01T00:00:00Z; then a request every second.
 const BEGIN: u64 = 1_796_083_200_000;
 const SECOND: u32 = 1_000;
+const WALLET: [u8; 32] = [1; 32];
 
 fn main() {
     let (effort, filter) = (
@@ -68,6 +77,137 @@ fn main() {
             println!("{}", compare(name.to_owned(), effort, contestants));
         }
     }
+    let searches = searches()
+        .into_iter()
+        .filter(|(name, _)| filter.admits(name));
+    for (number, (name, search)) in searches.enumerate() {
+        if number == 0 {
+            runtime.block_on(index(&store, &path));
+        }
+        let found = runtime
+            .block_on(store.search(search.clone()))
+            .expect("a page");
+        let partial = if found.partial { ", partial" } else { "" };
+        let name = format!("{name} ({}{partial})", found.payments.len());
+        let run = |limit, until_ms| -> Box<dyn FnMut() -> Duration + '_> {
+            let (store, runtime, mut search) = (&store, &runtime, search.clone());
+            (search.limit, search.until_ms) = (limit, until_ms);
+            Box::new(move || {
+                let start = Instant::now();
+                runtime
+                    .block_on(store.search(search.clone()))
+                    .expect("a page");
+                start.elapsed()
+            })
+        };
+        let contestants = vec![
+            ("newest 100", run(100, None)),
+            ("newest 500", run(500, None)),
+            ("100 of the middle", run(100, Some(middle))),
+        ];
+        println!("{}", compare(name, effort, contestants));
+    }
+}
+
+/// Indexes the whole store, as after an upgrade.
+async fn index(store: &Sqlite, path: &Path) {
+    let key = Arc::new(RootKey {
+        scheme: Scheme::Ed25519,
+        public_key: WALLET.to_vec(),
+    });
+    let keys: KeyFinder = Arc::new(move |_| Some(key.clone()));
+    let start = Instant::now();
+    while store.index_payments(keys.clone()).await.expect("indexed") != Indexed::All {}
+    let bytes = path.metadata().expect("a file").len();
+    println!(
+        "indexed in {:.1?}, {bytes} bytes now; in brackets what the first page has",
+        start.elapsed()
+    );
+}
+
+/// The last three do the most work that a page may: each condition is common, and they never hold together.
+fn searches() -> Vec<(&'static str, Search)> {
+    let of = |text: &str, set: fn(&mut Search)| {
+        let mut search = Search::default();
+        search.text = Some(text.to_owned());
+        set(&mut search);
+        search
+    };
+    vec![
+        ("search: all", of("", |_| ())),
+        (
+            "search: wallet and state",
+            of("", |s| {
+                (s.wallet, s.state) = (Some("w1".into()), Some(State::Released))
+            }),
+        ),
+        ("search: an old key", of("payout-7", |_| ())),
+        ("search: an id", of("01010101", |_| ())),
+        ("search: common words", of("rent invoice", |_| ())),
+        (
+            "search: a recipient",
+            of("", |s| s.recipient = Some(payee(7))),
+        ),
+        (
+            "search: rare amounts",
+            of("", |s| s.max_amount = Some(3_000.into())),
+        ),
+        (
+            "search: asset and amounts",
+            of("", |s| {
+                (s.asset, s.min_amount) = (Some(Asset::Native), Some(980_000.into()))
+            }),
+        ),
+        ("search: two words", of("rent wages", |_| ())),
+        (
+            "search: word and wallet",
+            of("rent", |s| s.wallet = Some("w1".into())),
+        ),
+        (
+            "search: everything",
+            of("invoice rent", |s| {
+                (s.wallet, s.state) = (Some("w1".into()), Some(State::Released));
+                (s.asset, s.max_amount) = (Some(Asset::Native), Some(2_500.into()));
+            }),
+        ),
+    ]
+}
+
+/// One of a thousand.
+fn payee(number: u32) -> Address {
+    let mut bytes = [0xee; 32];
+    bytes[..4].copy_from_slice(&(number % 1_000).to_be_bytes());
+    Address::from_bytes(bytes)
+}
+
+/// A transfer of up to a million lamports, for rent or wages in turn. A store verifies no signature.
+fn intent(number: u32) -> Vec<u8> {
+    let lamports = u64::from(number).wrapping_mul(7_919) % 1_000_003;
+    let raw_tx = build::transfer(
+        Address::from_bytes(WALLET),
+        payee(number),
+        lamports,
+        [9; 32],
+        Version::Legacy,
+    );
+    let purpose = if number.is_multiple_of(2) {
+        "rent"
+    } else {
+        "wages"
+    };
+    let intent = Intent {
+        cluster_id: "c-01".into(),
+        key_id: [0x11; 32],
+        wallet: "hot-sol".into(),
+        chain: "solana:mainnet".into(),
+        raw_tx: raw_tx.expect("a message"),
+        initiator: "svc:payout".into(),
+        idempotency_key: format!("payout-{number}"),
+        created_ms: BEGIN,
+        expires_ms: BEGIN.saturating_add(3_600_000),
+        note: format!("{purpose}, invoice R{number}"),
+    };
+    [intent.encode(), vec![1; 64]].concat()
 }
 
 /// Asks for a page again and again.
@@ -103,13 +243,21 @@ fn queries() -> [(&'static str, Query); 4] {
 /// Pays once, with an approval and three receipts, all as large as they usually are.
 async fn first(path: &Path) {
     let store = Sqlite::open(path).expect("a store");
+    let policy = PolicyRow {
+        version: 1,
+        hash: vec![9; 32].into(),
+        document: include_str!("../../policy/tests/data/full.toml").into(),
+        signatures: Vec::new(),
+        installed_ms: BEGIN,
+    };
+    store.add_policy(policy).await.expect("stored");
     let id = RequestId::from_bytes([1; 32]);
     let request = NewRequest {
         id,
         initiator: "svc:payout".into(),
         idempotency_key: "payout-".into(),
         wallet: "w0".into(),
-        signed_intent: vec![1; 330].into(),
+        signed_intent: intent(0).into(),
         transaction: [1; 32],
         expires_ms: BEGIN.saturating_add(3_600_000),
         lines: vec!["x".repeat(60); 5],
@@ -153,21 +301,25 @@ async fn first(path: &Path) {
     store.advance(id, release).await.expect("stored");
 }
 
-/// Copies that request, once for every second, to ten wallets in turn.
+/// Copies that request, once for every second, to ten wallets in turn and each with an intent of its own.
 fn multiply(path: &Path, count: u32) {
     let database = Connection::open(path).expect("a store");
-    let fast = "PRAGMA synchronous = OFF; PRAGMA cache_size = -1000000;";
+    let fast = "PRAGMA synchronous = OFF; PRAGMA cache_size = -1000000; BEGIN";
     database.execute_batch(fast).expect("set");
-    let requests = "WITH RECURSIVE n (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM n WHERE n < ?1) \
-         INSERT INTO request (id, initiator, idempotency_key, wallet, state, created_ms, updated_ms, expires_ms, raw_hash, signed_intent, detail) \
-         SELECT randomblob(32), initiator, idempotency_key || n, 'w' || (n % 10), state, created_ms + n * ?2, updated_ms + n * ?2, \
-         expires_ms + n * ?2, raw_hash, signed_intent, detail FROM n, request WHERE id = ?3";
-    let numbers = params![count, SECOND, [1_u8; 32]];
-    database.execute(requests, numbers).expect("copied");
+    let request = "INSERT INTO request (id, initiator, idempotency_key, wallet, state, created_ms, updated_ms, expires_ms, raw_hash, signed_intent, detail) \
+         SELECT randomblob(32), initiator, idempotency_key || ?1, 'w' || (?1 % 10), state, created_ms + ?1 * ?2, updated_ms + ?1 * ?2, \
+         expires_ms + ?1 * ?2, raw_hash, ?4, detail FROM request WHERE id = ?3";
+    let mut request = database.prepare(request).expect("a statement");
+    for number in 1..=count {
+        request
+            .execute(params![number, SECOND, [1_u8; 32], intent(number)])
+            .expect("copied");
+    }
     for copy in [
         "INSERT INTO approval (request, statement, info) SELECT request.id, statement, info FROM request, approval WHERE request.id <> ?1",
         "INSERT INTO receipt (request, node, receipt) SELECT request.id, node, receipt FROM request, receipt WHERE request.id <> ?1 AND receipt.request = ?1 ORDER BY 1",
     ] {
         database.execute(copy, [[1_u8; 32]]).expect("copied");
     }
+    database.execute_batch("COMMIT").expect("stored");
 }

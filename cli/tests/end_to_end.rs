@@ -46,6 +46,8 @@ mod messages;
 mod nonce_account;
 #[path = "end_to_end/orders.rs"]
 mod orders;
+#[path = "end_to_end/people.rs"]
+mod people;
 #[path = "end_to_end/quickstart.rs"]
 mod quickstart;
 #[path = "end_to_end/readings.rs"]

@@ -16,6 +16,8 @@ mod files;
 mod lists;
 #[path = "store/lock.rs"]
 mod lock;
+#[path = "store/search.rs"]
+mod search;
 #[path = "store/server.rs"]
 mod server;
 #[path = "store/sign_counts.rs"]
@@ -60,6 +62,7 @@ use lists::{
     a_page_has_room_for_one_request_and_does_not_move,
     pages_show_every_request_once_whatever_is_asked_for,
 };
+use search::{payments_are_found_by_all_that_can_be_asked, the_index_follows_what_comes_and_goes};
 
 /// A store that can be closed and opened again.
 trait Place {
@@ -152,6 +155,8 @@ suite! {
     sets_of_nodes_are_kept_with_their_times
     pages_show_every_request_once_whatever_is_asked_for
     a_page_has_room_for_one_request_and_does_not_move
+    payments_are_found_by_all_that_can_be_asked
+    the_index_follows_what_comes_and_goes
     only_what_is_over_is_archived
     an_archived_request_goes_on_counting
     a_name_is_free_once_nothing_counts_any_more

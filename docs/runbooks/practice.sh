@@ -79,7 +79,7 @@ limits = [{ scope = "wallet", window = "20s", asset = "native", max = "100000000
 END
   local person
   for person in alice bob; do
-    quorate policy sign custody/policy.toml --person $person --credential key --key custody/people/$person.key \
+    quorate policy sign custody/policy.toml --yes --person $person --credential key --key custody/people/$person.key \
       --out $person.statement || return 1
   done
   quorate policy activate custody/policy.toml --statement alice.statement --statement bob.statement || return 1

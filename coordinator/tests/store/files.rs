@@ -129,6 +129,7 @@ async fn the_released_builds_store_opens_whole() {
             .map(|request| (request.idempotency_key.as_str(), request.signature.len()))
             .collect();
         assert_eq!(found, [("big", 0), ("p2", 64), ("p1", 64)]);
+        super::search::finds_the_released_builds_payments(&store).await;
         let live = store.live().await.expect("read");
         assert_eq!(live.len(), 1);
         assert_eq!(live[0].status.idempotency_key, "big");

@@ -184,7 +184,7 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
 
 /// All that a document says, as if it were added to nothing.
 #[must_use]
-pub fn contents(document: &Document) -> Vec<Difference> {
+pub fn describe(document: &Document) -> Vec<Difference> {
     struct All<'d>(&'d Document, Vec<Difference>);
     impl Visitor for All<'_> {
         fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>) {

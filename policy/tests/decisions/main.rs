@@ -13,6 +13,7 @@
 mod approvals;
 mod blockhash;
 mod chains;
+mod comparison;
 mod governance;
 #[path = "../chains/keys.rs"]
 mod keys;

@@ -3,6 +3,7 @@
 
 use std::sync::LazyLock;
 
+use policy::document::compare::{Direction, compare};
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
 use quorate_policy::approval::Decision;
@@ -519,7 +520,10 @@ proptest! {
         let (Ok(old), Ok(new)) = (Document::parse(old_text.as_bytes()), Document::parse(new_text.as_bytes())) else {
             return Ok(());
         };
-        if classify(&old, &new).change == Change::Loosen {
+        let is_loosening = classify(&old, &new).change == Change::Loosen;
+        let said = compare(&old, &new).differences;
+        prop_assert_eq!(said.iter().any(|one| one.direction == Direction::Loosens), is_loosening);
+        if is_loosening {
             return Ok(());
         }
         let (old, new) = (installed(&old_text), installed(&new_text));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use policy::{
     document::{
         Document, PolicyHash,
-        compare::{Difference, compare, contents},
+        compare::{Difference, compare, describe},
     },
     statement::{PolicyConsent, Statement},
 };
@@ -147,7 +147,7 @@ fn show(
     let Some(previous) = previous else {
         output.must_see(&format!("{about} All that it says:"));
         output.must_read(&Vec::from_iter(
-            contents(document).iter().map(Difference::to_string),
+            describe(document).iter().map(Difference::to_string),
         ));
         return Ok(None);
     };

@@ -87,7 +87,7 @@ fn furthest<'w>(
         match condition.horizon(db, span, reach)? {
             Some(from) if from == span.from => return Ok(Some((from, condition))),
             Some(from) if best.is_none_or(|(known, _)| from < known) => {
-                best = Some((from, condition))
+                best = Some((from, condition));
             }
             _ => {}
         }

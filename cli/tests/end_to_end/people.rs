@@ -1,0 +1,210 @@
+//! Somebody joins, works from a folder of her own, and leaves: certificate, key and policy.
+
+use std::{
+    fs,
+    io::Write as _,
+    path::Path,
+    process::{Command, Output, Stdio},
+    time::{Duration, Instant},
+};
+
+use serde_json::{Value, json};
+
+use crate::{
+    verbs::{ok, quorate},
+    world::{PATIENCE, QUORATE, World},
+};
+
+const SIGN: &str =
+    "policy sign policy-2.toml --person alice --credential key --key people/alice.key";
+
+fn run(dir: &Path, line: &str) -> Output {
+    quorate(dir, &Vec::from_iter(line.split(' ').chain(["--json"])))
+}
+
+#[track_caller]
+fn done(dir: &Path, line: &str) -> Value {
+    ok(&run(dir, line))
+}
+
+#[track_caller]
+fn says(output: &Output, code: i32, words: &str) {
+    let said = [output.stdout.as_slice(), &output.stderr].concat();
+    let said = String::from_utf8_lossy(&said);
+    assert_eq!(output.status.code(), Some(code), "{said}");
+    assert!(said.contains(words), "{said}");
+}
+
+fn edit(dir: &Path, editor: &str, file: &str) -> Output {
+    let mut command = Command::new(QUORATE);
+    command
+        .args(["policy", "edit", "--json", file])
+        .current_dir(dir);
+    command.env("VISUAL", editor).output().expect("it runs")
+}
+
+/// On a terminal, where this is typed. The editor makes a mistake, and takes it back when it is opened again.
+fn typed(dir: &Path, line: &str, keys: &str) -> Output {
+    let mut child = Command::new("script")
+        .args(["-qec", &format!("\"$QUORATE\" {line}"), "/dev/null"])
+        .envs([
+            ("QUORATE", QUORATE),
+            ("VISUAL", "sed -i 's/^schema/typo/;t;s/^typo/schema/'"),
+        ])
+        .current_dir(dir)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("`script` runs");
+    let mut keyboard = child.stdin.take().expect("a pipe");
+    keyboard.write_all(keys.as_bytes()).expect("typed");
+    child.wait_with_output().expect("it ends")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn somebody_joins_and_leaves() {
+    let world = World::new(1_000_000_000, 6_000).await;
+    let dir = world.cluster.layout().root();
+    let elsewhere = tempfile::tempdir().expect("a folder");
+    let (laptop, tablet) = (
+        elsewhere.path().join("laptop"),
+        elsewhere.path().join("tablet"),
+    );
+    done(dir, "cert issue --client payroll");
+    done(dir, "cert issue --approver dora");
+    fs::rename(dir.join("approvers/dora"), &laptop).expect("moved");
+    assert!(!laptop.join("ca/ca.key").exists());
+    assert_eq!(done(&laptop, "policy show")["version"], 1);
+    says(
+        &run(dir, "cert issue --approver dora"),
+        8,
+        "cert rotate dora",
+    );
+    says(&run(dir, "cert issue --client dora"), 8, "approver dora");
+    for name in ["..", "a/b", "Dora", "all", "node-7", "coordinator"] {
+        says(&run(dir, &format!("cert issue --client {name}")), 3, name);
+    }
+
+    let key = done(&laptop, "person keygen dora");
+    says(&run(&laptop, "person keygen dora"), 3, "exists already");
+    let secret = cli::people::read_key(&laptop.join("dora.key")).expect("a private file");
+    assert_eq!(key["public_key"], hex::encode(secret.verifying_key()));
+    let machine = done(&laptop, "person keygen payroll --machine");
+    let entries = [&key, &machine].map(|made| made["policy"].as_str().expect("lines"));
+    fs::write(dir.join("entries"), entries.concat()).expect("written");
+    the_policy_is_edited(dir);
+    signing_shows_and_asks(dir);
+
+    done(dir, "cert rotate dora");
+    fs::rename(dir.join("approvers/dora"), &tablet).expect("moved");
+    done(&tablet, "policy show");
+    done(&laptop, "policy show");
+    done(dir, "cert revoke dora");
+    let began = Instant::now();
+    while run(&tablet, "policy show").status.success() {
+        assert!(began.elapsed() < PATIENCE, "she is still admitted");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert!(
+        !run(&laptop, "policy show").status.success(),
+        "nor with the earlier one"
+    );
+    let payroll = dir.join("clients/payroll");
+    done(&payroll, "policy show");
+    let list = |dir: &Path| fs::read(dir.join("ca/crl.pem")).expect("a list");
+    assert_eq!(list(&payroll), list(dir));
+
+    says(&run(dir, "cert rotate dora"), 8, "dora was revoked");
+    let rotated = done(dir, "cert rotate all")["issued"].to_string();
+    assert!(rotated.contains("payroll") && !rotated.contains("dora"));
+    let status = done(dir, "cert status");
+    let rows = status["certificates"].as_array().expect("a list").iter();
+    let named: Value = rows
+        .filter(|row| row["kind"].is_string())
+        .map(|row| json!([row["who"], row["kind"], row["state"]]))
+        .collect();
+    assert_eq!(
+        named,
+        json!([
+            ["dora", "approver", "revoked"],
+            ["payroll", "client", "good"]
+        ])
+    );
+    done(dir, "cert issue --approver dora");
+    done(&dir.join("approvers/dora"), "policy show");
+}
+
+fn the_policy_is_edited(dir: &Path) {
+    let draft = "policy-2.toml";
+    says(
+        &edit(dir, "(cat entries; echo oops) >>", draft),
+        11,
+        "what you saved is in",
+    );
+    says(&edit(dir, "false", draft), 1, "what you saved is in");
+    let comparison = &ok(&edit(dir, "sed -i /oops/d", draft))["comparison"];
+    let differences = comparison["differences"].as_array().expect("a list").iter();
+    let names: Value = differences.map(|one| one["name"].clone()).collect();
+    assert_eq!(names, json!(["dora", "dora/key", "payroll"]));
+    assert_eq!(comparison["change"], "loosening");
+    assert_eq!(
+        comparison["signers"][0]["people"],
+        json!(["alice", "bob", "carol"])
+    );
+    says(&typed(dir, "policy edit", "y\n"), 0, "Edit it again?");
+    let odd = ok(&edit(dir, "test -f", "a b; $(false).toml"));
+    assert_eq!(odd["comparison"]["differences"], json!([]));
+    says(
+        &edit(dir, "sed -i 's/^version = 2/version = 9/'", "far.toml"),
+        8,
+        "version = 2",
+    );
+}
+
+fn signing_shows_and_asks(dir: &Path) {
+    let shown = "loosens: new person dora";
+    let statement = dir.join("policy-2.alice.statement");
+    says(&typed(dir, SIGN, "no\n"), 130, shown);
+    assert!(!statement.exists());
+    says(&typed(dir, SIGN, "sign\n"), 0, "must sign  2 of");
+    says(&typed(dir, &format!("{SIGN} --yes"), "no\n"), 0, shown);
+    says(&run(dir, &format!("{SIGN} --quiet")), 0, shown);
+
+    let offline = format!("{SIGN} --cluster nowhere.toml");
+    says(&run(dir, &offline), 0, "All that it says");
+    let active = done(dir, "policy show");
+    fs::write(
+        dir.join("first.toml"),
+        active["document"].as_str().expect("a text"),
+    )
+    .expect("written");
+    says(
+        &run(dir, &format!("{offline} --previous first.toml")),
+        0,
+        shown,
+    );
+    says(
+        &run(dir, &format!("{offline} --previous far.toml")),
+        3,
+        "prev_hash",
+    );
+    // What the coordinator has is not what this one follows.
+    fs::write(
+        dir.join("other.toml"),
+        format!("{}\n", active["document"].as_str().expect("a text")),
+    )
+    .expect("written");
+    done(
+        dir,
+        "policy edit fork.toml --previous other.toml --no-editor",
+    );
+    says(
+        &run(dir, &SIGN.replace("policy-2", "fork")),
+        0,
+        "cannot be compared",
+    );
+
+    done(dir, &SIGN.replace("alice", "bob"));
+    let activate = "policy activate policy-2.toml --statement policy-2.alice.statement --statement policy-2.bob.statement";
+    assert_eq!(done(dir, activate)["change"], "loosening");
+}

@@ -1,0 +1,355 @@
+//! Search over payments, and the index that it reads.
+
+use std::sync::Arc;
+
+use coordinator::{
+    state::State,
+    store::{
+        Case, Decision, Judge, NewRequest, PolicyRow, Reach, Store,
+        search::{Indexed, KeyFinder, Payment, Search},
+    },
+};
+use ed25519_dalek::SigningKey;
+use policy::{
+    chain::{Address, Asset, Chain},
+    intent::{Intent, SignedIntent},
+    solana::{
+        TokenProgram, Version, associated_token_account,
+        build::{self, Instruction, TokenTransfer},
+    },
+    transaction::{RootKey, Scheme},
+};
+
+use super::{Lite, Place, approve, id, judgement, new, reason, release, wait};
+
+const WALLET: [u8; 32] = [1; 32];
+const MINT: [u8; 32] = [40; 32];
+
+fn keys() -> KeyFinder {
+    Arc::new(|_| {
+        Some(Arc::new(RootKey {
+            scheme: Scheme::Ed25519,
+            public_key: WALLET.to_vec(),
+        }))
+    })
+}
+
+fn payee(byte: u8) -> Address {
+    Address::from_bytes([byte; 32])
+}
+
+fn coins(to: u8, lamports: u64) -> Instruction {
+    Instruction::transfer(Address::from_bytes(WALLET), payee(to), lamports)
+}
+
+fn tokens(owner: u8, amount: u64) -> Instruction {
+    let (authority, mint) = (Address::from_bytes(WALLET), Address::from_bytes(MINT));
+    let account =
+        |owner| associated_token_account(&owner, &mint, TokenProgram::Token).expect("an account");
+    let transfer = TokenTransfer {
+        from: account(authority),
+        to: account(payee(owner)),
+        mint,
+        authority,
+        decimals: 6,
+    };
+    Instruction::token_transfer(&transfer, amount)
+}
+
+fn request(number: u32, wallet: &str, note: &str, moves: &[Instruction]) -> NewRequest {
+    let plain = new(number);
+    let raw_tx = build::message(Address::from_bytes(WALLET), moves, [9; 32], Version::Legacy);
+    let intent = Intent {
+        cluster_id: "c-01".into(),
+        key_id: [0x11; 32],
+        wallet: wallet.into(),
+        chain: "solana:mainnet".into(),
+        raw_tx: raw_tx.expect("a message"),
+        initiator: plain.initiator.clone(),
+        idempotency_key: plain.idempotency_key.clone(),
+        created_ms: 1,
+        expires_ms: 2,
+        note: note.into(),
+    };
+    let signed = SignedIntent::sign(intent, &SigningKey::from_bytes(&[2; 32]));
+    NewRequest {
+        wallet: wallet.into(),
+        signed_intent: signed.expect("an intent").encode().into(),
+        ..plain
+    }
+}
+
+async fn open(place: &impl Place) -> Arc<dyn Store> {
+    let store = place.open();
+    let policy = PolicyRow {
+        version: 42,
+        hash: new(0).policy_hash,
+        document: include_str!("../../../policy/tests/data/full.toml").into(),
+        signatures: Vec::new(),
+        installed_ms: 0,
+    };
+    store.add_policy(policy).await.expect("stored");
+    store
+}
+
+async fn submit(store: &dyn Store, request: NewRequest, judge: Judge, at_ms: u64) {
+    store
+        .submit(request, judge, Reach::Sign, at_ms)
+        .await
+        .expect("stored");
+}
+
+async fn index(store: &dyn Store) {
+    while store.index_payments(keys()).await.expect("indexed") != Indexed::All {}
+}
+
+fn asking(set: impl FnOnce(&mut Search)) -> Search {
+    let mut search = Search::default();
+    set(&mut search);
+    search
+}
+
+fn text(text: &str) -> Search {
+    asking(|search| search.text = Some(text.into()))
+}
+
+fn number(payment: &Payment) -> u32 {
+    payment
+        .idempotency_key
+        .trim_start_matches("key-")
+        .parse()
+        .expect("a number")
+}
+
+/// The numbers of the payments on all pages, and how many pages were partial.
+async fn pages(store: &dyn Store, mut search: Search) -> (Vec<u32>, usize) {
+    let (mut numbers, mut partial) = (Vec::new(), 0);
+    loop {
+        let found = store.search(search.clone()).await.expect("read");
+        numbers.extend(found.payments.iter().map(number));
+        partial += usize::from(found.partial);
+        let Some(next) = found.next else {
+            return (numbers, partial);
+        };
+        assert!(
+            search
+                .after
+                .replace(next)
+                .is_none_or(|before| next < before)
+        );
+    }
+}
+
+pub(super) async fn payments_are_found_by_all_that_can_be_asked(place: &impl Place) {
+    let store = &*open(place).await;
+    let requests = [
+        request(0, "hot-sol", "Miete für März", &[coins(10, 255)]),
+        request(1, "cold-sol", "三月工资 INV-77", &[coins(11, 256)]),
+        request(
+            2,
+            "hot-sol",
+            "100% o'clock",
+            &[coins(10, 70_000), coins(11, 5), coins(11, 6)],
+        ),
+        request(3, "hot-sol", "Miete April", &[tokens(10, 256)]),
+        new(4),
+    ];
+    for (number, request) in (0..).zip(requests) {
+        submit(store, request, approve(1), 100 + number / 2).await;
+        if number == 1 {
+            index(store).await;
+        }
+    }
+    index(store).await;
+    store.advance(id(0), release(200)).await.expect("stored");
+    let token = Some(Asset::SplMint(MINT));
+    let cases: Vec<(Search, &[u32])> = vec![
+        (text(" "), &[4, 3, 2, 1, 0]),
+        (text("miete"), &[3, 0]),
+        (text("MA\u{308}RZ, Miete"), &[0]),
+        (text("工资"), &[1]),
+        (text("inv-77"), &[1]),
+        (text("payout key-4"), &[4]),
+        (text("o'clock\0"), &[2]),
+        (text("%"), &[]),
+        (text("' OR 1=1 --"), &[]),
+        (text("000000030"), &[3]),
+        (text(&hex::encode(id(2).as_bytes())), &[2]),
+        (text(&payee(10).to_string()), &[3, 2, 0]),
+        (asking(|s| s.recipient = Some(payee(11))), &[2, 1]),
+        (
+            asking(|s| (s.recipient, s.asset) = (Some(payee(10)), token)),
+            &[3],
+        ),
+        (
+            asking(|s| (s.recipient, s.text) = (Some(payee(10)), Some("miete".into()))),
+            &[3, 0],
+        ),
+        (
+            asking(|s| (s.recipient, s.min_amount) = (Some(payee(11)), Some(7.into()))),
+            &[1],
+        ),
+        (asking(|s| s.min_amount = Some(256.into())), &[3, 2, 1]),
+        (asking(|s| s.max_amount = Some(255.into())), &[2, 0]),
+        (
+            asking(|s| (s.asset, s.min_amount) = (Some(Asset::Native), Some(256.into()))),
+            &[2, 1],
+        ),
+        (
+            asking(|s| s.chain = Some(Chain::SolanaMainnet)),
+            &[3, 2, 1, 0],
+        ),
+        (asking(|s| s.wallet = Some("cold-sol".into())), &[1]),
+        (
+            asking(|s| (s.state, s.text) = (Some(State::Released), Some("miete".into()))),
+            &[0],
+        ),
+        (
+            asking(|s| (s.state, s.wallet) = (Some(State::Signing), Some("hot-sol".into()))),
+            &[3, 2],
+        ),
+        (
+            asking(|s| (s.from_ms, s.until_ms) = (Some(101), Some(102))),
+            &[3, 2],
+        ),
+        (asking(|s| s.from_ms = Some(u64::MAX)), &[]),
+    ];
+    for (mut search, expected) in cases {
+        assert_eq!(search.check(), Ok(()));
+        for limit in [0, 1, 2] {
+            search.limit = limit;
+            assert_eq!(
+                pages(store, search.clone()).await,
+                (expected.to_vec(), 0),
+                "{search:?}"
+            );
+        }
+    }
+    let batch = &store.search(text("clock")).await.expect("read").payments[0];
+    assert_eq!((batch.id, batch.note.as_str()), (id(2), "100% o'clock"));
+    let moved: Vec<_> = batch
+        .transfers
+        .iter()
+        .map(|one| (one.to, one.amount))
+        .collect();
+    assert_eq!(
+        moved,
+        [(10, 70_000), (11, 5), (11, 6)].map(|(to, amount)| (payee(to), amount.into()))
+    );
+}
+
+pub(super) async fn the_index_follows_what_comes_and_goes(place: &impl Place) {
+    let store = &*open(place).await;
+    let noted = |number, note| request(number, "hot-sol", note, &[coins(10, 1)]);
+    // The next request gets the number of one that a freeze refused.
+    let frozen: Judge = Arc::new(|_: &Case<'_>| judgement(Decision::Deny(vec![reason("frozen")])));
+    submit(store, noted(0, "early"), frozen, 50).await;
+    index(store).await;
+    submit(store, noted(0, "late"), approve(1), 50).await;
+    // A clock that went back.
+    submit(store, noted(1, "late"), wait(), 40).await;
+    index(store).await;
+    assert!(pages(store, text("early")).await.0.is_empty());
+    assert_eq!(pages(store, text("late")).await.0, [0, 1]);
+
+    submit(store, noted(2, "late"), wait(), 60).await;
+    let last = store.events(0, 100).await.expect("read").pop();
+    store
+        .cut_trail(last.expect("a row"), 70)
+        .await
+        .expect("stored");
+    index(store).await;
+    assert_eq!(pages(store, text("late")).await.0, [2, 0, 1]);
+
+    store.advance(id(0), release(80)).await.expect("stored");
+    let over = store.ended(100, 10, usize::MAX).await.expect("read");
+    assert_eq!(store.archive(over, 100).await, Ok(1));
+    for mut search in [text("late"), text(&payee(10).to_string())] {
+        // An entry that stayed behind would take a place on the page.
+        search.limit = 2;
+        assert_eq!(pages(store, search).await, (vec![2, 1], 0));
+    }
+}
+
+#[tokio::test]
+async fn a_page_that_ends_early_says_so_and_nothing_is_lost() {
+    let place = Lite::new();
+    let store = &*open(&place).await;
+    // With so many conditions, each is followed for about 500 entries.
+    let common = "a b c d e f g h i j k l m n o p q r s t u v w x y z aa bb cc dd";
+    let submitted = (0..1_200).map(|number| {
+        let is_even = number % 2 == 0;
+        let note = format!(
+            "{common} {}",
+            if is_even || number % 400 == 1 {
+                "rent"
+            } else {
+                "wages"
+            }
+        );
+        let wallet = if is_even { "hot-sol" } else { "cold-sol" };
+        submit(
+            store,
+            request(number, wallet, &note, &[coins(10, number.into())]),
+            wait(),
+            number.into(),
+        )
+    });
+    futures_util::future::join_all(submitted).await;
+
+    assert_eq!(store.index_payments(keys()).await, Ok(Indexed::Newest));
+    let early = store.search(text("key-1")).await.expect("read");
+    assert!(early.payments.is_empty() && early.partial && early.next.is_some());
+    index(store).await;
+    let mut search = text(&format!("{common} rent"));
+    search.wallet = Some("cold-sol".into());
+    assert_eq!(pages(store, search.clone()).await, (vec![801, 401, 1], 1));
+    search.max_amount = Some(10.into());
+    assert_eq!(
+        pages(store, search).await,
+        (vec![1], 0),
+        "a rare condition leads"
+    );
+}
+
+#[test]
+fn a_search_that_cannot_be_meant_names_its_field() {
+    let words: String = (0..33).map(|number| format!("{number} ")).collect();
+    for (search, field) in [
+        (text(&"a".repeat(257)), "text"),
+        (text(&words), "text"),
+        (asking(|s| s.wallet = Some("hot\0".into())), "wallet"),
+        (
+            asking(|s| (s.from_ms, s.until_ms) = (Some(2), Some(1))),
+            "until_ms",
+        ),
+        (
+            asking(|s| (s.min_amount, s.max_amount) = (Some(2.into()), Some(1.into()))),
+            "max_amount",
+        ),
+    ] {
+        assert_eq!(search.check().map_err(|bad| bad.field), Err(field));
+    }
+}
+
+/// What a released build stored is decoded with its own keys and policy.
+pub(super) async fn finds_the_released_builds_payments(store: &dyn Store) {
+    let package = &store.keys().await.expect("read")[0].package;
+    let package = mpc_core::keys::PublicKeyPackage::decode(package).expect("a key");
+    let key = RootKey {
+        scheme: Scheme::Ed25519,
+        public_key: package.public_key(),
+    };
+    let keys: KeyFinder = Arc::new(move |_| Some(Arc::new(key.clone())));
+    assert_eq!(store.index_payments(keys).await, Ok(Indexed::All));
+    let found = store
+        .search(asking(|s| s.asset = Some(Asset::Native)))
+        .await
+        .expect("read");
+    let names: Vec<_> = found
+        .payments
+        .iter()
+        .map(|one| &one.idempotency_key)
+        .collect();
+    assert_eq!(names, ["big", "p2", "p1"]);
+}

@@ -1,0 +1,203 @@
+//! What people are told of a new document, and drafts of one.
+
+use std::collections::BTreeSet;
+
+use policy::credential::CredentialKey;
+use policy::document::compare::{Difference, KEYS, PARTS, compare, describe};
+use policy::document::draft::{DraftError, successor, with_credential};
+use policy::document::{Document, PolicyHash};
+use policy::governance::Change;
+use policy::passkey::SoftwareAuthenticator;
+
+use crate::support::{document, parse, public};
+
+const FULL: &str = include_str!("../data/full.toml");
+
+fn said(edits: &[(&str, &str)]) -> Vec<String> {
+    let new = edits.iter().fold(FULL.to_owned(), |text, (old, new)| {
+        text.replacen(old, new, 1)
+    });
+    let line = |one: &Difference| format!("{}: {one}", one.direction.as_str());
+    compare(&parse(FULL), &parse(&new))
+        .differences
+        .iter()
+        .map(line)
+        .collect()
+}
+
+#[test]
+fn each_change_is_said_with_what_it_counts_as() {
+    assert_eq!(
+        said(&[
+            ("nodes = [1, 2, 3]", "nodes = [1, 2, 3, 4]"),
+            ("max_fee = \"50000\"", "max_fee = \"40000\""),
+            ("max = \"5000000000\"", "max = \"6000000000\""),
+            ("delay   = \"12h\"", "delay = \"13h\""),
+            (", { group = \"risk\", min = 1 }", ""),
+        ]),
+        [
+            "neutral: ledger, nodes that keep the limits: now also 4",
+            "tightens: wallet cold-sol, highest fee: was 50,000 base units; now 40,000 base units",
+            "tightens: rule cold, wait before signing: was 12h; now 13h",
+            "loosens: rule hot-large, approvals: no longer 1 of risk",
+            "loosens: rule hot-small, limits: was at most 5,000,000,000 base units of the native coin per transaction; \
+             now at most 6,000,000,000 base units of the native coin per transaction",
+        ]
+    );
+    assert!(said(&[("\"48h\"", "\"2d\""), ("# People.", "# Staff.")]).is_empty());
+    let renamed = said(&[("\"cold\"", "\"vault\"")]);
+    assert!(
+        renamed[0].starts_with("neutral: removed rule cold; effect: allow; wallets: cold-sol"),
+        "{renamed:?}"
+    );
+    assert!(
+        renamed[1].starts_with("neutral: new rule vault"),
+        "{renamed:?}"
+    );
+}
+
+#[test]
+fn who_signs_and_how_long_it_waits_is_the_old_documents_word() {
+    let new = FULL
+        .replace("\"48h\"", "\"1s\"")
+        .replace("groups = [\"risk\"]", "groups = [\"risk\", \"board\"]");
+    let comparison = compare(&parse(FULL), &parse(&new));
+    let signers: Vec<_> = comparison.signers.iter().map(ToString::to_string).collect();
+    assert_eq!(
+        signers,
+        ["2 of security (erin, frank)", "1 of board (grace, ivan)"]
+    );
+    assert_eq!(comparison.delay.to_string(), "2d");
+}
+
+/// The sample has every key that there is.
+#[test]
+fn nothing_that_changes_is_left_unsaid() {
+    let old = parse(FULL);
+    let lines = FULL.lines().map(|line| line.split('#').next().unwrap());
+    let text: String = lines.flat_map(|line| [line, "\n"]).collect();
+    let mut edits = Vec::new();
+    for (at, _) in text.match_indices(['"', '\n', ' ']) {
+        let (before, after) = text.split_at(at);
+        let stem = before.trim_end_matches(['s', 'm', 'h', 'd', 'Z']);
+        if let Some(rest) = stem.strip_suffix(|c: char| c.is_ascii_digit()) {
+            let digit = if stem.ends_with('1') { 2 } else { 1 };
+            edits.push(format!("{rest}{digit}{}", text.split_at(stem.len()).1));
+        }
+        if let Some((line, rest)) = after
+            .strip_prefix('\n')
+            .and_then(|after| after.split_once('\n'))
+            && line.contains('=')
+        {
+            let (key, value) = line.split_once('=').unwrap();
+            edits.push(format!("{before}\n{rest}"));
+            edits.push(format!(
+                "{before}\n{key}={}\n{rest}",
+                value.replacen('"', "\"x", 1).replace("false", "true")
+            ));
+        }
+    }
+    let mut changed = 0;
+    for edit in edits {
+        let Ok(new) = Document::parse(edit.as_bytes()) else {
+            continue;
+        };
+        if new != old && (new.version(), new.prev_hash()) == (old.version(), old.prev_hash()) {
+            changed += 1;
+            assert!(!compare(&old, &new).differences.is_empty(), "{edit}");
+        }
+    }
+    assert!(changed > 100, "{changed}");
+}
+
+#[test]
+fn every_part_and_key_has_its_words() {
+    let all = describe(&parse(&FULL.replacen(
+        "delay = \"0s\"",
+        "delay = \"1s\"",
+        1,
+    )));
+    let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
+    assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());
+    let keys: BTreeSet<_> = all
+        .iter()
+        .flat_map(|one| &one.fields)
+        .map(|field| field.key)
+        .collect();
+    assert_eq!(keys, KEYS.iter().map(|(key, _)| *key).collect());
+}
+
+#[test]
+fn a_successor_differs_in_two_lines_however_the_file_was_saved() {
+    for plain in [FULL.to_owned(), document("")] {
+        for text in [format!("\u{feff}{}", plain.replace('\n', "\r\n")), plain] {
+            let next = successor(text.as_bytes()).unwrap();
+            let (old, new) = (parse(&text), parse(&next));
+            assert_eq!(new.version(), old.version() + 1);
+            assert_eq!(new.prev_hash(), Some(&PolicyHash::of(text.as_bytes())));
+            let rest = |text: &str| -> String {
+                let lines = text.split_inclusive('\n');
+                lines
+                    .filter(|line| !line.starts_with("version") && !line.starts_with("prev_hash"))
+                    .collect()
+            };
+            assert_eq!(rest(&next), rest(&text));
+            let comparison = compare(&old, &new);
+            assert_eq!(
+                (comparison.change, comparison.differences),
+                (Change::Tighten, Vec::new())
+            );
+        }
+    }
+}
+
+#[test]
+fn a_credential_is_added_to_its_person_and_nothing_else_changes() {
+    let device =
+        SoftwareAuthenticator::new(&[7; 32], "example.org", "https://pay.example.org").unwrap();
+    let key = CredentialKey::from(device.passkey());
+    let add = |text: &str, person: &str| {
+        with_credential(
+            text,
+            &person.parse().unwrap(),
+            &"tablet".parse().unwrap(),
+            &key,
+        )
+    };
+    let own = format!(
+        "id = 'a', kind = 'ed25519', key = '{}'",
+        hex::encode(public("zoe", "a"))
+    );
+    for (person, text) in [
+        ("alice", FULL.replace('\n', "\r\n")),
+        (
+            "zoe",
+            format!("{FULL}[[person]]\nid = 'zoe'\ncredential = [\n  {{ {own} }}, # first\n]"),
+        ),
+        (
+            "zoe",
+            format!(
+                "{FULL}[[person]]\nid = 'zoe'\n[[person.credential]]\n{} # last",
+                own.replace(", ", "\n")
+            ),
+        ),
+    ] {
+        let next = add(&text, person).unwrap();
+        let differences = compare(&parse(&text), &parse(&next)).differences;
+        let [one] = differences.as_slice() else {
+            panic!("{differences:?}")
+        };
+        let words = one.to_string();
+        assert!(
+            words.starts_with(&format!("new credential {person}/tablet")),
+            "{words}"
+        );
+        assert!(words.contains("https://pay.example.org"), "{words}");
+        assert_eq!(next.matches('#').count(), text.matches('#').count());
+        assert!(
+            matches!(add(&next, "bob"), Err(DraftError::Document(_))),
+            "one key in two hands"
+        );
+    }
+    assert!(matches!(add(FULL, "zoe"), Err(DraftError::NoPerson(_))));
+}
