@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use policy::credential::CredentialKey;
-use policy::document::compare::{Difference, KEYS, PARTS, compare, describe};
-use policy::document::draft::{DraftError, successor, with_credential};
-use policy::document::{Document, PolicyHash};
-use policy::governance::Change;
-use policy::passkey::SoftwareAuthenticator;
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::document::compare::{Difference, KEYS, PARTS, compare, describe};
+use quorate_policy::document::draft::{DraftError, successor, with_credential};
+use quorate_policy::document::{Document, PolicyHash};
+use quorate_policy::governance::Change;
+use quorate_policy::passkey::SoftwareAuthenticator;
 
 use crate::support::{document, parse, public};
 

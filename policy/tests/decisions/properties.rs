@@ -3,12 +3,12 @@
 
 use std::sync::LazyLock;
 
-use policy::document::compare::{Direction, compare};
 use proptest::prelude::*;
 use proptest::sample::{Index, select, subsequence};
 use quorate_policy::approval::Decision;
 use quorate_policy::chain::Address;
 use quorate_policy::document::Document;
+use quorate_policy::document::compare::{Direction, compare};
 use quorate_policy::evaluate::{Code, Fraction, Verdict};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::SignedIntent;
