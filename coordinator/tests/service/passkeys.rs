@@ -131,7 +131,7 @@ async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
             outcome,
             FailureCode::Replayed,
             "laptop of heidi: the sign counter",
-        )
+        );
     };
     vote(&running, 1, Decision::Approve, 7)
         .await
