@@ -129,6 +129,7 @@ async fn serve(
         })?;
     let unread = Unread::new(&config.limits);
     if let Some(http) = http {
+        tasks.spawn(Arc::clone(&engine).index_payments());
         tasks.spawn(http.serve(api.clone(), Arc::clone(&unread), stopping.clone()));
     }
     let server = acceptor::server()

@@ -19,6 +19,7 @@ use super::Api;
 use crate::store::{
     EventRow, RequestId,
     lists::{Page, Query},
+    search::{Found, Search},
 };
 
 /// What a client or an operator may do, once admitted.
@@ -71,6 +72,10 @@ impl Calls {
 
     pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {
         self.api.engine.page(query).await
+    }
+
+    pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
+        self.api.engine.search(search).await
     }
 
     pub(crate) async fn cancel(

@@ -17,6 +17,7 @@ use crate::api::lists;
 mod audit;
 mod cluster;
 mod orders;
+mod payments;
 mod policies;
 mod readings;
 mod requests;
@@ -26,6 +27,7 @@ mod wallets;
 pub(super) fn routes() -> Vec<Route> {
     let parts = [
         requests::routes,
+        payments::routes,
         readings::routes,
         wallets::routes,
         policies::routes,

@@ -5,9 +5,12 @@ use policy::{
     approval::Decision,
     document::PolicyHash,
     intent::Intent,
-    statement::{PolicyConsent, Statement, Suspend, Unfreeze},
+    statement::{KeyRef, PolicyConsent, Retire, Retirement, Statement, Suspend, Unfreeze},
 };
-use proto::v1;
+use proto::{
+    channel::identity::Role,
+    v1::{self, operator_client::OperatorClient},
+};
 use serde_json::{Value, json};
 
 use super::{MACHINE, Served, anonymous, call, serve, submission};
@@ -49,6 +52,7 @@ async fn a_backend_and_its_people_need_nothing_but_http() {
     approve_and_cancel(&served, &policy).await;
     list(&served).await;
     operate(&served).await;
+    retire(&served).await;
     order(&served).await;
 }
 
@@ -147,6 +151,12 @@ async fn list(served: &Served) {
         names("/v1/requests?state=cancelled&wallet=hot").await,
         ["pay-3"]
     );
+    assert_eq!(
+        names("/v1/payments?limit=1&asset=native&min_amount=1001").await,
+        ["pay-3", "pay-2"]
+    );
+    let found = all(served, "/v1/payments?max_amount=1000", "transfers").await;
+    assert_eq!(found[0][0]["amount"], "1000");
     assert_eq!(all(served, "/v1/nodes?limit=2", "index").await, [1, 2, 3]);
     assert_eq!(
         all(served, "/v1/wallets?limit=1", "address").await,
@@ -168,6 +178,12 @@ async fn operate(served: &Served) {
     let active = served.get(MACHINE, "/v1/policies/active").await.ok();
     let version = format!("version = 2\nprev_hash = {}", active["hash"]);
     let document = text(&active["document"]).replace("version = 1", &version);
+    // So that one signature leaves an order about keys waiting.
+    let loosen = "loosen = { quorum = [";
+    let document = document.replace(
+        loosen,
+        &format!("{loosen}{{ group = \"treasury\", min = 1 }}, "),
+    );
     let consent = sign(&Statement::Policy(PolicyConsent {
         common: common(OPERATOR),
         policy_id: "main".into(),
@@ -188,6 +204,68 @@ async fn operate(served: &Served) {
     assert_eq!(
         served.get(MACHINE, "/v1/policies/2").await.ok()["document"],
         document
+    );
+}
+
+async fn retire(served: &Served) {
+    let mut grpc = OperatorClient::new(
+        served
+            .cluster
+            .channel(Role::Operator, &served.running)
+            .await,
+    );
+    let keys = grpc.list_keys(v1::ListKeysQuery {}).await.expect("keys");
+    let info = keys.into_inner().keys.remove(0);
+    let sharing = info.sharing.expect("active");
+    let key = KeyRef {
+        key: info.key_id[..].try_into().expect("32 bytes"),
+        name: info.name,
+        scheme: info.scheme,
+        epoch: sharing.epoch,
+        attempt: sharing.attempt,
+        sharing: sharing.id[..].try_into().expect("32 bytes"),
+    };
+    for (number, target) in [
+        (1, "/v1/orders"),
+        (2, "/v1/orders"),
+        (3, "/v1/orders/explain"),
+    ] {
+        let matter = Retirement {
+            request: [number; 32],
+            key: key.clone(),
+            reason: "old".into(),
+        };
+        let statement = sign(&Statement::Retire(Retire {
+            common: common(OPERATOR),
+            matter,
+        }));
+        let body = json!({ "statements": [hex::encode(statement)] });
+        assert_eq!(
+            served.post(OPERATOR, target, &body).await.ok()["state"],
+            "waiting"
+        );
+    }
+    let at = format!("/v1/orders/{}", hex::encode([1; 32]));
+    let mut poll = served.connect().await;
+    poll.write(&call(
+        OPERATOR,
+        "GET",
+        &format!("{at}?wait_ms=25000"),
+        "",
+        b"",
+    ))
+    .await;
+    served
+        .post(OPERATOR, &format!("{at}/cancel"), &json!({}))
+        .await
+        .ok();
+    assert_eq!(
+        poll.read().await.expect("an answer").ok()["state"],
+        "cancelled"
+    );
+    assert_eq!(
+        all(served, "/v1/orders?limit=1", "state").await,
+        ["waiting", "cancelled"]
     );
 }
 

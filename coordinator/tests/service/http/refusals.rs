@@ -137,6 +137,8 @@ async fn targets(served: &Served) {
         ("/v1/requests?wallet=%ff", 400, "wallet"),
         ("/v1/requests?cursor=00", 400, "cursor"),
         ("/v1/requests?from_ms=2&until_ms=1", 400, "until_ms"),
+        ("/v1/payments?min_amount=1.5", 400, "min_amount"),
+        ("/v1/payments?min_amount=2&max_amount=1", 400, "max_amount"),
         ("/v1/requests/00", 400, "id"),
         ("/v1/requests/%ff", 400, "target"),
         ("/v1/wallets/cold", 404, "id"),
