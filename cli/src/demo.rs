@@ -7,13 +7,16 @@ pub mod rogue;
 mod ssh;
 mod story;
 
-use std::path::{Path, PathBuf};
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
 
 use self::report::Report;
 use crate::{
     args::{ClusterInitArgs, CoordinatorsArgs, DemoArgs},
     fail::Fail,
-    local::{LocalCluster, free_addresses, postgres::Server},
+    local::{LocalCluster, free_address, free_addresses, postgres::Server},
     output::{Output, Reply},
     sample,
 };
@@ -23,8 +26,7 @@ use crate::{
 /// # Errors
 /// The cluster cannot even be set up. Everything after that is reported as a check.
 pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
-    let executable = std::env::current_exe()
-        .map_err(|e| Fail::failed(format_args!("cannot find this program's own file: {e}")))?;
+    let executable = executable()?;
     let place = Place::new(args)?;
     let mut report = Report::new(output);
     if let Some(count) = args.coordinators {
@@ -45,6 +47,10 @@ pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
             place.dir().display()
         ),
     );
+    let web = args
+        .keep_running
+        .then(|| Web::configure(&cluster))
+        .transpose()?;
     let end = if args.lifecycle {
         lifecycle::tell(&mut cluster, &mut report).await
     } else {
@@ -54,34 +60,72 @@ pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
         cluster.made().cluster.nodes.len(),
         cluster.made().cluster.threshold,
     );
-    if args.keep_running && end.is_ok() {
-        let dir = place.keep();
-        report.title("The cluster keeps running:");
-        report.say(&format!(
-            "quorate cluster status --cluster {}/cluster.toml",
-            dir.display()
-        ));
-        report.say(&format!(
-            "logs: {}/node-*/log {}/coordinator/log",
-            dir.display(),
-            dir.display()
-        ));
-        let ids: Vec<String> = cluster
-            .process_ids()
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        report.say(&format!("stop it: kill {}", ids.join(" ")));
-        let connection = connection(&dir, &ids.join(" "))?;
-        std::fs::write(&args.connection, connection)
-            .map_err(|e| Fail::write(&args.connection, &e))?;
-        report.say(&format!(
+    if let (Some(web), Ok(())) = (web, &end) {
+        leave_running(cluster, place, &web, args, &report)?;
+    }
+    Ok(report.finish(nodes, threshold, &end))
+}
+
+fn executable() -> Result<PathBuf, Fail> {
+    std::env::current_exe()
+        .map_err(|e| Fail::failed(format_args!("cannot find this program's own file: {e}")))
+}
+
+/// Where the coordinator serves the HTTP API and the console.
+#[derive(Clone, Copy, Debug)]
+struct Web(SocketAddr);
+
+impl Web {
+    /// Browsers have passkeys for this name, and none for an address.
+    const HOST: &str = "localhost";
+
+    fn configure(cluster: &LocalCluster) -> Result<Self, Fail> {
+        let (address, operator) = (free_address()?, sample::INITIATOR);
+        cluster.configure_coordinator(&format!(
+            "[http]\nlisten = \"{address}\"\ntls = \"none\"\noperators = [\"{operator}\"]\n"
+        ))?;
+        Ok(Self(address))
+    }
+
+    fn origin(&self) -> String {
+        format!("http://{}:{}", Self::HOST, self.0.port())
+    }
+}
+
+/// Lets the cluster outlive this process, and says how to reach and to stop it.
+fn leave_running(
+    cluster: LocalCluster,
+    place: Place,
+    web: &Web,
+    args: &DemoArgs,
+    report: &Report,
+) -> Result<(), Fail> {
+    let dir = place.keep();
+    report.title("The cluster keeps running:");
+    report.say(&format!(
+        "quorate cluster status --cluster {}/cluster.toml",
+        dir.display()
+    ));
+    report.say(&format!(
+        "logs: {}/node-*/log {}/coordinator/log",
+        dir.display(),
+        dir.display()
+    ));
+    report.say(&format!("HTTP API: {}/v1/openapi.json", web.origin()));
+    let ids: Vec<String> = cluster
+        .process_ids()
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    report.say(&format!("stop it: kill {}", ids.join(" ")));
+    let connection = connection(&dir, &ids.join(" "), cluster.id(), web)?;
+    std::fs::write(&args.connection, connection).map_err(|e| Fail::write(&args.connection, &e))?;
+    report.say(&format!(
             "the examples read {}: cargo run -p quorate-client --all-features --example ethereum_withdrawal",
             args.connection.display()
         ));
-        cluster.release();
-    }
-    Ok(report.finish(nodes, threshold, &end))
+    cluster.release();
+    Ok(())
 }
 
 /// The demonstration of coordinators that share a database.
@@ -121,13 +165,15 @@ async fn several(
 }
 
 /// What a wallet backend needs to use the cluster: paths and names, no secrets.
-fn connection(dir: &Path, pids: &str) -> Result<String, Fail> {
+fn connection(dir: &Path, pids: &str, cluster_id: &str, web: &Web) -> Result<String, Fail> {
     let dir = std::path::absolute(dir)
         .map_err(|e| Fail::failed(format_args!("{}: {e}", dir.display())))?;
     let path = |below: &str| dir.join(below).display().to_string();
     let mut lines = vec![
         ("pids", pids.to_owned()),
         ("cluster", path("cluster.toml")),
+        ("cluster_id", cluster_id.to_owned()),
+        ("http", web.origin()),
         ("initiator", sample::INITIATOR.to_owned()),
         ("initiator_key", path("client/initiator.key")),
         ("solana_wallet", story::WALLET.to_owned()),
