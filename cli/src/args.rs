@@ -57,7 +57,7 @@ pub use request::{
     version,
     about,
     disable_help_subcommand = true,
-    after_help = "Examples:\n  quorate demo\n  quorate help exit-codes\n  quorate help request submit"
+    after_help = "Examples:\n  quorate demo\n  quorate demo --console\n  quorate help exit-codes\n  quorate help request submit"
 )]
 pub struct Cli {
     /// Options that every verb takes.

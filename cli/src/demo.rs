@@ -1,5 +1,6 @@
 //! `quorate demo`: a whole cluster on this machine, what it signs, and what it refuses.
 
+pub(crate) mod console;
 mod coordinators;
 mod lifecycle;
 pub mod report;

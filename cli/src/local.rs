@@ -300,8 +300,16 @@ impl LocalCluster {
     /// # Errors
     /// The coordinator or a node refuses it.
     pub async fn install(&self, sample: &Sample) -> Result<PolicyHash, Fail> {
-        let text = sample.render();
-        std::fs::write(self.layout().policy(), &text)
+        self.install_text(sample, &sample.render()).await
+    }
+
+    /// The same with a text that says more than the sample.
+    pub(crate) async fn install_text(
+        &self,
+        sample: &Sample,
+        text: &str,
+    ) -> Result<PolicyHash, Fail> {
+        std::fs::write(self.layout().policy(), text)
             .map_err(|e| Fail::write(&self.layout().policy(), &e))?;
         let document = policy::document::Document::parse(text.as_bytes()).map_err(Fail::failed)?;
         let hash = PolicyHash::of(text.as_bytes());

@@ -168,7 +168,7 @@ impl Sample {
             )?;
             for (id, key) in &person.credentials {
                 writeln!(to, "[[person.credential]]\nid = \"{id}\"")?;
-                writeln!(to, "kind = \"{}\"\nkey = \"{}\"", key.kind(), key)?;
+                writeln!(to, "{}", key.toml_pairs().join("\n"))?;
             }
         }
         writeln!(to, "\n[[machine]]\nid = \"{INITIATOR}\"")?;

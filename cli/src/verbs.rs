@@ -48,6 +48,9 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
             Box::pin(run(Cli { common, command }, output))
         }
         Verb::CertIssue(args) => Box::pin(async move { cert::holders::issue(&context, &args) }),
+        Verb::DemoConsole(args) => {
+            Box::pin(async move { demo::console::run(&args, context.output).await })
+        }
         Verb::PersonKeygen(args) => Box::pin(async move { person::keygen(&args) }),
         Verb::PolicyEdit(args) => Box::pin(async move { policy::edit::run(&context, &args).await }),
         Verb::PolicySign(args, flags) => {

@@ -103,6 +103,12 @@ impl<'a> Weigher<'a> {
         conflict::version(uses, |name| ledger.held_version(name, self.case.now_ms))
     }
 
+    /// What a limit has left for a request, if every node can be asked.
+    pub(crate) fn left(&self, asked: &Metered, uses: &[ConflictKey]) -> Amount {
+        let account = self.account(asked, self.version(uses));
+        account.left(account.start_ms())
+    }
+
     /// Divides a request that the policy approves. `None` if the nodes that can be asked have no room for it on all meters at once.
     pub(crate) fn divide(&self, metered: &[Metered], uses: &[ConflictKey]) -> Option<Plan> {
         let version = self.version(uses);

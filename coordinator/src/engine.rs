@@ -57,6 +57,7 @@ mod retention;
 mod rooms;
 mod search;
 mod sign;
+mod waiting;
 
 /// A request that has not ended.
 struct Live {
@@ -613,7 +614,7 @@ impl Engine {
     ///
     /// # Errors
     /// `UNKNOWN`.
-    async fn record(&self, id: RequestId) -> Result<Arc<Record>, Failure> {
+    pub(crate) async fn record(&self, id: RequestId) -> Result<Arc<Record>, Failure> {
         if let Some(record) = self.peek(id) {
             return Ok(record);
         }

@@ -24,7 +24,7 @@ use crate::{api::Api, config::Origin, engine::Engine};
 
 mod auth;
 mod guard;
-mod hexadecimal;
+pub(crate) mod hexadecimal;
 pub(crate) mod input;
 mod listener;
 mod openapi;
@@ -60,6 +60,6 @@ impl Remote {
 }
 
 /// Everything outside `/v1`.
-fn pages(_site: &Site) -> Router {
-    Router::new()
+fn pages(site: &Site) -> Router {
+    crate::console::router(site)
 }

@@ -15,11 +15,13 @@
 //! | `links` | the links that nodes dial |
 //! | `api` | the services that callers see |
 //! | `http` | the same as JSON, and the listener that it shares with the console |
+//! | `console` | the pages on which people approve with passkeys |
 #![forbid(unsafe_code)]
 
 mod api;
 mod clock;
 pub mod config;
+mod console;
 mod division;
 mod engine;
 mod error;

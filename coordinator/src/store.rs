@@ -25,6 +25,7 @@ use crate::state::{Event, State};
 pub mod bookings;
 pub mod lists;
 pub mod postgres;
+pub mod proposals;
 mod rows;
 mod runner;
 pub mod search;
@@ -36,6 +37,7 @@ mod writer;
 use bookings::{Books, Plan, Told};
 use lists::{Page, Query};
 pub use postgres::Postgres;
+use proposals::{Consent, Proposal};
 pub use rows::{
     EventRow, EvidenceRow, FailedSet, KeyOrderRow, KeyRow, KeyStage, KeyStep, OrderRow, PolicyRow,
     SharingRow,
@@ -444,6 +446,26 @@ pub trait Store: Send + Sync + fmt::Debug {
 
     /// Every accepted policy document, in the order of acceptance.
     fn policies(&self) -> Answer<'_, Vec<PolicyRow>>;
+
+    /// Changes what waits for the rest of its quorum, and forgets what has expired. It decides nothing, so the audit trail does not have it.
+    fn gather_consent(&self, _step: proposals::Step, _now_ms: u64) -> Answer<'_, ()> {
+        let none = StoreError::Unavailable("this store keeps no proposals".into());
+        Box::pin(core::future::ready(Err(none)))
+    }
+
+    /// The proposals that continue a policy, oldest first, and all statements that wait for others.
+    fn proposals(
+        &self,
+        _base: [u8; 32],
+        _now_ms: u64,
+    ) -> Answer<'_, (Vec<Proposal>, Vec<Consent>)> {
+        Box::pin(core::future::ready(Ok((Vec::new(), Vec::new()))))
+    }
+
+    /// The text of a proposal.
+    fn proposed(&self, _id: [u8; 32]) -> Answer<'_, String> {
+        Box::pin(core::future::ready(Err(StoreError::NotFound)))
+    }
 
     /// Keeps an accepted freeze or unfreeze order.
     fn add_order(&self, row: OrderRow, kind: &'static str) -> Answer<'_, ()>;

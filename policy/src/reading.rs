@@ -4,10 +4,12 @@
 //! A node signs them as a [`Reading`]; [`Readings`] holds those of all nodes against what this side has decoded itself.
 
 mod headlines;
+mod labels;
 mod signed;
 mod tally;
 mod units;
 
+pub use self::labels::Labels;
 pub use self::signed::{Reading, SignedReading};
 pub use self::tally::{NodeReading, Readings, Verdict};
 pub(crate) use self::units::grouped;

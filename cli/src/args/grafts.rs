@@ -6,7 +6,7 @@
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches, Subcommand as _};
 
 use super::{
-    Cli, Command, Common, PolicySignArgs,
+    Cli, Command, Common, DemoArgs, PolicySignArgs,
     people::{
         CertIssueArgs, CertVerbs, PersonKeygenArgs, PolicyEditArgs, PolicySignFlags, PolicyVerbs,
         TopVerbs,
@@ -20,9 +20,17 @@ type Graft = fn(clap::Command) -> clap::Command;
 const GRAFTS: &[(&[&str], Graft)] = &[
     (&[], TopVerbs::augment_subcommands),
     (&["cert"], CertVerbs::augment_subcommands),
+    (&["demo"], DemoFlags::augment_args),
     (&["policy"], PolicyVerbs::augment_subcommands),
     (&["policy", "sign"], PolicySignFlags::augment_args),
 ];
+
+#[derive(Debug, Args)]
+struct DemoFlags {
+    /// Show the web console instead: prints an address at which you approve a payment with a passkey
+    #[arg(long, conflicts_with_all = ["lifecycle", "coordinators"])]
+    console: bool,
+}
 
 /// A verb with all of its arguments.
 #[derive(Debug)]
@@ -30,6 +38,7 @@ pub(crate) enum Verb {
     /// One that has no graft.
     Plain(Box<Command>),
     CertIssue(CertIssueArgs),
+    DemoConsole(DemoArgs),
     PersonKeygen(PersonKeygenArgs),
     PolicyEdit(PolicyEditArgs),
     PolicySign(PolicySignArgs, PolicySignFlags),
@@ -53,6 +62,7 @@ impl Line {
         }
         let verb = match words.as_slice() {
             ["cert", "issue"] => Verb::CertIssue(read(last)?),
+            ["demo"] if read::<DemoFlags>(last)?.console => Verb::DemoConsole(read(last)?),
             ["person", "keygen"] => Verb::PersonKeygen(read(last)?),
             ["policy", "edit"] => Verb::PolicyEdit(read(last)?),
             ["policy", "sign"] => Verb::PolicySign(read(last)?, read(last)?),

@@ -27,7 +27,7 @@ use crate::{
     transactions::solana::transfer,
 };
 
-const SOL: u64 = 1_000_000_000;
+pub(super) const SOL: u64 = 1_000_000_000;
 pub(in crate::demo) const WALLET: &str = "hot";
 const DAILY: u64 = 12 * SOL;
 const LARGE: u64 = SOL;
@@ -36,7 +36,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// On the allow-list.
 pub(in crate::demo) const EXCHANGE: [u8; 32] = [0xee; 32];
 /// Not on the allow-list.
-const STRANGER: [u8; 32] = [0x66; 32];
+pub(super) const STRANGER: [u8; 32] = [0x66; 32];
 
 /// What the steps share.
 struct Story<'a> {
@@ -139,7 +139,7 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
     story.hostile().await
 }
 
-fn policy(
+pub(super) fn policy(
     cluster: &LocalCluster,
     [key, ecdsa, taproot]: [&Key; 3],
     ssh: Option<&SshKey>,

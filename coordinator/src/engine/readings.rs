@@ -35,8 +35,8 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Of how many requests the readings are kept, at most 16 KiB from each node.
 const KEPT: usize = 256;
-/// How long a vote that is worded here stays valid, in milliseconds: a day.
-const VOTE_LIFETIME_MS: u64 = 24 * 3_600_000;
+/// How long a statement that is worded here stays valid, in milliseconds: a day.
+const LIFETIME_MS: u64 = 24 * 3_600_000;
 
 /// A node's verified answer.
 #[derive(Clone)]
@@ -140,6 +140,26 @@ impl Engine {
         self.gather_readings(&intake, &policy).await
     }
 
+    /// What every statement says that is worded here now.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` without randomness.
+    pub(crate) fn common(&self, person: &str, credential: &str) -> Result<Common, Failure> {
+        let mut nonce = [0; 16];
+        getrandom::fill(&mut nonce).map_err(|_| {
+            Failure::new(FailureCode::Unavailable, "no randomness for a nonce").hint("ask again")
+        })?;
+        let issued_ms = clock::now_ms();
+        Ok(Common {
+            cluster: self.cluster.cluster_id.to_string(),
+            person: person.to_owned(),
+            credential: credential.to_owned(),
+            nonce,
+            issued_ms,
+            expires_ms: issued_ms.saturating_add(LIFETIME_MS),
+        })
+    }
+
     /// The text that a person signs to vote on a request.
     ///
     /// # Errors
@@ -168,19 +188,7 @@ impl Engine {
         if decision == Decision::Approve {
             check_agreement(&readings)?;
         }
-        let mut nonce = [0; 16];
-        getrandom::fill(&mut nonce).map_err(|_| {
-            Failure::new(FailureCode::Unavailable, "no randomness for a nonce").hint("ask again")
-        })?;
-        let issued_ms = clock::now_ms();
-        let common = Common {
-            cluster: self.cluster.cluster_id.to_string(),
-            person: person.to_owned(),
-            credential: credential.to_owned(),
-            nonce,
-            issued_ms,
-            expires_ms: issued_ms.saturating_add(VOTE_LIFETIME_MS),
-        };
+        let common = self.common(person, credential)?;
         let (hash, lines) = (*policy.hash().as_bytes(), readings.to_sign().to_vec());
         let vote = Approval::new(common, intake.signed.intent(), hash, decision, lines);
         Ok(String::from_utf8_lossy(&Statement::Approval(vote).render()).into_owned())

@@ -9,7 +9,7 @@ use super::Problem;
 /// Bytes as hexadecimal digits without `0x`; lower case in answers.
 #[derive(ToSchema)]
 #[schema(value_type = String, pattern = "^([0-9a-fA-F]{2})*$")]
-pub(super) struct Hex(pub(super) Bytes);
+pub(crate) struct Hex(pub(crate) Bytes);
 
 impl Hex {
     pub(super) fn of(bytes: &[u8]) -> Self {
@@ -31,7 +31,7 @@ impl Hex {
 }
 
 /// Exactly `N` bytes.
-pub(super) fn array<const N: usize>(field: &str, text: &str) -> Result<[u8; N], Problem> {
+pub(crate) fn array<const N: usize>(field: &str, text: &str) -> Result<[u8; N], Problem> {
     let mut bytes = [0; N];
     hex::decode_to_slice(text, &mut bytes).map_err(|_| {
         Problem::malformed(

@@ -132,7 +132,7 @@ fn refused(path: &str, error: &serde_json::Error) -> Problem {
 }
 
 /// Reads a struct from an object only; serde by itself takes an array of its fields too.
-pub(super) fn object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+pub(crate) fn object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     json: D,
 ) -> Result<T, D::Error> {
     struct Members<T>(PhantomData<T>);

@@ -34,6 +34,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/keeping.sql"),
     include_str!("sqlite/sign_count.sql"),
     include_str!("sqlite/search.sql"),
+    include_str!("sqlite/proposals.sql"),
 ];
 
 /// How many read at one time.

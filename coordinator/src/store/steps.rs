@@ -14,6 +14,7 @@ use super::{
     bookings::{Plan, Told},
     lists::{Page, Query},
     postgres::Peers,
+    proposals::{Consent, Proposal, Step},
     runner::Runs,
     search::{Found, Indexed, KeyFinder, Search},
     sql::{self, Database, Kind, Param, Row, from_sql, params, to_sql},
@@ -25,6 +26,7 @@ mod earlier;
 mod ledger;
 pub(super) mod lifecycle;
 pub(super) mod pages;
+mod proposals;
 mod requests;
 mod returns;
 mod rows;
@@ -214,6 +216,24 @@ impl<S: Runs + fmt::Debug> Store for S {
 
     fn policies(&self) -> Answer<'_, Vec<PolicyRow>> {
         self.runner().read(rows::policies).boxed()
+    }
+
+    fn gather_consent(&self, step: Step, now_ms: u64) -> Answer<'_, ()> {
+        self.runner()
+            .write(move |db| proposals::step(db, &step, now_ms))
+            .boxed()
+    }
+
+    fn proposals(&self, base: [u8; 32], now_ms: u64) -> Answer<'_, (Vec<Proposal>, Vec<Consent>)> {
+        self.runner()
+            .read(move |db| proposals::open(db, base, now_ms))
+            .boxed()
+    }
+
+    fn proposed(&self, id: [u8; 32]) -> Answer<'_, String> {
+        self.runner()
+            .read(move |db| proposals::document(db, id))
+            .boxed()
     }
 
     fn add_order(&self, row: OrderRow, kind: &'static str) -> Answer<'_, ()> {

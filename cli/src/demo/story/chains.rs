@@ -23,17 +23,17 @@ pub(in crate::demo) const ETHEREUM: &str = "eth-hot";
 /// The Bitcoin wallet, a child of the BIP 340 key.
 pub(in crate::demo) const BITCOIN: &str = "btc-hot";
 const PATH: &str = "m/0/0";
-pub(super) const CHAIN_ID: u64 = 31_337;
+pub(in crate::demo) const CHAIN_ID: u64 = 31_337;
 pub(super) const ETHER: u64 = 1_000_000_000_000_000_000;
 const COIN: u64 = 100_000_000;
-const TOKEN_UNIT: u64 = 1_000_000;
+pub(in crate::demo) const TOKEN_UNIT: u64 = 1_000_000;
 /// On the allow-lists.
-pub(super) const EXCHANGE: [u8; 20] = [0xee; 20];
+pub(in crate::demo) const EXCHANGE: [u8; 20] = [0xee; 20];
 const VAULT: [u8; 32] = [0xaa; 32];
 /// Not on them.
 const STRANGER: [u8; 20] = [0x66; 20];
 /// A token with six decimals.
-const TOKEN: [u8; 20] = [0x70; 20];
+pub(in crate::demo) const TOKEN: [u8; 20] = [0x70; 20];
 
 const fn network(script: BitcoinScript) -> BitcoinAddress {
     BitcoinAddress::new(Network::Regtest, script)

@@ -27,6 +27,7 @@ const MIGRATIONS: &[&str] = &[include_str!("schema.sql")];
 const ADDITIONS: &[(&str, &str)] = &[
     ("sign_count", include_str!("sign_count.sql")),
     ("payment", include_str!("search.sql")),
+    ("proposal", include_str!("proposals.sql")),
 ];
 
 /// Held by the one coordinator that writes. The letters `quorate1`.

@@ -1,0 +1,172 @@
+//! A person of the demonstration at the console. They have a passkey in memory, and make the calls that a browser makes.
+
+use http_body_util::BodyExt as _;
+use hyper::{Method, Request, StatusCode, client::conn::http1, header};
+use hyper_util::rt::TokioIo;
+use policy::{
+    passkey::{Passkey, SoftwareAuthenticator},
+    statement::signed_hash,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use tokio::net::TcpStream;
+
+use crate::{demo::Web, fail::Fail, people};
+
+pub(super) struct Colleague {
+    pub(super) name: &'static str,
+    device: SoftwareAuthenticator,
+    web: Web,
+    /// Empty while they are not signed in.
+    cookie: String,
+    csrf_token: String,
+}
+
+/// Something that waits for their signature.
+#[derive(Deserialize)]
+struct Quorum {
+    action: String,
+    subject: String,
+    invitee: Option<String>,
+    signed: Vec<String>,
+}
+
+fn text(answer: &Value, name: &str) -> Result<String, Fail> {
+    let text = answer.get(name).and_then(Value::as_str).map(str::to_owned);
+    text.ok_or_else(|| Fail::failed(format_args!("the console's answer has no {name}")))
+}
+
+impl Colleague {
+    pub(super) fn new(name: &'static str, web: &Web) -> Result<Self, Fail> {
+        let device = SoftwareAuthenticator::new(
+            people::generate_key()?.as_bytes(),
+            Web::HOST,
+            &web.origin(),
+        );
+        Ok(Self {
+            name,
+            device: device.map_err(Fail::failed)?,
+            web: *web,
+            cookie: String::new(),
+            csrf_token: String::new(),
+        })
+    }
+
+    pub(super) const fn passkey(&self) -> &Passkey {
+        self.device.passkey()
+    }
+
+    /// The address at which a person sets up a passkey.
+    pub(super) async fn invite(&mut self, person: &str) -> Result<String, Fail> {
+        self.sign_in().await?;
+        text(
+            &self
+                .call("invitations", Some(json!({"person": person})))
+                .await?,
+            "link",
+        )
+    }
+
+    /// Signs new passkeys and whatever somebody else has signed, unread. Says what that was.
+    pub(super) async fn second(&mut self) -> Result<Vec<String>, Fail> {
+        self.sign_in().await?;
+        let open: Option<Vec<Quorum>> =
+            serde_json::from_value(self.call("quorums.json", None).await?).map_err(Fail::failed)?;
+        let mut deeds = Vec::new();
+        for quorum in open.into_iter().flatten() {
+            deeds.push(match quorum.invitee {
+                Some(person) => format!("the policy with {person}'s new passkey"),
+                None if quorum.signed.is_empty() => continue,
+                None if quorum.action == "lift" => "the end of the freeze".to_owned(),
+                None => "the proposed policy".to_owned(),
+            });
+            self.sign(&quorum.action, &quorum.subject).await?;
+        }
+        Ok(deeds)
+    }
+
+    pub(super) async fn sign(&mut self, action: &str, subject: &str) -> Result<(), Fail> {
+        self.sign_in().await?;
+        let text = text(
+            &self
+                .call(
+                    "statements",
+                    Some(json!({"action": action, "subject": subject})),
+                )
+                .await?,
+            "text",
+        )?;
+        let answer = self.answer(&signed_hash(text.as_bytes()))?;
+        self.call("signatures", Some(json!({"text": text, "answer": answer})))
+            .await
+            .map(drop)
+    }
+
+    async fn sign_in(&mut self) -> Result<(), Fail> {
+        if self.cookie.is_empty() {
+            let ticket = text(&self.call("challenges", Some(json!({}))).await?, "ticket")?;
+            let answer = self
+                .answer(&Sha256::digest(format!("quorate/console/v1/sign-in\n{ticket}")).into())?;
+            let session = self
+                .call(
+                    "sessions",
+                    Some(json!({"ticket": ticket, "answer": answer})),
+                )
+                .await?;
+            self.csrf_token = text(&session, "csrf_token")?;
+        }
+        Ok(())
+    }
+
+    /// As of an authenticator that keeps no counter.
+    fn answer(&self, challenge: &[u8; 32]) -> Result<Value, Fail> {
+        let assertion = self.device.assert(challenge, 0).map_err(Fail::failed)?;
+        Ok(json!({
+            "credential_id": "",
+            "authenticator_data": hex::encode(assertion.authenticator_data()),
+            "client_data_json": hex::encode(assertion.client_data_json()),
+            "signature": hex::encode(assertion.signature()),
+        }))
+    }
+
+    /// Null where a browser would be sent to sign in again.
+    async fn call(&mut self, path: &str, body: Option<Value>) -> Result<Value, Fail> {
+        let exchange = async {
+            let request = Request::builder()
+                .method(if body.is_some() {
+                    Method::POST
+                } else {
+                    Method::GET
+                })
+                .uri(format!("/console/{path}"))
+                .header(header::HOST, Web::HOST)
+                .header(header::ORIGIN, self.web.origin())
+                .header(header::CONTENT_TYPE, "application/json")
+                .header(header::COOKIE, &self.cookie)
+                .header("x-csrf-token", &self.csrf_token)
+                .body(body.map(|body| body.to_string()).unwrap_or_default())?;
+            let (mut sender, connection) =
+                http1::handshake(TokioIo::new(TcpStream::connect(self.web.0).await?)).await?;
+            tokio::spawn(connection);
+            let (head, body) = sender.send_request(request).await?.into_parts();
+            if head.status == StatusCode::SEE_OTHER {
+                self.cookie.clear();
+                return Ok(Value::Null);
+            }
+            if let Some(cookie) = head.headers.get(header::SET_COOKIE) {
+                self.cookie = cookie.to_str()?.split(';').take(1).collect();
+            }
+            let answer: Value = serde_json::from_slice(&body.collect().await?.to_bytes())?;
+            anyhow::ensure!(
+                head.status.is_success(),
+                "{}",
+                answer.get("detail").unwrap_or(&answer)
+            );
+            Ok(answer)
+        };
+        exchange
+            .await
+            .map_err(|error| Fail::failed(format_args!("{} at the console: {error}", self.name)))
+    }
+}

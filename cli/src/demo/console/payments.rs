@@ -1,0 +1,107 @@
+//! What there is to see when the console is opened.
+
+use std::time::Duration;
+
+use client::{Client, Order, RequestId, State};
+use policy::chain::Asset;
+
+use crate::{
+    demo::{
+        report::{CHAIN, denial},
+        story::{
+            self, SOL,
+            chains::{self, BITCOIN, CHAIN_ID, ETHEREUM, TOKEN, TOKEN_UNIT},
+            settlement,
+        },
+    },
+    fail::Fail,
+    local::{Key, LocalCluster},
+    people, sample,
+    transactions::{TOKEN_GAS, erc20_transfer, ethereum, solana::transfer},
+};
+
+/// The tables that give the demonstration's assets their names.
+pub(super) fn assets() -> String {
+    let ethereum = format!("ethereum:{CHAIN_ID}");
+    let assets = [
+        (ethereum.as_str(), Asset::Native.to_string(), "ETH", 18),
+        (&ethereum, Asset::Erc20(TOKEN).to_string(), "USDC", 6),
+        (CHAIN, format!("spl:{}", settlement::USDC), "USDC", 6),
+    ];
+    let table = |(chain, asset, name, decimals)| {
+        format!(
+            "\n[[asset]]\nchain = \"{chain}\"\nasset = \"{asset}\"\nname = \"{name}\"\ndecimals = {decimals}\n"
+        )
+    };
+    assets.map(table).concat()
+}
+
+/// Submits them all; gives those that wait. Their nonces and coins are out of the way of the examples.
+pub(super) async fn make(
+    cluster: &LocalCluster,
+    [hot, _, taproot]: &[Key; 3],
+) -> Result<Vec<RequestId>, Fail> {
+    let sol = |to, lamports| transfer(hot.solana()?, to, lamports, [0xc0; 32]);
+    let usdc = |nonce, units| {
+        ethereum(
+            CHAIN_ID,
+            nonce,
+            TOKEN_GAS,
+            TOKEN,
+            0,
+            erc20_transfer(chains::EXCHANGE, units),
+        )
+    };
+    let payments = [
+        (
+            story::WALLET,
+            sol(story::EXCHANGE, SOL * 4 / 10)?,
+            "Daily sweep",
+        ),
+        (
+            BITCOIN,
+            chains::small_withdrawal(taproot, 0xc0, 2_000)?,
+            "To cold storage",
+        ),
+        (ETHEREUM, usdc(9_000, 950 * TOKEN_UNIT), "Trading fees"),
+        (
+            story::WALLET,
+            sol(story::STRANGER, SOL / 10)?,
+            "Urgent: new account of a supplier",
+        ),
+        (
+            ETHEREUM,
+            usdc(9_001, 25_000 * TOKEN_UNIT),
+            "Liquidity for next week",
+        ),
+        (story::WALLET, sol(story::EXCHANGE, 5 * SOL)?, "Rebalancing"),
+    ];
+    let client = cluster.client("client").await?;
+    let initiator = people::read_key(&cluster.layout().initiator_key())?;
+    let mut waiting = Vec::new();
+    for (number, (wallet, raw, note)) in (1041_u32..).zip(payments) {
+        let mut order = Order::new(wallet, raw, format!("treasury-{number}"), sample::INITIATOR);
+        order.note = note.to_owned();
+        order.lifetime = Duration::from_hours(24);
+        match client
+            .submit(&client.prepare(&order, &initiator).await?)
+            .await
+        {
+            Ok(status) if status.state == State::Announced => waiting.push(status.id),
+            Err(error) if denial(&error).is_none() => return Err(error.into()),
+            _ => {}
+        }
+    }
+    Ok(waiting)
+}
+
+/// Whether a request waits for an approval that this person could give.
+pub(super) async fn lacks(client: &Client, id: RequestId, person: &str) -> Result<bool, Fail> {
+    let status = client.status(id).await?;
+    let mut candidates = status
+        .needs
+        .iter()
+        .flat_map(|needs| &needs.groups)
+        .flat_map(|group| &group.candidates);
+    Ok(status.state == State::Announced && candidates.any(|name| name == person))
+}

@@ -1,0 +1,107 @@
+// What the buttons and forms do: each names its deed in `data-do`.
+import { follow, pause, refresh } from "./live.js";
+import { Refusal, element, notify, post, say } from "./page.js";
+import { create, sign, signIn } from "./passkey.js";
+
+const YEAR_S = 365 * 24 * 3600;
+
+/** @param {string} id */
+const input = (id) => /** @type {HTMLInputElement} */ (element(id));
+
+/** @param {string} path @param {object} body */
+const postAndGo = async (path, body) => location.assign((await post(path, body)).location ?? "/");
+
+/** @param {string} id */
+function showStep(id) {
+  for (const step of document.querySelectorAll("[data-step]")) step.toggleAttribute("hidden", step.id !== id);
+  element(id).querySelector("h1")?.focus();
+}
+
+/** @param {string} key */
+async function awaitEnrolment(key) {
+  do await pause();
+  while ((await post("enrolments/state", { key }).catch(() => null))?.state !== "enrolled");
+  showStep("enrolled");
+}
+
+/** @type {Record<string, (data: DOMStringMap) => unknown>} */
+const DEEDS = {
+  async sign({ action = "", subject = "" }) {
+    const { message } = await sign(action, subject);
+    notify(message);
+    await refresh();
+  },
+  async signIn({ next = "/" }) {
+    await signIn();
+    location.replace(next);
+  },
+  signOut: () => postAndGo("sessions/end", {}),
+  async enrol({ algorithms = "[]" }) {
+    const person = input("person").value;
+    const invitation = location.hash.slice(1) || undefined;
+    // Nobody is to be left with a passkey for a link that has expired.
+    if (invitation) await post("invitations/check", { person, invitation });
+    const passkey = await create(person, JSON.parse(algorithms));
+    const { entry = "", code = "" } = await post("enrolments", { ...passkey, person, name: input("name").value, invitation });
+    element("entry").textContent = entry;
+    element("code").textContent = code;
+    showStep(invitation ? "proposed" : "made");
+    void awaitEnrolment(passkey.key);
+  },
+  async invite({ person }) {
+    element("link").textContent = (await post("invitations", { person })).link ?? "";
+    /** @type {HTMLDialogElement} */ (element("invitation")).showModal();
+  },
+  async propose() {
+    const bytes = await input("file").files?.[0]?.arrayBuffer();
+    let text;
+    try {
+      // The hash is over the file's exact bytes, so a byte order mark stays.
+      text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+    } catch {
+      throw new Refusal("script.not_text");
+    }
+    await postAndGo("proposals", { document: text });
+  },
+  withdraw: () => postAndGo("withdrawals", {}),
+  discard: ({ subject }) => postAndGo(`proposals/${subject}/discard`, {}),
+  async copy({ from = "" }) {
+    await navigator.clipboard.writeText(element(from).textContent ?? "");
+    notify(say("script.copied"));
+  },
+  language({ tag }) {
+    document.cookie = `quorate-language=${tag}; Path=/; Max-Age=${YEAR_S}; SameSite=Lax`;
+    location.reload();
+  },
+  dismiss: () => element("main").focus({ preventScroll: true }),
+};
+
+/** @param {unknown} error */
+function refusal(error) {
+  if (error instanceof Refusal) return error;
+  if (!window.PublicKeyCredential) return new Refusal("script.unsupported");
+  if (error instanceof DOMException && error.name === "NotAllowedError") return new Refusal("script.cancelled");
+  return new Refusal("script.failed", String(error));
+}
+
+/** @param {Event} event @param {string} selector */
+async function act(event, selector) {
+  const control = event.target instanceof Element && event.target.closest(selector);
+  if (!(control instanceof HTMLElement)) return;
+  event.preventDefault();
+  // A disabled control would lose the focus.
+  if (control.ariaBusy) return;
+  control.ariaBusy = "true";
+  notify();
+  try {
+    await DEEDS[control.dataset.do ?? ""]?.(control.dataset);
+  } catch (error) {
+    notify(refusal(error));
+  } finally {
+    control.ariaBusy = null;
+  }
+}
+
+document.addEventListener("click", (event) => act(event, "button[data-do]"));
+document.addEventListener("submit", (event) => act(event, "form[data-do]"));
+if ("follow" in document.body.dataset) void follow();

@@ -1,0 +1,47 @@
+// What every part of the script needs: the page's words, its notices, and calls to its server.
+
+/** Something that did not work, in the reader's language, with what the server said about it. */
+export class Refusal extends Error {
+  /** @param {string} key @param {string} [detail] */
+  constructor(key, detail = "") {
+    super(say(key));
+    this.detail = detail;
+  }
+}
+
+/** @param {string} id */
+export function element(id) {
+  const found = document.getElementById(id);
+  if (!found) throw new Error(`the page has no #${id}`);
+  return found;
+}
+
+/** @param {string} key */
+export function say(key) {
+  /** @type {Record<string, string>} */
+  const words = JSON.parse(document.body.dataset.words ?? "{}");
+  return words[key] ?? words["script.failed"] ?? key;
+}
+
+/** Shows one notice in the place of the last one, or none. @param {string | Refusal} [what] */
+export function notify(what) {
+  const failed = what instanceof Refusal;
+  element("notice").textContent = failed ? "" : (what ?? "");
+  element("alert-text").textContent = failed ? what.message : "";
+  element("alert-detail").textContent = failed ? what.detail : "";
+  element("dismiss").hidden = !what;
+}
+
+/** @param {string} path @param {object} body @returns {Promise<Record<string, string>>} */
+export async function post(path, body) {
+  const response = await fetch(`/console/${path}`, {
+    method: "POST",
+    headers: { "Content-Type": "application/json", "X-CSRF-Token": document.body.dataset.csrf ?? "" },
+    body: JSON.stringify(body),
+  }).catch(() => {
+    throw new Refusal("script.offline");
+  });
+  const answer = await response.json().catch(() => ({}));
+  if (response.ok) return answer;
+  throw new Refusal(`script.${answer.code}`, [answer.detail, answer.hint].filter(Boolean).join("; "));
+}

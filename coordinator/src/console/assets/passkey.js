@@ -1,0 +1,104 @@
+// Everything that a passkey is asked to sign. No challenge comes from the server: each is hashed here, from text that was checked first.
+import { Refusal, element, post } from "./page.js";
+
+// Of the authenticator data: WebAuthn, section 6.1.
+const FLAGS_AT = 32;
+const BACKUP_ELIGIBLE = 1 << 3;
+
+const utf8 = new TextEncoder();
+
+/** The kinds of statement that each button may sign. @type {Record<string, string[]>} */
+const KINDS = { approve: ["approval"], reject: ["approval"], freeze: ["freeze"], lift: ["lift", "unfreeze"], policy: ["policy"] };
+
+/** @param {ArrayBuffer} bytes */
+const hex = (bytes) => Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("");
+
+/** @param {string} text */
+const unhex = (text) => Uint8Array.from(text.match(/../g) ?? [], (pair) => parseInt(pair, 16));
+
+/** @param {BlobPart[]} parts */
+const sha256 = async (...parts) => crypto.subtle.digest("SHA-256", await new Blob(parts).arrayBuffer());
+
+/** The tagged hash of one field, as in policy/src/digest.rs. @param {string} tag @param {string} text */
+async function tagged(tag, text) {
+  const prefix = await sha256(`quorate/policy/v1/${tag}`);
+  const bytes = utf8.encode(text);
+  const length = new DataView(new ArrayBuffer(4));
+  length.setUint32(0, bytes.length);
+  return sha256(prefix, prefix, length, bytes);
+}
+
+/** @param {ArrayBuffer} challenge @param {string} [id] Of the one passkey that may answer. */
+async function assertion(challenge, id) {
+  const credential = await navigator.credentials.get({
+    publicKey: {
+      challenge,
+      rpId: location.hostname,
+      userVerification: "required",
+      allowCredentials: id ? [{ type: "public-key", id: unhex(id) }] : [],
+    },
+  });
+  if (!(credential instanceof PublicKeyCredential && credential.response instanceof AuthenticatorAssertionResponse)) {
+    throw new Refusal("script.cancelled");
+  }
+  const { authenticatorData, clientDataJSON, signature } = credential.response;
+  return {
+    credential_id: hex(credential.rawId),
+    authenticator_data: hex(authenticatorData),
+    client_data_json: hex(clientDataJSON),
+    signature: hex(signature),
+  };
+}
+
+/** Whether a statement says what the button and the page say. @param {string} text @param {string} action @param {string} subject */
+async function isOnDisplay(text, action, subject) {
+  const [kind, ...rest] = text.split("\n");
+  /** @param {string} key @param {(string | null | undefined)[]} values */
+  const says = (key, values) => {
+    const lines = rest.filter((line) => line.startsWith(`${key}: `));
+    return lines.length === values.length && values.every((value, at) => lines[at] === `${key}: ${value}`);
+  };
+  /** @param {string} selector */
+  const shown = (selector) => Array.from(document.querySelectorAll(selector), (line) => line.textContent);
+
+  if (!KINDS[action]?.some((name) => kind === `quorate/${name}/v1`) || !says("person", [document.body.dataset.person])) return false;
+  if (action === "policy") return says("policy", [hex(await tagged("policy", element("document").textContent ?? ""))]);
+  if (action === "freeze" || action === "lift") return true;
+  if (!says("request", [subject]) || !says("decision", [action])) return false;
+  // A no counts whatever its lines. Nodes of an older build know no headlines; beside them the details alone are signed.
+  return action === "reject" || says("line", shown("[data-line]")) || says("line", shown("[data-line=detail]"));
+}
+
+/** @param {string} action @param {string} subject */
+export async function sign(action, subject) {
+  const { text = "", credential_id } = await post("statements", { action, subject });
+  if (!(await isOnDisplay(text, action, subject))) throw new Refusal("script.differs");
+  return post("signatures", { text, answer: await assertion(await tagged("statement", text), credential_id) });
+}
+
+export async function signIn() {
+  const { ticket = "" } = await post("challenges", {});
+  await post("sessions", { ticket, answer: await assertion(await sha256("quorate/console/v1/sign-in\n", ticket)) });
+}
+
+/** Makes a passkey; gives its public side. @param {string} person @param {number[]} algorithms */
+export async function create(person, algorithms) {
+  const random = () => crypto.getRandomValues(new Uint8Array(32));
+  const credential = await navigator.credentials.create({
+    publicKey: {
+      challenge: random(),
+      rp: { id: location.hostname, name: "Quorate" },
+      // With an id that is used again, the device would overwrite a passkey that the policy still has.
+      user: { id: random(), name: person, displayName: person },
+      pubKeyCredParams: algorithms.map((alg) => ({ type: "public-key", alg })),
+      authenticatorSelection: { residentKey: "required", userVerification: "required" },
+    },
+  });
+  if (!(credential instanceof PublicKeyCredential && credential.response instanceof AuthenticatorAttestationResponse)) {
+    throw new Refusal("script.cancelled");
+  }
+  const key = credential.response.getPublicKey();
+  if (!key) throw new Refusal("script.unsupported");
+  const flags = new DataView(credential.response.getAuthenticatorData()).getUint8(FLAGS_AT);
+  return { key: hex(key), credential_id: hex(credential.rawId), synced: (flags & BACKUP_ELIGIBLE) !== 0 };
+}

@@ -1,0 +1,240 @@
+//! What a policy says, and what another one changes, in the reader's language and in whole coins.
+
+use std::collections::BTreeSet;
+
+use policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::{
+        Document, Limit,
+        compare::{Action, Difference, Direction, Value, compare},
+    },
+    governance::Change,
+    reading::amount_in_words,
+};
+
+use super::{
+    enrolment::check_code,
+    text::Text,
+    words::{self, Fact, Mark, Tone},
+};
+
+pub(super) struct Changes {
+    pub(super) verdict: Mark,
+    pub(super) loosens: bool,
+    pub(super) list: Vec<Entry>,
+    /// Of each new passkey: whose it is said to be, and its check code.
+    pub(super) codes: Vec<Fact>,
+}
+
+pub(super) struct Entry {
+    pub(super) title: String,
+    pub(super) direction: Mark,
+    pub(super) fields: Vec<Field>,
+}
+
+pub(super) struct Field {
+    pub(super) name: &'static str,
+    pub(super) before: Option<String>,
+    pub(super) value: String,
+}
+
+impl Changes {
+    pub(super) fn new(t: Text, old: &Document, new: &Document) -> Self {
+        let comparison = compare(old, new);
+        let loosens = comparison.change == Change::Loosen;
+        let codes = new.people().values().flat_map(|person| {
+            let known = old.people().get(&person.id);
+            let keys = person.credentials.values().filter(move |key| {
+                key.passkey().is_some()
+                    && !known.is_some_and(|known| known.credentials.values().any(|own| own == *key))
+            });
+            keys.map(|key| Fact::new(&person.id, check_code(key)))
+        });
+        Self {
+            verdict: if loosens {
+                Tone::Wait.says(t.say("change.loosens"))
+            } else {
+                Tone::Good.says(t.say("change.tightens"))
+            },
+            loosens,
+            list: comparison
+                .differences
+                .iter()
+                .map(|one| entry(t, old, new, one))
+                .collect(),
+            codes: codes.collect(),
+        }
+    }
+}
+
+fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> Entry {
+    let [was, is] = [old, new].map(|side| Wording::new(t, old, side, difference));
+    let fields = difference.fields.iter().map(|field| {
+        let key = field.key;
+        let (removed, added) = (field.removed(), field.added());
+        let (before, value) = match difference.action {
+            Action::Added => (None, is.values(key, &field.after)),
+            Action::Removed => (None, was.values(key, &field.before)),
+            // What stays of a list is left out, so that the change is not lost in it.
+            Action::Changed => match (removed.is_empty(), added.is_empty()) {
+                (true, true) => (None, is.values(key, &field.after)),
+                (true, false) if !field.before.is_empty() => {
+                    (None, t.one("change.also", is.values(key, &added)))
+                }
+                (false, true) if !field.after.is_empty() => {
+                    (None, t.one("change.no_longer", was.values(key, &removed)))
+                }
+                _ => (Some(was.values(key, &removed)), is.values(key, &added)),
+            },
+        };
+        Field {
+            name: t.name("key", key),
+            before,
+            value,
+        }
+    });
+    let tone = match difference.direction {
+        Direction::Loosens => Tone::Wait,
+        Direction::Neutral => Tone::Calm,
+        Direction::Tightens => Tone::Good,
+    };
+    let title = match difference.action {
+        Action::Added => "change.added",
+        Action::Changed => "change.changed",
+        Action::Removed => "change.removed",
+    };
+    Entry {
+        title: t.fill(title, &[&t.name("part", difference.part), &difference.name]),
+        direction: tone.says(t.name("direction", difference.direction.as_str())),
+        fields: fields.collect(),
+    }
+}
+
+/// Says the values of one entry of a document.
+pub(super) struct Wording<'d> {
+    t: Text,
+    /// Names and decimals are always those in force: a proposal cannot make its own amounts look small.
+    in_force: &'d Document,
+    /// The chain that the entry is about, and the asset of its amounts, where each is only one.
+    chain: Option<Chain>,
+    asset: Option<Asset>,
+}
+
+fn only<T: Ord>(all: impl IntoIterator<Item = T>) -> Option<T> {
+    let mut all = BTreeSet::from_iter(all);
+    all.pop_first().filter(|_| all.is_empty())
+}
+
+impl<'d> Wording<'d> {
+    pub(super) fn new(
+        t: Text,
+        in_force: &'d Document,
+        document: &Document,
+        entry: &Difference,
+    ) -> Self {
+        let mut wallets = document.wallets().values();
+        let rule = document
+            .rules()
+            .iter()
+            .find(|rule| rule.id.as_str() == entry.name);
+        let (chain, asset) = match (entry.part, rule.map(|rule| &rule.matches)) {
+            ("rule", Some(matches)) => {
+                let own = wallets.filter(|wallet| {
+                    matches
+                        .wallets
+                        .as_ref()
+                        .is_none_or(|all| all.contains(&wallet.id))
+                });
+                (
+                    only(own.map(|wallet| wallet.chain)),
+                    only(matches.assets.iter().flatten().copied()),
+                )
+            }
+            ("wallet", _) => (
+                wallets
+                    .find(|wallet| wallet.id.as_str() == entry.name)
+                    .map(|wallet| wallet.chain),
+                Some(Asset::Native),
+            ),
+            _ => (None, None),
+        };
+        Self {
+            t,
+            in_force,
+            chain,
+            asset,
+        }
+    }
+
+    /// One on each line.
+    pub(super) fn values(&self, key: &str, values: &[Value]) -> String {
+        if values.is_empty() {
+            return self.t.say("value.none").to_owned();
+        }
+        Vec::from_iter(values.iter().map(|value| self.value(key, value))).join("\n")
+    }
+
+    fn value(&self, key: &str, value: &Value) -> String {
+        let t = self.t;
+        match (value, key) {
+            (Value::Allowlist, _) => t.say("wallets.allowed").to_owned(),
+            (Value::Amount(amount), _) => self.amount(self.asset, *amount),
+            (Value::Any, _) => t.say("value.any").to_owned(),
+            (Value::Flag(true), _) => t.say("value.yes").to_owned(),
+            (Value::Flag(false), _) => t.say("value.no").to_owned(),
+            (Value::Limit(limit), _) => self.limit(limit),
+            (Value::Period(period), _) => words::period(t, *period),
+            (Value::Quorum(asked), _) => words::requirement(t, asked),
+            (Value::Text(word), "effect") => t.name("effect", word).to_owned(),
+            (Value::Text(word), "kinds" | "match.kind") => t.name("kind", word).to_owned(),
+            (Value::Text(word), "match.asset") => {
+                Asset::parse(word).map_or_else(|_| word.clone(), |asset| self.asset(asset))
+            }
+            _ => value.to_string(),
+        }
+    }
+
+    fn asset(&self, asset: Asset) -> String {
+        self.chain.map_or_else(
+            || asset.to_string(),
+            |chain| words::asset(self.in_force, chain, asset),
+        )
+    }
+
+    fn amount(&self, asset: Option<Asset>, amount: Amount) -> String {
+        match (self.chain, asset) {
+            (Some(chain), Some(asset)) => amount_in_words(self.in_force, chain, asset, amount),
+            (None, Some(asset)) => self
+                .t
+                .fill("value.of", &[&self.amount(None, amount), &asset]),
+            (_, None) => self.t.one("value.base_units", amount),
+        }
+    }
+
+    fn limit(&self, limit: &Limit) -> String {
+        let t = self.t;
+        let count =
+            limit.count.map(
+                |count| match (t.count("value.payments", count), limit.asset) {
+                    (count, Some(asset)) => t.fill("value.of", &[&count, &self.asset(asset)]),
+                    (count, None) => count,
+                },
+            );
+        let most = t.list(
+            limit
+                .max
+                .map(|max| self.amount(limit.asset, max))
+                .into_iter()
+                .chain(count),
+        );
+        let scope = t.name("scope", limit.scope.as_str());
+        match limit.window {
+            Some(window) => t.fill(
+                "value.limit_in",
+                &[&most, &scope, &words::period(t, window)],
+            ),
+            None => t.fill("value.limit", &[&most, &scope]),
+        }
+    }
+}

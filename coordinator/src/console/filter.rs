@@ -1,0 +1,204 @@
+//! The form above the list of payments: what people type, and the search that it stands for.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain, Misspelt},
+    document::Document,
+    reading::unit,
+    time::parse_utc,
+};
+
+use super::text::Text;
+use crate::{
+    http::{Problem, input::Query},
+    state::State,
+    store::{lists::Place, search::Search},
+};
+
+const FIELDS: [&str; 10] = [
+    "text",
+    "from",
+    "until",
+    "wallet",
+    "state",
+    "recipient",
+    "asset",
+    "min_amount",
+    "max_amount",
+    "after",
+];
+
+const DAY_MS: u64 = 86_400_000;
+
+/// The fields that are filled in.
+pub(super) struct Filter(BTreeMap<&'static str, String>);
+
+/// A field, and the key of the sentence that says what it must be.
+pub(super) struct Fault(&'static str, &'static str);
+
+impl Fault {
+    pub(super) fn problem(&self, t: Text) -> Problem {
+        Problem::malformed(
+            self.0,
+            t.fill("value.named", &[&t.name("filter", self.0), &t.say(self.1)]),
+        )
+    }
+}
+
+impl Filter {
+    pub(super) fn read(query: Option<&str>) -> Result<Self, Problem> {
+        let mut query = Query::parse(query)?;
+        let given = FIELDS
+            .into_iter()
+            .filter_map(|name| Some((name, query.text(name)?.trim().to_owned())));
+        let filter = Self(given.filter(|(_, value)| !value.is_empty()).collect());
+        query.finish().map(|()| filter)
+    }
+
+    pub(super) fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    /// Whether one of the fields that are folded away is filled in.
+    pub(super) fn narrows(&self) -> bool {
+        self.0.keys().any(|name| !["text", "after"].contains(name))
+    }
+
+    /// The query of its first page.
+    pub(super) fn query(&self) -> String {
+        let fields = self.0.iter().filter(|(name, _)| **name != "after");
+        form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(fields)
+            .finish()
+    }
+
+    fn parsed<T>(
+        &self,
+        name: &'static str,
+        why: &'static str,
+        parse: impl Fn(&str) -> Option<T>,
+    ) -> Result<Option<T>, Fault> {
+        self.0
+            .get(name)
+            .map(|text| parse(text).ok_or(Fault(name, why)))
+            .transpose()
+    }
+
+    pub(super) fn search(&self, document: &Document, limit: u32) -> Result<Search, Fault> {
+        let day = |name| {
+            self.parsed(name, "fault.date", |text| {
+                parse_utc(&format!("{text}T00:00:00Z")).ok()
+            })
+        };
+        let asset = self.parsed("asset", "fault.choice", |text| {
+            let (chain, asset) = text.split_once('/')?;
+            Chain::parse(chain).ok().zip(Asset::parse(asset).ok())
+        })?;
+        let amount = |name| match asset {
+            Some((chain, asset)) => {
+                let decimals = unit(document, chain, asset).map_or(0, |(_, decimals)| decimals);
+                self.parsed(name, "fault.amount", |text| base_units(text, decimals))
+            }
+            None => self.parsed(name, "fault.no_asset", |_| None),
+        };
+        let (chain, asset) = asset.unzip();
+        let wallet = document
+            .wallets()
+            .values()
+            .find(|wallet| wallet.id.as_str() == self.get("wallet"));
+        let labelled =
+            |label: &str| labelled(document, chain.or_else(|| Some(wallet?.chain)), label);
+        let mut search = Search {
+            text: self.0.get("text").cloned(),
+            from_ms: day("from")?,
+            until_ms: day("until")?.map(|ms| ms.saturating_add(DAY_MS)),
+            wallet: self.0.get("wallet").cloned(),
+            state: self.parsed("state", "fault.choice", State::parse)?,
+            chain,
+            recipient: self.parsed("recipient", "fault.recipient", |text| {
+                match Address::read(text) {
+                    Ok(address) | Err(Misspelt::Case(address)) => Some(address),
+                    Err(_) => labelled(text),
+                }
+            })?,
+            asset,
+            min_amount: amount("min_amount")?,
+            max_amount: amount("max_amount")?,
+            after: self.parsed("after", "fault.choice", |text| {
+                Place::from_bytes(&hex::decode(text).ok()?)
+            })?,
+            limit,
+        };
+        // The list shows labels, so people search for them; the store knows only addresses.
+        if let Some(address) = labelled(self.get("text")) {
+            search.text = Some(address.to_string());
+        }
+        search.check().map_err(|bad| match bad.field {
+            "until_ms" => Fault("until", "fault.order"),
+            "max_amount" => Fault("max_amount", "fault.order"),
+            "text" => Fault("text", "fault.text"),
+            field => Fault(field, "fault.choice"),
+        })?;
+        Ok(search)
+    }
+}
+
+/// The address with this label, if there is exactly one.
+fn labelled(document: &Document, chain: Option<Chain>, label: &str) -> Option<Address> {
+    let entries = document.addresses().iter();
+    let found = entries.filter(|entry| {
+        entry.label.eq_ignore_ascii_case(label) && chain.is_none_or(|chain| chain == entry.chain)
+    });
+    let mut found: BTreeSet<Address> = found.map(|entry| entry.to).collect();
+    found.pop_first().filter(|_| found.is_empty())
+}
+
+/// Reads `25,000.5`. A comma anywhere but between thousands may have been meant as a point, and is refused.
+fn base_units(text: &str, decimals: u8) -> Option<Amount> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let (fraction, width) = (fraction.trim_end_matches('0'), usize::from(decimals));
+    let thousands = whole
+        .split(',')
+        .skip(1)
+        .all(|group| group.len() == 3 && !whole.starts_with(['0', ',']));
+    if !thousands || fraction.len() > width || text == "." {
+        return None;
+    }
+    match format!("{}{fraction:0<width$}", whole.replace(',', "")).trim_start_matches('0') {
+        "" => Some(Amount::ZERO),
+        digits => Amount::parse(digits).ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_are_read_exactly_or_not_at_all() {
+        for (text, units) in [
+            ("25,000.5", 2_500_050),
+            (".07", 7),
+            ("0", 0),
+            ("1.500", 150),
+            ("007", 700),
+        ] {
+            assert_eq!(base_units(text, 2), Some(Amount::from_u64(units)), "{text}");
+        }
+        for text in [
+            "1,5",
+            "0,500",
+            "1.005",
+            "-1",
+            "1e3",
+            ".",
+            "1.2.",
+            "１",
+            &"9".repeat(80),
+        ] {
+            assert_eq!(base_units(text, 2), None, "{text}");
+        }
+    }
+}

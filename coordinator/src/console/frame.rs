@@ -1,0 +1,191 @@
+//! What surrounds every page, and the headers that pages and files go out with.
+
+use askama::Template;
+use axum::{
+    body::Body,
+    http::{StatusCode, header},
+    response::{IntoResponse as _, Response},
+};
+use proto::v1;
+use sha2::{Digest as _, Sha256};
+
+use super::{
+    assets, internal, quorum, sessions,
+    text::Text,
+    visit::{Guest, Outcome, Visit},
+};
+use crate::http::Problem;
+
+const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+    form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+const SECTIONS: [(&str, &str); 5] = [
+    ("inbox", "/"),
+    ("payments", "/console/payments"),
+    ("wallets", "/console/wallets"),
+    ("policy", "/console/policy"),
+    ("nodes", "/console/nodes"),
+];
+
+#[derive(Template)]
+#[template(path = "layout.html")]
+struct Layout<'a> {
+    t: Text,
+    title: &'a str,
+    assets: &'a str,
+    frame: Option<Frame<'a>>,
+    live: bool,
+    /// Rendered by another template, and so escaped.
+    content: String,
+}
+
+/// What only somebody who is signed in sees of it.
+struct Frame<'a> {
+    section: &'a str,
+    person: &'a str,
+    csrf: String,
+    waiting: usize,
+    freeze: v1::FreezeState,
+}
+
+impl Frame<'_> {
+    fn is_in(&self, section: &str) -> bool {
+        self.section == section
+    }
+}
+
+#[derive(Template)]
+#[template(path = "error.html")]
+struct ErrorPage<'a> {
+    t: Text,
+    title: &'a str,
+    detail: &'a str,
+}
+
+impl Guest {
+    pub(super) fn show(&self, title: &str, page: &impl Template) -> Outcome {
+        self.send(StatusCode::OK, None, title, page.render())
+    }
+
+    /// A page for a browser; the problem document for everybody else.
+    pub(super) fn explain(&self, problem: Problem) -> Outcome {
+        self.send_error(None, problem)
+    }
+
+    pub(super) fn wants_page(&self) -> bool {
+        self.header(header::ACCEPT).contains("text/html")
+    }
+
+    fn send_error(&self, frame: Option<Frame<'_>>, problem: Problem) -> Outcome {
+        if !self.wants_page() {
+            return Err(problem);
+        }
+        let title = self.t.say(match problem.status() {
+            StatusCode::NOT_FOUND => "error.unknown",
+            _ => "error.other",
+        });
+        let page = ErrorPage {
+            t: self.t,
+            title,
+            detail: problem.detail(),
+        };
+        self.send(problem.status(), frame, title, page.render())
+    }
+
+    fn send(
+        &self,
+        status: StatusCode,
+        frame: Option<Frame<'_>>,
+        title: &str,
+        content: askama::Result<String>,
+    ) -> Outcome {
+        let (content, live) = (content.map_err(internal)?, status.is_success());
+        let layout = Layout {
+            t: self.t,
+            title,
+            assets: &assets::FOLDER,
+            frame,
+            live,
+            content,
+        };
+        let html = layout.render().map_err(internal)?;
+        let tag = format!("\"{:.32}\"", hex::encode(Sha256::digest(&html)));
+        if live && self.header(header::IF_NONE_MATCH).ends_with(&tag) {
+            return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
+        }
+        let headers = [
+            (header::CONTENT_TYPE, "text/html; charset=utf-8"),
+            (header::CONTENT_SECURITY_POLICY, CONTENT_POLICY),
+            (header::ETAG, &tag),
+        ];
+        Ok((status, headers, html).into_response())
+    }
+}
+
+impl Visit {
+    pub(super) async fn show(
+        &self,
+        section: &str,
+        title: &str,
+        page: &(impl Template + Sync),
+    ) -> Outcome {
+        self.show_as(StatusCode::OK, section, title, page).await
+    }
+
+    pub(super) async fn show_as(
+        &self,
+        status: StatusCode,
+        section: &str,
+        title: &str,
+        page: &(impl Template + Sync),
+    ) -> Outcome {
+        self.guest.send(
+            status,
+            Some(self.frame(section).await),
+            title,
+            page.render(),
+        )
+    }
+
+    /// As [`Guest::explain`].
+    pub(super) async fn explain(&self, problem: Problem) -> Outcome {
+        self.guest.send_error(Some(self.frame("").await), problem)
+    }
+
+    async fn frame<'a>(&'a self, section: &'a str) -> Frame<'a> {
+        // A number in the menu is not worth the way to the freeze.
+        let quorums = quorum::open(self).await.unwrap_or_default();
+        let quorums = quorums.iter().filter(|quorum| quorum.asks_me).count();
+        let requests = self.engine().waiting();
+        let requests = requests
+            .iter()
+            .filter(|record| self.is_asked(&record.status))
+            .count();
+        Frame {
+            section,
+            person: &self.me.person,
+            csrf: sessions::csrf_token(&self.session),
+            waiting: requests.saturating_add(quorums),
+            freeze: self.engine().freeze_state(),
+        }
+    }
+
+    /// Whether a request lacks an approval that this person could give.
+    pub(super) fn is_asked(&self, status: &v1::RequestStatus) -> bool {
+        let mut groups = status.needs.iter().flat_map(|needs| &needs.groups);
+        groups.any(|group| group.candidates.contains(&self.me.person))
+    }
+}
+
+/// A download. Its name is made of the program's words and the policy's names, which need no quoting.
+pub(super) fn file(name: &str, media_type: &str, body: impl Into<Body>) -> Response {
+    let disposition = format!("attachment; filename=\"{name}\"");
+    (
+        [
+            (header::CONTENT_TYPE, media_type),
+            (header::CONTENT_DISPOSITION, &disposition),
+        ],
+        body.into(),
+    )
+        .into_response()
+}

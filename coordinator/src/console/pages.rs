@@ -1,0 +1,11 @@
+//! The pages behind the sign-in. Each gathers what its template shows.
+
+pub(super) mod freeze;
+pub(super) mod inbox;
+pub(super) mod nodes;
+pub(super) mod payments;
+pub(super) mod policy;
+pub(super) mod proposal;
+mod reading;
+pub(super) mod request;
+pub(super) mod wallets;

@@ -1,0 +1,170 @@
+//! What waits for me.
+
+use std::sync::Arc;
+
+use askama::Template;
+use policy::reading::Labels;
+use proto::v1;
+
+use super::proposal;
+use crate::{
+    console::{
+        quorum::{self, Matter, Quorum},
+        text::Text,
+        visit::{Outcome, Visit},
+        words::{self, Mark, Summary, Tone},
+    },
+    store::{
+        RequestId,
+        search::{MAX_LIMIT, Payment, Search},
+    },
+};
+
+/// So many payments that wait for me are listed, and so many that wait for others: the page stays below 100 kB.
+const MINE: usize = 30;
+const OTHERS: usize = 10;
+
+#[derive(Template)]
+#[template(path = "inbox.html")]
+struct Page {
+    t: Text,
+    count: usize,
+    mine: Vec<Item>,
+    others: Vec<Item>,
+    more: bool,
+}
+
+pub(super) struct Item {
+    pub(super) id: String,
+    pub(super) path: String,
+    pub(super) title: String,
+    pub(super) about: String,
+    pub(super) state: Mark,
+    pub(super) expires_ms: Option<u64>,
+}
+
+impl Item {
+    pub(super) fn of_quorum(t: Text, quorum: &Quorum) -> Self {
+        let id = quorum.subject.clone();
+        let state = Tone::Wait.says(t.count("inbox.signatures", quorum.signed.len()));
+        let Matter::Policy(proposed) = &quorum.matter else {
+            let [title, about] = ["freeze.lift", "freeze.frozen"].map(|key| t.say(key).to_owned());
+            return Self {
+                id,
+                path: "/console/freeze".to_owned(),
+                title,
+                about,
+                state,
+                expires_ms: None,
+            };
+        };
+        Self {
+            path: format!("/console/proposals/{id}"),
+            id,
+            title: match &proposed.invitee {
+                Some(person) => t.one("inbox.passkey", person),
+                None if proposed.loosens => t.say("inbox.loosening").to_owned(),
+                None => t.say("inbox.tightening").to_owned(),
+            },
+            about: proposal::author(t, proposed),
+            state,
+            expires_ms: Some(proposed.expires_ms),
+        }
+    }
+
+    fn of_payment(
+        t: Text,
+        summary: &Summary,
+        payment: &Payment,
+        needs: Option<&v1::Needs>,
+    ) -> Self {
+        let about = t.fill("inbox.from", &[&payment.wallet, &payment.initiator]);
+        let state = match needs.map(|needs| needs.groups.as_slice()) {
+            Some([group]) => Tone::Wait.says(t.fill("inbox.approvals", &[&group.have, &group.min])),
+            _ => words::state(t, payment.state),
+        };
+        Self {
+            id: payment.id.to_string(),
+            path: format!("/console/requests/{}", payment.id),
+            title: summary.sentence(t),
+            about: if payment.note.is_empty() {
+                about
+            } else {
+                format!("{about} · {:.80}", payment.note)
+            },
+            state,
+            expires_ms: needs.map(|needs| needs.expires_ms).filter(|ms| *ms > 0),
+        }
+    }
+}
+
+pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
+    let (t, document, waiting) = (visit.guest.t, visit.document(), visit.engine().waiting());
+    let (mut mine, mut others): (Vec<_>, Vec<_>) = waiting
+        .iter()
+        .partition(|record| visit.is_asked(&record.status));
+    let more = mine.len() > MINE || others.len() > OTHERS;
+    let mut page = Page {
+        t,
+        count: mine.len(),
+        mine: Vec::new(),
+        others: Vec::new(),
+        more,
+    };
+    for quorum in quorum::open(&visit).await? {
+        let list = if quorum.asks_me {
+            &mut page.mine
+        } else {
+            &mut page.others
+        };
+        list.push(Item::of_quorum(t, &quorum));
+    }
+    page.count = page.count.saturating_add(page.mine.len());
+    for (records, most, list) in [
+        (&mut mine, MINE, &mut page.mine),
+        (&mut others, OTHERS, &mut page.others),
+    ] {
+        // Oldest first: what arrives moves nothing under somebody's finger.
+        records.sort_by_key(|record| record.status.created_ms);
+        let mut found = Vec::new();
+        for record in records.iter().take(most) {
+            found.extend(
+                visit
+                    .payment(record.id, &record.status)
+                    .await?
+                    .map(|payment| (payment, record.status.needs.as_ref())),
+            );
+        }
+        let labels = Labels::new(document);
+        list.extend(found.iter().map(|(payment, needs)| {
+            Item::of_payment(
+                t,
+                &Summary::of(t, document, &labels, payment),
+                payment,
+                *needs,
+            )
+        }));
+    }
+    visit.show("inbox", t.say("inbox.title"), &page).await
+}
+
+impl Visit {
+    /// What a request moves, from the index: large transactions are not decoded again at every look.
+    pub(super) async fn payment(
+        &self,
+        id: RequestId,
+        status: &v1::RequestStatus,
+    ) -> Result<Option<Payment>, v1::Failure> {
+        let (from_ms, until_ms) = (Some(status.created_ms), status.created_ms.checked_add(1));
+        let found = self
+            .engine()
+            .search(Search {
+                from_ms,
+                until_ms,
+                limit: MAX_LIMIT,
+                ..Search::default()
+            })
+            .await?;
+        Ok(found.payments.into_iter().find(|payment| payment.id == id))
+    }
+}

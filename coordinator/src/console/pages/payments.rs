@@ -1,0 +1,118 @@
+//! All payments, page by page.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use askama::Template;
+use axum::http::StatusCode;
+use policy::{chain::Asset, document::Document, reading::Labels};
+
+use crate::{
+    console::{
+        filter::Filter,
+        text::Text,
+        visit::{Outcome, Visit},
+        words::{self, Fact, Summary, Time},
+    },
+    state::State,
+    store::search::Payment,
+};
+
+const ROWS: u32 = 25;
+/// Labels that are suggested; others can be typed.
+const LABELS: usize = 200;
+
+#[derive(Template)]
+#[template(path = "payments.html")]
+struct Page<'a> {
+    t: Text,
+    filter: Filter,
+    wallets: Vec<Fact>,
+    states: Vec<Fact>,
+    assets: Vec<Fact>,
+    labels: BTreeSet<&'a str>,
+    fault: Option<String>,
+    rows: Vec<(Payment, Summary)>,
+    searched_to: Option<Time>,
+    next: Option<String>,
+}
+
+/// The coins of all wallets, and the tokens that the policy names or lists a recipient for.
+fn assets(document: &Document) -> Vec<Fact> {
+    let mut all: BTreeSet<_> = document
+        .wallets()
+        .values()
+        .map(|wallet| (wallet.chain, Asset::Native))
+        .collect();
+    all.extend(
+        document
+            .assets()
+            .iter()
+            .map(|entry| (entry.chain, entry.asset)),
+    );
+    for entry in document.addresses() {
+        all.extend(entry.assets.iter().map(|asset| (entry.chain, *asset)));
+    }
+    let choice = |(chain, asset)| {
+        Fact::new(
+            format!("{} ({chain})", words::asset(document, chain, asset)),
+            format!("{chain}/{asset}"),
+        )
+    };
+    all.into_iter().map(choice).collect()
+}
+
+pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
+    let (t, document) = (visit.guest.t, visit.document());
+    let mut page = Page {
+        t,
+        filter: Filter::read(visit.guest.uri.query())?,
+        wallets: document
+            .wallets()
+            .keys()
+            .map(|id| Fact::new(id, id))
+            .collect(),
+        states: State::ALL
+            .map(|state| Fact::new(words::state(t, state).text, state))
+            .into(),
+        assets: assets(document),
+        labels: document
+            .addresses()
+            .iter()
+            .take(LABELS)
+            .map(|entry| entry.label.as_str())
+            .collect(),
+        fault: None,
+        rows: Vec::new(),
+        searched_to: None,
+        next: None,
+    };
+    let status = match page
+        .filter
+        .search(document, ROWS)
+        .map_err(|fault| fault.problem(t))
+    {
+        Ok(search) => {
+            let found = visit.engine().search(search).await?;
+            let labels = Labels::new(document);
+            for payment in found.payments {
+                let summary = Summary::of(t, document, &labels, &payment);
+                page.rows.push((payment, summary));
+            }
+            page.searched_to = found
+                .next
+                .filter(|_| found.partial)
+                .map(|place| Time::at(place.created_ms));
+            page.next = found.next.map(|place| hex::encode(place.to_bytes()));
+            StatusCode::OK
+        }
+        // What was typed stays in the form.
+        Err(problem) if visit.guest.wants_page() => {
+            page.fault = Some(problem.detail().to_owned());
+            problem.status()
+        }
+        Err(problem) => return Err(problem),
+    };
+    visit
+        .show_as(status, "payments", t.say("section.payments"), &page)
+        .await
+}

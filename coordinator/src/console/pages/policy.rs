@@ -1,0 +1,173 @@
+//! The policy in force, the one that waits, and those that are proposed.
+
+use std::sync::Arc;
+
+use askama::Template;
+use policy::document::{self, Document, Effect, compare::describe};
+
+use super::inbox::Item;
+use crate::{
+    console::{
+        aside,
+        changes::{Changes, Wording},
+        enrolment, internal, proposals,
+        quorum::{self, Matter, Quorum},
+        text::Text,
+        visit::{Outcome, Visit},
+        words::{self, Fact, Mark, Time, Tone},
+    },
+    http::Problem,
+};
+
+/// The keys that say most about a rule; they are in sight while it is folded.
+const GIST: [&str; 4] = ["match.amount_over", "limits", "require", "delay"];
+
+#[derive(Template)]
+#[template(path = "policy.html")]
+struct Page {
+    t: Text,
+    version: u64,
+    since: Time,
+    hash: String,
+    text: String,
+    pending: Option<Pending>,
+    items: Vec<Item>,
+    rules: Vec<Rule>,
+    people: Vec<Person>,
+    authority: [Fact; 4],
+    governs: bool,
+}
+
+struct Pending {
+    version: u64,
+    from: Time,
+    changes: Changes,
+}
+
+struct Rule {
+    id: String,
+    effect: Mark,
+    gist: String,
+    facts: Vec<Fact>,
+}
+
+struct Person {
+    id: String,
+    groups: String,
+    credentials: String,
+    may_invite: bool,
+}
+
+fn pending(visit: &Visit) -> Result<Option<Pending>, Problem> {
+    let version = visit.engine().policy_state().pending_version;
+    if version == 0 {
+        return Ok(None);
+    }
+    let info = visit.calls.policy(version)?;
+    let changes = Changes::new(
+        visit.guest.t,
+        visit.document(),
+        &Document::parse(&info.document).map_err(internal)?,
+    );
+    Ok(Some(Pending {
+        version,
+        from: Time::until(info.effective_ms),
+        changes,
+    }))
+}
+
+fn rules(t: Text, document: &Document) -> Vec<Rule> {
+    let entries = describe(document);
+    let rule = |rule: &document::Rule| {
+        let entry = entries
+            .iter()
+            .find(|entry| entry.part == "rule" && entry.name == rule.id.as_str())?;
+        let wording = Wording::new(t, document, document, entry);
+        let (mut facts, mut gist) = (Vec::new(), Vec::new());
+        for field in &entry.fields {
+            let fact = Fact::new(
+                t.name("key", field.key),
+                wording.values(field.key, &field.after),
+            );
+            if GIST.contains(&field.key) {
+                gist.push(t.fill("value.named", &[&fact.name, &t.list(fact.value.lines())]));
+            }
+            facts.push(fact);
+        }
+        let effect = match rule.effect {
+            Effect::Deny => Tone::Bad.says(t.say("effect.deny")),
+            Effect::Allow if rule.require.is_empty() => Tone::Good.says(t.say("effect.allow")),
+            Effect::Allow => Tone::Wait.says(t.say("policy.needs_approval")),
+        };
+        Some(Rule {
+            id: entry.name.clone(),
+            effect,
+            gist: gist.join(" · "),
+            facts,
+        })
+    };
+    document.rules().iter().filter_map(rule).collect()
+}
+
+fn person(visit: &Visit, person: &document::Person) -> Person {
+    let (t, document) = (visit.guest.t, visit.document());
+    let credentials = person.credentials.iter().map(|(id, key)| {
+        let counts = document
+            .credential(person.id.as_str(), id.as_str())
+            .is_some();
+        format!(
+            "{id} ({})",
+            t.name("credential", if counts { key.kind() } else { "suspended" })
+        )
+    });
+    Person {
+        id: person.id.to_string(),
+        groups: t.list(&person.groups),
+        credentials: t.list(credentials),
+        may_invite: enrolment::may_invite(document, &visit.me.person, &person.id),
+    }
+}
+
+fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
+    let (t, document) = (visit.guest.t, visit.document());
+    let (authority, info) = (document.authority(), visit.calls.policy(0)?);
+    let proposed = quorums
+        .iter()
+        .filter(|quorum| matches!(quorum.matter, Matter::Policy(_)));
+    Ok(Page {
+        t,
+        version: document.version(),
+        since: Time::at(visit.policy.effective_ms()),
+        hash: hex::encode(&info.hash),
+        text: String::from_utf8_lossy(&info.document).into_owned(),
+        pending: pending(visit)?,
+        items: proposed.map(|quorum| Item::of_quorum(t, quorum)).collect(),
+        rules: rules(t, document),
+        people: document
+            .people()
+            .values()
+            .map(|one| person(visit, one))
+            .collect(),
+        authority: [
+            Fact::new(
+                t.say("policy.tighten"),
+                words::clause(t, &authority.tighten),
+            ),
+            Fact::new(t.say("policy.loosen"), words::clause(t, &authority.loosen)),
+            Fact::new(
+                t.say("frame.freeze"),
+                t.one("policy.anyone", t.list(&authority.freeze)),
+            ),
+            Fact::new(t.say("freeze.lift"), words::clause(t, &authority.unfreeze)),
+        ],
+        governs: proposals::governs(document, &visit.me.person),
+    })
+}
+
+pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
+    let (quorums, asking) = (quorum::open(&visit).await?, Arc::clone(&visit));
+    let page = aside(move || page(&asking, &quorums)).await??;
+    visit
+        .show("policy", page.t.say("section.policy"), &page)
+        .await
+}

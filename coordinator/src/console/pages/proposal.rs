@@ -1,0 +1,82 @@
+//! A policy that gathers signatures.
+
+use std::sync::Arc;
+
+use askama::Template;
+use axum::response::{IntoResponse as _, Redirect};
+use policy::document::Document;
+
+use crate::{
+    console::{
+        aside,
+        changes::Changes,
+        internal, proposals,
+        quorum::{self, Matter, Quorum},
+        text::Text,
+        visit::{Outcome, Visit},
+    },
+    store::proposals::Proposal,
+};
+
+#[derive(Template)]
+#[template(path = "proposal.html")]
+struct Page<'a> {
+    t: Text,
+    version: u64,
+    author: String,
+    withdraws: bool,
+    changes: Changes,
+    text: String,
+    quorum: &'a Quorum,
+    may_discard: bool,
+}
+
+pub(super) fn author(t: Text, proposal: &Proposal) -> String {
+    t.one(
+        if proposal.invitee.is_some() {
+            "proposal.invited"
+        } else {
+            "proposal.by"
+        },
+        &proposal.author,
+    )
+}
+
+pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
+    let found = quorum::find(&visit, visit.id()?).await?;
+    let Some(
+        quorum @ Quorum {
+            matter: Matter::Policy(proposal),
+            ..
+        },
+    ) = &found
+    else {
+        // It is complete, discarded or overtaken, and that page shows what holds now.
+        return Ok(Redirect::to("/console/policy").into_response());
+    };
+    let (t, policy) = (visit.guest.t, Arc::clone(&visit.policy));
+    let text = visit.engine().proposed(proposal.id).await?;
+    let compare = move || {
+        Document::parse(text.as_bytes()).map(|new| {
+            (
+                new.version(),
+                Changes::new(t, policy.document(), &new),
+                text,
+            )
+        })
+    };
+    let (version, changes, text) = aside(compare).await?.map_err(internal)?;
+    let page = Page {
+        t,
+        version,
+        author: author(t, proposal),
+        withdraws: !changes.loosens && visit.engine().policy_state().pending_version > 0,
+        changes,
+        text,
+        quorum,
+        may_discard: proposals::governs(visit.document(), &visit.me.person),
+    };
+    visit
+        .show("policy", &t.one("proposal.title", version), &page)
+        .await
+}

@@ -1,0 +1,57 @@
+//! Our wallets, and where they may pay to.
+
+use std::sync::Arc;
+
+use askama::Template;
+use policy::document::AddressEntry;
+use proto::v1;
+
+use crate::{
+    clock,
+    console::{
+        aside,
+        text::Text,
+        visit::{Outcome, Visit},
+        words::{self, Time},
+    },
+};
+
+#[derive(Template)]
+#[template(path = "wallets.html")]
+struct Page<'a> {
+    t: Text,
+    wallets: Vec<v1::WalletInfo>,
+    /// With the names of their assets.
+    recipients: Vec<(&'a AddressEntry, String)>,
+    now_ms: u64,
+}
+
+pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
+    let (t, document, asking) = (visit.guest.t, visit.document(), Arc::clone(&visit));
+    let wallets = aside(move || asking.calls.wallets()).await??;
+    let assets = |entry: &AddressEntry| {
+        t.list(
+            entry
+                .assets
+                .iter()
+                .map(|asset| words::asset(document, entry.chain, *asset)),
+        )
+    };
+    let recipients = document
+        .addresses()
+        .iter()
+        .map(|entry| (entry, assets(entry)))
+        .collect();
+    visit
+        .show(
+            "wallets",
+            t.say("wallets.title"),
+            &Page {
+                t,
+                wallets,
+                recipients,
+                now_ms: clock::now_ms(),
+            },
+        )
+        .await
+}

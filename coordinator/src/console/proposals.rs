@@ -1,0 +1,145 @@
+//! Documents that are put before people to sign. A proposal has no effect of its own.
+
+use std::sync::Arc;
+
+use axum::response::Response;
+use policy::{
+    document::{Document, PolicyHash, draft},
+    governance::{Change, GovernanceError, SignedDocument, check_keepers, classify, install},
+};
+use proto::v1::FailureCode;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{
+    aside,
+    frame::file,
+    internal, refuse,
+    visit::{Nothing, Outcome, Visit, json},
+};
+use crate::{
+    clock,
+    engine::Engine,
+    http::Problem,
+    store::proposals::{Proposal, Step},
+};
+
+const LIFE_MS: u64 = 7 * 24 * 3_600_000;
+
+/// Whether a person's signature can count under a policy.
+pub(super) fn governs(document: &Document, person: &str) -> bool {
+    let authority = document.authority();
+    let mut asked = authority
+        .tighten
+        .quorum
+        .iter()
+        .chain(&authority.loosen.quorum);
+    document
+        .voter(person)
+        .is_some_and(|voter| asked.any(|one| voter.groups().contains(&one.group)))
+}
+
+fn check_governs(visit: &Visit) -> Result<(), Problem> {
+    if governs(visit.document(), &visit.me.person) {
+        return Ok(());
+    }
+    Err(refuse(
+        FailureCode::NotAuthorised,
+        "you are in no group that signs policies",
+        "ask somebody who is",
+    ))
+}
+
+/// The policy in force as its own next version.
+pub(super) fn successor(engine: &Engine) -> Result<String, Problem> {
+    draft::successor(&engine.policy_info(0)?.document).map_err(internal)
+}
+
+/// Keeps a document that lacks nothing but signatures.
+pub(super) async fn keep(
+    engine: &Arc<Engine>,
+    text: String,
+    author: &str,
+    invitee: Option<String>,
+) -> Result<PolicyHash, Problem> {
+    let (policy, cluster, now_ms) = (engine.policy()?, engine.cluster.clone(), clock::now_ms());
+    let (hash, base) = (PolicyHash::of(text.as_bytes()), *policy.hash().as_bytes());
+    let unsigned = SignedDocument {
+        document: text.clone().into_bytes(),
+        signatures: Vec::new(),
+    };
+    let judge = move || match install(Some(&policy), &cluster, &unsigned, now_ms) {
+        Ok(_) | Err(GovernanceError::Unsigned { .. }) => {
+            let document = Document::parse(&unsigned.document)?;
+            check_keepers(&document, &cluster)?;
+            Ok(classify(policy.document(), &document).change)
+        }
+        Err(error) => Err(error),
+    };
+    let change = aside(judge).await?.map_err(|error| {
+        Problem::malformed("document", error.to_string())
+            .hint("begin with the draft of the next version")
+    })?;
+    let proposal = Proposal {
+        id: *hash.as_bytes(),
+        base,
+        author: author.to_owned(),
+        invitee,
+        loosens: change == Change::Loosen,
+        expires_ms: now_ms.saturating_add(LIFE_MS),
+    };
+    engine.gather_consent(Step::Propose(proposal, text)).await?;
+    tracing::info!(policy = %hash, author, "policy proposed");
+    Ok(hash)
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Upload {
+    document: String,
+}
+
+pub(super) async fn propose(visit: Visit, upload: Upload) -> Outcome {
+    check_governs(&visit)?;
+    let hash = keep(visit.engine(), upload.document, &visit.me.person, None).await?;
+    Ok(json(
+        &json!({"location": format!("/console/proposals/{hash}")}),
+    ))
+}
+
+/// A version that changes nothing is a tightening, and so takes the place of a loosening that waits.
+pub(super) async fn withdraw(visit: Visit, _: Nothing) -> Outcome {
+    if visit.engine().policy_state().pending_version == 0 {
+        return Err(refuse(
+            FailureCode::Conflict,
+            "no version waits any more",
+            "look at the policy in force",
+        ));
+    }
+    let document = successor(visit.engine())?;
+    propose(visit, Upload { document }).await
+}
+
+pub(super) async fn discard(visit: Visit, _: Nothing) -> Outcome {
+    check_governs(&visit)?;
+    let id = visit.id()?;
+    visit.engine().gather_consent(Step::Drop(id)).await?;
+    tracing::info!(
+        policy = hex::encode(id),
+        by = visit.me.person,
+        "proposal discarded"
+    );
+    Ok(json(&json!({"location": "/console/policy"})))
+}
+
+fn as_file(text: String) -> Response {
+    file("policy.toml", "application/toml", text)
+}
+
+pub(super) async fn draft(visit: Arc<Visit>) -> Outcome {
+    successor(visit.engine()).map(as_file)
+}
+
+pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
+    Ok(as_file(visit.engine().proposed(visit.id()?).await?))
+}

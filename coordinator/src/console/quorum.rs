@@ -1,0 +1,256 @@
+//! What several people sign one after the other: a policy, or the end of a freeze. Only the engine says when they are enough.
+
+use std::sync::Arc;
+
+use policy::{document::Clause, records::RecordId, statement::SignedStatement};
+use proto::v1::{self, Failure, FailureCode};
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+
+use super::{
+    frame::file,
+    refuse,
+    visit::{Outcome, Visit, json},
+    words::{self, Fact},
+};
+use crate::{
+    api::Caller,
+    clock,
+    error::unknown,
+    http::Problem,
+    store::proposals::{Consent, Proposal, Step},
+};
+
+pub(super) enum Matter {
+    Policy(Proposal),
+    /// The freezes that stand, in order.
+    Lift(Vec<RecordId>),
+}
+
+/// One matter and how far it has come, as one person sees it.
+pub(super) struct Quorum {
+    pub(super) matter: Matter,
+    id: [u8; 32],
+    /// The id as text.
+    pub(super) subject: String,
+    statements: Vec<SignedStatement>,
+    pub(super) signed: Vec<String>,
+    pub(super) asks_me: bool,
+    pub(super) groups: Vec<Fact>,
+    pub(super) delay: String,
+}
+
+impl Quorum {
+    fn new(
+        visit: &Visit,
+        matter: Matter,
+        id: [u8; 32],
+        clause: &Clause,
+        consents: &[Consent],
+    ) -> Self {
+        let (t, document) = (visit.guest.t, visit.document());
+        let counts = |one: &SignedStatement| {
+            document
+                .credential(one.person(), one.credential())
+                .is_some_and(|(_, key)| one.verify(&key).is_ok())
+        };
+        let own = consents.iter().filter(|consent| consent.subject == id);
+        let statements: Vec<_> = own
+            .filter_map(|consent| SignedStatement::decode(&consent.statement).ok())
+            .filter(counts)
+            .collect();
+        let signed: Vec<String> = statements
+            .iter()
+            .map(|one| one.person().to_owned())
+            .collect();
+        let groups = clause.quorum.iter().map(|asked| {
+            let people = document
+                .people_of(&asked.group)
+                .into_iter()
+                .map(|person| person.to_string());
+            let (have, others): (Vec<_>, Vec<_>) =
+                people.partition(|person| signed.contains(person));
+            let progress = t.fill("quorum.progress", &[&have.len(), &asked.min, &asked.group]);
+            Fact::new(progress, words::candidates(t, &others))
+        });
+        Self {
+            matter,
+            id,
+            subject: hex::encode(id),
+            asks_me: !signed.contains(&visit.me.person)
+                && clause.quorum.iter().any(|asked| visit.is_in(&asked.group)),
+            groups: groups.collect(),
+            delay: match clause.delay.as_ms() {
+                0 => t.say("quorum.at_once").to_owned(),
+                _ => t.one("quorum.delay", words::period(t, clause.delay)),
+            },
+            statements,
+            signed,
+        }
+    }
+
+    /// Adds a verified statement about the matter. True if that has completed it.
+    pub(super) async fn add(
+        mut self,
+        visit: &Visit,
+        statement: SignedStatement,
+    ) -> Result<bool, Problem> {
+        if !self.asks_me {
+            let message = "you have signed this already, or are in no group that signs it";
+            return Err(refuse(
+                FailureCode::Conflict,
+                message,
+                "leave it to the others",
+            ));
+        }
+        let consent = Consent {
+            subject: self.id,
+            person: statement.person().to_owned(),
+            statement: statement.encode(),
+            expires_ms: statement.statement().common().expires_ms,
+        };
+        self.statements.push(statement);
+        // First, so that a statement that does not count is never kept.
+        if self.hand_in(visit).await? {
+            return Ok(true);
+        }
+        visit
+            .engine()
+            .gather_consent(Step::Consent(consent))
+            .await?;
+        // Somebody else may have signed at the same time.
+        match find(visit, self.id).await? {
+            Some(now) if now.statements.len() > self.statements.len() => {
+                Ok(now.hand_in(visit).await?)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    async fn hand_in(&self, visit: &Visit) -> Result<bool, Failure> {
+        let signatures = self
+            .statements
+            .iter()
+            .map(|one| one.encode().into())
+            .collect();
+        let outcome = match self.matter {
+            Matter::Lift(_) => visit.calls.unfreeze(signatures).await.map(drop),
+            Matter::Policy(_) => {
+                let document = visit.engine().proposed(self.id).await?.into();
+                let calls = visit
+                    .guest
+                    .console
+                    .site
+                    .api
+                    .admit_operator(&Caller::named(&visit.me.person).as_operator())?;
+                calls
+                    .install_policy(v1::InstallPolicy {
+                        document,
+                        signatures,
+                    })
+                    .await
+                    .map(drop)
+            }
+        };
+        match outcome {
+            Ok(()) => visit
+                .engine()
+                .gather_consent(Step::Drop(self.id))
+                .await
+                .map(|()| true),
+            Err(failure) if failure.code() == FailureCode::NotYet => Ok(false),
+            Err(failure) => Err(failure),
+        }
+    }
+}
+
+/// Everything that gathers signatures now.
+pub(super) async fn open(visit: &Visit) -> Result<Vec<Quorum>, Problem> {
+    let (engine, authority) = (visit.engine(), visit.document().authority());
+    let (proposals, consents) = engine
+        .proposals(visit.policy.hash(), clock::now_ms())
+        .await?;
+    let mut all = Vec::new();
+    let freeze = engine.freeze_state();
+    if freeze.frozen && freeze.lifts_ms == 0 {
+        let names = freeze
+            .standing
+            .iter()
+            .filter_map(|one| one.record.as_ref().try_into().ok());
+        let mut names: Vec<[u8; 32]> = names.collect();
+        names.sort_unstable();
+        let id = Sha256::digest(names.concat()).into();
+        let matter = Matter::Lift(names.into_iter().map(RecordId::from_bytes).collect());
+        all.push(Quorum::new(
+            visit,
+            matter,
+            id,
+            &authority.unfreeze,
+            &consents,
+        ));
+    }
+    for proposal in proposals {
+        let (id, clause) = (
+            proposal.id,
+            if proposal.loosens {
+                &authority.loosen
+            } else {
+                &authority.tighten
+            },
+        );
+        all.push(Quorum::new(
+            visit,
+            Matter::Policy(proposal),
+            id,
+            clause,
+            &consents,
+        ));
+    }
+    Ok(all)
+}
+
+pub(super) async fn find(visit: &Visit, id: [u8; 32]) -> Result<Option<Quorum>, Problem> {
+    Ok(open(visit)
+        .await?
+        .into_iter()
+        .find(|quorum| quorum.id == id))
+}
+
+pub(super) async fn lifting(visit: &Visit) -> Result<Option<Quorum>, Problem> {
+    Ok(open(visit)
+        .await?
+        .into_iter()
+        .find(|quorum| matches!(quorum.matter, Matter::Lift(_))))
+}
+
+/// What waits for this person's signature, for a program.
+pub(super) async fn list(visit: Arc<Visit>) -> Outcome {
+    let mine = open(&visit)
+        .await?
+        .into_iter()
+        .filter(|quorum| quorum.asks_me);
+    let told = mine.map(|quorum| {
+        let (action, invitee) = match quorum.matter {
+            Matter::Lift(_) => ("lift", None),
+            Matter::Policy(proposal) => ("policy", proposal.invitee),
+        };
+        json!({"action": action, "subject": quorum.subject, "invitee": invitee, "signed": quorum.signed})
+    });
+    Ok(json(&told.collect()))
+}
+
+/// One statement as the command reads it, for a quorum in which others sign in a terminal.
+pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
+    let quorum = find(&visit, visit.id()?).await?.ok_or_else(unknown)?;
+    let person = visit.guest.uri.path().rsplit('/').next();
+    let signed = quorum
+        .statements
+        .iter()
+        .find(|one| Some(one.person()) == person)
+        .ok_or_else(unknown)?;
+    Ok(file(
+        &format!("{}.statement", signed.person()),
+        "application/octet-stream",
+        signed.encode(),
+    ))
+}

@@ -1,0 +1,154 @@
+//! Who is signed in. In memory only: after a restart people sign in again.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use policy::{document::Document, passkey::Passkey};
+use sha2::{Digest as _, Sha256};
+
+/// A session ends this long after its person last did something,
+const IDLE_MS: u64 = 15 * 60_000;
+/// and this long after it began.
+const LIFE_MS: u64 = 60 * 60_000;
+/// One more ends that person's oldest, and nobody else's.
+const PER_PERSON: usize = 8;
+/// How long a challenge may be answered.
+pub(super) const CHALLENGE_MS: u64 = 5 * 60_000;
+
+/// A person, and the passkey that they signed in with.
+#[derive(Clone, Debug)]
+pub(super) struct Holder {
+    pub(super) person: String,
+    pub(super) credential: String,
+    pub(super) passkey: Passkey,
+}
+
+impl Holder {
+    /// False once the passkey is suspended, removed or replaced.
+    pub(super) fn counts(&self, document: &Document) -> bool {
+        let found = document.credential(&self.person, &self.credential);
+        found.and_then(|(_, key)| key.passkey()).as_ref() == Some(&self.passkey)
+    }
+}
+
+struct Session {
+    holder: Holder,
+    began_ms: u64,
+    active_ms: u64,
+}
+
+impl Session {
+    const fn lasts(&self, now_ms: u64) -> bool {
+        now_ms.saturating_sub(self.began_ms) < LIFE_MS
+            && now_ms.saturating_sub(self.active_ms) < IDLE_MS
+    }
+}
+
+/// Sessions and answered challenges by their hashes: neither the tables nor the time of a look-up tell a token.
+#[derive(Default)]
+pub(super) struct Sessions {
+    open: Mutex<BTreeMap<Name, Session>>,
+    answered: Mutex<BTreeMap<Name, u64>>,
+}
+
+pub(super) type Name = [u8; 32];
+
+pub(super) fn name(token: &str) -> Name {
+    Sha256::digest(token).into()
+}
+
+/// What the pages of a session send with every call.
+pub(super) fn csrf_token(session: &Name) -> String {
+    hex::encode(
+        Sha256::new_with_prefix("quorate/console/v1/csrf\n")
+            .chain_update(session)
+            .finalize(),
+    )
+}
+
+fn lock<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
+    table.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Sessions {
+    /// Uses a challenge up; false if it was before.
+    pub(super) fn redeem(&self, ticket: &str, now_ms: u64) -> bool {
+        let mut answered = lock(&self.answered);
+        answered.retain(|_, at_ms| now_ms.saturating_sub(*at_ms) <= CHALLENGE_MS);
+        answered.insert(name(ticket), now_ms).is_none()
+    }
+
+    pub(super) fn begin(&self, name: Name, holder: Holder, now_ms: u64) {
+        let mut open = lock(&self.open);
+        open.retain(|_, session| session.lasts(now_ms));
+        let own = open
+            .iter()
+            .filter(|(_, session)| session.holder.person == holder.person);
+        let own: Vec<_> = own
+            .map(|(name, session)| (session.began_ms, *name))
+            .collect();
+        if let Some((_, oldest)) = own.iter().min().filter(|_| own.len() >= PER_PERSON) {
+            open.remove(oldest);
+        }
+        open.insert(
+            name,
+            Session {
+                holder,
+                began_ms: now_ms,
+                active_ms: now_ms,
+            },
+        );
+    }
+
+    /// A page that only keeps itself up to date is not `active`.
+    pub(super) fn find(&self, name: &Name, active: bool, now_ms: u64) -> Option<Holder> {
+        let mut open = lock(&self.open);
+        let session = open.get_mut(name).filter(|session| session.lasts(now_ms))?;
+        if active {
+            session.active_ms = now_ms;
+        }
+        Some(session.holder.clone())
+    }
+
+    pub(super) fn end(&self, name: &Name) {
+        lock(&self.open).remove(name);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use policy::passkey::SoftwareAuthenticator;
+
+    use super::*;
+
+    fn holder(person: &str) -> Holder {
+        let device = SoftwareAuthenticator::new(&[7; 32], "localhost", "http://localhost").unwrap();
+        Holder {
+            person: person.into(),
+            credential: "phone".into(),
+            passkey: device.passkey().clone(),
+        }
+    }
+
+    #[test]
+    fn a_session_ends_when_idle_and_after_an_hour() {
+        let sessions = Sessions::default();
+        for (active, minutes) in [(false, 15), (true, 60)] {
+            sessions.begin([1; 32], holder("ann"), 0);
+            let ended =
+                (0..99).find(|minute| sessions.find(&[1; 32], active, minute * 60_000).is_none());
+            assert_eq!(ended, Some(minutes));
+        }
+    }
+
+    #[test]
+    fn nobody_crowds_out_another() {
+        let sessions = Sessions::default();
+        sessions.begin([0; 32], holder("ann"), 0);
+        (1..=20).for_each(|n| sessions.begin([n; 32], holder("ben"), n.into()));
+        let left = (0..=20).filter(|n| sessions.find(&[*n; 32], false, 20).is_some());
+        assert_eq!(Vec::from_iter(left), [0, 13, 14, 15, 16, 17, 18, 19, 20]);
+    }
+}

@@ -1,0 +1,213 @@
+//! Signing in with a passkey of the policy in force, and signing out.
+
+use std::num::NonZeroU32;
+
+use askama::Template;
+use axum::{http::header, response::IntoResponse as _};
+use governor::Quota;
+use policy::{
+    document::Document,
+    passkey::{Assertion, AssertionError},
+};
+use proto::v1::FailureCode;
+use serde::Deserialize;
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+use zeroize::Zeroizing;
+
+use super::{
+    random, refuse,
+    sessions::{self, CHALLENGE_MS, Holder},
+    text::Text,
+    visit::{Guest, Nothing, Outcome, Visit, json},
+};
+use crate::{
+    clock,
+    http::{
+        Problem, Remote,
+        hexadecimal::Hex,
+        input::{self, Query},
+    },
+    intake::limit::CallLimit,
+};
+
+/// What the hash of a statement begins with is no text, so neither answer can stand for the other.
+const DOMAIN: &str = "quorate/console/v1/sign-in\n";
+
+const PER_MINUTE: NonZeroU32 = NonZeroU32::MIN.saturating_add(19);
+
+/// By address and by the person whose passkey is named. Who does not know a passkey's id uses up none of its attempts, even from the same
+/// office.
+pub(super) type Attempts = CallLimit<(Option<Remote>, Option<String>)>;
+
+pub(super) fn attempts() -> Attempts {
+    CallLimit::with_quota(Quota::per_minute(PER_MINUTE))
+}
+
+/// What a passkey has answered.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Answer {
+    credential_id: Hex,
+    authenticator_data: Hex,
+    client_data_json: Hex,
+    signature: Hex,
+}
+
+impl Answer {
+    pub(super) fn assertion(&self) -> Result<Assertion, Problem> {
+        Assertion::new(
+            &self.authenticator_data.0,
+            &self.client_data_json.0,
+            &self.signature.0,
+        )
+        .map_err(|error| {
+            Problem::malformed(&format!("answer.{}", error.field()), error.to_string())
+        })
+    }
+}
+
+pub(super) fn not_verified(error: &AssertionError) -> Problem {
+    let hint = "use an enrolled passkey, on the console's own address";
+    refuse(FailureCode::NotAuthorised, error.to_string(), hint)
+        .field(&format!("answer.{}", error.field()))
+}
+
+#[derive(Template)]
+#[template(path = "sign_in.html")]
+struct Page {
+    t: Text,
+    next: String,
+}
+
+pub(super) fn show(guest: &Guest) -> Outcome {
+    let next = Query::parse(guest.uri.query())?.text("next");
+    let next = next
+        .filter(|path| path.starts_with("/console/"))
+        .unwrap_or_else(|| "/".to_owned());
+    guest.show(guest.t.say("sign_in.title"), &Page { t: guest.t, next })
+}
+
+pub(super) async fn challenge(guest: Guest, _: Nothing) -> Outcome {
+    let expires_ms = clock::now_ms().saturating_add(CHALLENGE_MS);
+    let ticket = guest
+        .console
+        .tickets
+        .issue(DOMAIN, &hex::encode(random()?), expires_ms)?;
+    Ok(json(&json!({"ticket": ticket})))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Proof {
+    ticket: String,
+    #[serde(deserialize_with = "input::object")]
+    answer: Answer,
+}
+
+/// Every passkey that counts.
+pub(super) fn holders(document: &Document) -> impl Iterator<Item = Holder> {
+    document.people().keys().flat_map(|person| {
+        let own = document.passkeys(person.as_str()).into_iter();
+        own.map(|(id, passkey)| Holder {
+            person: person.to_string(),
+            credential: id.to_string(),
+            passkey,
+        })
+    })
+}
+
+/// Whose answer it is. The policy need not give a passkey's id; those without one are all tried.
+fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holder, Problem> {
+    let policy = guest.engine().policy()?;
+    let with_id = |id: Option<&[u8]>| {
+        Vec::from_iter(holders(policy.document()).filter(|one| one.passkey.credential_id() == id))
+    };
+    let named = with_id(Some(&proof.answer.credential_id.0));
+    guest
+        .console
+        .attempts
+        .check(&(guest.remote, named.first().map(|one| one.person.clone())))?;
+    let challenge = Sha256::new_with_prefix(DOMAIN)
+        .chain_update(&proof.ticket)
+        .finalize()
+        .into();
+    let message = "the policy in force does not have this passkey, or it is suspended";
+    let mut problem = refuse(FailureCode::NotAuthorised, message, "have it enrolled")
+        .field("answer.credential_id");
+    for holder in named.into_iter().chain(with_id(None)) {
+        match holder.passkey.verify(&challenge, assertion) {
+            Ok(()) => return Ok(holder),
+            Err(error) if holder.passkey.credential_id().is_some() => {
+                problem = not_verified(&error)
+            }
+            Err(_) => {}
+        }
+    }
+    Err(problem)
+}
+
+pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
+    let (console, now_ms) = (&guest.console, clock::now_ms());
+    let spent = |code, message| refuse(code, message, "sign in again").field("ticket");
+    if console
+        .tickets
+        .open(DOMAIN, &proof.ticket, now_ms)
+        .is_none()
+    {
+        return Err(spent(
+            FailureCode::NotAuthorised,
+            "the challenge has expired, or is not from this coordinator",
+        ));
+    }
+    let assertion = proof.answer.assertion()?;
+    let holder = identify(&guest, &proof, &assertion)?;
+    if !console.sessions.redeem(&proof.ticket, now_ms) {
+        return Err(spent(
+            FailureCode::Replayed,
+            "the challenge has been answered before",
+        ));
+    }
+    count(&guest, &holder, &assertion).await?;
+    tracing::info!(
+        person = holder.person,
+        credential = holder.credential,
+        "signed in to the console"
+    );
+    let token = Zeroizing::new(hex::encode(random()?));
+    let session = sessions::name(&token);
+    console.sessions.begin(session, holder, now_ms);
+    let (name, attributes) = guest.session_cookie();
+    let cookie = [(
+        header::SET_COOKIE,
+        format!("{name}={}; {attributes}", *token),
+    )];
+    Ok((
+        cookie,
+        json(&json!({"csrf_token": sessions::csrf_token(&session)})),
+    )
+        .into_response())
+}
+
+/// Refuses a verified answer whose counter has not gone up.
+pub(super) async fn count(
+    guest: &Guest,
+    holder: &Holder,
+    assertion: &Assertion,
+) -> Result<(), Problem> {
+    let noted = guest
+        .engine()
+        .note_sign_count(&holder.passkey, assertion)
+        .await;
+    noted.map_err(|failure| Problem::from(failure).field("answer.authenticator_data"))
+}
+
+pub(super) async fn end(visit: Visit, _: Nothing) -> Outcome {
+    visit.guest.console.sessions.end(&visit.session);
+    let (name, attributes) = visit.guest.session_cookie();
+    let cookie = [(
+        header::SET_COOKIE,
+        format!("{name}=; Max-Age=0; {attributes}"),
+    )];
+    Ok((cookie, json(&json!({"location": "/"}))).into_response())
+}

@@ -1,0 +1,148 @@
+//! The two halves of every deed: the text that a person is to sign, and that text with the passkey's answer.
+
+use policy::{
+    approval::Decision,
+    statement::{
+        Common, Freeze, Lift, MAX_LIFTED, PolicyConsent, SignedStatement, Statement, Unfreeze,
+        signed_hash,
+    },
+};
+use proto::v1::FailureCode;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{
+    quorum::{self, Matter, Quorum},
+    refuse,
+    sign_in::{self, Answer},
+    visit::{Outcome, Visit, json},
+};
+use crate::{
+    http::{Problem, hexadecimal, input},
+    store::RequestId,
+};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Action {
+    Approve,
+    Freeze,
+    Lift,
+    Policy,
+    Reject,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Wish {
+    action: Action,
+    /// The id of the request or the quorum; empty for a freeze.
+    subject: String,
+}
+
+fn gone() -> Problem {
+    refuse(
+        FailureCode::Conflict,
+        "this does not wait for signatures any more",
+        "look at the page again",
+    )
+}
+
+pub(super) async fn word(visit: Visit, wish: Wish) -> Outcome {
+    let (engine, me) = (visit.engine(), &visit.me);
+    let subject = || hexadecimal::array("subject", &wish.subject);
+    let vote = |id, decision| {
+        engine.vote_text(
+            RequestId::from_bytes(id),
+            &me.person,
+            &me.credential,
+            decision,
+        )
+    };
+    let common = engine.common(&me.person, &me.credential)?;
+    let rendered = |statement: Statement| String::from_utf8_lossy(&statement.render()).into_owned();
+    let text = match wish.action {
+        Action::Approve => vote(subject()?, Decision::Approve).await?,
+        Action::Reject => vote(subject()?, Decision::Reject).await?,
+        Action::Freeze => rendered(Statement::Freeze(Freeze { common })),
+        Action::Lift | Action::Policy => {
+            let quorum = quorum::find(&visit, subject()?).await?.ok_or_else(gone)?;
+            rendered(consent(&visit, &quorum, common))
+        }
+    };
+    Ok(json(
+        &json!({"text": text, "credential_id": me.passkey.credential_id().map(hex::encode)}),
+    ))
+}
+
+/// What somebody says who agrees to a matter.
+fn consent(visit: &Visit, quorum: &Quorum, common: Common) -> Statement {
+    match &quorum.matter {
+        Matter::Lift(freezes) if (1..=MAX_LIFTED).contains(&freezes.len()) => {
+            Statement::Lift(Lift {
+                common,
+                freezes: freezes.clone(),
+            })
+        }
+        Matter::Lift(_) => Statement::Unfreeze(Unfreeze { common }),
+        Matter::Policy(proposal) => Statement::Policy(PolicyConsent {
+            common,
+            policy_id: visit.document().policy_id().to_string(),
+            version: visit.document().version().saturating_add(1),
+            policy: proposal.id,
+        }),
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Signed {
+    text: String,
+    #[serde(deserialize_with = "input::object")]
+    answer: Answer,
+}
+
+pub(super) async fn take(visit: Visit, given: Signed) -> Outcome {
+    let (me, assertion) = (&visit.me, given.answer.assertion()?);
+    let signed = SignedStatement::with_assertion(given.text.into_bytes(), &assertion);
+    let signed = signed.map_err(|error| Problem::malformed("text", error.to_string()))?;
+    if signed.person() != me.person || signed.credential() != me.credential {
+        return Err(Problem::malformed(
+            "text",
+            "the statement names another signer than the one who is signed in",
+        ));
+    }
+    me.passkey
+        .verify(&signed_hash(signed.body()), &assertion)
+        .map_err(|error| sign_in::not_verified(&error))?;
+    let message = match signed.statement() {
+        Statement::Approval(vote) => {
+            let status = visit
+                .calls
+                .approve(RequestId::from_bytes(vote.request), signed.encode().into())
+                .await?;
+            match vote.decision {
+                Decision::Reject => "done.rejected",
+                Decision::Approve if visit.is_asked(&status) => "done.not_counted",
+                Decision::Approve => "done.approved",
+            }
+        }
+        Statement::Freeze(_) => {
+            visit.calls.freeze(vec![signed.encode().into()]).await?;
+            "done.frozen"
+        }
+        statement => {
+            let mut open = quorum::open(&visit).await?.into_iter();
+            let quorum = open
+                .find(|quorum| consent(&visit, quorum, statement.common().clone()) == *statement)
+                .ok_or_else(gone)?;
+            sign_in::count(&visit.guest, me, &assertion).await?;
+            if quorum.add(&visit, signed).await? {
+                "done.complete"
+            } else {
+                "done.signed"
+            }
+        }
+    };
+    Ok(json(&json!({"message": visit.guest.t.say(message)})))
+}

@@ -1,0 +1,119 @@
+//! The console's sentences. A language is one file in `text/` and one line here.
+
+use std::{cmp::Reverse, collections::BTreeMap, fmt::Display, sync::LazyLock};
+
+use toml::de::DeTable;
+
+#[cfg(test)]
+mod tests;
+
+const ENGLISH: &str = "en";
+
+const LANGUAGES: [(&str, &str); 2] = [
+    (ENGLISH, include_str!("text/en.toml")),
+    ("zh-Hans", include_str!("text/zh-Hans.toml")),
+];
+
+/// By `table.key`.
+type Sentences = BTreeMap<String, String>;
+
+static ALL: LazyLock<BTreeMap<&str, Sentences>> =
+    LazyLock::new(|| LANGUAGES.map(|(tag, file)| (tag, read(file))).into());
+
+fn read(file: &str) -> Sentences {
+    let mut sentences = Sentences::new();
+    for (name, table) in DeTable::parse_recoverable(file).0.get_ref() {
+        for (key, sentence) in table.get_ref().as_table().into_iter().flatten() {
+            let key = format!("{}.{}", name.get_ref(), key.get_ref());
+            sentences.extend(
+                sentence
+                    .get_ref()
+                    .as_str()
+                    .map(|text| (key, text.to_owned())),
+            );
+        }
+    }
+    sentences
+}
+
+/// One language. All that it gives is plain text, which templates escape.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Text(&'static str);
+
+impl Text {
+    pub(super) fn all() -> impl Iterator<Item = Self> {
+        LANGUAGES.into_iter().map(|(tag, _)| Self(tag))
+    }
+
+    /// The best one for a list as in `Accept-Language`.
+    pub(super) fn choose(wishes: &str) -> Self {
+        let primary = |tag: &str| tag.trim().split('-').next().map(str::to_ascii_lowercase);
+        let known = wishes.split(',').filter_map(|wish| {
+            let (tag, weight) = wish.split_once(';').unwrap_or((wish, "q=1"));
+            // Weights have one digit before the point, so they sort as text.
+            let weight = weight
+                .trim()
+                .strip_prefix("q=")?
+                .trim_end_matches(['0', '.']);
+            let text = Self::all().find(|text| primary(text.0) == primary(tag))?;
+            (!weight.is_empty()).then_some((weight, text))
+        });
+        known
+            .min_by_key(|(weight, _)| Reverse(*weight))
+            .map_or(Self(ENGLISH), |(_, text)| text)
+    }
+
+    pub(super) const fn tag(self) -> &'static str {
+        self.0
+    }
+
+    fn find(self, key: &str) -> Option<&'static str> {
+        ALL.get(self.0)?.get(key).map(String::as_str)
+    }
+
+    pub(super) fn say(self, key: &'static str) -> &'static str {
+        self.find(key).unwrap_or(key)
+    }
+
+    /// What a table calls a word of the program. One from a newer build stays as it is.
+    pub(super) fn name<'w>(self, table: &str, word: &'w str) -> &'w str {
+        self.find(&format!("{table}.{word}")).unwrap_or(word)
+    }
+
+    /// A sentence with `{0}`, `{1}` and so on filled in. Braces in the values mean nothing.
+    pub(super) fn fill(self, key: &str, values: &[&dyn Display]) -> String {
+        let pieces = self.find(key).unwrap_or(key).split('{').map(|piece| {
+            let filled = piece.split_once('}').and_then(|(number, rest)| {
+                Some(format!(
+                    "{}{rest}",
+                    values.get(number.parse::<usize>().ok()?)?
+                ))
+            });
+            filled.unwrap_or_else(|| piece.to_owned())
+        });
+        pieces.collect()
+    }
+
+    pub(super) fn one(self, key: &str, value: impl Display) -> String {
+        self.fill(key, &[&value])
+    }
+
+    /// A sentence about so many. A language may have its own for a number: `key.1`.
+    pub(super) fn count(self, key: &str, count: impl Display) -> String {
+        let own = self.find(&format!("{key}.{count}"));
+        own.map_or_else(|| self.one(key, count), str::to_owned)
+    }
+
+    pub(super) fn list(self, items: impl IntoIterator<Item: Display>) -> String {
+        let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+        items.join(self.say("value.comma"))
+    }
+
+    /// The table `script`, as JSON.
+    pub(super) fn for_script(self) -> String {
+        let all = ALL.get(self.0).into_iter().flatten();
+        let own = all.filter(|(key, _)| key.starts_with("script."));
+        serde_json::Value::from_iter(own.map(|(key, text)| (key.as_str(), text.as_str())))
+            .to_string()
+    }
+}

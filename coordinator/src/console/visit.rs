@@ -1,0 +1,272 @@
+//! The four doors of the console: pages and calls, with a session and without. No handler is reached but through one of them.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Request, State},
+    http::{
+        HeaderMap, Uri,
+        header::{self, AsHeaderName},
+    },
+    response::{IntoResponse as _, Redirect, Response},
+    routing::{MethodRouter, get, post},
+};
+use policy::{document::Document, governance::Installed, id::GroupId};
+use proto::v1::FailureCode;
+use serde::{Deserialize, de::DeserializeOwned};
+use subtle::ConstantTimeEq as _;
+
+use super::{
+    Console, refuse,
+    sessions::{self, Holder},
+    text::Text,
+};
+use crate::{
+    api::{Caller, Calls},
+    clock,
+    engine::Engine,
+    http::{Problem, Remote, hexadecimal, input},
+};
+
+/// Bytes of a body from anybody,
+const OPEN_BODY: usize = 16 << 10;
+/// and from somebody who is signed in: the largest policy, with every character escaped.
+const BODY: usize = 2 * policy::document::MAX_DOCUMENT + OPEN_BODY;
+
+pub(super) type Outcome = Result<Response, Problem>;
+type Door = MethodRouter<Arc<Console>>;
+type Shared = State<Arc<Console>>;
+
+/// The body of a call that takes nothing.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Nothing {}
+
+/// A request from anybody.
+pub(super) struct Guest {
+    pub(super) console: Arc<Console>,
+    pub(super) t: Text,
+    pub(super) uri: Uri,
+    pub(super) remote: Option<Remote>,
+    headers: HeaderMap,
+}
+
+/// A request from somebody who is signed in, under one policy.
+pub(super) struct Visit {
+    pub(super) guest: Guest,
+    pub(super) session: sessions::Name,
+    pub(super) me: Holder,
+    pub(super) policy: Arc<Installed>,
+    pub(super) calls: Calls,
+}
+
+impl Guest {
+    fn new(console: Arc<Console>, request: &Request) -> Self {
+        let headers = request.headers().clone();
+        let wishes = cookie(&headers, "quorate-language")
+            .or_else(|| headers.get(header::ACCEPT_LANGUAGE)?.to_str().ok());
+        Self {
+            console,
+            t: Text::choose(wishes.unwrap_or_default()),
+            uri: request.uri().clone(),
+            remote: request.extensions().get().copied(),
+            headers,
+        }
+    }
+
+    pub(super) fn engine(&self) -> &Arc<Engine> {
+        &self.console.site.engine
+    }
+
+    pub(super) fn header(&self, name: impl AsHeaderName) -> &str {
+        self.headers
+            .get(name)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default()
+    }
+
+    /// The name of the session's cookie, and what is said of it. With this prefix no neighbouring domain can set it.
+    pub(super) fn session_cookie(&self) -> (&'static str, &'static str) {
+        if self.console.site.origin.is_https() {
+            (
+                "__Host-quorate-session",
+                "Path=/; HttpOnly; SameSite=Strict; Secure",
+            )
+        } else {
+            ("quorate-session", "Path=/; HttpOnly; SameSite=Strict")
+        }
+    }
+
+    /// `None` without a session that holds.
+    fn signed_in(self) -> Option<Result<Visit, Problem>> {
+        let session = sessions::name(cookie(&self.headers, self.session_cookie().0)?);
+        let active = self.header("x-background").is_empty();
+        let me = self
+            .console
+            .sessions
+            .find(&session, active, clock::now_ms())?;
+        let policy = self.engine().policy().ok()?;
+        if !me.counts(policy.document()) {
+            self.console.sessions.end(&session);
+            return None;
+        }
+        let calls = self.console.site.api.admit(&Caller::named(&me.person));
+        Some(
+            calls
+                .map(|calls| Visit {
+                    guest: self,
+                    session,
+                    me,
+                    policy,
+                    calls,
+                })
+                .map_err(Problem::from),
+        )
+    }
+
+    fn check_origin(&self) -> Result<(), Problem> {
+        let origin = self.console.site.origin.as_str();
+        if self.header(header::ORIGIN) == origin {
+            return Ok(());
+        }
+        let message = "the call does not come from the console's own pages";
+        Err(refuse(
+            FailureCode::NotAuthorised,
+            message,
+            &format!("open {origin}"),
+        )
+        .field("Origin"))
+    }
+
+    fn target(&self) -> &str {
+        self.uri
+            .path_and_query()
+            .map_or("/", |target| target.as_str())
+    }
+}
+
+impl Visit {
+    pub(super) fn engine(&self) -> &Arc<Engine> {
+        self.guest.engine()
+    }
+
+    pub(super) fn document(&self) -> &Document {
+        self.policy.document()
+    }
+
+    /// The id in a path such as `/console/requests/{id}`.
+    pub(super) fn id(&self) -> Result<[u8; 32], Problem> {
+        hexadecimal::array(
+            "id",
+            self.guest.uri.path().split('/').nth(3).unwrap_or_default(),
+        )
+    }
+
+    pub(super) fn is_in(&self, group: &GroupId) -> bool {
+        self.document()
+            .voter(&self.me.person)
+            .is_some_and(|me| me.groups().contains(group))
+    }
+}
+
+fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
+    let lines = headers.get_all(header::COOKIE).into_iter();
+    let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    pairs.find_map(|pair| {
+        str::from_utf8(pair)
+            .ok()?
+            .trim()
+            .strip_prefix(name)?
+            .strip_prefix('=')
+    })
+}
+
+pub(super) fn json(value: &serde_json::Value) -> Response {
+    (
+        [(header::CONTENT_TYPE, "application/json")],
+        value.to_string(),
+    )
+        .into_response()
+}
+
+/// Something to read, for people who are signed in.
+pub(super) fn page<F>(show: fn(Arc<Visit>) -> F) -> Door
+where
+    F: Future<Output = Outcome> + Send + 'static,
+{
+    get(move |State(console): Shared, request: Request| async move {
+        let guest = Guest::new(console, &request);
+        let next: String = form_urlencoded::byte_serialize(guest.target().as_bytes()).collect();
+        let Some(visit) = guest.signed_in() else {
+            return Ok(Redirect::to(&format!("/console/sign-in?next={next}")).into_response());
+        };
+        let visit = Arc::new(visit?);
+        match show(Arc::clone(&visit)).await {
+            Ok(page) => Ok(page),
+            Err(problem) => visit.explain(problem).await,
+        }
+    })
+}
+
+/// A page for anybody.
+pub(super) fn open_page(show: fn(&Guest) -> Outcome) -> Door {
+    get(move |State(console): Shared, request: Request| async move {
+        let guest = Guest::new(console, &request);
+        let origin = &guest.console.site.origin;
+        // Browsers have no passkeys for 127.0.0.1.
+        if !origin.is_https() && !guest.header(header::HOST).starts_with(origin.host()) {
+            return Ok(
+                Redirect::to(&format!("{}{}", origin.as_str(), guest.target())).into_response(),
+            );
+        }
+        show(&guest).or_else(|problem| guest.explain(problem))
+    })
+}
+
+/// Something to do, from a page of a session.
+pub(super) fn call<T, F>(act: fn(Visit, T) -> F) -> Door
+where
+    T: DeserializeOwned + Send + 'static,
+    F: Future<Output = Outcome> + Send + 'static,
+{
+    post(move |State(console): Shared, request: Request| async move {
+        let refused = |field, message| {
+            refuse(FailureCode::NotAuthorised, message, "load the page again").field(field)
+        };
+        let guest = Guest::new(console, &request);
+        guest.check_origin()?;
+        let visit = guest
+            .signed_in()
+            .ok_or_else(|| refused("Cookie", "the session has ended"))??;
+        let (due, given) = (
+            sessions::csrf_token(&visit.session),
+            visit.guest.header("x-csrf-token"),
+        );
+        if !bool::from(due.as_bytes().ct_eq(given.as_bytes())) {
+            return Err(refused("X-CSRF-Token", "the token is not this session's"));
+        }
+        act(visit, input::json(request, BODY).await?).await
+    })
+}
+
+/// Something to do before there is a session.
+pub(super) fn open_call<T, F>(act: fn(Guest, T) -> F) -> Door
+where
+    T: DeserializeOwned + Send + 'static,
+    F: Future<Output = Outcome> + Send + 'static,
+{
+    post(move |State(console): Shared, request: Request| async move {
+        let guest = Guest::new(console, &request);
+        guest.check_origin()?;
+        act(guest, input::json(request, OPEN_BODY).await?).await
+    })
+}
+
+pub(super) async fn nowhere(State(console): Shared, request: Request) -> Outcome {
+    let problem = refuse(
+        FailureCode::Unknown,
+        "nothing is at this path",
+        "the console is at /, and /v1/openapi.json lists the calls",
+    );
+    Guest::new(console, &request).explain(problem)
+}

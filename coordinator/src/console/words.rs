@@ -1,0 +1,215 @@
+//! Small things as several pages say them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::{self, Display},
+};
+
+use askama::filters::HtmlSafe;
+use policy::{
+    amount::Amount,
+    chain::{Asset, Chain, Kind},
+    document::{Clause, Document, Requirement},
+    reading::{Labels, amount_in_words, unit},
+    time::{Period, format_utc},
+};
+
+use super::text::Text;
+use crate::{state::State, store::search::Payment};
+
+/// How something stands; its name is a class of the style sheet.
+#[derive(Clone, Copy)]
+pub(super) enum Tone {
+    Bad,
+    Calm,
+    Good,
+    Wait,
+}
+
+impl Tone {
+    pub(super) fn says(self, text: impl Into<String>) -> Mark {
+        Mark {
+            tone: self,
+            text: text.into(),
+        }
+    }
+}
+
+impl Display for Tone {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Bad => "bad",
+            Self::Calm => "calm",
+            Self::Good => "good",
+            Self::Wait => "wait",
+        })
+    }
+}
+
+/// A colour never comes without words.
+pub(super) struct Mark {
+    pub(super) tone: Tone,
+    pub(super) text: String,
+}
+
+pub(super) struct Fact {
+    pub(super) name: String,
+    pub(super) value: String,
+}
+
+impl Fact {
+    pub(super) fn new(name: impl Display, value: impl Display) -> Self {
+        Self {
+            name: name.to_string(),
+            value: value.to_string(),
+        }
+    }
+}
+
+/// An instant as markup. Always in UTC, like the lines that people sign and the files that they export.
+pub(super) struct Time {
+    ms: u64,
+    counts_down: bool,
+}
+
+impl Time {
+    pub(super) const fn at(ms: u64) -> Self {
+        Self {
+            ms,
+            counts_down: false,
+        }
+    }
+
+    pub(super) const fn until(ms: u64) -> Self {
+        Self {
+            ms,
+            counts_down: true,
+        }
+    }
+}
+
+impl Display for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.counts_down {
+            write!(f, "<span role=\"timer\" data-until=\"{}\"></span>", self.ms)?;
+        }
+        let exact = format_utc(self.ms);
+        write!(
+            f,
+            "<time datetime=\"{exact}\">{:.16} UTC</time>",
+            exact.replace('T', " ")
+        )
+    }
+}
+
+impl HtmlSafe for Time {}
+
+pub(super) fn state(t: Text, state: State) -> Mark {
+    let tone = match state {
+        State::Announced | State::Approved | State::Reserved | State::Signing => Tone::Wait,
+        State::Released => Tone::Good,
+        State::Denied | State::Failed => Tone::Bad,
+        State::Expired | State::Cancelled => Tone::Calm,
+    };
+    tone.says(t.name("state", state.as_str()))
+}
+
+/// In the largest unit that says it exactly.
+pub(super) fn period(t: Text, period: Period) -> String {
+    let units = [
+        (86_400_000, "value.days"),
+        (3_600_000, "value.hours"),
+        (60_000, "value.minutes"),
+        (1_000, "value.seconds"),
+    ];
+    let ms = period.as_ms();
+    let exact = units.into_iter().find(|(unit, _)| ms.is_multiple_of(*unit));
+    exact
+        .and_then(|(unit, key)| Some(t.count(key, ms.checked_div(unit)?)))
+        .unwrap_or_else(|| period.to_string())
+}
+
+pub(super) fn requirement(t: Text, asked: &Requirement) -> String {
+    t.fill("value.quorum", &[&asked.min, &asked.group])
+}
+
+pub(super) fn clause(t: Text, clause: &Clause) -> String {
+    let people = t.list(clause.quorum.iter().map(|asked| requirement(t, asked)));
+    match clause.delay.as_ms() {
+        0 => people,
+        _ => t.fill("value.then_wait", &[&people, &period(t, clause.delay)]),
+    }
+}
+
+pub(super) fn candidates(t: Text, people: &[String]) -> String {
+    if people.is_empty() {
+        String::new()
+    } else {
+        t.one("quorum.candidates", t.list(people))
+    }
+}
+
+pub(super) fn asset(document: &Document, chain: Chain, asset: Asset) -> String {
+    unit(document, chain, asset).map_or_else(|| asset.to_string(), |(name, _)| name.to_owned())
+}
+
+/// A payment in two phrases. They are this coordinator's, for finding it; nobody signs them.
+pub(super) struct Summary {
+    pub(super) amount: String,
+    pub(super) recipient: String,
+}
+
+impl Summary {
+    pub(super) fn unknown(t: Text) -> Self {
+        Self {
+            amount: t.say("payment.unknown").to_owned(),
+            recipient: String::new(),
+        }
+    }
+
+    pub(super) fn of(t: Text, document: &Document, labels: &Labels<'_>, payment: &Payment) -> Self {
+        let (Some(chain), Some(first)) = (payment.chain, payment.transfers.first()) else {
+            return Self::unknown(t);
+        };
+        let mut sums = BTreeMap::new();
+        for transfer in &payment.transfers {
+            let sum = sums
+                .entry((transfer.kind, transfer.asset))
+                .or_insert(Amount::ZERO);
+            *sum = sum.saturating_add(transfer.amount);
+        }
+        let amounts = sums.into_iter().map(|((kind, asset), sum)| {
+            let (amount, what) = (
+                amount_in_words(document, chain, asset, sum),
+                t.name("kind", kind.as_str()),
+            );
+            match kind {
+                Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer => amount,
+                _ if sum.is_zero() => what.to_owned(),
+                _ if sum == Amount::MAX => {
+                    t.fill("value.named", &[&what, &t.say("value.unlimited")])
+                }
+                _ => t.fill("value.named", &[&what, &amount]),
+            }
+        });
+        let recipient = match BTreeSet::from_iter(payment.transfers.iter().map(|one| one.to)).len()
+        {
+            1 => labels
+                .of(chain, first.asset, first.to)
+                .map_or_else(|| first.to.to_string(), str::to_owned),
+            count => t.one("payment.recipients", count),
+        };
+        Self {
+            amount: t.list(amounts),
+            recipient,
+        }
+    }
+
+    pub(super) fn sentence(&self, t: Text) -> String {
+        if self.recipient.is_empty() {
+            self.amount.clone()
+        } else {
+            t.fill("payment.to", &[&self.amount, &self.recipient])
+        }
+    }
+}

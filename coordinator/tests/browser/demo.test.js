@@ -1,0 +1,55 @@
+// `quorate demo --console`, as a newcomer goes through it.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import { test } from "node:test";
+import { QUORATE } from "./cluster.js";
+import { Person, launch } from "./person.js";
+
+test("a newcomer opens the address, makes a passkey, approves the payment and sees it released", async (t) => {
+  const demo = spawn(QUORATE, ["demo", "--console"], { stdio: ["ignore", "pipe", "inherit"] });
+  t.after(() => demo.kill());
+  let address = "";
+  for await (const line of createInterface(demo.stdout)) {
+    address = line.trim();
+    if (address.startsWith("http://localhost:")) break;
+  }
+  const browser = await launch();
+  t.after(() => browser.close());
+  const carol = await Person.at(browser, address);
+  await carol.page.goto(address);
+  await carol.inspect("enrol");
+  await carol.press("Create the passkey");
+  await carol.sees("Your passkey is ready");
+  await carol.open("Sign in with", "button");
+
+  const bytes = await carol.page.evaluate(() => performance.getEntries().reduce((sum, one) => sum + (one.toJSON().decodedBodySize ?? 0), 0));
+  t.diagnostic(`the first page has ${bytes} bytes in all`);
+  assert.ok(bytes > 20_000 && bytes < 100_000);
+  await carol.sees("1 of 2 approvals");
+  await carol.inspect("inbox");
+
+  await carol.open("25,000 USDC to exchange-eth");
+  await carol.sees("3 of 3 nodes read:");
+  await carol.sees("1 of 2 approvals from treasury");
+  await carol.sees("50,000 USDC per wallet in 1 day");
+  await carol.inspect("request");
+  await carol.press("Approve");
+  await carol.sees("Released");
+  await carol.inspect("released");
+
+  for (const section of ["Payments", "Wallets", "Policy", "Nodes"]) {
+    await carol.open(section);
+    await carol.inspect(section.toLowerCase());
+  }
+  await carol.sees("3 of 3 nodes are connected");
+  await carol.open("简体中文", "button");
+  await carol.open("待办");
+  await carol.open("5 SOL");
+  await carol.sees("3 个节点中有 3 个解读为");
+  await carol.inspect("request-chinese");
+  await carol.press("拒绝");
+  await carol.sees("已有人拒绝");
+  await carol.open("待办");
+  await carol.sees("全部处理完毕");
+});

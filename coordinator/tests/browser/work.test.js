@@ -1,0 +1,191 @@
+// What people do at the console, in order, on one cluster.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Cluster } from "./cluster.js";
+import { Person, launch } from "./person.js";
+
+const MARKUP = `<img src=x onerror="alert(1)"></li><b>&amp; 发票`;
+
+test("people at work", async (t) => {
+  const cluster = new Cluster();
+  t.after(() => cluster.stop());
+  const [[tokens], browser] = await Promise.all([cluster.start(), launch()]);
+  t.after(() => browser.close());
+  const [alice, bob] = [await Person.at(browser, cluster.told.http), await Person.at(browser, cluster.told.http)];
+
+  /** @param {(draft: string) => string} edit */
+  async function choose(edit) {
+    await alice.page.goto("/console/policy");
+    const buffer = Buffer.from(edit(String(await alice.download("Download a draft"))));
+    await alice.page.getByLabel("The next version").setInputFiles({ name: "policy.toml", mimeType: "text/plain", buffer });
+  }
+
+  await t.test("the first passkey counts only once people have signed it into the policy", async () => {
+    const withPasskey = await alice.makePasskey("alice");
+    await alice.inspect("enrol-entry");
+    await alice.page.goto("/");
+    await alice.press("Sign in with");
+    await alice.sees("does not have this passkey");
+    await alice.inspect("sign-in");
+    await cluster.changePolicy((text) => withPasskey(text).replace('"supplier"', '"@<b>supplier</b>"'));
+    await alice.signIn("/console/policy");
+    await alice.sees("Version 2, in force");
+  });
+
+  await t.test("an invited passkey is signed in by one person at the console and one in a terminal", async () => {
+    await alice.press("Add a passkey bob");
+    await alice.sees("/console/enrol?person=bob#");
+    await alice.inspect("invitation");
+    const link = await alice.page.innerText("#link");
+    await alice.press("Close");
+    await bob.page.goto(link.replace("=bob", "=carol"));
+    await bob.press("Create the passkey");
+    await bob.sees("is for somebody else");
+    await bob.page.goto(link);
+    await bob.press("Create the passkey");
+    await bob.sees("Waiting for your colleagues");
+    await bob.inspect("enrol-code");
+    await alice.open("A new passkey for bob");
+    await alice.sees(await bob.page.innerText("#code"));
+    await alice.press("Sign with");
+    await alice.sees("1 of 2 signatures");
+    await alice.inspect("proposal-passkey");
+    cluster.write("proposed.toml", await alice.download("Download the document"));
+    cluster.write("alice.statement", await alice.download("Download the signature"));
+    await cluster.as("carol", "policy sign proposed.toml --yes --out carol.statement");
+    await cluster.run("policy activate proposed.toml --statement alice.statement --statement carol.statement");
+    await bob.open("Sign in with", "button");
+  });
+
+  await t.test("markup stays text, and a colleague's approval appears without moving the focus", async () => {
+    await assert.rejects(cluster.pay(2, "invoice \u202e0001"), /U\+202E/);
+    const { id } = await cluster.pay(2, MARKUP);
+    for (const path of ["/", "/console/payments", "/console/wallets", "/console/policy", `/console/requests/${id}`]) {
+      await bob.page.goto(path);
+      assert.match(String(await bob.page.textContent("main")), /<b>supplier<\/b>/);
+      assert.equal(await bob.page.locator("main img, main b").count(), 0);
+    }
+    await bob.sees(`note by the initiator: ${MARKUP}`);
+    await bob.page.getByText("Node 2").press("Enter");
+    await bob.page.focus("#approve");
+    await alice.page.goto(bob.page.url());
+    await alice.press("Approve");
+    await bob.sees("1 of 2 approvals");
+    await bob.sees("node: 2");
+    await bob.page.keyboard.press("Enter");
+    await bob.sees("Released");
+    assert.equal((await cluster.run(`request status ${id}`)).state, "released");
+  });
+
+  await t.test("one rejection ends a request", async () => {
+    await bob.page.goto(`/console/requests/${tokens}`);
+    await bob.press("Reject");
+    await bob.sees("Somebody has rejected it");
+    assert.equal(await bob.page.locator("#approve, #reject").count(), 0);
+  });
+
+  await t.test("payments are searched, filtered, paged and exported", async () => {
+    await Promise.all(Array.from({ length: 26 }, () => cluster.pay(0.5, '=SUM(1,"2") batch')));
+    const rows = () => alice.page.locator("tbody tr").count();
+    await alice.open("Payments");
+    await alice.page.getByRole("searchbox").fill("batch");
+    await alice.open("Search", "button");
+    assert.equal(await rows(), 25);
+    await alice.open("Older");
+    assert.equal(await rows(), 1);
+
+    const [head, ...lines] = String(await alice.download("Export CSV")).split("\r\n").filter(Boolean);
+    assert.match(head, /^\ufeffrequest,created,/);
+    assert.equal(lines.length, 26);
+    for (const line of lines) assert.match(line, /,0\.5\d+,SOL,5\d{8},.*,'@<b>supplier<\/b>,.*,"'=SUM\(1,""2""\) batch"$/);
+    const exported = JSON.parse(String(await alice.download("Export JSON")));
+    assert.deepEqual([exported.length, exported[0].note], [26, '=SUM(1,"2") batch']);
+
+    const found = { "wallet=hot": 3, "state=denied": 2, "recipient=exchange-eth": 2, "text=发票": 1, "until=2001-01-01": 0, "from=2999-01-01": 0 };
+    for (const [query, count] of Object.entries(found)) {
+      assert.equal((await (await alice.page.request.get(`/console/payments.json?${query}`)).json()).length, count, query);
+    }
+    for (const field of ["from", "state", "recipient", "asset", "min_amount", "after", "colour"]) {
+      const refused = await alice.page.request.get(`/console/payments.csv?${field}='--`);
+      assert.deepEqual([refused.status(), (await refused.json()).field], [400, field]);
+    }
+    await alice.page.goto("/console/payments?min_amount=1,000");
+    await alice.sees("Lowest amount: choose an asset too");
+    await alice.page.getByLabel("Asset").selectOption("USDC (ethereum:31337)");
+    await alice.open("Apply", "button");
+    assert.deepEqual(await alice.page.locator("td.amount").allInnerTexts(), ["25,000 USDC"]);
+    await alice.inspect("filters");
+  });
+
+  await t.test("one person freezes, and two lift it one after the other", async () => {
+    await alice.open("Freeze");
+    await alice.inspect("freeze");
+    await alice.press("Freeze with");
+    await alice.sees("alice has frozen all payments");
+    assert.match(JSON.stringify(await cluster.run("cluster status")), /"frozen":true/);
+    await alice.press("Sign to lift");
+    await alice.sees("1 of 2 signatures");
+    await bob.open("Waiting");
+    await bob.open("Lift the freeze");
+    await bob.inspect("frozen");
+    await bob.press("Sign to lift");
+    await bob.sees("Freeze all payments");
+  });
+
+  await t.test("a tightening from a Windows editor takes one signature; a right-to-left label is refused", async () => {
+    await choose((draft) => draft.replace("exchange-eth", "exchange\u202e"));
+    await alice.press("Propose it");
+    await alice.sees(/U\+202E/);
+    await choose((draft) => `\ufeff${draft.replace(/^(loosen.*)"0s"/m, '$1"24h"').replaceAll("\n", "\r\n")}`);
+    await alice.open("Propose it", "button");
+    await alice.sees("This tightens the policy");
+    await alice.open("Sign with", "button");
+    await alice.sees("Version 4, in force");
+  });
+
+  await t.test("a loosening gathers signatures across a restart, waits, and is withdrawn", async () => {
+    await choose((draft) => draft.replace('max = "50000000000"', 'max = "80000000000"'));
+    await alice.open("Propose it", "button");
+    await alice.sees("80,000 USDC per wallet in 1 day");
+    await alice.inspect("proposal");
+    await alice.press("Sign with");
+    await alice.sees("1 of 2 signatures");
+    await bob.page.goto("about:blank");
+    await cluster.killCoordinator();
+    await alice.sees("This page may be out of date");
+    await cluster.startCoordinator();
+    await alice.page.waitForURL(/sign-in/);
+    await alice.open("Sign in with", "button");
+    await bob.signIn();
+    await bob.open("A change that loosens");
+    await bob.open("Sign with", "button");
+    await bob.sees("Version 5 is signed and waits");
+    await bob.sees(/in 23 hrs? 59 min/);
+    await bob.inspect("policy-waiting");
+    await bob.open("Withdraw", "button");
+    await bob.open("Sign with", "button");
+    await bob.sees("Version 5, in force");
+    assert.doesNotMatch((await cluster.run("policy show")).document, /"80000000000"/);
+  });
+
+  await t.test("a proposal is discarded", async () => {
+    await alice.page.waitForURL("/console/policy");
+    await choose((draft) => draft);
+    await alice.open("Propose it", "button");
+    await alice.open("Discard", "button");
+    assert.equal(await alice.page.locator("#proposals").count(), 0);
+    await alice.page.goto(`/console/requests/${"0".repeat(64)}`);
+    await alice.sees("There is nothing here");
+    await alice.inspect("error");
+  });
+
+  await t.test("a session ends with its passkey, suspended or removed", async () => {
+    await cluster.as("carol", "suspend bob passkey");
+    assert.match((await bob.page.request.get("/")).url(), /sign-in/);
+    assert.doesNotMatch((await alice.page.request.get("/")).url(), /sign-in/);
+    await cluster.changePolicy((text) => text.replaceAll("\r", "").replace(/# under.*\n.*\n(\w.*\n)+/, ""));
+    assert.match((await alice.page.request.get("/")).url(), /sign-in/);
+  });
+
+  assert.deepEqual([...alice.faults, ...bob.faults], []);
+});
