@@ -78,7 +78,7 @@ pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> 
     play(&mut cluster, &mut colleagues, &waiting, output).await
 }
 
-/// The policy of the other demonstration, with names for its assets and passkeys for those who are played.
+/// The policy of the other demonstration, with passkeys for those who are played.
 async fn install(
     cluster: &LocalCluster,
     keys: &[Key; 3],
@@ -107,8 +107,7 @@ async fn install(
             .iter_mut()
             .for_each(|(label, _)| label.push_str("-eth"));
     }
-    let text = sample.render() + &payments::assets();
-    cluster.install_text(&sample, &text).await.map(drop)
+    story::install(cluster, &sample).await.map(drop)
 }
 
 async fn play(

@@ -12,6 +12,8 @@ use client::{Ask, Client, Error, Order, Prepared, Released, Retry, State};
 use ed25519_dalek::SigningKey;
 use policy::{
     approval::Decision,
+    chain::Asset,
+    document::PolicyHash,
     statement::{Freeze, SignedStatement, Statement, Unfreeze},
 };
 
@@ -84,9 +86,11 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
 
     report.title("A policy that two people signed");
     let ssh = SshKey::generate(&cluster.layout().people().join("carol-ssh"))?;
-    let hash = cluster
-        .install(&policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref()))
-        .await?;
+    let hash = install(
+        cluster,
+        &policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref()),
+    )
+    .await?;
     report.check(
         "policy-installed",
         true,
@@ -166,7 +170,44 @@ pub(super) fn policy(
     sample
 }
 
+/// Installs a policy of the demonstration, with names for its assets.
+pub(super) async fn install(
+    cluster: &LocalCluster,
+    sample: &sample::Sample,
+) -> Result<PolicyHash, Fail> {
+    let ethereum = format!("ethereum:{}", chains::CHAIN_ID);
+    let assets = [
+        (ethereum.as_str(), Asset::Native.to_string(), "ETH", 18),
+        (
+            &ethereum,
+            Asset::Erc20(chains::TOKEN).to_string(),
+            "USDC",
+            6,
+        ),
+        (CHAIN, format!("spl:{}", settlement::USDC), "USDC", 6),
+    ];
+    let table = |(chain, asset, name, decimals)| {
+        format!(
+            "\n[[asset]]\nchain = \"{chain}\"\nasset = \"{asset}\"\nname = \"{name}\"\ndecimals = {decimals}\n"
+        )
+    };
+    let text = sample.render() + &assets.map(table).concat();
+    cluster.install_text(sample, &text).await
+}
+
 impl Story<'_> {
+    /// Shows what approvers see.
+    async fn review(&self, prepared: &Prepared) -> Result<client::Review, Fail> {
+        let review = self.client.review_with_readings(prepared.id()).await?;
+        if let Some(readings) = review.readings() {
+            self.report.say(&readings.summary());
+            for line in readings.lines().details() {
+                self.report.say(&format!("| {line}"));
+            }
+        }
+        Ok(review)
+    }
+
     /// The raw transaction and the signed intent of one more payment.
     async fn order(
         &mut self,
@@ -216,10 +257,7 @@ impl Story<'_> {
             status.state == State::Announced,
             format!("{}: {}", status.state, status.why()),
         );
-        let review = self.client.review(prepared.id()).await?;
-        for line in review.lines() {
-            self.report.say(&format!("| {line}"));
-        }
+        let review = self.review(&prepared).await?;
         let alice = self.approval("alice", sample::CREDENTIAL, &review)?;
         let status = self
             .client

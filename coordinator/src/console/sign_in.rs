@@ -139,7 +139,7 @@ fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holde
         match holder.passkey.verify(&challenge, assertion) {
             Ok(()) => return Ok(holder),
             Err(error) if holder.passkey.credential_id().is_some() => {
-                problem = not_verified(&error)
+                problem = not_verified(&error);
             }
             Err(_) => {}
         }

@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use client::{Client, Order, RequestId, State};
-use policy::chain::Asset;
 
 use crate::{
     demo::{
-        report::{CHAIN, denial},
+        report::denial,
         story::{
             self, SOL,
             chains::{self, BITCOIN, CHAIN_ID, ETHEREUM, TOKEN, TOKEN_UNIT},
-            settlement,
         },
     },
     fail::Fail,
@@ -19,22 +17,6 @@ use crate::{
     people, sample,
     transactions::{TOKEN_GAS, erc20_transfer, ethereum, solana::transfer},
 };
-
-/// The tables that give the demonstration's assets their names.
-pub(super) fn assets() -> String {
-    let ethereum = format!("ethereum:{CHAIN_ID}");
-    let assets = [
-        (ethereum.as_str(), Asset::Native.to_string(), "ETH", 18),
-        (&ethereum, Asset::Erc20(TOKEN).to_string(), "USDC", 6),
-        (CHAIN, format!("spl:{}", settlement::USDC), "USDC", 6),
-    ];
-    let table = |(chain, asset, name, decimals)| {
-        format!(
-            "\n[[asset]]\nchain = \"{chain}\"\nasset = \"{asset}\"\nname = \"{name}\"\ndecimals = {decimals}\n"
-        )
-    };
-    assets.map(table).concat()
-}
 
 /// Submits them all; gives those that wait. Their nonces and coins are out of the way of the examples.
 pub(super) async fn make(

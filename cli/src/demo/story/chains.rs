@@ -248,10 +248,7 @@ impl Story<'_> {
         let started = Instant::now();
         let status = self.client.submit(&prepared).await?;
         let waits = status.state == State::Announced;
-        let review = self.client.review(prepared.id()).await?;
-        for line in review.lines() {
-            self.report.say(&format!("| {line}"));
-        }
+        let review = self.review(&prepared).await?;
         let approvals: Vec<SignedStatement> = self.approvals(&review)?;
         for approval in &approvals {
             self.client.decide(prepared.id(), approval).await?;

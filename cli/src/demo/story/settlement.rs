@@ -25,7 +25,7 @@ const PATH: &str = "m/2";
 /// On the allow-list.
 const SUPPLIER: Address = Address::from_bytes([0xcc; 32]);
 /// Circle's mint on Solana.
-pub(in crate::demo) const USDC: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
+pub(super) const USDC: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 const USDC_DECIMALS: u8 = 6;
 const USDC_UNIT: u64 = 1_000_000;
 /// How long ago the payment was asked for that people approve now: every blockhash of then is dead.
