@@ -237,7 +237,17 @@ fn decide(world: &World, verb: &str, request: &Prepared, person: &str) -> (i32, 
     let key = key.to_str().expect("a path");
     run(
         world,
-        &[verb, &id, "--person", person, "--key", key, "--yes"],
+        &[
+            verb,
+            &id,
+            "--person",
+            person,
+            "--credential",
+            sample::CREDENTIAL,
+            "--key",
+            key,
+            "--yes",
+        ],
     )
 }
 

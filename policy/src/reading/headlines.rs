@@ -172,7 +172,9 @@ fn labelled(label: &str, address: &str) -> String {
             && word.bytes().all(|byte| byte.is_ascii_alphanumeric())
             && !word.to_ascii_lowercase().starts_with("0x")
     };
-    if !label.split([' ', '-', '_', '.']).all(is_word) {
+    let parts = label.split(", ");
+    let mut words = parts.flat_map(|part| part.split([' ', '-', '_', '.']));
+    if !words.all(is_word) {
         format!("{address}, labelled \"{}\"", label.escape_default())
     } else if label.contains(' ') {
         format!("\"{label}\" ({address})")

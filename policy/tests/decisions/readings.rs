@@ -193,8 +193,8 @@ fn a_name_holds_on_its_own_chain_only() {
 fn a104_no_label_passes_for_an_address_or_ends_its_quotes() {
     let to = place(1);
     assert_eq!(
-        labelled("Main desk").headlines(),
-        [format!("1 SOL to \"Main desk\" ({to})")]
+        labelled("desk, New York").headlines(),
+        [format!("1 SOL to \"desk, New York\" ({to})")]
     );
     for label in [
         &place(2).to_string(),

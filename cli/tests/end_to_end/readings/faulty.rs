@@ -1,6 +1,6 @@
 //! Node 3 with its real engine, store and identity, behind a connection of the test's own that spoils its readings.
 
-use std::sync::Arc;
+use std::{process::Command, sync::Arc};
 
 use cli::local::LocalCluster;
 use mpc_core::identity::{IdentityKey, IdentityPublic};
@@ -34,8 +34,8 @@ pub(super) const NO_ANSWER: u64 = 7_004;
 
 /// Takes the place of the stopped node 3 until the set is dropped.
 pub(super) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
-    let config = config(cluster, 3);
-    let identity = identity(cluster, &config);
+    let identity = identity(cluster, &with_copied_store(cluster, "identity"));
+    let config = with_copied_store(cluster, "faulty");
     let boot = clock::Reading::kernel_boot();
     let engine = Engine::open(&config, Arc::new(move || clock::Reading::take(boot)));
     let engine = engine.expect("the node");
@@ -101,6 +101,17 @@ fn spoil(honest: v1::SignedReading, identity: &IdentityKey) -> Option<v1::Signed
 
 fn config(cluster: &LocalCluster, node: u16) -> Config {
     Config::load(&cluster.layout().node_config(node)).expect("a configuration")
+}
+
+/// Each opening has a copy of its own: the processes that other tests start inherit a store's lock for a moment.
+fn with_copied_store(cluster: &LocalCluster, name: &str) -> Config {
+    let folder = cluster.layout().root().join(name);
+    let mut copy = Command::new("cp");
+    let copied = copy.arg("-a").arg(cluster.layout().node(3)).arg(&folder);
+    assert!(copied.status().expect("it runs").success());
+    let mut config = config(cluster, 3);
+    config.store = folder.join("node.db");
+    config
 }
 
 fn identity(cluster: &LocalCluster, config: &Config) -> IdentityKey {
