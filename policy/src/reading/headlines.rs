@@ -95,6 +95,7 @@ impl<'d> Names<'d> {
         remark("as an allowance", &|it| it.kind == Kind::Erc20Approve);
         remark("as stake", &|it| it.kind == Kind::Stake);
         remark("of unknown effect", &|it| it.kind == Kind::ContractCall);
+        remark("of an unnamed token", &|it| self.is_unnamed(it.asset));
         remark("not on the allow-list", &|it| {
             let stays = it.kind == Kind::OwnAccount || it.is_empty();
             !stays && !self.entry(it).is_some_and(|entry| self.is_usable(entry))
@@ -122,7 +123,18 @@ impl<'d> Names<'d> {
             (Kind::TypedData, _) => "typed data of unknown effect, addressed".to_owned(),
             (Kind::Erc20Transfer | Kind::SplTransfer | Kind::Transfer, _) => amount,
         };
-        format!("{what} to {}", self.recipient(transfer))
+        // ERC-721 shares functions with ERC-20. Only a name in the policy says that the number is an amount.
+        let doubt = match transfer.asset {
+            Asset::Erc20(_) if self.is_unnamed(transfer.asset) => {
+                "; if this unnamed token is a collection, the number names one of its items"
+            }
+            _ => "",
+        };
+        format!("{what} to {}{doubt}", self.recipient(transfer))
+    }
+
+    fn is_unnamed(&self, asset: Asset) -> bool {
+        unit(self.document, self.chain, asset).is_none()
     }
 
     fn amount(&self, asset: Asset, amount: Amount) -> String {

@@ -114,7 +114,9 @@ fn ethereum_in_the_names_of_the_policy() {
                 &[word(DESK), [0; 32]],
                 0,
             ),
-            format!("0 base units of erc20:{other} to {desk}, {unlisted}"),
+            format!(
+                "0 base units of erc20:{other} to {desk}, {unlisted}; if this unnamed token is a collection, the number names one of its items"
+            ),
         ),
         (
             call(DESK, "rebalance()", &[], 0),
