@@ -142,7 +142,7 @@ fn the_policy_is_edited(dir: &Path) {
         "what you saved is in",
     );
     says(&edit(dir, "false", draft), 1, "what you saved is in");
-    let comparison = &ok(&edit(dir, "sed -i /oops/d", draft))["comparison"];
+    let comparison = &ok(&edit(dir, "sed -i '/oops/d;1s/^/\u{feff}/'", draft))["comparison"];
     let differences = comparison["differences"].as_array().expect("a list").iter();
     let names: Value = differences.map(|one| one["name"].clone()).collect();
     assert_eq!(names, json!(["dora", "dora/key", "payroll"]));

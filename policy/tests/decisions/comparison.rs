@@ -130,7 +130,7 @@ fn every_part_and_key_has_its_words() {
 #[test]
 fn a_successor_differs_in_two_lines_however_the_file_was_saved() {
     for plain in [FULL.to_owned(), document("")] {
-        for text in [format!("\u{feff}{}", plain.replace('\n', "\r\n")), plain] {
+        for text in [plain.replace('\n', "\r\n"), plain] {
             let next = successor(text.as_bytes()).unwrap();
             let (old, new) = (parse(&text), parse(&next));
             assert_eq!(new.version(), old.version() + 1);

@@ -1,4 +1,4 @@
-//! `quorate policy edit`. The draft is an ordinary file that is written once and never removed, so no mistake loses work.
+//! `quorate policy edit`. The draft is an ordinary file that is never begun anew or removed, so no mistake loses work.
 
 use std::{ffi::OsString, path::Path};
 
@@ -131,6 +131,10 @@ async fn edit(
     loop {
         if let Some(editor) = editor {
             open(editor, path).await?;
+        }
+        // Some editors save with a byte-order mark, which nodes refuse.
+        if let Some(text) = disk::read(path)?.strip_prefix("\u{feff}".as_bytes()) {
+            disk::replace(path, text)?;
         }
         let checked =
             read(path).and_then(|draft| check::cluster_of(context, &draft.1, path).map(|_| draft));
