@@ -138,7 +138,7 @@ fn searches() -> Vec<(&'static str, Search)> {
         (
             "search: wallet and state",
             of("", |s| {
-                (s.wallet, s.state) = (Some("w1".into()), Some(State::Released))
+                (s.wallet, s.state) = (Some("w1".into()), Some(State::Released));
             }),
         ),
         ("search: an old key", of("payout-7", |_| ())),
@@ -155,7 +155,7 @@ fn searches() -> Vec<(&'static str, Search)> {
         (
             "search: asset and amounts",
             of("", |s| {
-                (s.asset, s.min_amount) = (Some(Asset::Native), Some(980_000.into()))
+                (s.asset, s.min_amount) = (Some(Asset::Native), Some(980_000.into()));
             }),
         ),
         ("search: two words", of("rent wages", |_| ())),
