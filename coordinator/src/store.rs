@@ -501,8 +501,8 @@ pub trait Store: Send + Sync + fmt::Debug {
     fn drained(&self) -> Answer<'_, Vec<u16>>;
 
     /// Keeps the sign counter of a verified answer if it is its passkey's highest. False, with a row in the audit trail, if it should be and
-    /// is not. It need not be if the passkey has only ever said zero, if this very answer showed the highest, or if `issued_ms` is given and
-    /// not after the highest was seen.
+    /// is not. It need not be if the passkey has only ever said zero, if this very answer showed the highest, or if `issued_ms` is given;
+    /// if that is after the highest was seen, the row is written all the same.
     fn advance_sign_count(
         &self,
         _passkey: Passkey,

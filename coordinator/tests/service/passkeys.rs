@@ -100,7 +100,6 @@ async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
     )
     .await
     .expect("installed");
-    let earlier = common("heidi");
     let vote = async |running: &Running, number, decision, count| {
         let mut client = cluster.client(running).await;
         let intent = cluster.intent(number, 2_000_000);
@@ -143,7 +142,7 @@ async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
         .await
         .expect("a no always counts");
 
-    // A consent from before the highest counter may be lower, a later one may not, and a forged one moves nothing.
+    // A consent may be lower, or the owner of a copied passkey could not replace it, and a forged one moves nothing.
     let next = text.replace(
         "version = 1",
         &format!("version = 2\nprev_hash = \"{hash}\""),
@@ -153,13 +152,17 @@ async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
         ..common("heidi")
     };
     let late = consent(&next, 2, fresh());
-    behind(install(&cluster, &running, &next, vec![touch(&phone, &late, 5)]).await);
     let forged = touch(&device(2, "https://example.org"), &late, u32::MAX);
+    let alone = install(&cluster, &running, &next, vec![forged.clone()]).await;
+    assert!(alone.is_err());
+    vote(&running, 4, Decision::Approve, 8)
+        .await
+        .expect("counts");
     install(
         &cluster,
         &running,
         &next,
-        vec![touch(&phone, &consent(&next, 2, earlier), 5), forged],
+        vec![touch(&phone, &late, 5), forged],
     )
     .await
     .expect("installed");
@@ -184,9 +187,8 @@ async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
         tokio::task::yield_now().await;
     }
     let resume = Statement::Unfreeze(Unfreeze { common: fresh() });
-    behind(outcome(client.unfreeze(order(&phone, &resume, 7)).await));
     client
-        .unfreeze(order(&phone, &resume, 8))
+        .unfreeze(order(&phone, &resume, 7))
         .await
         .expect("resumes");
 }

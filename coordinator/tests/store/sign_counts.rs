@@ -15,7 +15,7 @@ pub(super) async fn a_sign_counter_only_rises(place: &dyn Place) {
         (1, 4, 5, None, false),
         (1, 5, 0, None, false),
         (1, 6, 2, Some(100), true),
-        (1, 7, 3, Some(101), false),
+        (1, 7, 3, Some(101), true),
         (2, 8, 1, None, true),
         (1, 9, u32::MAX, None, true),
         (1, 10, 6, None, false),

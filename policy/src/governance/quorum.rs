@@ -17,6 +17,8 @@ pub(crate) struct Consent {
     /// Those who signed with a suspended credential. They count only where a group has too few others: whoever may suspend a credential
     /// must not be able to keep a quorum from ever being reached.
     suspended: Signers,
+    /// Those who signed with a credential that is in force, but of a kind that no group of theirs in the quorum takes.
+    set_aside: BTreeSet<PersonId>,
     pub(super) ignored: Vec<String>,
 }
 
@@ -82,15 +84,23 @@ impl Consent {
         let mut missing = Vec::new();
         for one in quorum {
             let members = document.people_of(&one.group);
-            let able = members
-                .iter()
-                .filter(|id| document.can_sign(id, &one.group))
-                .count();
-            let too_few = u32::try_from(able).is_ok_and(|able| able < one.min);
             let agreed =
                 |signers: &Signers, id: &PersonId| counts_in(document, &one.group, signers, id);
-            let counts =
-                |id: &&PersonId| agreed(&self.people, id) || too_few && agreed(&self.suspended, id);
+            // The document cannot tell of every credential that the group will refuse it. Its owner shows that by signing with it.
+            let was_refused = |id: &PersonId| {
+                self.set_aside.contains(id)
+                    || self.people.contains_key(id) && !agreed(&self.people, id)
+            };
+            let able = members
+                .iter()
+                .filter(|id| document.can_sign(id, &one.group));
+            let is_short = |count: usize| u32::try_from(count).is_ok_and(|count| count < one.min);
+            let too_few = is_short(able.clone().count());
+            let too_few_others = is_short(able.filter(|id| !was_refused(id)).count());
+            let counts = |id: &&PersonId| {
+                let is_needed = too_few || too_few_others && was_refused(id);
+                agreed(&self.people, id) || is_needed && agreed(&self.suspended, id)
+            };
             let have = u32::try_from(members.iter().filter(counts).count()).unwrap_or(u32::MAX);
             if have < one.min {
                 let able: Vec<&str> = members
@@ -122,6 +132,9 @@ impl Consent {
                     .extend(objection.iter().map(|why| format!("{id} ({why})")));
                 objection.is_none()
             });
+            if assurances.is_empty() {
+                self.set_aside.insert(id.clone());
+            }
             !assurances.is_empty()
         });
         self

@@ -388,6 +388,26 @@ fn passkeys_that_cannot_count_do_not_lock_governance() {
 }
 
 #[test]
+fn a_passkey_that_turns_out_to_be_synced_does_not_lock_governance() {
+    let text = text(&group("security", NO_SYNCED));
+    let book = suspend(&book(&text), "erin", "laptop");
+    let looser = successor(&text).replace(NO_SYNCED, "");
+    let passes_with_passkey_of = |name: &str| {
+        let mut signed = signed_document(&looser, &GOVERNORS, NOW);
+        let touched = consented(&looser, SYNCED).signatures.into_iter();
+        signed
+            .signatures
+            .extend(touched.filter(|one| one.person() == name));
+        book.with(Record::Policy(signed), Moment::of_wall(NOW))
+            .is_ok()
+    };
+    assert_eq!(
+        ["nobody", "frank", "erin"].map(passes_with_passkey_of),
+        [false, false, true]
+    );
+}
+
+#[test]
 fn asking_more_of_approvers_tightens_and_every_other_change_loosens() {
     let change = |old: &str, new: &str| classify(&parse(old), &parse(new)).change;
     let plain = text("");

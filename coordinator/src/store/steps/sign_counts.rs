@@ -33,7 +33,8 @@ pub(super) fn advance(
             }
             let detail = json!({ "key": key, "count": count, "highest": highest });
             trail::append(db, "sign-count-behind", None, &detail, now_ms)?;
-            return Ok(false);
+            // Refusing one of a quorum's statements would stop the owner from replacing the passkey, and no copy, which can date it back.
+            return Ok(issued_ms.is_some());
         }
     }
     // An authenticator without a counter always says zero.

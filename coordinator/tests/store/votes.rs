@@ -1,0 +1,30 @@
+//! The room that votes have.
+
+use super::*;
+
+pub(super) async fn one_credential_leaves_room_for_a_rejection(place: &dyn Place) {
+    let store = place.open();
+    let waits: Judge = Arc::new(|_| judgement(Decision::Wait(Vec::new(), v1::Needs::default())));
+    let submitted = store.submit(new(0), Arc::clone(&waits), Reach::Reserve, 1);
+    submitted.await.expect("stored");
+    let vote = |person: &str, decision: &str, nonce: u8| {
+        let info = v1::ApprovalInfo {
+            person: person.into(),
+            decision: decision.into(),
+            ..Default::default()
+        };
+        let statement = vec![nonce].into();
+        store.decide(
+            id(0),
+            Some(NewApproval { info, statement }),
+            Arc::clone(&waits),
+            Reach::Reserve,
+            2,
+        )
+    };
+    for nonce in 0..64 {
+        let added = vote("mallory", "approve", nonce).await;
+        assert!(matches!(added, Ok(_) | Err(StoreError::Full { .. })));
+    }
+    assert!(vote("alice", "reject", 64).await.expect("stored").changed);
+}
