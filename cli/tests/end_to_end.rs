@@ -20,6 +20,8 @@ mod chains;
 mod commits;
 #[path = "end_to_end/compat.rs"]
 mod compat;
+#[path = "end_to_end/console.rs"]
+mod console;
 #[path = "end_to_end/coordinators.rs"]
 mod coordinators;
 #[path = "end_to_end/crashes.rs"]

@@ -16,6 +16,8 @@ mod files;
 mod lists;
 #[path = "store/lock.rs"]
 mod lock;
+#[path = "store/proposals.rs"]
+mod proposals;
 #[path = "store/search.rs"]
 mod search;
 #[path = "store/server.rs"]
@@ -64,6 +66,7 @@ use lists::{
     a_page_has_room_for_one_request_and_does_not_move,
     pages_show_every_request_once_whatever_is_asked_for,
 };
+use proposals::proposals_are_bounded_and_lapse;
 use search::{payments_are_found_by_all_that_can_be_asked, the_index_follows_what_comes_and_goes};
 
 /// A store that can be closed and opened again.
@@ -131,6 +134,7 @@ use sign_counts::a_sign_counter_only_rises;
 use votes::one_credential_leaves_room_for_a_rejection;
 
 suite! {
+    proposals_are_bounded_and_lapse
     a96_what_one_request_uses_is_refused_to_another_until_it_has_expired
     a_sign_counter_only_rises
     one_credential_leaves_room_for_a_rejection

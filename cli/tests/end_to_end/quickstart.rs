@@ -2,15 +2,18 @@
 
 use std::{
     collections::BTreeMap,
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
     time::{Duration, Instant},
 };
 
 use cli::local::free_address;
+use policy::document::draft;
 use serde_json::Value;
 
 use crate::{
+    console::Browser,
     verbs::{ok, quorate},
     world::{PATIENCE, QUORATE},
 };
@@ -47,6 +50,7 @@ fn commands() -> BTreeMap<u32, Vec<String>> {
 struct Reader {
     home: tempfile::TempDir,
     listen: String,
+    console: SocketAddr,
     services: BTreeMap<String, Child>,
     /// What the words in capitals stand for.
     blanks: BTreeMap<&'static str, String>,
@@ -79,6 +83,7 @@ impl Reader {
         Self {
             home,
             listen: free_address().expect("a port").to_string(),
+            console: free_address().expect("a port"),
             services: BTreeMap::new(),
             blanks: BTreeMap::from(blanks),
             changed: false,
@@ -88,6 +93,14 @@ impl Reader {
 
     fn custody(&self) -> PathBuf {
         self.home.path().join("custody")
+    }
+
+    fn browser(&self) -> Browser {
+        Browser::new(
+            self.console,
+            "localhost",
+            &format!("http://localhost:{}", self.console.port()),
+        )
     }
 
     /// Runs one command in a shell.
@@ -135,6 +148,12 @@ impl Reader {
         match words.as_slice() {
             // The variable is set for every command here.
             ["export", ..] => {}
+            ["printf", ..] => {
+                self.run(
+                    &command.replace("127.0.0.1:8080", &self.console.to_string()),
+                    0,
+                );
+            }
             ["quorate", "coordinator" | "node", "run", "--config", config] => self.serve(config),
             ["quorate", "cluster", "init", ..] => {
                 let listen = format!("{command} --listen {}", self.listen);
@@ -168,8 +187,10 @@ impl Reader {
         for (blank, value) in &self.blanks {
             command = command.replace(&format!(" {blank} "), &format!(" {value} "));
         }
-        let asks = matches!(words.get(1..3), Some(["approve", _] | ["order", "sign"]))
-            || matches!(words.get(1..3), Some(["key", "refresh" | "reshare"]));
+        let asks = matches!(
+            words.get(1..3),
+            Some(["approve", _] | ["order" | "policy", "sign"])
+        ) || matches!(words.get(1..3), Some(["key", "refresh" | "reshare"]));
         if asks {
             command.push_str("--yes");
         }
@@ -227,8 +248,8 @@ impl Reader {
         }
     }
 
-    /// The template at the end of a new policy, with its blanks filled in, and an SSH key of bob's beside the usual one.
-    fn write_policy(&self) {
+    /// The template at the end of a new policy, with its blanks filled in, and beside the usual keys an SSH key of bob's and these passkeys.
+    fn write_policy(&self, passkeys: [(&str, &Browser); 2]) {
         let made = self.shell("ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519");
         assert!(made.status.success(), "ssh-keygen is there");
         let ssh = std::fs::read_to_string(self.home.path().join(".ssh/id_ed25519.pub"));
@@ -256,7 +277,19 @@ impl Reader {
         let (before, after) = head.split_once(carol).expect("carol");
         let credential =
             format!("[[person.credential]]\nid = \"ssh\"\nkind = \"ssh\"\nkey = \"{ssh}\"\n\n");
-        let text = format!("{before}{credential}{carol}{after}{template}");
+        let mut text = format!("{before}{credential}{carol}{after}{template}");
+        for (person, browser) in passkeys {
+            assert!(
+                browser
+                    .send("GET", "enrol", "")
+                    .contains("Create the passkey")
+            );
+            let (person, id) = (
+                person.parse().expect("a name"),
+                "passkey".parse().expect("a name"),
+            );
+            text = draft::with_credential(&text, &person, &id, &browser.key()).expect("a policy");
+        }
         std::fs::write(policy, text).expect("written");
     }
 }
@@ -273,7 +306,8 @@ fn the_quick_start_works_as_written() {
     assert!(taken.contains("choose another name"), "{taken}");
     assert!(!taken.contains("idempotency"), "{taken}");
 
-    reader.write_policy();
+    let mut alice = reader.browser();
+    reader.write_policy([("alice", &alice), ("carol", &reader.browser())]);
     reader.run("quorate policy lint --strict custody/policy.toml", 0);
     // Signed too early: the statement about a document that is changed afterwards is replaced by the next one.
     let sign = "quorate policy sign custody/policy.toml --person alice --credential key --key custody/people/alice.key";
@@ -325,6 +359,11 @@ fn the_quick_start_works_as_written() {
         public.as_str().expect("a key")
     );
     reader.run(&eval, 5);
+    alice.sign_in();
+    assert_eq!(
+        alice.press("approve", id)["message"],
+        "You have approved it."
+    );
     reader.follow(6);
     let done = reader.json(&["request", "status", id, "--wait", "30"]);
     assert_eq!(done["state"], "released");

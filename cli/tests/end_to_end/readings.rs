@@ -1,7 +1,7 @@
 //! Every node says what it reads in a request: when all agree, when one is away or faulty, and when the coordinator lies.
 
 #[path = "readings/faulty.rs"]
-mod faulty;
+pub(crate) mod faulty;
 
 use std::process::Command;
 

@@ -35,6 +35,8 @@ pub(super) struct Entry {
 
 pub(super) struct Field {
     pub(super) name: &'static str,
+    /// Nobody reads it as prose.
+    pub(super) is_key: bool,
     pub(super) before: Option<String>,
     pub(super) value: String,
 }
@@ -90,6 +92,7 @@ fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> En
         };
         Field {
             name: t.name("key", key),
+            is_key: matches!(key, "key" | "key_id"),
             before,
             value,
         }

@@ -206,8 +206,10 @@ impl Engine {
         let given: Vec<Given> = sheet.given().values().cloned().collect();
         let all_are_known = given.len() == self.cluster.nodes.len()
             && given.iter().all(|given| given.all_coordinators_read);
-        // Older builds refuse a policy that names assets, so they count nothing under one.
-        let headlines_count = all_are_known || !policy.document().assets().is_empty();
+        // Older builds refuse a policy that names assets or passkeys, so they count nothing under one.
+        let headlines_count = all_are_known
+            || !policy.document().assets().is_empty()
+            || policy.document().needs_passkey_support();
         let signed: Vec<SignedReading> = given.into_iter().map(|given| given.signed).collect();
         Ok(Readings::compare(
             &self.cluster,

@@ -7,7 +7,8 @@ import { QUORATE } from "./cluster.js";
 import { Person, launch } from "./person.js";
 
 test("a newcomer opens the address, makes a passkey, approves the payment and sees it released", async (t) => {
-  const demo = spawn(QUORATE, ["demo", "--console"], { stdio: ["ignore", "pipe", "inherit"] });
+  const demo = spawn(QUORATE, ["demo", "--console"], { stdio: ["ignore", "pipe", "pipe"] });
+  demo.stderr.on("data", (said) => demo.killed || t.diagnostic(String(said)));
   t.after(() => demo.kill());
   let address = "";
   for await (const line of createInterface(demo.stdout)) {
@@ -52,4 +53,5 @@ test("a newcomer opens the address, makes a passkey, approves the payment and se
   await carol.sees("已有人拒绝");
   await carol.open("待办");
   await carol.sees("全部处理完毕");
+  await carol.inspect("inbox-empty-chinese");
 });

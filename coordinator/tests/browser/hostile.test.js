@@ -46,7 +46,8 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
   t.after(() => browser.close());
   const origin = cluster.told.http;
   const [alice, bob] = [await Person.at(browser, origin), await Person.at(browser, origin)];
-  const [withAlice, withBob] = [await alice.makePasskey("alice"), await bob.makePasskey("bob")];
+  // These signatures go to nodes as they are; one of ES256, as in the other tests, would have to be normalised first.
+  const [withAlice, withBob] = [await alice.makePasskey("alice", { eddsa: true }), await bob.makePasskey("bob", { eddsa: true })];
   await cluster.changePolicy((text) => withAlice(withBob(text)));
   const payment = await cluster.pay(2);
   const request = `/console/requests/${payment.id}`;

@@ -66,8 +66,9 @@ export class Person {
   }
 
   /** Makes a passkey without an invitation; gives the edit that puts it into a policy. @param {string} name */
-  async makePasskey(name) {
+  async makePasskey(name, { eddsa = false } = {}) {
     await this.page.goto("/console/enrol");
+    if (eddsa) await this.page.locator("form").evaluate((form) => form.setAttribute("data-algorithms", "[-8]"));
     await this.page.getByLabel("Your name").fill(name);
     await this.press("Create the passkey");
     await this.sees("Now it goes into the policy");

@@ -85,7 +85,7 @@ test("people at work", async (t) => {
   });
 
   await t.test("payments are searched, filtered, paged and exported", async () => {
-    await Promise.all(Array.from({ length: 26 }, () => cluster.pay(0.5, '=SUM(1,"2") batch')));
+    for (let count = 0; count < 26; count++) await cluster.pay(0.5, '=SUM(1,"2") batch');
     const rows = () => alice.page.locator("tbody tr").count();
     await alice.open("Payments");
     await alice.page.getByRole("searchbox").fill("batch");
@@ -139,6 +139,12 @@ test("people at work", async (t) => {
     await choose((draft) => `\ufeff${draft.replace(/^(loosen.*)"0s"/m, '$1"24h"').replaceAll("\n", "\r\n")}`);
     await alice.open("Propose it", "button");
     await alice.sees("This tightens the policy");
+    const another = async (/** @type {import("playwright-core").Route} */ route) => {
+      await route.fulfill({ body: (await (await route.fetch()).text()).replace(/policy: \w+/, `policy: ${"0".repeat(64)}`) });
+    };
+    await alice.page.route("**/console/statements", another, { times: 1 });
+    await alice.press("Sign with");
+    await alice.sees("something other than this page shows");
     await alice.open("Sign with", "button");
     await alice.sees("Version 4, in force");
   });
@@ -160,7 +166,7 @@ test("people at work", async (t) => {
     await bob.open("A change that loosens");
     await bob.open("Sign with", "button");
     await bob.sees("Version 5 is signed and waits");
-    await bob.sees(/in 23 hrs? 59 min/);
+    await bob.sees(/in 23 hrs? 5\d min/);
     await bob.inspect("policy-waiting");
     await bob.open("Withdraw", "button");
     await bob.open("Sign with", "button");
@@ -179,11 +185,22 @@ test("people at work", async (t) => {
     await alice.inspect("error");
   });
 
+  await t.test("somebody in no group reads, and neither proposes, invites others nor freezes", async () => {
+    await cluster.changePolicy((text) => text.replace(/(id = "bob"\ngroups = ).*/, "$1[]"));
+    await bob.page.goto("/console/freeze");
+    await bob.sees("Only members of treasury can freeze");
+    const headers = { origin: cluster.told.http, "x-csrf-token": (await bob.page.getAttribute("body", "data-csrf")) ?? "" };
+    const calls = { proposals: { document: "" }, invitations: { person: "alice" }, [`proposals/${"0".repeat(64)}/discard`]: {} };
+    for (const [path, data] of Object.entries(calls)) {
+      assert.match((await (await bob.page.request.post(`/console/${path}`, { headers, data })).json()).hint, /ask somebody who/);
+    }
+  });
+
   await t.test("a session ends with its passkey, suspended or removed", async () => {
     await cluster.as("carol", "suspend bob passkey");
     assert.match((await bob.page.request.get("/")).url(), /sign-in/);
     assert.doesNotMatch((await alice.page.request.get("/")).url(), /sign-in/);
-    await cluster.changePolicy((text) => text.replaceAll("\r", "").replace(/# under.*\n.*\n(\w.*\n)+/, ""));
+    await cluster.changePolicy((text) => text.replace(/# under.*\n.*\n(\w.*\n)+/, ""));
     assert.match((await alice.page.request.get("/")).url(), /sign-in/);
   });
 

@@ -27,13 +27,13 @@ use tonic::transport::Channel;
 use zeroize::Zeroizing;
 
 /// Amounts in lamports, each of which brings out one fault.
-pub(super) const OTHER_RECIPIENT: u64 = 7_001;
+pub(crate) const OTHER_RECIPIENT: u64 = 7_001;
 pub(super) const OTHER_POLICY: u64 = 7_002;
 pub(super) const BAD_SIGNATURE: u64 = 7_003;
 pub(super) const NO_ANSWER: u64 = 7_004;
 
 /// Takes the place of the stopped node 3 until the set is dropped.
-pub(super) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
+pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
     let identity = identity(cluster, &with_copied_store(cluster, "identity"));
     let config = with_copied_store(cluster, "faulty");
     let boot = clock::Reading::kernel_boot();

@@ -44,7 +44,7 @@ const DEEDS = {
     const passkey = await create(person, JSON.parse(algorithms));
     const { entry = "", code = "" } = await post("enrolments", { ...passkey, person, name: input("name").value, invitation });
     element("entry").textContent = entry;
-    element("code").textContent = code;
+    for (const place of document.querySelectorAll(".code")) place.textContent = code;
     showStep(invitation ? "proposed" : "made");
     void awaitEnrolment(passkey.key);
   },
@@ -56,8 +56,8 @@ const DEEDS = {
     const bytes = await input("file").files?.[0]?.arrayBuffer();
     let text;
     try {
-      // The hash is over the file's exact bytes, so a byte order mark stays.
-      text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+      // This also drops a byte order mark, which no policy may have.
+      text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
     } catch {
       throw new Refusal("script.not_text");
     }

@@ -57,7 +57,7 @@ async function load() {
     headers: { "If-None-Match": etag, "X-Background": "1" },
     signal: AbortSignal.timeout(PATIENCE_MS),
   });
-  if (response.redirected) return location.assign(response.url);
+  if (response.redirected) return location.replace(response.url);
   if (response.status === 304) return;
   if (!response.ok) throw new Error(response.statusText);
   return { tag: response.headers.get("ETag") ?? "", page: new DOMParser().parseFromString(await response.text(), "text/html") };

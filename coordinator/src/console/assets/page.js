@@ -16,12 +16,11 @@ export function element(id) {
   return found;
 }
 
+/** @type {Record<string, string>} */
+const WORDS = JSON.parse(document.body.dataset.words ?? "{}");
+
 /** @param {string} key */
-export function say(key) {
-  /** @type {Record<string, string>} */
-  const words = JSON.parse(document.body.dataset.words ?? "{}");
-  return words[key] ?? words["script.failed"] ?? key;
-}
+export const say = (key) => WORDS[key] ?? WORDS["script.failed"] ?? key;
 
 /** Shows one notice in the place of the last one, or none. @param {string | Refusal} [what] */
 export function notify(what) {
@@ -43,5 +42,7 @@ export async function post(path, body) {
   });
   const answer = await response.json().catch(() => ({}));
   if (response.ok) return answer;
+  const exact = `script.${answer.code}.${answer.field}`;
+  if (exact in WORDS) throw new Refusal(exact);
   throw new Refusal(`script.${answer.code}`, [answer.detail, answer.hint].filter(Boolean).join("; "));
 }

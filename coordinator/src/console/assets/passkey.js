@@ -65,8 +65,8 @@ async function isOnDisplay(text, action, subject) {
   if (action === "policy") return says("policy", [hex(await tagged("policy", element("document").textContent ?? ""))]);
   if (action === "freeze" || action === "lift") return true;
   if (!says("request", [subject]) || !says("decision", [action])) return false;
-  // A no counts whatever its lines. Nodes of an older build know no headlines; beside them the details alone are signed.
-  return action === "reject" || says("line", shown("[data-line]")) || says("line", shown("[data-line=detail]"));
+  // A no counts whatever its lines.
+  return action === "reject" || says("line", shown("[data-line]"));
 }
 
 /** @param {string} action @param {string} subject */

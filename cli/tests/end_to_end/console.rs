@@ -1,0 +1,182 @@
+//! What the tests in a browser cannot set up: the console behind a proxy, and a node that reads something else.
+
+use std::{
+    io::{Read as _, Write as _},
+    net::{SocketAddr, TcpStream},
+};
+
+use cli::{
+    local::free_address,
+    people,
+    sample::{self, SampleWallet},
+    transactions::solana::transfer,
+};
+use client::Order;
+use policy::{credential::CredentialKey, passkey::SoftwareAuthenticator, statement::signed_hash};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    readings::faulty,
+    world::{PAYEE, WALLET, bare_with},
+};
+
+/// Somebody with a passkey who makes the calls of the console's pages.
+pub(crate) struct Browser {
+    address: SocketAddr,
+    origin: String,
+    device: SoftwareAuthenticator,
+    /// The headers of the session.
+    session: String,
+}
+
+impl Browser {
+    pub(crate) fn new(address: SocketAddr, host: &str, origin: &str) -> Self {
+        let secret = people::generate_key().expect("randomness");
+        let device =
+            SoftwareAuthenticator::new(secret.as_bytes(), host, origin).expect("a passkey");
+        Self {
+            address,
+            origin: origin.to_owned(),
+            device,
+            session: String::new(),
+        }
+    }
+
+    pub(crate) fn key(&self) -> CredentialKey {
+        self.device.passkey().into()
+    }
+
+    /// The whole answer, with its head.
+    pub(crate) fn send(&self, method: &str, path: &str, body: &str) -> String {
+        let (
+            Self {
+                origin, session, ..
+            },
+            host,
+            length,
+        ) = (self, self.device.passkey().rp_id(), body.len());
+        let mut stream = TcpStream::connect(self.address).expect("the console");
+        write!(
+            stream,
+            "{method} /console/{path} HTTP/1.1\r\nhost: {host}\r\norigin: {origin}\r\n{session}connection: close\r\n\
+             content-type: application/json\r\ncontent-length: {length}\r\n\r\n{body}"
+        ).expect("sent");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("an answer");
+        answer
+    }
+
+    fn post(&self, path: &str, body: &Value) -> (String, Value) {
+        let answer = self.send("POST", path, &body.to_string());
+        let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
+        (head.to_owned(), serde_json::from_str(body).expect(&answer))
+    }
+
+    fn answer(&self, challenge: &[u8; 32]) -> Value {
+        let assertion = self.device.assert(challenge, 0).expect("an answer");
+        json!({
+            "credential_id": "",
+            "authenticator_data": hex::encode(assertion.authenticator_data()),
+            "client_data_json": hex::encode(assertion.client_data_json()),
+            "signature": hex::encode(assertion.signature()),
+        })
+    }
+
+    pub(crate) fn sign_in(&mut self) {
+        let (_, challenge) = self.post("challenges", &json!({}));
+        let ticket = challenge["ticket"].as_str().expect("a ticket");
+        let answer =
+            self.answer(&Sha256::digest(format!("quorate/console/v1/sign-in\n{ticket}")).into());
+        let (head, session) = self.post("sessions", &json!({"ticket": ticket, "answer": answer}));
+        let cookie = head
+            .lines()
+            .find_map(|line| line.strip_prefix("set-"))
+            .expect(&head);
+        self.session = format!(
+            "{cookie}\r\nx-csrf-token: {}\r\n",
+            session["csrf_token"].as_str().expect("a token")
+        );
+    }
+
+    /// What the page is told when a button is pressed.
+    pub(crate) fn press(&self, action: &str, subject: &str) -> Value {
+        let (_, worded) = self.post("statements", &json!({"action": action, "subject": subject}));
+        let Some(text) = worded["text"].as_str() else {
+            return worded;
+        };
+        let answer = self.answer(&signed_hash(text.as_bytes()));
+        self.post("signatures", &json!({"text": text, "answer": answer}))
+            .1
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_offers_only_what_would_count() {
+    let (address, origin) = (free_address().expect("a port"), "https://pay.example.com");
+    let http = format!(
+        "[http]\nlisten = '{address}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'"
+    );
+    let (mut cluster, _dir) = bare_with(&http).await;
+    let mut alice = Browser::new(address, "pay.example.com", origin);
+    let key = cluster.create_key(WALLET).await.expect("a key");
+    let mut sample = cluster.made().sample.clone();
+    sample.people[0]
+        .credentials
+        .push(("phone".to_owned(), alice.key()));
+    sample.wallets.push(SampleWallet::solana(
+        WALLET,
+        key.id,
+        ("payee", PAYEE),
+        (1_000_000, 1),
+        "0s",
+    ));
+    cluster.install(&sample).await.expect("the policy");
+    alice.sign_in();
+    assert!(alice.session.starts_with("cookie: __Host-") && alice.session.contains("; Secure"));
+
+    cluster.crash_node(3).expect("it ran");
+    cluster.connected(2).await.expect("two are left");
+    let client = cluster.client("client").await.expect("a client");
+    let initiator = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
+    let raw = transfer(
+        key.solana().expect("an account"),
+        PAYEE,
+        faulty::OTHER_RECIPIENT,
+        [9; 32],
+    );
+    let order = Order::new(
+        WALLET,
+        raw.expect("a transfer"),
+        "disputed",
+        sample::INITIATOR,
+    );
+    let request = client.prepare(&order, &initiator).await.expect("an intent");
+    let id = client
+        .submit(&request)
+        .await
+        .expect("it waits")
+        .id
+        .to_string();
+    let page = || alice.send("GET", &format!("requests/{id}"), "");
+    assert!(page().contains("2 of 3 nodes read") && page().contains("id=\"approve\""));
+    assert!(alice.send("GET", "nodes", "").contains("Not connected"));
+    // The page's script signs nothing less than it shows, also while a node is away.
+    let (_, worded) = alice.post("statements", &json!({"action": "approve", "subject": id}));
+    assert!(worded.to_string().contains("SOL to payee"), "{worded}");
+
+    let mut faulty = faulty::start(&cluster).await;
+    cluster.connected(3).await.expect("all are there");
+    let page = page();
+    assert!(
+        page.contains("because Node 3 read something else"),
+        "{page}"
+    );
+    assert!(page.contains("SOL to another") && !page.contains("id=\"approve\""));
+    assert_eq!(alice.press("approve", &id)["culprits"], json!([3]));
+    assert_eq!(
+        alice.press("reject", &id)["message"],
+        "You have rejected it."
+    );
+    faulty.shutdown().await;
+}
