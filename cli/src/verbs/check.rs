@@ -5,7 +5,10 @@ mod user;
 use std::{fmt::Display, path::Path};
 
 use policy::{cluster::ClusterFile, document::Document};
-use proto::settings::{ConfigError, Problem};
+use proto::{
+    channel::{config::now, web::check_certificate},
+    settings::{ConfigError, Problem},
+};
 use serde_json::json;
 use signer_node::harden::Missing;
 
@@ -101,6 +104,11 @@ fn coordinator(path: &Path, user: &User) -> Vec<String> {
     if let Some(config) = config {
         let tls = &config.tls;
         let http = config.http_files();
+        if let (Some(files), Some(listener), []) = (&http, &config.http, problems.as_slice())
+            && let Err(error) = check_certificate(files, listener.origin.host(), now())
+        {
+            problems.push(format!("{}: {error}", files.cert.display()));
+        }
         let mut files = vec![&config.cluster, &tls.ca, &tls.crl, &tls.cert, &tls.key];
         files.extend(http.iter().flat_map(|http| [&http.cert, &http.key]));
         problems.extend(log(path, &config.log).err());

@@ -184,16 +184,6 @@ impl Query {
             None => Ok(()),
         }
     }
-
-    pub(crate) fn number(
-        &mut self,
-        key: &str,
-        range: RangeInclusive<u64>,
-    ) -> Result<Option<u64>, Problem> {
-        self.text(key)
-            .map(|text| number(key, &text, range))
-            .transpose()
-    }
 }
 
 /// A whole number in decimal digits.

@@ -6,17 +6,18 @@ use std::{io, sync::Arc};
 use arc_swap::ArcSwap;
 use rustls::{
     DigitallySignedStruct, DistinguishedName, RootCertStore, ServerConfig, SignatureScheme,
-    client::danger::HandshakeSignatureValid,
+    client::{danger::HandshakeSignatureValid, verify_server_name},
     crypto::aws_lc_rs,
-    pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject as _},
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject as _},
     server::{
-        NoClientAuth, NoServerSessionStorage,
+        NoClientAuth, NoServerSessionStorage, ParsedCertificate,
         danger::{ClientCertVerified, ClientCertVerifier},
     },
     version::TLS13,
 };
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
+use x509_parser::{certificate::X509Certificate, prelude::FromDer as _};
 
 use super::{
     acceptor::Monitor,
@@ -126,6 +127,36 @@ impl Presented {
         }
         Ok(&self.leaf)
     }
+}
+
+/// Whether clients that call this host would find the certificate valid and made for it. A listener does not ask this, because an
+/// outdated certificate of the web must not keep the rest of a coordinator from starting. Blocking.
+///
+/// # Errors
+/// `CertificateNotValidNow`, `Refused` for another name, and what is wrong with the files.
+pub fn check_certificate(files: &Files, host: &str, now: UnixTime) -> Result<(), ConfigError> {
+    const MALFORMED: ConfigError = ConfigError::Malformed(FileKind::Certificate);
+    let chain = certificates(FileKind::Certificate, &Contents::read(files)?.cert)?;
+    let first = chain.first().ok_or(MALFORMED)?;
+    let (_, parsed) = X509Certificate::from_der(first).map_err(|_| MALFORMED)?;
+    let ends = [parsed.validity().not_before, parsed.validity().not_after];
+    let [not_before, not_after] = ends.map(|end| u64::try_from(end.timestamp()).unwrap_or(0));
+    if !(not_before..=not_after).contains(&now.as_secs()) {
+        let serial = parsed.raw_serial_as_string();
+        return Err(ConfigError::CertificateNotValidNow {
+            serial,
+            not_before,
+            not_after,
+        });
+    }
+    let parsed = ParsedCertificate::try_from(first).map_err(|_| MALFORMED)?;
+    let name = ServerName::try_from(host.trim_matches(['[', ']']));
+    if name.is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()) {
+        return Ok(());
+    }
+    Err(ConfigError::Refused(format!(
+        "the certificate is not made for {host}"
+    )))
 }
 
 fn server_config(

@@ -1,12 +1,13 @@
 //! The table `[http]`.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use coordinator::{
     Config,
     config::{FULL_EXAMPLE, Http},
 };
-use proto::channel::identity::Role;
+use proto::channel::{config::now, identity::Role, web::check_certificate};
+use rustls::pki_types::UnixTime;
 
 use crate::cluster::Cluster;
 
@@ -67,10 +68,15 @@ fn what_would_be_unprotected_or_do_nothing_is_refused() {
 }
 
 #[test]
-fn a_key_of_another_certificate_is_found_before_the_start() {
+fn another_key_or_host_or_time_is_found_before_the_start() {
     let cluster = Cluster::new(
         "[http]\nlisten = '127.0.0.1:1'\ntls = 'files'\norigin = 'https://localhost'\ncert = 'coordinator.pem'\nkey = 'client.key'\n",
     );
+    let files = cluster.files(Role::Coordinator);
+    let later = UnixTime::since_unix_epoch(Duration::from_secs(now().as_secs() + 40 * 86_400));
+    assert_eq!(check_certificate(&files, "coordinator.test", now()), Ok(()));
+    assert!(check_certificate(&files, "coordinator.test", later).is_err());
+    assert!(check_certificate(&files, "localhost", now()).is_err());
     cluster.files(Role::Client);
     let error = Config::load(&cluster.folder().join("coordinator.toml")).expect_err("no pair");
     assert!(
