@@ -1,6 +1,7 @@
 //! The argument tree: every verb, its options and its examples, and nothing that acts.
 
 mod backup;
+pub(crate) mod bench;
 mod cert;
 mod drill;
 mod grafts;
@@ -200,7 +201,7 @@ pub enum Command {
     Suspend(SuspendArgs),
     /// Measure a cluster under load
     #[command(
-        after_help = "Examples:\n  quorate bench --local --requests 500 --concurrency 8\n  quorate bench --local --scheme ecdsa\n  quorate bench --cluster cluster.toml --wallet hot --initiator svc-payout --initiator-key client/initiator.key --to 9xQe… --requests 100"
+        after_help = "Examples:\n  quorate bench --local --requests 500 --concurrency 8\n  quorate bench --local --scheme ecdsa\n  quorate bench --http --requests 500\n  quorate bench --cluster cluster.toml --wallet hot --initiator svc-payout --initiator-key client/initiator.key --to 9xQe… --requests 100"
     )]
     Bench(BenchArgs),
     /// Rehearse a loss on a shadow key and report timings

@@ -1,5 +1,6 @@
 //! `quorate bench`: how many transactions a cluster signs, how long each takes, and where the time goes.
 
+mod http;
 mod refresh;
 
 use std::{
@@ -16,8 +17,9 @@ use ed25519_dalek::SigningKey;
 use policy::chain::{Address as ChainAddress, Chain};
 use serde_json::json;
 
+use self::http::Http;
 use crate::{
-    args::BenchArgs,
+    args::{BenchArgs, bench::BenchFlags},
     context::Context,
     fail::{Exit, Fail},
     local::LocalCluster,
@@ -42,6 +44,8 @@ const OPEN: &str =
 #[derive(Debug)]
 struct Load {
     client: Client,
+    /// The way of the payments, unless it is gRPC.
+    http: Option<Http>,
     wallet: String,
     initiator: String,
     key: SigningKey,
@@ -72,7 +76,15 @@ struct Seen {
 /// # Errors
 /// There is no cluster to measure, or every request failed.
 pub async fn run(context: &Context, args: &BenchArgs) -> Result<Reply, Fail> {
-    if !args.local {
+    run_with(context, args, &BenchFlags::default()).await
+}
+
+pub(crate) async fn run_with(
+    context: &Context,
+    args: &BenchArgs,
+    flags: &BenchFlags,
+) -> Result<Reply, Fail> {
+    if !args.local && !flags.http {
         let client = context.connect("client").await?;
         let load = remote(client, args).await?;
         return measure(context, args, load).await;
@@ -92,7 +104,13 @@ pub async fn run(context: &Context, args: &BenchArgs) -> Result<Reply, Fail> {
         cluster.check()?;
         return end;
     }
-    let load = local(&mut cluster, args).await?;
+    let http = flags.http.then(|| Http::configure(&cluster, flags.tokens));
+    let http = http.transpose()?;
+    let mut load = local(&mut cluster, args).await?;
+    if let Some(http) = http {
+        http.open(args.concurrency).await?;
+        load.http = Some(http);
+    }
     drop(progress);
     let end = measure(context, args, load).await;
     cluster.check()?;
@@ -167,6 +185,7 @@ impl Load {
             .ok_or_else(|| Fail::new(Exit::Usage, "--seconds is out of range"))?;
         Ok(Self {
             client,
+            http: None,
             wallet: wallet.to_owned(),
             initiator: initiator.to_owned(),
             key,
@@ -227,7 +246,10 @@ impl Load {
         let order = Order::new(&self.wallet, raw, name, &self.initiator);
         let prepared = self.client.prepare(&order, &self.key).await?;
         let started = Instant::now();
-        let status = self.client.submit(&prepared).await?;
+        let status = match &self.http {
+            Some(http) => http.pay(&prepared, &self.key).await?,
+            None => self.client.submit(&prepared).await?,
+        };
         let end = match status.obstacle() {
             None => self.client.accept(status).await?,
             Some(Error::Retry(_)) => self.client.wait(prepared.id(), PATIENCE).await?,
@@ -270,10 +292,11 @@ async fn measure(context: &Context, args: &BenchArgs, load: Load) -> Result<Repl
         }
     }
     drop(bar);
-    Ok(told(args, all, started.elapsed()))
+    let transport = load.http.as_ref().map_or("grpc", Http::name);
+    Ok(told(args, transport, all, started.elapsed()))
 }
 
-fn told(args: &BenchArgs, mut all: Seen, elapsed: Duration) -> Reply {
+fn told(args: &BenchArgs, transport: &str, mut all: Seen, elapsed: Duration) -> Reply {
     all.latencies.sort_unstable();
     let signed = all.latencies.len();
     let failed: u64 = all.errors.values().sum();
@@ -281,7 +304,7 @@ fn told(args: &BenchArgs, mut all: Seen, elapsed: Duration) -> Reply {
     let at = |percent: usize| milliseconds(percentile(&all.latencies, percent));
     let (p50, p90, p99, max) = (at(50), at(90), at(99), at(100));
     let mut human = format!(
-        "signed       {signed} of {} requests, {} in flight, in {:.2} s\nthroughput   {per_second:.1} signatures/s\n\
+        "signed       {signed} of {} requests, {} in flight over {transport}, in {:.2} s\nthroughput   {per_second:.1} signatures/s\n\
          latency      p50 {p50:.1} ms, p90 {p90:.1} ms, p99 {p99:.1} ms, max {max:.1} ms\n",
         args.requests,
         args.concurrency,
@@ -313,7 +336,7 @@ fn told(args: &BenchArgs, mut all: Seen, elapsed: Duration) -> Reply {
         "scheme": args.scheme, "requests": args.requests, "concurrency": args.concurrency,
         "signed": signed, "failed": failed, "seconds": elapsed.as_secs_f64(), "per_second": per_second,
         "latency_ms": {"p50": p50, "p90": p90, "p99": p99, "max": max}, "voucher_share": vouched,
-        "mean_ms": parts, "errors": all.errors,
+        "transport": transport, "mean_ms": parts, "errors": all.errors,
     });
     let exit = if signed == 0 || failed > 0 {
         Exit::CheckFailed

@@ -47,6 +47,9 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
             let (common, command) = (context.common, *command);
             Box::pin(run(Cli { common, command }, output))
         }
+        Verb::Bench(args, flags) => {
+            Box::pin(async move { bench::run_with(&context, &args, &flags).await })
+        }
         Verb::CertIssue(args) => Box::pin(async move { cert::holders::issue(&context, &args) }),
         Verb::DemoConsole(args) => {
             Box::pin(async move { demo::console::run(&args, context.output).await })

@@ -6,7 +6,8 @@
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches, Subcommand as _};
 
 use super::{
-    Cli, Command, Common, DemoArgs, PolicySignArgs,
+    BenchArgs, Cli, Command, Common, DemoArgs, PolicySignArgs,
+    bench::BenchFlags,
     people::{
         CertIssueArgs, CertVerbs, PersonKeygenArgs, PolicyEditArgs, PolicySignFlags, PolicyVerbs,
         TopVerbs,
@@ -19,6 +20,7 @@ type Graft = fn(clap::Command) -> clap::Command;
 /// The words of a verb, and what it gets.
 const GRAFTS: &[(&[&str], Graft)] = &[
     (&[], TopVerbs::augment_subcommands),
+    (&["bench"], BenchFlags::graft),
     (&["cert"], CertVerbs::augment_subcommands),
     (&["demo"], DemoFlags::augment_args),
     (&["policy"], PolicyVerbs::augment_subcommands),
@@ -37,6 +39,7 @@ struct DemoFlags {
 pub(crate) enum Verb {
     /// One that has no graft.
     Plain(Box<Command>),
+    Bench(BenchArgs, BenchFlags),
     CertIssue(CertIssueArgs),
     DemoConsole(DemoArgs),
     PersonKeygen(PersonKeygenArgs),
@@ -61,6 +64,7 @@ impl Line {
             last = below;
         }
         let verb = match words.as_slice() {
+            ["bench"] => Verb::Bench(read(last)?, read(last)?),
             ["cert", "issue"] => Verb::CertIssue(read(last)?),
             ["demo"] if read::<DemoFlags>(last)?.console => Verb::DemoConsole(read(last)?),
             ["person", "keygen"] => Verb::PersonKeygen(read(last)?),

@@ -38,6 +38,15 @@ fn bench_measures_a_cluster_of_its_own() {
 }
 
 #[test]
+fn bench_pays_over_http() {
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let line = ["bench", "--http", "--tokens", "--json", "--requests", "10"];
+    let told = ok(&quorate(home.path(), &line));
+    assert_eq!(told["transport"], "http-tokens");
+    assert_eq!(told["signed"], 10);
+}
+
+#[test]
 fn evidence_convicts_whoever_said_two_things_and_nobody_else() {
     let home = tempfile::tempdir().expect("a temporary directory");
     ok(&quorate(

@@ -1,0 +1,25 @@
+//! Flags that are grafted onto `quorate bench`.
+
+use clap::Args;
+
+/// What names a running cluster's wallet, and is required unless the cluster is a throw-away one.
+const REMOTE: [&str; 4] = ["wallet", "initiator", "initiator_key", "to"];
+
+/// The way that payments take.
+#[derive(Debug, Default, Args)]
+pub(crate) struct BenchFlags {
+    /// Pay over the HTTP API, with TLS and a client certificate, in the place of gRPC; implies --local
+    #[arg(long, conflicts_with_all = REMOTE, conflicts_with = "refresh")]
+    pub(crate) http: bool,
+    /// With --http: sign a token for each call in the place of the certificate
+    #[arg(long, requires = "http", conflicts_with_all = REMOTE, conflicts_with = "refresh")]
+    pub(crate) tokens: bool,
+}
+
+impl BenchFlags {
+    pub(super) fn graft(verb: clap::Command) -> clap::Command {
+        REMOTE.iter().fold(Self::augment_args(verb), |verb, name| {
+            verb.mut_arg(name, |flag| flag.required_unless_present("http"))
+        })
+    }
+}

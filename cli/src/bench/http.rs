@@ -1,0 +1,238 @@
+//! `quorate bench --http`: the same payments over the HTTP API, with TLS and one connection for each in flight.
+
+use std::{
+    collections::HashMap,
+    fmt::Display,
+    net::SocketAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use client::{Options, Prepared, Status};
+use ed25519_dalek::SigningKey;
+use http_body_util::BodyExt as _;
+use hyper::{
+    Request,
+    client::conn::http1::{self, SendRequest},
+    header,
+};
+use hyper_util::rt::TokioIo;
+use policy::{
+    intent::SignedIntent,
+    token::{self, Call, Token},
+};
+use prost::bytes::Bytes;
+use proto::{
+    channel::{
+        config::{client_config, now},
+        identity::{RoleKind, SpkiPin},
+        reload::Reloader,
+    },
+    v1,
+};
+use rustls::{ClientConfig, pki_types::ServerName};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::{net::TcpStream, time::timeout};
+use tokio_rustls::TlsConnector;
+
+use super::PATIENCE;
+use crate::{
+    clock::now_ms,
+    fail::Fail,
+    local::{LocalCluster, free_address},
+};
+
+/// The HTTP listener of a throw-away cluster.
+#[derive(Debug)]
+pub(super) struct Http {
+    address: SocketAddr,
+    host: String,
+    tls: Arc<ClientConfig>,
+    /// Calls carry tokens, and no certificate is asked for.
+    tokens: bool,
+    idle: Mutex<Vec<SendRequest<String>>>,
+}
+
+fn failed(error: impl Display) -> Fail {
+    Fail::failed(format_args!("over http: {error}"))
+}
+
+impl Http {
+    /// Gives a cluster that has not started a listener, with the coordinator's own certificate.
+    pub(super) fn configure(cluster: &LocalCluster, tokens: bool) -> Result<Self, Fail> {
+        let file = &cluster.made().cluster;
+        let (address, host) = (free_address()?, file.coordinator.server_name.clone());
+        cluster.configure_coordinator(&format!(
+            "[http]\nlisten = \"{address}\"\norigin = \"https://{host}\"\nconnections = 2048\nclient_timeout = \"10m\"\n\
+             tls = \"files\"\ncert = \"tls.pem\"\nkey = \"tls.key\"\nclient_certificates = {}\n",
+            !tokens
+        ))?;
+        let files = Options::beside(&cluster.layout().cluster(), "client").tls;
+        let files = Reloader::load(files, file.cluster_id.clone(), &[RoleKind::Client], now())
+            .map_err(failed)?;
+        let pins: Vec<_> = file
+            .coordinator
+            .pins
+            .iter()
+            .copied()
+            .map(SpkiPin::from_bytes)
+            .collect();
+        let verifier = files
+            .trust()
+            .server_verifier(&file.cluster_id, &pins)
+            .map_err(failed)?;
+        let mut tls = client_config(files.credential(), verifier).map_err(failed)?;
+        Arc::make_mut(&mut tls).alpn_protocols.clear();
+        Ok(Self {
+            address,
+            host,
+            tls,
+            tokens,
+            idle: Mutex::default(),
+        })
+    }
+
+    /// For the report.
+    pub(super) const fn name(&self) -> &'static str {
+        if self.tokens { "http-tokens" } else { "http" }
+    }
+
+    /// Connects before the clock runs, as gRPC does.
+    pub(super) async fn open(&self, connections: u32) -> Result<(), Fail> {
+        for _ in 0..connections {
+            let connection = self.connect().await?;
+            self.idle().push(connection);
+        }
+        Ok(())
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<SendRequest<String>>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn connect(&self) -> Result<SendRequest<String>, Fail> {
+        let tcp = TcpStream::connect(self.address).await.map_err(failed)?;
+        tcp.set_nodelay(true).map_err(failed)?;
+        let name = ServerName::try_from(self.host.clone()).map_err(failed)?;
+        let tls = TlsConnector::from(Arc::clone(&self.tls))
+            .connect(name, tcp)
+            .await
+            .map_err(failed)?;
+        let (sender, connection) = http1::handshake(TokioIo::new(tls)).await.map_err(failed)?;
+        tokio::spawn(connection);
+        Ok(sender)
+    }
+
+    /// Submits, and waits for the release. Nothing of it is verified yet but its id.
+    pub(super) async fn pay(&self, prepared: &Prepared, key: &SigningKey) -> Result<Status, Fail> {
+        let signed = SignedIntent::decode(prepared.as_bytes()).map_err(failed)?;
+        let (intent, id) = (signed.intent(), prepared.id());
+        let call = |method, target| Call {
+            cluster_id: &intent.cluster_id,
+            method,
+            target,
+        };
+        let signer = (intent.initiator.as_str(), key);
+        let mut answer = self
+            .send(call("POST", "/v1/requests"), submission(&signed), signer)
+            .await?;
+        let target = format!("/v1/requests/{id}?wait_ms=25000");
+        if answer.signed_tx.is_none() {
+            answer = self
+                .send(call("GET", &target), String::new(), signer)
+                .await?;
+        }
+        let status = Status::try_from(answer.released()?)?;
+        if status.id != id {
+            return Err(failed("the answer is about another request"));
+        }
+        Ok(status)
+    }
+
+    async fn send(
+        &self,
+        call: Call<'_>,
+        body: String,
+        (name, key): (&str, &SigningKey),
+    ) -> Result<Answer, Fail> {
+        let mut request = Request::builder()
+            .method(call.method)
+            .uri(call.target)
+            .header(header::HOST, &self.host)
+            .header(header::CONTENT_TYPE, "application/json");
+        if self.tokens {
+            let expires_ms = now_ms()?.saturating_add(token::MAX_LIFETIME_MS / 2);
+            let token = Token::sign(name, expires_ms, &call, body.as_bytes(), key);
+            request = request.header(header::AUTHORIZATION, format!("{} {token}", token::SCHEME));
+        }
+        let request = request.body(body).map_err(failed)?;
+        let idle = self.idle().pop();
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => self.connect().await?,
+        };
+        let exchange = async {
+            connection.ready().await?;
+            let answer = connection.send_request(request).await?;
+            hyper::Result::Ok((answer.status(), answer.collect().await?.to_bytes()))
+        };
+        let (status, bytes) = timeout(PATIENCE, exchange)
+            .await
+            .map_err(failed)?
+            .map_err(failed)?;
+        self.idle().push(connection);
+        if !status.is_success() {
+            return Err(failed(String::from_utf8_lossy(&bytes)));
+        }
+        serde_json::from_slice(&bytes).map_err(failed)
+    }
+}
+
+fn submission(signed: &SignedIntent) -> String {
+    let intent = signed.intent();
+    let body = json!({
+        "intent": {
+            "cluster_id": intent.cluster_id, "key_id": hex::encode(intent.key_id), "wallet": intent.wallet, "chain": intent.chain,
+            "raw_tx": hex::encode(&intent.raw_tx), "initiator": intent.initiator, "idempotency_key": intent.idempotency_key,
+            "created_ms": intent.created_ms, "expires_ms": intent.expires_ms, "note": intent.note,
+        },
+        "signature": hex::encode(signed.signature()),
+    });
+    body.to_string()
+}
+
+/// What is verified or measured of a request.
+#[derive(Deserialize)]
+struct Answer {
+    id: String,
+    state: String,
+    wallet: String,
+    signed_intent: String,
+    signatures: Vec<String>,
+    signed_tx: Option<String>,
+    timings_us: HashMap<String, u64>,
+}
+
+impl Answer {
+    /// As gRPC has it, so that the same code verifies it.
+    fn released(self) -> Result<v1::RequestStatus, Fail> {
+        let ("released", Some(signed_tx)) = (self.state.as_str(), &self.signed_tx) else {
+            return Err(failed(format_args!("the request is {}", self.state)));
+        };
+        let bytes = |text: &String| hex::decode(text).map(Bytes::from).map_err(failed);
+        Ok(v1::RequestStatus {
+            request_id: bytes(&self.id)?,
+            state: v1::RequestState::Released.into(),
+            signed_intent: bytes(&self.signed_intent)?,
+            signatures: self
+                .signatures
+                .iter()
+                .map(bytes)
+                .collect::<Result<_, _>>()?,
+            signed_tx: bytes(signed_tx)?,
+            wallet: self.wallet,
+            timings_us: self.timings_us.into_iter().collect(),
+            ..Default::default()
+        })
+    }
+}
