@@ -156,6 +156,13 @@ impl CredentialKey {
                 .map_or_else(|| ssh::material(line), |passkey| passkey.material()),
         }
     }
+
+    /// The first 80 bits of the SHA-256 of [`Self::material`], for the key's owner to read out to those who sign it in.
+    #[must_use]
+    pub fn check_code(&self) -> String {
+        let hash = crate::digest::sha256(self.material().as_bytes());
+        Vec::from_iter(hash.chunks(2).take(5).map(hex::encode_upper)).join(" ")
+    }
 }
 
 impl fmt::Display for CredentialKey {

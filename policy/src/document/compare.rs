@@ -3,11 +3,13 @@
 //! Only [`classify`] says what tightens. It is asked about each difference by itself: made alone in the old document, and taken back alone
 //! in the new one. A loosening has at least one difference that loosens, and a tightening has none.
 
+mod cautions;
 mod parts;
 mod words;
 
 use std::collections::BTreeSet;
 
+pub use self::cautions::{Cautions, NewKey, cautions};
 use self::parts::{Part, Visitor};
 pub use self::words::{KEYS, PARTS};
 use super::{Document, Limit, Requirement};

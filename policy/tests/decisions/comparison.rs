@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::credential::CredentialKey;
-use quorate_policy::document::compare::{Difference, KEYS, PARTS, compare, describe};
+use quorate_policy::document::compare::{Difference, KEYS, PARTS, cautions, compare, describe};
 use quorate_policy::document::draft::{DraftError, successor, with_credential};
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::Change;
@@ -200,4 +200,51 @@ fn a_credential_is_added_to_its_person_and_nothing_else_changes() {
         );
     }
     assert!(matches!(add(FULL, "zoe"), Err(DraftError::NoPerson(_))));
+}
+
+#[test]
+fn a_key_that_is_new_to_its_holder_has_a_check_code() {
+    let old = parse(FULL);
+    let new = FULL
+        .replace("\"bob\"", "\"rob\"")
+        .replace("\"yubikey\"", "\"token\"");
+    let found = cautions(Some(&old), &parse(&new), None);
+    let keys = Vec::from_iter(
+        found
+            .new_keys
+            .iter()
+            .map(|key| (&*key.name, &*key.check_code)),
+    );
+    // By Python's hashlib.
+    assert_eq!(keys, [("rob/laptop", "9571 2AF8 832D 1E35 3143")]);
+    assert!(found.reinstated.is_empty());
+
+    let alone = cautions(None, &old, None);
+    let credentials: usize = old.people().values().map(|one| one.credentials.len()).sum();
+    assert_eq!(alone.new_keys.len(), credentials + old.machines().len());
+    assert_eq!(alone.reinstated.len(), 1);
+}
+
+#[test]
+fn keepers_are_to_change_one_at_a_time() {
+    for (nodes, several) in [
+        ("nodes = [1, 2, 3]", false),
+        ("nodes = [1, 2, 4]", false),
+        ("nodes = [1, 2, 3, 4]", false),
+        ("nodes = [1, 4, 5]", true),
+        ("nodes = [1, 2, 3, 4, 5]", true),
+        ("", true),
+    ] {
+        let (one, other) = (
+            parse(FULL),
+            parse(&FULL.replace("nodes = [1, 2, 3]", nodes)),
+        );
+        for (old, new) in [(&one, &other), (&other, &one)] {
+            assert_eq!(
+                cautions(Some(old), new, None).several_keepers_change,
+                several,
+                "{nodes}"
+            );
+        }
+    }
 }
