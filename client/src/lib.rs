@@ -60,6 +60,8 @@ pub mod requests;
 pub mod review;
 pub mod signer;
 pub mod status;
+#[cfg(test)]
+mod vectors;
 pub mod verify;
 
 pub use connect::{Client, Options};

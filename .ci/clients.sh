@@ -1,0 +1,66 @@
+#!/usr/bin/env bash
+# The libraries for TypeScript and Python: generated types, lints, vectors, calls to a cluster, and the examples from the packed packages.
+#   .ci/clients.sh CONNECTION_FILE   checks, against `quorate demo --keep-running`; works in a copy of the tree
+#   .ci/clients.sh --generate        writes the types again, after docs/openapi.json has changed
+# Needs Node 20, Python 3.11 and openssl.
+set -euo pipefail
+mode=${1:?give the connection file of a running demo, or --generate}
+if [ "$mode" != --generate ]; then QUORATE_DEMO=$(realpath -e "$mode"); fi
+export QUORATE_DEMO NO_COLOR=1 UV_SYSTEM_CERTS=1 npm_config_{audit,fund,update_notifier}=false npm_config_prefer_offline=true
+cd "$(dirname "$0")/.."
+root=$PWD
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+git ls-files -z --cached --others --exclude-standard clients examples vectors/client docs/openapi.json | xargs -0 cp --parents -t "$work"
+
+# Compares a generated file with that of the repository; with --generate it replaces it, and ends the language's job.
+generated() {
+  if [ "$mode" = --generate ]; then
+    cp "$work/$1" "$root/$1"
+    exit
+  fi
+  diff -u "$root/$1" "$work/$1" || { echo "$1 is not what docs/openapi.json says: run .ci/clients.sh --generate" && exit 1; }
+}
+
+check_typescript() {
+  cd "$work/clients/typescript"
+  npm ci --ignore-scripts
+  npm run --silent generate
+  generated clients/typescript/src/schema.ts
+  npm run --silent lint
+  npm pack --loglevel warn
+  npm test --silent
+  cd "$work/examples/typescript"
+  npm install --ignore-scripts
+  npm run --silent build
+  node dist/withdrawal.js "$QUORATE_DEMO"
+}
+
+check_python() {
+  local example=$work/examples/python/withdrawal.py
+  cd "$work/clients/python"
+  python3 -m venv "$work/venv"
+  export VIRTUAL_ENV=$work/venv PATH=$work/venv/bin:$PATH
+  pip install --quiet --disable-pip-version-check "uv==0.13.15"
+  uv pip install --quiet --requirements requirements-dev.txt
+  datamodel-codegen
+  generated clients/python/src/quorate_client/schema.py
+  ruff check . "$example"
+  ruff format --check src tests "$example"
+  # The wheel is made from the source package, and what runs below finds only the wheel.
+  uv build --quiet --no-build-isolation
+  uv pip install --quiet dist/*.whl
+  mypy --cache-dir /dev/null src tests "$example"
+  pytest --quiet
+  python "$example" "$QUORATE_DEMO"
+}
+
+check_typescript >"$work/typescript.log" 2>&1 &
+typescript=$!
+check_python >"$work/python.log" 2>&1 &
+python=$!
+failed=0
+wait "$typescript" || failed=1
+wait "$python" || failed=1
+cat "$work/typescript.log" "$work/python.log"
+exit "$failed"

@@ -1,0 +1,27 @@
+"""Have a Quorate cluster sign: submit a transaction, wait for the policy, verify what comes back."""
+
+from ._client import Client, Filter, Waiting
+from ._errors import AskError, FixError, QuorateError, RetryError, StopError
+from ._intent import Order, Prepared
+from ._key import InitiatorKey, LocalKey
+from ._status import Status
+from ._verify import Released
+from ._wallet import Wallet
+
+__all__ = [
+    "AskError",
+    "Client",
+    "Filter",
+    "FixError",
+    "InitiatorKey",
+    "LocalKey",
+    "Order",
+    "Prepared",
+    "QuorateError",
+    "Released",
+    "RetryError",
+    "Status",
+    "StopError",
+    "Waiting",
+    "Wallet",
+]

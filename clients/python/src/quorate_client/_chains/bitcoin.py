@@ -1,0 +1,89 @@
+from collections.abc import Iterator, Sequence
+
+from embit.bip32 import HARDENED_INDEX, HDKey
+from embit.ec import PublicKey
+from embit.hashes import tagged_hash
+from embit.networks import NETWORKS
+from embit.script import Script, Witness, p2pkh, p2tr, p2wpkh
+from embit.transaction import SIGHASH, Transaction, TransactionInput, TransactionOutput
+
+from .._errors import ensure
+from .._signatures import check_bip340, check_ecdsa, der
+from . import Assemble, WalletKey, psbt
+
+MESSAGE = b"BIP0322-signed-message"
+NETWORK = {
+    "bitcoin:mainnet": "main",
+    "bitcoin:regtest": "regtest",
+    "bitcoin:signet": "signet",
+    "bitcoin:testnet": "test",
+}
+OP_0, OP_PUSH_32, OP_RETURN = b"\x00", b"\x20", b"\x6a"
+
+
+def address(key: WalletKey) -> str:
+    ensure(key.chain in NETWORK, f"{key.chain} is not known to this version of the library")
+    return str(_script(key, PublicKey.parse(key.public_key)).address(NETWORKS[NETWORK[key.chain]]))
+
+
+def message(text: bytes) -> bytes:
+    return MESSAGE + text
+
+
+def plan(key: WalletKey, raw: bytes) -> Assemble:
+    is_text = raw.startswith(MESSAGE)
+    tx, inputs = _proof(key, raw.removeprefix(MESSAGE)) if is_text else psbt.parse(raw)
+    ensure(all(said.sighash in (SIGHASH.DEFAULT, SIGHASH.ALL) for said in inputs), "an input would not sign all of it")
+    owners = [_owner(key, said, index) for index, said in enumerate(inputs)]
+
+    def assemble(signatures: Sequence[bytes], _claimed: bytes) -> bytes:
+        ensure(len(signatures) == len(inputs), f"it takes {len(inputs)} signatures, not {len(signatures)}")
+        is_taproot = key.scheme == "bip340"
+        witnesses = _taproot(tx, inputs, signatures) if is_taproot else _segwit(tx, inputs, owners, signatures)
+        for tx_in, witness in zip(tx.vin, witnesses, strict=True):
+            tx_in.witness = witness
+        return bytes((tx.vin[0].witness if is_text else tx).serialize())
+
+    return assemble
+
+
+def _script(key: WalletKey, owner: PublicKey) -> Script:
+    ensure(key.scheme in ("bip340", "ecdsa") and owner.compressed, "Bitcoin takes BIP 340 and ECDSA keys")
+    return p2tr(owner) if key.scheme == "bip340" else p2wpkh(owner)
+
+
+def _owner(key: WalletKey, said: psbt.Input, index: int) -> PublicKey:
+    own = HDKey(PublicKey.parse(key.public_key), key.chain_code, version=NETWORKS["main"]["xpub"])
+    # A path begins wherever its writer's knowledge does, and ends at most two plain steps below the wallet.
+    for steps in [*(path[-below:] for path in said.paths for below in (2, 1)), []]:
+        if all(step < HARDENED_INDEX for step in steps):
+            owner = own.derive(steps).key
+            if _script(key, owner) == said.spent.script_pubkey:
+                return owner
+    raise ValueError(f"input {index} is not the wallet's")
+
+
+def _taproot(tx: Transaction, inputs: list[psbt.Input], signatures: Sequence[bytes]) -> Iterator[Witness]:
+    scripts, amounts = [said.spent.script_pubkey for said in inputs], [said.spent.value for said in inputs]
+    for index, (said, signature) in enumerate(zip(inputs, signatures, strict=True)):
+        output_key = scripts[index].data[2:]
+        check_bip340(output_key, tx.sighash_taproot(index, scripts, amounts, said.sighash), signature)
+        yield Witness([signature if said.sighash == SIGHASH.DEFAULT else signature + bytes([said.sighash])])
+
+
+def _segwit(
+    tx: Transaction, inputs: list[psbt.Input], owners: list[PublicKey], signatures: Sequence[bytes]
+) -> Iterator[Witness]:
+    for index, (said, owner, signature) in enumerate(zip(inputs, owners, signatures, strict=True)):
+        check_ecdsa(owner.sec(), tx.sighash_segwit(index, p2pkh(owner), said.spent.value), signature)
+        yield Witness([der(signature) + bytes([SIGHASH.ALL]), owner.sec()])
+
+
+def _proof(key: WalletKey, text: bytes) -> tuple[Transaction, list[psbt.Input]]:
+    """BIP 322: the key signs as if it spent an output that commits to the text."""
+    spent = TransactionOutput(0, _script(key, PublicKey.parse(key.public_key)))
+    commitment = Script(OP_0 + OP_PUSH_32 + tagged_hash(MESSAGE.decode(), text))
+    to_spend = Transaction(0, [TransactionInput(bytes(32), 0xFFFFFFFF, commitment, sequence=0)], [spent])
+    nowhere = TransactionOutput(0, Script(OP_RETURN))
+    to_sign = Transaction(0, [TransactionInput(to_spend.txid(), 0, sequence=0)], [nowhere])
+    return to_sign, [psbt.Input(spent, SIGHASH.DEFAULT, [])]

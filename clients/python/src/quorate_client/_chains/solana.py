@@ -1,0 +1,56 @@
+from collections.abc import Sequence
+
+from embit import base58
+
+from .._codec import Reader
+from .._errors import ensure
+from .._signatures import check_ed25519, only
+from . import Assemble, WalletKey
+
+MESSAGE = b"\xffsolana offchain"
+# The longest text that hardware wallets show; a longer one has a format of its own.
+SHORT_TEXT = 1_212
+VERSION_0 = b"\x80"
+
+
+def address(key: WalletKey) -> str:
+    ensure(key.scheme == "ed25519" and len(key.public_key) == 32, "Solana takes Ed25519 keys")
+    return str(base58.encode(key.public_key))
+
+
+def message(text: bytes) -> bytes:
+    short_format = 0 if all(0x20 <= byte <= 0x7E for byte in text) else 1
+    return MESSAGE + bytes([0, 2 if len(text) > SHORT_TEXT else short_format]) + len(text).to_bytes(2, "little") + text
+
+
+def plan(key: WalletKey, raw: bytes) -> Assemble:
+    return (_text if raw.startswith(MESSAGE) else _transaction)(key.public_key, raw)
+
+
+def _text(key: bytes, raw: bytes) -> Assemble:
+    def assemble(signatures: Sequence[bytes], _claimed: bytes) -> bytes:
+        check_ed25519(key, raw, only(signatures))
+        return only(signatures)
+
+    return assemble
+
+
+def _transaction(key: bytes, raw: bytes) -> Assemble:
+    reader = Reader(raw)
+    if raw.startswith(VERSION_0):
+        reader.take(1)
+    required, _readonly_signed, _readonly_unsigned, count = reader.take(4)
+    # Counts from 128 on take a second byte, and so many accounts fit no packet.
+    ensure(required <= count < 128, "it is no serialised message, legacy or of version 0")
+    signers = [reader.take(32) for _ in range(count)][:required]
+    ensure(key in signers, "the wallet is not among its signers")
+    before, blockhash, behind = raw[: reader.tell()], reader.take(32), reader.read()
+
+    def assemble(signatures: Sequence[bytes], claimed: bytes) -> bytes:
+        signature = only(signatures)
+        head = bytes([required]) + b"".join(signature if signer == key else bytes(64) for signer in signers)
+        signed = raw if any(blockhash) else before + Reader(claimed[len(head + before) :]).take(32) + behind
+        check_ed25519(key, signed, signature)
+        return head + signed
+
+    return assemble

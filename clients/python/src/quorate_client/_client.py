@@ -1,0 +1,255 @@
+"""Submit, wait, list, cancel."""
+
+import asyncio
+import math
+import secrets
+import ssl
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from typing import Literal, Self, TypedDict, Unpack
+
+from pydantic import BaseModel
+
+from . import schema
+from ._codec import identifier, matches, now_ms, request_id
+from ._errors import FixError, RetryError, asking, decoding, malformed, wrong_answer
+from ._http import Http, Model, get, pause, post
+from ._intent import Order, Prepared, sign_order
+from ._key import MACHINE_CREDENTIAL, Identity, InitiatorKey
+from ._statement import Matter, sign_statement
+from ._status import Status, obstacle, read_status
+from ._verify import Released, verify
+from ._wallet import Wallet, read_wallet
+
+# Longer than a coordinator holds a submission back.
+DEFAULT_TIMEOUT = 20
+DEFAULT_PATIENCE = 120
+# The longest that the service holds a question back.
+MAX_POLL = 25
+# What makes two intents the same payment, whenever they were signed.
+PAYMENT = ("cluster_id", "key_id", "wallet", "chain", "raw_tx", "initiator", "idempotency_key")
+
+
+class Waiting(TypedDict, total=False):
+    """How to wait.
+
+    Attributes:
+        patience: Seconds to wait for people and delays; 120 by default. Giving up leaves the request as it is.
+        on_status: Hears of each change.
+        recent_blockhash: For a Solana message whose blockhash is all zeros: gives one in base58 when nothing else is
+            missing.
+    """
+
+    patience: float
+    on_status: Callable[[Status], object]
+    recent_blockhash: Callable[[], Awaitable[str]]
+
+
+class Filter(TypedDict, total=False):
+    """The parameters of `GET /v1/requests`. `limit` is the size of a page."""
+
+    state: schema.RequestState
+    wallet: str
+    from_ms: int
+    until_ms: int
+    limit: int
+
+
+class Client:
+    """One initiator at one cluster. Use it in `async with`, or call `aclose`.
+
+    Args:
+        url: Where the API is, without `/v1`. Plain `http` is taken for loopback only.
+        cluster_id: Part of all that is signed, so it is never taken from the service.
+        initiator: The machine's or person's name in the policy.
+        credential: Of a person, the name of the credential that `key` is.
+        pins: The address of each wallet, by its id. With pins, no other wallet or key is taken from the service.
+        tls: Which authority to trust, and which certificate to present.
+        token: `False` where a certificate authenticates. Otherwise the key signs a token for each call.
+        timeout: Seconds that one attempt of a call may take.
+    """
+
+    def __init__(
+        self,
+        url: str,
+        *,
+        cluster_id: str,
+        initiator: str,
+        key: InitiatorKey,
+        credential: str = MACHINE_CREDENTIAL,
+        pins: Mapping[str, str] | None = None,
+        tls: ssl.SSLContext | None = None,
+        token: bool = True,
+        timeout: float = DEFAULT_TIMEOUT,
+    ) -> None:
+        self._who = Identity(cluster_id, initiator, key, credential)
+        self._http = Http(url, self._who if token else None, tls, timeout)
+        self._pins = pins
+        self._wallets: dict[str, Wallet] = {}
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def aclose(self) -> None:
+        await self._http.aclose()
+
+    async def wallet(self, name: str) -> Wallet:
+        """A wallet. This client keeps the key that it has seen first."""
+        if identifier("wallet", name) in self._wallets:
+            return self._wallets[name]
+        pin = self._pins.get(name) if self._pins else None
+        if self._pins is not None and pin is None:
+            raise malformed("pins", f"have no address for wallet {name}")
+        answer = await self._http.call(schema.Wallet, get(f"/v1/wallets/{name}"))
+        return self._wallets.setdefault(name, read_wallet(name, answer, pin))
+
+    async def sign(self, order: Order, **waiting: Unpack[Waiting]) -> Released:
+        """Prepares, submits and waits.
+
+        The same transaction under the same idempotency key is the same request, also after a restart; another
+        transaction under that key is a `conflict`.
+        """
+        deadline = _deadline(waiting)
+        prepared = await self.prepare(order)
+        try:
+            request, answer = prepared.id, await self._send("/v1/requests", prepared)
+        except FixError as error:
+            if error.code != "conflict" or not error.request:
+                raise
+            try:
+                request, answer = error.request, await self._get(error.request)
+            except FixError:
+                # It was archived. To call it unknown would invite a second payment.
+                raise error from None
+            earlier = read_status(request, answer).intent
+            if any(getattr(earlier, field) != getattr(prepared.intent, field) for field in PAYMENT):
+                raise
+        return await self._follow(request, answer, deadline, waiting)
+
+    async def prepare(self, order: Order) -> Prepared:
+        """Makes and signs the intent of an order."""
+        return await sign_order(order, await self.wallet(order.wallet), self._who, now_ms())
+
+    async def submit(self, prepared: Prepared) -> Status:
+        """Submits, and submits exactly the same bytes again while the service does not answer."""
+        return read_status(prepared.id, await self._send("/v1/requests", prepared))
+
+    async def explain(self, prepared: Prepared) -> Status:
+        """Says what would happen to these bytes now; reserves nothing."""
+        return read_status(prepared.id, await self._send("/v1/requests/explain", prepared))
+
+    async def status(self, request: str) -> Status:
+        return read_status(request, await self._get(request))
+
+    async def wait(self, request: str, **waiting: Unpack[Waiting]) -> Released:
+        """Waits until the request has ended, and gives its signatures, verified here."""
+        return await self._follow(request, None, _deadline(waiting), waiting)
+
+    async def requests(self, **query: Unpack[Filter]) -> AsyncIterator[Status]:
+        """Requests, the newest first. A page is fetched when the one before is used up."""
+        cursor = None
+        while True:
+            page = await self._http.call(schema.RequestPage, get("/v1/requests", **query, cursor=cursor))
+            if cursor and page.next_cursor == cursor:
+                raise wrong_answer("it is not the next page")
+            for answer in page.items:
+                yield read_status(answer.id, answer)
+            if not (cursor := page.next_cursor):
+                return
+
+    async def cancel(self, request: str) -> Status:
+        """Takes a request back. Only its initiator may, and only before a node may have signed."""
+        try:
+            return await self._hand_in(request, "cancel", await self._say(Matter("cancel", request)))
+        except FixError as error:
+            # An attempt whose answer was lost may have done it.
+            if error.code == "conflict" and (status := await self.status(request)).state == "cancelled":
+                return status
+            raise
+
+    async def decide(self, request: str, signed_statement: bytes) -> Status:
+        """Hands in an approval or a rejection that a person has signed elsewhere."""
+        return await self._hand_in(request, "approve", signed_statement)
+
+    async def call_unverified(self, model: type[Model], target: str, body: BaseModel | None = None) -> Model:
+        """Any other call of the API, made once; a POST if it has a body. The answer is only the coordinator's word."""
+        if not matches(target, r"/v1(/(?!\.\.?(/|\?|$))[\w.:-]+)+(\?[\w.:%&=+*~-]+)?"):
+            raise malformed("target", "must be a path below /v1, with its query percent-encoded")
+        return await self._http.once(model, post(target, body) if body else get(target))
+
+    async def _get(self, request: str) -> schema.Request:
+        return await self._http.call(schema.Request, get(_path(request)))
+
+    async def _send(self, path: str, prepared: Prepared) -> schema.Request:
+        submission = schema.Submission(intent=prepared.intent, signature=prepared.signature)
+        return await self._http.call(schema.Request, post(path, submission))
+
+    async def _say(self, matter: Matter) -> bytes:
+        return await sign_statement(matter, self._who, now_ms(), secrets.token_bytes(16))
+
+    async def _hand_in(self, request: str, verb: Literal["approve", "cancel"], statement: bytes) -> Status:
+        with decoding(lambda why: malformed("statement", f"is none: {why}")):
+            body = schema.SignedStatement(statement=statement.hex())
+        return read_status(request, await self._http.call(schema.Request, post(f"{_path(request)}/{verb}", body)))
+
+    async def _follow(self, request: str, answer: schema.Request | None, deadline: float, waiting: Waiting) -> Released:
+        on_status, recent = waiting.get("on_status"), waiting.get("recent_blockhash")
+        last: Status | None = None
+        idle = 0
+        while True:
+            try:
+                is_their_turn = last and not last.has_ended and not (recent and last.wants_blockhash)
+                held = min(_left(deadline), MAX_POLL) if is_their_turn else 0
+                revision = last.revision if last else None
+                poll = get(_path(request), wait_ms=math.ceil(held * 1000), revision=revision)
+                answer = answer or await self._http.once(schema.Request, poll, held)
+                last = read_status(request, answer)
+                if last.revision != revision:
+                    idle = 0
+                    if on_status:
+                        on_status(last)
+                if last.state == "released":
+                    return verify(request, answer, await self.wallet(last.wallet))
+                if recent and last.wants_blockhash:
+                    await self._put_blockhash(request, recent)
+                    recent = None
+                if last.has_ended or not _left(deadline):
+                    raise obstacle(last)
+                # A service that answers at once with nothing new is not asked in a tight loop.
+                rest = pause(idle) if idle else 0
+            except RetryError as error:
+                if not _left(deadline):
+                    raise
+                rest = max(pause(idle), error.after)
+            await asyncio.sleep(min(rest, _left(deadline)))
+            answer, idle = None, idle + 1
+
+    async def _put_blockhash(self, request: str, recent: Callable[[], Awaitable[str]]) -> None:
+        with asking("a recent blockhash"):
+            blockhash = await recent()
+        try:
+            await self._hand_in(request, "approve", await self._say(Matter("blockhash", request, blockhash)))
+        except FixError as error:
+            # It has one already, and takes no second.
+            if error.code != "conflict":
+                raise
+
+
+def _path(request: str) -> str:
+    return f"/v1/requests/{request_id(request)}"
+
+
+def _deadline(waiting: Waiting) -> float:
+    if unknown := waiting.keys() - Waiting.__optional_keys__:
+        raise TypeError(f"unexpected keyword argument {min(unknown)!r}")
+    patience = waiting.get("patience", DEFAULT_PATIENCE)
+    if not isinstance(patience, int | float) or not patience >= 0:
+        raise malformed("patience", "must be zero or more seconds")
+    return time.monotonic() + patience
+
+
+def _left(deadline: float) -> float:
+    return max(0, deadline - time.monotonic())

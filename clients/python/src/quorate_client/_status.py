@@ -1,0 +1,48 @@
+"""What a coordinator says about a request, held against its id and stripped of what needs proof."""
+
+from . import schema
+from ._errors import AskError, FixError, QuorateError, RetryError, decoding, ensure, wrong_answer
+from ._intent import Prepared
+
+
+class Status(schema.Request):
+    """A request as the coordinator sees it.
+
+    `signatures` and `signed_tx` are always empty here: they come in a `Released`, verified.
+
+    Attributes:
+        intent: Decoded here, from the bytes that `id` is the digest of.
+    """
+
+    intent: schema.Intent
+
+    @property
+    def has_ended(self) -> bool:
+        return self.state in ("released", "denied", "expired", "cancelled", "failed")
+
+    @property
+    def wants_blockhash(self) -> bool:
+        """Whether nothing is missing but a recent blockhash."""
+        return self.state == "announced" and any(reason.code == "blockhash_missing" for reason in self.reasons)
+
+
+def read_status(request: str, answer: schema.Request) -> Status:
+    with decoding(wrong_answer):
+        signed = Prepared(bytes.fromhex(answer.signed_intent))
+        intent = signed.intent
+        ensure(answer.id == signed.id == request, f"it is about another request than {request}")
+        agrees = answer.wallet == intent.wallet and answer.idempotency_key == intent.idempotency_key
+        ensure(agrees, "it contradicts its intent")
+    return Status.model_validate({**dict(answer), "signatures": [], "signed_tx": None, "intent": intent})
+
+
+def obstacle(status: Status) -> QuorateError:
+    """What a request that is not released means to somebody who wants its signature."""
+    why = [status.failure.message] if status.failure else []
+    why += [part for reason in status.reasons for part in (reason.message, reason.remedy) if part]
+    message = "; ".join([f"request {status.id} is {status.state}", *why])
+    if status.state == "announced":
+        return AskError("not_yet", message, status=status)
+    if not status.has_ended:
+        return RetryError("deadline", message, status=status)
+    return FixError("denied" if status.state == "denied" else "ended", message, status=status)

@@ -1,0 +1,65 @@
+"""A wallet's key as the service names it, and the address that follows from it here."""
+
+from dataclasses import dataclass
+
+from . import schema
+from ._chains import Assemble, Chain, WalletKey, bitcoin, ethereum, solana
+from ._codec import identifier
+from ._errors import FixError, StopError, decoding, ensure, malformed, wrong_answer
+
+CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "solana": solana}
+
+
+@dataclass(frozen=True)
+class Wallet(WalletKey):
+    """A wallet of the active policy.
+
+    Attributes:
+        address: Computed here from the public key.
+        pinned: Whether the caller's pin vouches for the address. If not, the key is the coordinator's word.
+    """
+
+    id: str
+    key_id: str
+    address: str
+    pinned: bool
+
+    def text_message(self, text: str) -> bytes:
+        """The `raw_tx` by which it signs a text: BIP 322, EIP-191 or Solana's off-chain message."""
+        with decoding(lambda why: malformed("text", f"fits no message: {why}")):
+            return _chain_of(self).message(text.encode())
+
+
+def _chain_of(wallet: Wallet) -> Chain:
+    family = wallet.chain.partition(":")[0]
+    ensure(family in CHAINS, f"{wallet.chain} is not known to this version of the library")
+    return CHAINS[family]
+
+
+def read_wallet(name: str, answer: schema.Wallet, pin: str | None = None) -> Wallet:
+    key, address = answer.key, answer.address
+    if answer.id != name:
+        raise wrong_answer(f"it is about another wallet than {name}")
+    if not key or not address:
+        raise FixError("unknown", f"wallet {name} has no active key for its chain")
+    with decoding(lambda why: wrong_answer(f"wallet {name}: {why}")):
+        wallet = Wallet(
+            chain=identifier("chain", answer.chain),
+            scheme=key.scheme,
+            public_key=bytes.fromhex(key.public_key),
+            chain_code=bytes.fromhex(key.chain_code),
+            id=name,
+            key_id=answer.key_id,
+            address=address,
+            pinned=pin is not None,
+        )
+        ensure(len(bytes.fromhex(wallet.key_id)) == len(wallet.chain_code) == 32, "key id and chain code take 32 bytes")
+        ensure(_chain_of(wallet).address(wallet) == address, f"{address} is not the address of its key")
+    # Ethereum's addresses are often kept without the capitals of their checksum.
+    if pin not in (None, address, address.lower() if address.startswith("0x") else address):
+        raise StopError("wrong_key", f"wallet {name} is pinned to {pin}, and the service shows the key of {address}")
+    return wallet
+
+
+def plan(wallet: Wallet, raw: bytes) -> Assemble:
+    return _chain_of(wallet).plan(wallet, raw)

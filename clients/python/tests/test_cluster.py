@@ -1,0 +1,173 @@
+"""Against the running demo whose connection file QUORATE_DEMO names, through a proxy that loses and changes answers."""
+
+import asyncio
+import os
+import secrets
+import tomllib
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler
+from pathlib import Path
+
+import pytest
+import rlp
+from conftest import Reply, Servers
+from embit.psbt import PSBT
+from embit.script import address_to_scriptpubkey
+from embit.transaction import Transaction, TransactionInput, TransactionOutput
+from eth_account import Account
+from quorate_client import AskError, Client, FixError, LocalKey, Order, Prepared, RetryError, StopError
+from solders.hash import Hash
+from solders.message import Message
+from solders.pubkey import Pubkey
+from solders.system_program import transfer
+from solders.transaction import VersionedTransaction
+
+if "QUORATE_DEMO" not in os.environ:
+    pytest.skip("QUORATE_DEMO is not set", allow_module_level=True)
+pytestmark = pytest.mark.anyio
+
+DEMO = tomllib.loads(Path(os.environ["QUORATE_DEMO"]).read_text())
+URL, KEY = DEMO["http"], LocalKey(Path(DEMO["initiator_key"]).read_text())
+connect = partial(Client, cluster_id=DEMO["cluster_id"], initiator=DEMO["initiator"], key=KEY)
+
+
+def through(servers: Servers, meddle: Callable[[bytes, bytes, str], bytes | None]) -> Client:
+    """Every call reaches the cluster. From answer, body and target, `meddle` makes what is passed on, if anything."""
+
+    def forward(call: BaseHTTPRequestHandler) -> Reply:
+        body = call.rfile.read(int(call.headers.get("content-length", 0)))
+        headers = {"authorization": call.headers["authorization"], "content-type": "application/json"}
+        with closing(HTTPConnection(URL.removeprefix("http://"))) as cluster:
+            cluster.request(call.command, call.path, body or None, headers)
+            answer = cluster.getresponse()
+            passed = meddle(answer.read(), body, call.path)
+        return (answer.status, {}, passed) if passed else None
+
+    return connect(servers.start(forward))
+
+
+def order_of(wallet: str, raw_tx: bytes) -> Order:
+    return Order(wallet, raw_tx, f'a "b" & {secrets.token_hex(8)}', "Pru\u0308fung 房租")
+
+
+def payment(wei: int = 10**14, to: str = DEMO["ethereum_to"]) -> Order:
+    """Above 1 ETH it waits for people."""
+    fields = [31337, secrets.randbits(32), 10**9, 10**9, 21_000, bytes.fromhex(to[2:]), wei, b"", []]
+    return order_of(DEMO["ethereum_wallet"], b"\x02" + rlp.encode(fields))
+
+
+async def test_lost_answers_lead_to_the_same_bytes_again(servers: Servers) -> None:
+    sent = []
+
+    def lose_two(answer: bytes, body: bytes, _: str) -> bytes | None:
+        if body:
+            sent.append(body)
+        return None if len(sent) in (1, 2) else answer
+
+    async with through(servers, lose_two) as client:
+        released = await client.sign(payment())
+    assert sent == [sent[0]] * 3
+    assert Account.recover_transaction(released.signed_tx) == released.wallet.address
+
+
+async def test_a_caller_that_never_heard_an_answer_and_starts_again_gets_the_one_payment(servers: Servers) -> None:
+    order = payment()
+    async with through(servers, lambda answer, body, _: None if body else answer) as deaf:
+        prepared = await deaf.prepare(order)
+        with pytest.raises(RetryError):
+            await deaf.submit(prepared)
+    async with connect(URL) as client:
+        released = await client.sign(order)
+        assert released.status.id == prepared.id
+        status = await client.submit(Prepared(bytes(prepared)))
+        assert (await client.wait(status.id)).signed_tx == released.signed_tx
+        with pytest.raises(FixError, check=lambda error: (error.code, error.request) == ("conflict", prepared.id)):
+            await client.sign(replace(order, raw_tx=payment().raw_tx))
+
+
+async def test_a_wait_outlasts_a_lost_answer_and_so_does_a_cancellation(servers: Servers) -> None:
+    to_lose = {"/cancel", "wait_ms=25000&revision="}
+
+    def lose_once(answer: bytes, _: bytes, target: str) -> bytes | None:
+        lost = {part for part in to_lose.copy() if part in target}
+        to_lose.difference_update(lost)
+        return None if lost else answer
+
+    async with through(servers, lose_once) as client:
+        request = (await client.submit(await client.prepare(payment(15 * 10**17)))).id
+        with pytest.raises(AskError, match=request):
+            await client.wait(request, patience=0.05)
+        heard = asyncio.Event()
+        waiting = asyncio.create_task(client.wait(request, on_status=lambda _: heard.set()))
+        waiting.add_done_callback(lambda _: heard.set())
+        await heard.wait()
+        assert (await client.cancel(request)).state == "cancelled"
+        with pytest.raises(FixError, match="is cancelled"):
+            await waiting
+    assert not to_lose
+
+
+async def test_a_blockhash_is_put_in_last_though_its_source_fails_once() -> None:
+    blockhash, failures = Hash(secrets.token_bytes(32)), [OSError("away")]
+
+    async def recent() -> str:
+        if failures:
+            raise failures.pop()
+        return str(blockhash)
+
+    async with connect(URL) as client:
+        wallet = await client.wallet(DEMO["solana_wallet"])
+        payer, to = Pubkey(wallet.public_key), Pubkey.from_string(DEMO["solana_to"])
+        paid = transfer({"from_pubkey": payer, "to_pubkey": to, "lamports": 2_000_000 + secrets.randbits(20)})
+        released = await client.sign(order_of(wallet.id, bytes(Message([paid], payer))), recent_blockhash=recent)
+    signed = VersionedTransaction.from_bytes(released.signed_tx)
+    assert (signed.message.recent_blockhash, signed.verify_with_results()) == (blockhash, [True])
+
+
+async def test_a_psbt_is_signed_under_a_pinned_key_and_under_no_other() -> None:
+    async with connect(URL) as client:
+        wallet = await client.wallet(DEMO["bitcoin_wallet"])
+    paid = TransactionOutput(10_000, address_to_scriptpubkey(DEMO["bitcoin_to"]))
+    psbt = PSBT(Transaction(vin=[TransactionInput(secrets.token_bytes(32), 0)], vout=[paid]))
+    psbt.inputs[0].witness_utxo = TransactionOutput(11_000, address_to_scriptpubkey(wallet.address))
+    order = order_of(wallet.id, psbt.serialize())
+    async with connect(URL, pins={wallet.id: DEMO["bitcoin_to"]}) as client:
+        with pytest.raises(StopError, match="is pinned to"):
+            await client.sign(order)
+    async with connect(URL, pins={wallet.id: wallet.address}) as client:
+        released = await client.sign(order)
+    assert Transaction.parse(released.signed_tx).txid() == psbt.tx.txid()
+    assert released.wallet.pinned and not wallet.pinned
+
+
+async def test_a_changed_transaction_does_not_reach_the_caller(servers: Servers) -> None:
+    async with through(servers, lambda answer, *_: answer.replace(b'"signed_tx":"02', b'"signed_tx":"01')) as client:
+        with pytest.raises(StopError, match="another one"):
+            await client.sign(payment())
+
+
+async def test_refusals_say_what_to_do_and_an_explanation_leaves_nothing_behind() -> None:
+    async with connect(URL) as client, connect(URL, key=LocalKey(secrets.token_bytes(32))) as stranger:
+        explained = await client.explain(await client.prepare(payment()))
+        for code, call in [
+            ("denied", client.sign(payment(to="0x" + "19" * 20))),
+            ("malformed", client.sign(replace(payment(), note="\u05d0"))),
+            ("unknown", client.status(explained.id)),
+            ("not_authorised", stranger.status(explained.id)),
+        ]:
+            with pytest.raises(FixError) as raised:
+                await call
+            assert raised.value.code == code
+
+
+async def test_a_list_is_read_page_by_page_without_signatures() -> None:
+    async with connect(URL) as client:
+        made = [(await client.sign(payment())).status for _ in range(3)]
+        found = [status async for status in client.requests(state="released", from_ms=made[0].created_ms, limit=2)]
+    ids = [status.id for status in reversed(made)]
+    assert [status.id for status in found if status.id in ids] == ids
+    assert not any(status.signatures or status.signed_tx for status in found)

@@ -1,0 +1,119 @@
+import { schnorr, secp256k1 } from "@noble/curves/secp256k1.js";
+import { equalBytes } from "@noble/curves/utils.js";
+import { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import { HARDENED_OFFSET, HDKey } from "@scure/bip32";
+import { NETWORK, p2tr, p2wpkh, RawTx, RawWitness, Script, SigHash, Transaction } from "@scure/btc-signer";
+import type { TransactionInput } from "@scure/btc-signer/psbt.js";
+import { VarBytes } from "@scure/btc-signer/script.js";
+import { getPrevOut } from "@scure/btc-signer/transaction.js";
+import { sha256x2 } from "@scure/btc-signer/utils.js";
+import * as P from "micro-packed";
+import { startsWith } from "../codec.js";
+import { ensure } from "../errors.js";
+import { checkEcdsa, INVALID, only } from "../signatures.js";
+import type { Assemble, Chain, WalletKey } from "./chain.js";
+import { digests, type Spend, type Tx, type TxInput } from "./sighash.js";
+
+const MESSAGE_TAG = "BIP0322-signed-message";
+const MESSAGE = utf8ToBytes(MESSAGE_TAG);
+const PREFIXES: Record<string, string> = {
+  "bitcoin:mainnet": "bc",
+  "bitcoin:regtest": "bcrt",
+  "bitcoin:signet": "tb",
+  "bitcoin:testnet": "tb",
+};
+/** Which outputs and versions may be signed is for the nodes to judge. */
+const LENIENT = { allowUnknownOutputs: true, allowUnknownVersion: true, disableScriptCheck: true };
+const PSBT = P.struct({
+  magic: P.magicBytes(Uint8Array.of(...utf8ToBytes("psbt"), 0xff)),
+  global: P.array(P.NULL, P.struct({ key: VarBytes, value: VarBytes })),
+  rest: P.bytes(null),
+});
+const GLOBAL_XPUB = 0x01;
+
+export const bitcoin: Chain = {
+  address: (key) => payment(key, key.publicKey).address,
+
+  message: (text) => concatBytes(MESSAGE, text),
+
+  plan(key, raw) {
+    if (startsWith(raw, MESSAGE)) return proof(key, raw.subarray(MESSAGE.length));
+    const psbt = Transaction.fromPSBT(withoutExtendedKeys(raw), LENIENT);
+    ensure(psbt.inputsLength > 0, "it has no inputs");
+    const tx = RawTx.decode(psbt.unsignedTx);
+    const spends = tx.inputs.map((input, index) => spendOf(key, input, psbt.getInput(index), index));
+    return (signatures) => RawTx.encode({ ...tx, segwitFlag: true, witnesses: witnesses(key, tx, spends, signatures) });
+  },
+};
+
+/** They decide nothing, and the library refuses those that BDK writes for a key whose origin it does not know. */
+function withoutExtendedKeys(raw: Uint8Array): Uint8Array {
+  const psbt = PSBT.decode(raw);
+  return PSBT.encode({ ...psbt, global: psbt.global.filter(({ key }) => key[0] !== GLOBAL_XPUB) });
+}
+
+function payment({ chain, scheme }: WalletKey, publicKey: Uint8Array): { script: Uint8Array; address: string } {
+  const bech32 = PREFIXES[chain];
+  ensure(bech32, `${chain} is not known to this version of the library`);
+  ensure(scheme === "bip340" || scheme === "ecdsa", "Bitcoin takes BIP 340 and ECDSA keys");
+  const network = { ...NETWORK, bech32 };
+  return scheme === "bip340" ? p2tr(publicKey.subarray(1), undefined, network) : p2wpkh(publicKey, network);
+}
+
+function spendOf(key: WalletKey, input: TxInput, said: TransactionInput, index: number): Spend {
+  const { script, amount } = getPrevOut(said);
+  const sighash = said.sighashType ?? SigHash.DEFAULT;
+  ensure(sighash === SigHash.DEFAULT || sighash === SigHash.ALL, `input ${index} would not sign all of it`);
+  const paths: number[][] = [
+    ...(said.bip32Derivation ?? []).map(([, origin]) => origin.path),
+    ...(said.tapBip32Derivation ?? []).map(([, origin]) => origin.der.path),
+  ];
+  // A path begins wherever its writer's knowledge does, and ends at most two plain steps below the wallet.
+  for (const steps of [...paths.flatMap((path) => [path.slice(-2), path.slice(-1)]), []]) {
+    if (steps.some((step) => step >= HARDENED_OFFSET)) continue;
+    const own = new HDKey({ publicKey: key.publicKey, chainCode: key.chainCode });
+    const { publicKey } = steps.reduce((parent, step) => parent.deriveChild(step), own);
+    if (publicKey && equalBytes(payment(key, publicKey).script, script)) {
+      return { ...input, script, amount, publicKey, sighash };
+    }
+  }
+  throw new Error(`input ${index} is not the wallet's`);
+}
+
+/** The witness of each input, if its signature verifies. */
+function witnesses(key: WalletKey, tx: Tx, spends: Spend[], signatures: Uint8Array[]): Uint8Array[][] {
+  ensure(signatures.length <= spends.length, "there are more signatures than inputs");
+  const { bip143, bip341 } = digests(tx, spends);
+  return spends.map((spend, index) => {
+    const { script, publicKey, sighash } = spend;
+    const signature = signatures[index];
+    ensure(signature, `input ${index} has no signature`);
+    if (key.scheme === "bip340") {
+      const outputKey = script.subarray(2);
+      ensure(schnorr.verify(signature, bip341(spend, index), outputKey), INVALID);
+      return [sighash === SigHash.DEFAULT ? signature : Uint8Array.of(...signature, sighash)];
+    }
+    checkEcdsa(publicKey, bip143(spend), signature);
+    const der = secp256k1.Signature.fromBytes(signature.subarray(0, 64)).toBytes("der");
+    return [Uint8Array.of(...der, SigHash.ALL), publicKey];
+  });
+}
+
+/** BIP 322: the key signs as if it spent an output that commits to the text. */
+function proof(key: WalletKey, text: Uint8Array): Assemble {
+  const virtual = (txid: Uint8Array, index: number, finalScriptSig: Uint8Array, script: Uint8Array): Tx => ({
+    version: 0,
+    segwitFlag: false,
+    inputs: [{ txid, index, finalScriptSig, sequence: 0 }],
+    outputs: [{ amount: 0n, script }],
+    witnesses: undefined,
+    lockTime: 0,
+  });
+  const { script } = payment(key, key.publicKey);
+  const commitment = Script.encode([0, schnorr.utils.taggedHash(MESSAGE_TAG, text)]);
+  const toSpend = RawTx.encode(virtual(new Uint8Array(32), 0xffffffff, commitment, script));
+  const toSign = virtual(sha256x2(toSpend).reverse(), 0, new Uint8Array(), Script.encode(["RETURN"]));
+  const spent = { script, amount: 0n, publicKey: key.publicKey, sighash: SigHash.DEFAULT };
+  const spends = toSign.inputs.map((input) => ({ ...input, ...spent }));
+  return (signatures) => RawWitness.encode(only(witnesses(key, toSign, spends, signatures)));
+}

@@ -1,0 +1,78 @@
+import { bytesToNumberBE } from "@noble/curves/utils.js";
+import { keccak_256 } from "@noble/hashes/sha3.js";
+import { bytesToHex, concatBytes, isBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import { addr, signTyped, verifyTyped } from "micro-eth-signer";
+import { RLP } from "micro-eth-signer/core/rlp.js";
+import { startsWith, utf8 } from "../codec.js";
+import { ensure } from "../errors.js";
+import { checkEcdsa, INVALID, only } from "../signatures.js";
+import type { Assemble, Chain, WalletKey } from "./chain.js";
+
+const MESSAGE = utf8ToBytes("\x19Ethereum Signed Message:\n");
+const TYPED_DATA = utf8ToBytes("{");
+/** How many fields a signing payload has, by its type: EIP-155 has none, then EIP-2930 and EIP-1559. */
+const FIELDS: Record<string, number> = { "": 9, "01": 8, "02": 9 };
+/** Those of EIP-155 before the chain id and the two zeros, whose place the signature takes. */
+const LEGACY_FIELDS = 6;
+const RLP_LIST = 0xc0;
+
+export const ethereum: Chain = {
+  address({ scheme, publicKey }) {
+    ensure(scheme === "ecdsa" && publicKey.length === 33, "Ethereum takes ECDSA keys");
+    return addr.fromPublicKey(publicKey);
+  },
+
+  message: (text) => concatBytes(MESSAGE, utf8ToBytes(`${text.length}`), text),
+
+  plan(key, raw) {
+    if (startsWith(raw, TYPED_DATA)) return typedData(key, raw);
+    if (!startsWith(raw, MESSAGE)) return transaction(key, raw);
+    return (signatures) => {
+      checkEcdsa(key.publicKey, keccak_256(raw), only(signatures));
+      return forContracts(only(signatures));
+    };
+  },
+};
+
+function transaction(key: WalletKey, raw: Uint8Array): Assemble {
+  const isLegacy = (raw[0] ?? 0) >= RLP_LIST;
+  const type = raw.subarray(0, isLegacy ? 0 : 1);
+  const count = FIELDS[bytesToHex(type)];
+  const items = count && RLP.decode(raw.subarray(type.length));
+  ensure(Array.isArray(items) && items.length === count, "it is no signing payload of EIP-155, EIP-2930 or EIP-1559");
+  const named = items[isLegacy ? LEGACY_FIELDS : 0];
+  ensure(isBytes(named), "it names no chain");
+  const chainId = bytesToNumberBE(named);
+  ensure(key.chain === `ethereum:${chainId}`, `it is for chain id ${chainId}, the wallet is on ${key.chain}`);
+
+  return (signatures) => {
+    const signature = only(signatures);
+    checkEcdsa(key.publicKey, keccak_256(raw), signature);
+    const odd = BigInt(parity(signature));
+    const head = isLegacy ? [...items.slice(0, LEGACY_FIELDS), chainId * 2n + 35n + odd] : [...items, odd];
+    const both = [signature.subarray(0, 32), signature.subarray(32, 64)].map(bytesToNumberBE);
+    return concatBytes(type, RLP.encode([...head, ...both]));
+  };
+}
+
+function typedData(key: WalletKey, raw: Uint8Array): Assemble {
+  const typed = JSON.parse(utf8(raw));
+  // The library hashes only when it signs or verifies, and what it cannot hash must be known before it is submitted.
+  signTyped(typed, addr.random().privateKey);
+  return (signatures) => {
+    const signature = forContracts(only(signatures));
+    ensure(verifyTyped(bytesToHex(signature), typed, ethereum.address(key)), INVALID);
+    return signature;
+  };
+}
+
+function parity(signature: Uint8Array): number {
+  const id = signature[64];
+  ensure(signature.length === 65 && (id === 0 || id === 1), "the signature has no recovery id of 0 or 1");
+  return id;
+}
+
+/** The signature of a message as `ecrecover` takes it. */
+function forContracts(signature: Uint8Array): Uint8Array {
+  return Uint8Array.of(...signature.subarray(0, 64), 27 + parity(signature));
+}

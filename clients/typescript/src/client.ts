@@ -1,0 +1,225 @@
+// Submit, wait, list, cancel.
+
+import { bytesToHex } from "@noble/hashes/utils.js";
+import { identifier, matches, requestId } from "./codec.js";
+import { FixError, malformed, QuorateError, RetryError, words, wrongAnswer } from "./errors.js";
+import { type Connection, get, Http, pauseMs, post, sleep } from "./http.js";
+import { type Order, type Prepared, signOrder } from "./intent.js";
+import type { components, paths } from "./schema.js";
+import { type Call, type Speaker, signStatement } from "./statement.js";
+import { type Answer, hasEnded, obstacle, readStatus, type Status, wantsBlockhash } from "./status.js";
+import { type Released, verify } from "./verify.js";
+import { readWallet, type Wallet, type WalletAnswer } from "./wallet.js";
+
+const DEFAULT_PATIENCE_MS = 120_000;
+/** The longest that the service holds a question back. */
+const MAX_POLL_MS = 25_000;
+/** What makes two intents the same payment, whenever they were signed. */
+const PAYMENT = ["cluster_id", "key_id", "wallet", "chain", "raw_tx", "initiator", "idempotency_key"] as const;
+
+export interface Options extends Connection, Speaker {
+  /** The address of each wallet, by its id. With pins, no other wallet and no other key is taken from the service. */
+  pins?: Record<string, string>;
+}
+
+export interface Waiting {
+  /** How long to wait for people and delays; two minutes by default. Giving up leaves the request as it is. */
+  patienceMs?: number;
+  /** Gives up at once, with the signal's reason. */
+  signal?: AbortSignal;
+  /** Hears of each change. */
+  onStatus?: (status: Status) => void;
+  /** For a Solana message whose blockhash is all zeros: gives one in base58 when nothing else is missing. */
+  recentBlockhash?: () => Promise<string>;
+}
+
+/** `limit` is the size of a page. */
+export type Filter = Omit<NonNullable<paths["/v1/requests"]["get"]["parameters"]["query"]>, "cursor">;
+
+/** One initiator at one cluster. */
+export class Client {
+  readonly #options: Options;
+  readonly #http: Http;
+  readonly #wallets = new Map<string, Wallet>();
+
+  constructor(options: Options) {
+    identifier("cluster_id", options.clusterId);
+    identifier("initiator", options.initiator);
+    if (typeof options.key?.sign !== "function")
+      throw malformed("key", "must be an InitiatorKey: `await localKey(text)`");
+    this.#options = { ...options };
+    this.#http = new Http(this.#options);
+  }
+
+  /** A wallet. This client keeps the key that it has seen first. */
+  async wallet(id: string, signal?: AbortSignal): Promise<Wallet> {
+    const known = this.#wallets.get(identifier("wallet", id));
+    if (known) return known;
+    const { pins } = this.#options;
+    if (pins && typeof pins[id] !== "string") throw malformed("pins", `have no address for wallet ${id}`);
+    const answer = await this.#http.call<WalletAnswer>(get(`/v1/wallets/${id}`), signal);
+    const wallet = this.#wallets.get(id) ?? readWallet(id, answer, pins?.[id]);
+    this.#wallets.set(id, wallet);
+    return wallet;
+  }
+
+  /**
+   * Prepares, submits and waits. The same transaction under the same idempotency key is the same request, also after
+   * a restart; another transaction under that key is a `conflict`.
+   */
+  async sign(order: Order, waiting: Waiting = {}): Promise<Released> {
+    const { signal } = waiting;
+    const deadline = deadlineOf(waiting);
+    const prepared = await this.prepare(order, signal);
+    let answer: Answer;
+    try {
+      answer = await this.#http.call(submission("/v1/requests", prepared), signal);
+    } catch (error) {
+      if (!isConflict(error) || !error.request) throw error;
+      const earlier = await this.#http.call<Answer>(get(pathOf(error.request)), signal).catch((lost) => {
+        // It was archived. To call it unknown would invite a second payment.
+        throw lost instanceof FixError ? error : lost;
+      });
+      const { intent } = readStatus(error.request, earlier);
+      if (PAYMENT.some((field) => intent[field] !== prepared.intent[field])) throw error;
+      return this.#follow(error.request, earlier, deadline, waiting);
+    }
+    return this.#follow(prepared.id, answer, deadline, waiting);
+  }
+
+  /** Makes and signs the intent of an order. */
+  async prepare(order: Order, signal?: AbortSignal): Promise<Prepared> {
+    return signOrder(order, await this.wallet(order.wallet, signal), this.#options, Date.now());
+  }
+
+  /** Submits, and submits exactly the same bytes again while the service does not answer. */
+  async submit(prepared: Prepared): Promise<Status> {
+    return readStatus(prepared.id, await this.#http.call(submission("/v1/requests", prepared)));
+  }
+
+  /** Says what would happen to these bytes now; reserves nothing. */
+  async explain(prepared: Prepared): Promise<Status> {
+    return readStatus(prepared.id, await this.#http.call(submission("/v1/requests/explain", prepared)));
+  }
+
+  async status(id: string): Promise<Status> {
+    return readStatus(id, await this.#http.call(get(pathOf(id))));
+  }
+
+  /** Waits until the request has ended, and gives its signatures, verified here. */
+  async wait(id: string, waiting: Waiting = {}): Promise<Released> {
+    return this.#follow(id, undefined, deadlineOf(waiting), waiting);
+  }
+
+  /** Requests, the newest first. A page is fetched when the one before is used up. */
+  async *requests(filter: Filter = {}): AsyncGenerator<Status> {
+    let cursor: string | undefined;
+    do {
+      const page = await this.#http.call<components["schemas"]["RequestPage"]>(
+        get("/v1/requests", { ...filter, cursor }),
+      );
+      const next = page.next_cursor;
+      const goesOn = next === undefined || (typeof next === "string" && next !== cursor);
+      if (!Array.isArray(page.items) || !goesOn) throw wrongAnswer("it is not the next page");
+      for (const answer of page.items) yield readStatus(answer?.id, answer);
+      cursor = next;
+    } while (cursor);
+  }
+
+  /** Takes a request back. Only its initiator may, and only before a node may have signed. */
+  async cancel(id: string): Promise<Status> {
+    const statement = await signStatement({ kind: "cancel", request: id }, this.#options);
+    try {
+      return await this.#handIn(id, "cancel", statement);
+    } catch (error) {
+      // An attempt whose answer was lost may have done it.
+      const status = isConflict(error) ? await this.status(id) : undefined;
+      if (status?.state !== "cancelled") throw error;
+      return status;
+    }
+  }
+
+  /** Hands in an approval or a rejection that a person has signed elsewhere. */
+  async decide(id: string, signedStatement: Uint8Array): Promise<Status> {
+    return this.#handIn(id, "approve", signedStatement);
+  }
+
+  /** Any other call of the API, made once; a POST if it has a body. The answer is only the coordinator's word. */
+  async callUnverified(target: string, body?: object): Promise<unknown> {
+    if (!matches(target, /^\/v1(\/(?!\.\.?(\/|\?|$))[\w.:-]+)+(\?[\w.:%&=+*~-]+)?$/)) {
+      throw malformed("target", "must be a path below /v1, with its query percent-encoded");
+    }
+    return this.#http.once(body ? post(target, body) : get(target), 0);
+  }
+
+  async #handIn(id: string, verb: "approve" | "cancel", statement: Uint8Array, signal?: AbortSignal): Promise<Status> {
+    const body: components["schemas"]["SignedStatement"] = { statement: bytesToHex(statement) };
+    return readStatus(id, await this.#http.call(post(`${pathOf(id)}/${verb}`, body), signal));
+  }
+
+  async #follow(id: string, first: Answer | undefined, deadline: number, waiting: Waiting): Promise<Released> {
+    const { signal, onStatus } = waiting;
+    const leftMs = () => Math.max(0, Math.ceil(deadline - performance.now()));
+    let { recentBlockhash } = waiting;
+    let last: Status | undefined;
+    let idle = 0;
+    for (let answer = first; ; answer = undefined) {
+      let trouble: RetryError | undefined;
+      try {
+        const isOurTurn = last && recentBlockhash && wantsBlockhash(last);
+        const heldMs = last && !hasEnded(last) && !isOurTurn ? Math.min(leftMs(), MAX_POLL_MS) : 0;
+        const poll = get(pathOf(id), { wait_ms: heldMs, revision: last?.revision });
+        answer ??= await this.#http.once<Answer>(poll, heldMs, signal);
+        const status = readStatus(id, answer);
+        if (status.revision !== last?.revision) {
+          idle = 0;
+          onStatus?.(status);
+        }
+        last = status;
+        if (status.state === "released") return verify(id, answer, await this.wallet(status.wallet, signal));
+        if (recentBlockhash && wantsBlockhash(status)) {
+          await this.#putBlockhash(id, recentBlockhash, signal);
+          recentBlockhash = undefined;
+        }
+        if (hasEnded(status) || leftMs() === 0) throw obstacle(status);
+      } catch (error) {
+        if (!(error instanceof RetryError) || leftMs() === 0) throw error;
+        trouble = error;
+      }
+      // A service that fails, or answers at once with nothing new, is not asked in a tight loop.
+      const pause = trouble || idle > 0 ? pauseMs(idle, trouble) : 0;
+      await sleep(Math.min(pause, leftMs()), signal);
+      idle++;
+    }
+  }
+
+  async #putBlockhash(id: string, recent: () => Promise<string>, signal?: AbortSignal): Promise<void> {
+    const blockhash = await recent().catch((cause) => {
+      if (cause instanceof QuorateError) throw cause;
+      throw new RetryError("unavailable", `no recent blockhash was to be had: ${words(cause)}`, { cause });
+    });
+    const statement = await signStatement({ kind: "blockhash", request: id, blockhash }, this.#options);
+    await this.#handIn(id, "approve", statement, signal).catch((error) => {
+      // It has one already, and takes no second.
+      if (!isConflict(error)) throw error;
+    });
+  }
+}
+
+function pathOf(id: string): string {
+  return `/v1/requests/${requestId(id)}`;
+}
+
+function submission(path: keyof paths, { intent, signature }: Prepared): Call {
+  return post(path, { intent, signature } satisfies components["schemas"]["Submission"]);
+}
+
+function isConflict(error: unknown): error is FixError {
+  return error instanceof FixError && error.code === "conflict";
+}
+
+function deadlineOf({ patienceMs = DEFAULT_PATIENCE_MS }: Waiting): number {
+  if (typeof patienceMs !== "number" || !(patienceMs >= 0))
+    throw malformed("patience", "must be zero or more milliseconds");
+  return performance.now() + patienceMs;
+}

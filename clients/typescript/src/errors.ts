@@ -1,0 +1,87 @@
+// Errors, sorted by what the caller does next.
+
+import type { Status } from "./status.js";
+
+const MAX_MESSAGE = 2_000;
+
+export interface Details {
+  field?: string;
+  request?: string;
+  status?: Status;
+  afterMs?: number;
+  cause?: unknown;
+}
+
+/** Why a call gave no result. The subclass is the decision that a backend has to take. */
+export abstract class QuorateError extends Error {
+  /** A stable word for programs. */
+  readonly code: string;
+  /** The field that is wrong. */
+  readonly field: string | undefined;
+  /** The request that it is about; of a `conflict`, the one that has the idempotency key. */
+  readonly request: string | undefined;
+  /** That request as it was last seen, with its reasons and what it needs. */
+  readonly status: Status | undefined;
+  /** How long the service asks to be left alone. */
+  readonly afterMs: number | undefined;
+
+  constructor(code: string, message: string, details: Details = {}) {
+    // Messages quote the service, and end up in logs and on terminals.
+    const line = message.slice(0, MAX_MESSAGE).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, "\ufffd");
+    super(line, details.cause === undefined ? {} : { cause: details.cause });
+    this.code = code;
+    this.field = details.field;
+    this.request = details.request ?? details.status?.id;
+    this.status = details.status;
+    this.afterMs = details.afterMs;
+  }
+}
+
+/** Nothing is wrong: people or time are missing. Tell the approvers, and wait again. */
+export class AskError extends QuorateError {
+  override readonly name = "AskError";
+}
+
+/** These bytes, this identity or these options will not work; correct them first. */
+export class FixError extends QuorateError {
+  override readonly name = "FixError";
+}
+
+/** The outcome is not known. Make the same call later, never one under a new idempotency key. */
+export class RetryError extends QuorateError {
+  override readonly name = "RetryError";
+}
+
+/** No honest cluster answers like this. Do not retry; keep the logs and find out why. */
+export class StopError extends QuorateError {
+  override readonly name = "StopError";
+}
+
+export function malformed(field: string, rule: string): FixError {
+  return new FixError("malformed", `${field} ${rule}`, { field });
+}
+
+export function wrongAnswer(what: string): StopError {
+  return new StopError("wrong_answer", `the service's answer cannot be right: ${what}`);
+}
+
+/** An error in words, with what caused it: `fetch` says no more than that it failed. */
+export function words(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  const cause = error instanceof AggregateError ? error.errors[0] : error.cause;
+  return [error.message.trim(), cause && words(cause)].filter(Boolean).join(": ");
+}
+
+/** Runs a decoder. Whatever it throws becomes the error that says whose bytes were wrong. */
+export function decoding<T>(decode: () => T, blame: (why: string) => QuorateError): T {
+  try {
+    return decode();
+  } catch (error) {
+    throw blame(words(error));
+  }
+}
+
+/** A check inside `decoding`. */
+export function ensure(holds: unknown, otherwise: string): asserts holds {
+  if (!holds) throw new Error(otherwise);
+}

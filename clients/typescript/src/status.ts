@@ -1,0 +1,67 @@
+// What a coordinator says about a request, held against its id and stripped of what needs proof.
+
+import { hexToBytes } from "@noble/hashes/utils.js";
+import { AskError, decoding, ensure, FixError, type QuorateError, RetryError, wrongAnswer } from "./errors.js";
+import { type Intent, Prepared } from "./intent.js";
+import type { components } from "./schema.js";
+
+export type Answer = components["schemas"]["Request"];
+
+/** A request as the coordinator sees it. Signatures are not here: they come in a `Released`, verified. */
+export interface Status extends Omit<Answer, "signatures" | "signed_tx"> {
+  /** Decoded here, from the bytes that `id` is the digest of. */
+  intent: Intent;
+}
+
+const ENDED: Record<Status["state"], boolean> = {
+  announced: false,
+  approved: false,
+  reserved: false,
+  signing: false,
+  released: true,
+  denied: true,
+  expired: true,
+  cancelled: true,
+  failed: true,
+};
+
+export function readStatus(id: string, answer: Answer): Status {
+  return decoding(() => {
+    const { signatures: _signatures, signed_tx: _signedTx, ...said } = answer;
+    const { id: digest, intent } = Prepared.fromBytes(hexToBytes(said.signed_intent));
+    ensure(said.id === id && digest === id, `it is about another request than ${id}`);
+    ensure(
+      said.wallet === intent.wallet && said.idempotency_key === intent.idempotency_key,
+      "it contradicts its intent",
+    );
+    ensure(areTexts(said.state, said.revision) && Object.hasOwn(ENDED, said.state), "its state is unknown");
+    const reasons = [...said.reasons, ...(said.failure ? [said.failure] : [])];
+    ensure(
+      Array.isArray(said.reasons) && reasons.every(({ code, message }) => areTexts(code, message)),
+      "a reason is no text",
+    );
+    return { ...said, intent };
+  }, wrongAnswer);
+}
+
+function areTexts(...values: unknown[]): boolean {
+  return values.every((value) => typeof value === "string");
+}
+
+export function hasEnded(status: Status): boolean {
+  return ENDED[status.state];
+}
+
+/** Whether nothing is missing but a recent blockhash. */
+export function wantsBlockhash(status: Status): boolean {
+  return status.state === "announced" && status.reasons.some(({ code }) => code === "blockhash_missing");
+}
+
+/** What a request that is not released means to somebody who wants its signature. */
+export function obstacle(status: Status): QuorateError {
+  const why = [status.failure?.message, ...status.reasons.flatMap(({ message, remedy }) => [message, remedy])];
+  const message = [`request ${status.id} is ${status.state}`, ...why.filter((part) => areTexts(part))].join("; ");
+  if (status.state === "announced") return new AskError("not_yet", message, { status });
+  if (!hasEnded(status)) return new RetryError("deadline", message, { status });
+  return new FixError(status.state === "denied" ? "denied" : "ended", message, { status });
+}

@@ -1,0 +1,67 @@
+// A wallet's key as the service names it, and the address that follows from it here.
+
+import { abytes, bytesToHex, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import { bitcoin } from "./chains/bitcoin.js";
+import type { Assemble, Chain, WalletKey } from "./chains/chain.js";
+import { ethereum } from "./chains/ethereum.js";
+import { solana } from "./chains/solana.js";
+import { identifier } from "./codec.js";
+import { decoding, ensure, FixError, malformed, StopError, wrongAnswer } from "./errors.js";
+import type { components } from "./schema.js";
+
+const CHAINS = new Map(Object.entries({ bitcoin, ethereum, solana }));
+
+export type WalletAnswer = components["schemas"]["Wallet"];
+
+/** A wallet of the active policy. */
+export interface Wallet extends WalletKey {
+  readonly id: string;
+  readonly keyId: string;
+  /** Computed here from the public key. */
+  readonly address: string;
+  /** Whether the caller's pin vouches for the address. If not, the key is the coordinator's word. */
+  readonly pinned: boolean;
+}
+
+function chainOf(name: string): Chain {
+  const chain = CHAINS.get(name.replace(/:.*/, ""));
+  ensure(chain, `${name} is not known to this version of the library`);
+  return chain;
+}
+
+export function readWallet(id: string, answer: WalletAnswer, pin?: string): Wallet {
+  const { key, address } = answer;
+  if (answer.id !== id) throw wrongAnswer(`it is about another wallet than ${id}`);
+  if (!key || !address) throw new FixError("unknown", `wallet ${id} has no active key for its chain`);
+  const wallet = decoding(
+    () => {
+      const own = {
+        chain: identifier("chain", answer.chain),
+        scheme: key.scheme,
+        publicKey: hexToBytes(key.public_key),
+        chainCode: abytes(hexToBytes(key.chain_code), 32),
+      };
+      ensure(chainOf(own.chain).address(own) === address, `${address} is not the address of its key`);
+      return { ...own, id, keyId: bytesToHex(abytes(hexToBytes(answer.key_id), 32)), address };
+    },
+    (why) => wrongAnswer(`wallet ${id}: ${why}`),
+  );
+  // Ethereum's addresses are often kept without the capitals of their checksum.
+  const spellings = address.startsWith("0x") ? [address, address.toLowerCase()] : [address];
+  if (pin !== undefined && !spellings.includes(pin)) {
+    throw new StopError("wrong_key", `wallet ${id} is pinned to ${pin}, and the service shows the key of ${address}`);
+  }
+  return { ...wallet, pinned: pin !== undefined };
+}
+
+export function plan(wallet: Wallet, raw: Uint8Array): Assemble {
+  return chainOf(wallet.chain).plan(wallet, raw);
+}
+
+/** The `rawTx` by which a wallet signs a text: BIP 322, EIP-191 or Solana's off-chain message. */
+export function textMessage(wallet: Wallet, text: string): Uint8Array {
+  return decoding(
+    () => chainOf(wallet.chain).message(utf8ToBytes(text)),
+    (why) => malformed("text", `fits no message: ${why}`),
+  );
+}

@@ -1,0 +1,154 @@
+// Against the running demo whose connection file QUORATE_DEMO names, through a proxy that loses and changes answers.
+
+import assert from "node:assert/strict";
+import { randomBytes, randomInt, randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { text } from "node:stream/consumers";
+import { describe, type TestContext, test } from "node:test";
+import { concatBytes, numberToBytesLE } from "@noble/curves/utils.js";
+import { base58 } from "@scure/base";
+import * as btc from "@scure/btc-signer";
+import { Transaction, weieth } from "micro-eth-signer";
+import { Client, localKey, type Options, type Order, Prepared } from "../src/index.js";
+import { serve } from "./serve.js";
+
+const FILE = process.env.QUORATE_DEMO;
+
+function demo(name: string): string {
+  const value = readFileSync(`${FILE}`, "utf8").match(new RegExp(`^${name} = (".*")$`, "m"));
+  return JSON.parse(value?.[1] ?? assert.fail(`the connection file has no ${name}`));
+}
+
+async function connect(options: Partial<Options> = {}): Promise<Client> {
+  const key = await localKey(readFileSync(demo("initiator_key"), "utf8"));
+  return new Client({
+    url: demo("http"),
+    clusterId: demo("cluster_id"),
+    initiator: demo("initiator"),
+    key,
+    ...options,
+  });
+}
+
+/** Every call reaches the cluster. `meddle` gives the answer to pass on, or nothing to cut the connection. */
+async function through(t: TestContext, meddle: (answer: string, body: string, target: string) => string | undefined) {
+  const proxy = createServer(async (request, response) => {
+    const {
+      method,
+      url = "",
+      headers: { authorization = "" },
+    } = request;
+    const body = await text(request);
+    const headers = { authorization, "content-type": "application/json" };
+    const answer = await fetch(demo("http") + url, { method, headers, body: body || null });
+    const passed = meddle(await answer.text(), body, url);
+    if (passed === undefined) response.destroy();
+    else response.writeHead(answer.status).end(passed);
+  });
+  return connect({ url: `http://${await serve(t, proxy)}` });
+}
+
+function orderOf(wallet: string, rawTx: Uint8Array): Order {
+  return { wallet, rawTx, idempotencyKey: `a "b" & ${randomUUID()}`, note: "Pru\u0308fung 房租" };
+}
+
+/** Above 1 ETH it waits for people. */
+function payment(ether = "0.0001", to = demo("ethereum_to")): Order {
+  const [nonce, value] = [BigInt(randomInt(2 ** 32)), weieth.decode(ether)];
+  const tx = Transaction.prepare({ chainId: 31337n, nonce, to, value, maxFeePerGas: 2_000_000_000n }, false);
+  return orderOf(demo("ethereum_wallet"), tx.toBytes({ includeSignature: false }));
+}
+
+describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
+  test("lost answers lead to the same bytes again", async (t) => {
+    const sent: string[] = [];
+    const client = await through(t, (answer, body) => (body && sent.push(body) < 3 ? undefined : answer));
+    const { signedTx, wallet } = await client.sign(payment());
+    assert.deepEqual(sent, Array(3).fill(sent[0]));
+    assert.equal(Transaction.fromBytes(signedTx).sender, wallet.address);
+  });
+
+  test("a caller that never heard an answer and starts again gets the one payment", async (t) => {
+    const [deaf, order] = [await through(t, (answer, body) => (body ? undefined : answer)), payment()];
+    const prepared = await deaf.prepare(order);
+    await assert.rejects(deaf.submit(prepared), { name: "RetryError" });
+
+    const client = await connect();
+    const released = await client.sign(order);
+    assert.equal(released.status.id, prepared.id);
+    const { id } = await client.submit(Prepared.fromBytes(prepared.bytes));
+    assert.deepEqual((await client.wait(id)).signedTx, released.signedTx);
+    await assert.rejects(client.sign({ ...order, rawTx: payment().rawTx }), { code: "conflict", request: id });
+  });
+
+  test("a wait outlasts a lost answer, and so does a cancellation", async (t) => {
+    const polls: string[] = [];
+    let cancellations = 0;
+    const client = await through(t, (answer, _, target) => {
+      if (target.endsWith("/cancel") && ++cancellations === 1) return undefined;
+      return target.includes("wait_ms=25000") && polls.push(target) === 1 ? undefined : answer;
+    });
+    const { id } = await client.submit(await client.prepare(payment("1.5")));
+    await assert.rejects(client.wait(id, { patienceMs: 50 }), { name: "AskError", request: id });
+    let cancelling: Promise<{ state: string }> | undefined;
+    const onStatus = () => {
+      cancelling ??= client.cancel(id);
+    };
+    await assert.rejects(client.wait(id, { onStatus }), { code: "ended" });
+    assert.equal((await cancelling)?.state, "cancelled");
+    assert.equal(polls[0], polls[1]);
+    assert.match(`${polls[0]}`, /revision=/);
+  });
+
+  test("a blockhash is put in last, though its source fails once", async () => {
+    const client = await connect();
+    const wallet = await client.wallet(demo("solana_wallet"));
+    const accounts = [wallet.publicKey, base58.decode(demo("solana_to")), new Uint8Array(32)];
+    const transfer = Uint8Array.of(1, 2, 2, 0, 1, 12, 2, 0, 0, 0, ...numberToBytesLE(randomInt(1e6, 2e6), 8));
+    const message = (hash: Uint8Array) => concatBytes(Uint8Array.of(1, 0, 1, 3), ...accounts, hash, transfer);
+    const blockhash = randomBytes(32);
+    let asked = 0;
+    const recentBlockhash = async () => (++asked === 1 ? assert.fail("away") : base58.encode(blockhash));
+    const { signedTx } = await client.sign(orderOf(wallet.id, message(new Uint8Array(32))), { recentBlockhash });
+    assert.deepEqual([signedTx.subarray(65), asked], [message(blockhash), 2]);
+  });
+
+  test("a PSBT is signed under a pinned key, and under no other", async () => {
+    const { id, address, publicKey } = await (await connect()).wallet(demo("bitcoin_wallet"));
+    const tx = new btc.Transaction();
+    const witnessUtxo = { script: btc.p2tr(publicKey.subarray(1)).script, amount: 11_000n };
+    tx.addInput({ txid: randomBytes(32), index: 0, witnessUtxo });
+    tx.addOutputAddress(demo("bitcoin_to"), 10_000n, { ...btc.TEST_NETWORK, bech32: "bcrt" });
+    const sign = async (pin: string) => (await connect({ pins: { [id]: pin } })).sign(orderOf(id, tx.toPSBT(2)));
+    await assert.rejects(sign(demo("bitcoin_to")), { name: "StopError", code: "wrong_key" });
+    const { signedTx, wallet } = await sign(address);
+    assert.deepEqual([btc.Transaction.fromRaw(signedTx).unsignedTx, wallet.pinned], [tx.unsignedTx, true]);
+  });
+
+  test("a changed transaction does not reach the caller", async (t) => {
+    const client = await through(t, (answer) => answer.replace('"signed_tx":"02', '"signed_tx":"01'));
+    await assert.rejects(client.sign(payment()), { name: "StopError", code: "bad_signature" });
+  });
+
+  test("refusals say what to do, and an explanation leaves nothing behind", async () => {
+    const client = await connect();
+    await assert.rejects(client.sign(payment("0.1", `0x${"19".repeat(20)}`)), { name: "FixError", code: "denied" });
+    await assert.rejects(client.sign({ ...payment(), note: "\u05d0" }), { code: "malformed", field: /note/ });
+    const { id } = await client.explain(await client.prepare(payment()));
+    await assert.rejects(client.status(id), { name: "FixError", code: "unknown" });
+    const stranger = await connect({ key: await localKey(randomBytes(32)) });
+    await assert.rejects(stranger.status(id), { name: "FixError", code: "not_authorised" });
+  });
+
+  test("a list is read page by page, without signatures", async () => {
+    const [client, from_ms] = [await connect(), Date.now()];
+    const [made, found]: [string[], string[]] = [[], []];
+    for (const order of [payment(), payment(), payment()]) made.unshift((await client.sign(order)).status.id);
+    for await (const status of client.requests({ state: "released", from_ms, limit: 2 })) {
+      assert.ok(!("signed_tx" in status || "signatures" in status));
+      if (made.includes(status.id)) found.push(status.id);
+    }
+    assert.deepEqual(found, made);
+  });
+});
