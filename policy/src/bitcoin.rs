@@ -45,7 +45,7 @@ use crate::amount::Amount;
 use crate::chain::{Address, BitcoinAddress, Chain, Network};
 use crate::conflict::ConflictKey;
 use crate::transaction::{
-    AssembleError, Remarks, Scheme, Transaction, WalletKeys, decimal, path_text,
+    AssembleError, Caveats, Remarks, Scheme, Transaction, WalletKeys, decimal, path_text,
 };
 
 /// The most weight of a signed transaction: what nodes relay.
@@ -151,6 +151,10 @@ pub(crate) fn plan(
             conflicts,
             rendering: words::lines(&outputs.ends, &whole),
             tasks,
+            caveats: Caveats {
+                has_memo: outputs.remarks.has_data,
+                ..Caveats::default()
+            },
         },
         remarks: outputs.remarks,
         tx: parsed.tx,

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | none | [`Kind::Transfer`] of the value |
 //! | ERC-20 `transfer`, `transferFrom` | [`Kind::Erc20Transfer`], whosever the tokens are |
-//! | ERC-20 `approve`, `increaseAllowance`, `increaseApproval`, `permit`; `approve` of Permit2 | [`Kind::Erc20Approve`] of the whole allowance (attack A102) |
+//! | ERC-20 `approve`, `increaseAllowance`, `increaseApproval`, `permit`; `approve` of Permit2, at its address | [`Kind::Erc20Approve`] of the whole allowance (attack A102) |
 //! | `setApprovalForAll`, `permit` of DAI | [`Kind::Erc20Approve`] of everything |
 //! | anything else | [`Kind::ContractCall`], for which a rule must name contract and selector |
 //!
@@ -19,7 +19,7 @@
 mod call;
 mod render;
 
-pub(crate) use self::call::{is_understood, permit2_allowance};
+pub(crate) use self::call::{PERMIT2, is_understood, permit2_allowance, raises_allowance};
 pub(crate) use self::render::all_or;
 
 use alloy_consensus::{
@@ -35,7 +35,9 @@ use crate::chain::{Address, Asset, Chain, Kind, Selector};
 use crate::conflict::ConflictKey;
 use crate::digest::{self, Tag};
 use crate::ethereum::call::Call;
-use crate::transaction::{AssembleError, Hash, Scheme, Task, Transaction, Transfer, Tweak};
+use crate::transaction::{
+    AssembleError, Caveats, Hash, Scheme, Task, Transaction, Transfer, Tweak,
+};
 
 /// The longest data of a call, in bytes, so that an approver can look at it.
 pub const MAX_DATA: usize = 4096;
@@ -224,6 +226,10 @@ pub fn decode(raw: &[u8], chain_id: u64, key: &[u8], path: &[u32]) -> Result<Tra
     let (transfer, mut rendering) = call(from, to, amount(tx.value()), tx.input())?;
     rendering.push(render::fee(fee_max, tx, &from));
     rendering.push(render::envelope(chain_id, tx));
+    let mut caveats = Caveats::default();
+    if raises_allowance(tx.input()) {
+        caveats.raises.insert(transfer.instruction);
+    }
     Ok(Transaction {
         transfers: vec![transfer],
         fee_max,
@@ -234,6 +240,7 @@ pub fn decode(raw: &[u8], chain_id: u64, key: &[u8], path: &[u32]) -> Result<Tra
             nonce: tx.nonce(),
         }],
         rendering,
+        caveats,
         tasks: vec![Task {
             scheme: Scheme::Ecdsa,
             path: path.to_vec(),
@@ -315,7 +322,7 @@ fn transfer(
             Err(Refusal::ValueWithToken { value, function })
         }
     };
-    match Call::read(data)? {
+    match Call::read(called, data)? {
         Call::None => Ok(native),
         Call::Approve {
             function,

@@ -37,7 +37,7 @@ use crate::chain::{Address, Asset, Chain, Family, Kind};
 use crate::codec::is_printable;
 use crate::statement::MAX_BODY;
 use crate::transaction::{
-    self, AssembleError, Hash, Remarks, Task, Transaction, Transfer, Tweak, WalletKeys,
+    self, AssembleError, Caveats, Hash, Remarks, Task, Transaction, Transfer, Tweak, WalletKeys,
 };
 
 pub use self::refusal::Refusal;
@@ -187,12 +187,17 @@ pub(crate) fn decode(
     if let (Chain::Ethereum(chain_id), Some(b'{')) = (chain, raw.first()) {
         let data = typed::TypedData::read(raw, chain_id)?;
         let task = task(Hash::Keccak256, data.preimage());
-        let (transfers, lines) = effect::of(&data, wallet)?;
+        let mut caveats = Caveats::default();
+        let (transfers, lines) = effect::of(&data, wallet, &mut caveats)?;
         let remarks = Remarks {
             typed: Some(data.for_rules()),
             ..Remarks::default()
         };
-        return Ok((signed(transfers, lines, task)?, remarks));
+        let transaction = Transaction {
+            caveats,
+            ..signed(transfers, lines, task)?
+        };
+        return Ok((transaction, remarks));
     }
     let text = to_text(chain.family(), raw)?;
     if text.len() > MAX_SHOWN {
@@ -251,6 +256,7 @@ fn signed(
         conflicts: Vec::new(),
         rendering,
         tasks: vec![task],
+        caveats: Caveats::default(),
     })
 }
 

@@ -40,7 +40,7 @@ impl Lines {
         let sizes = details.iter().map(|line| signed::size(signed::LINE, line));
         let room = MAX_BODY.saturating_sub(sizes.fold(HEAD, usize::saturating_add));
         let headlines = Chain::parse(&intent.chain).map(|chain| {
-            headlines::Names::new(document, chain, intent.created_ms)
+            headlines::Names::new(document, chain, intent.created_ms, &transaction.caveats)
                 .headlines(&transaction.transfers, room)
         });
         Self::join(headlines.unwrap_or_default(), details)

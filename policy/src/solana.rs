@@ -41,8 +41,10 @@ mod refusal;
 mod render;
 mod wire;
 
+use std::collections::BTreeSet;
+
 use crate::amount::Amount;
-use crate::chain::Address;
+use crate::chain::{Address, Asset};
 use crate::solana::draft::Draft;
 use crate::solana::program::Context;
 use crate::solana::wire::Message;
@@ -112,6 +114,8 @@ pub struct Transaction {
     pub nonce_account: Option<Address>,
     /// The transaction in plain words, printable ASCII, one line each.
     pub rendering: Vec<String>,
+    /// The decimals that its transfers state for their tokens.
+    pub(crate) decimals: BTreeSet<(Asset, u8)>,
 }
 
 /// Decodes a serialised message that the wallet with this public key is asked to sign.
@@ -159,6 +163,7 @@ pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, Refusal> {
         blockhash: message.blockhash,
         nonce_account: draft.nonce_account,
         rendering,
+        decimals: draft.decimals,
     })
 }
 

@@ -109,6 +109,19 @@ pub(crate) struct Remarks {
     pub(crate) typed: Option<message::Typed>,
 }
 
+/// What the movements do not say, and without which their headlines would mislead.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Caveats {
+    /// Approvals, by [`Transfer::instruction`], that add to an allowance instead of replacing it.
+    pub(crate) raises: BTreeSet<usize>,
+    /// Its approvals are each good for one transfer, and leave standing allowances as they are.
+    pub(crate) is_one_time: bool,
+    /// The decimals that it states for tokens, which the chain holds against their mints.
+    pub(crate) decimals: BTreeSet<(Asset, u8)>,
+    /// It has a memo or a data output, by which a recipient may decide whom to credit.
+    pub(crate) has_memo: bool,
+}
+
 /// Everything a decision needs to know about a transaction. Only [`decode`] makes one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -126,6 +139,7 @@ pub struct Transaction {
     pub rendering: Vec<String>,
     /// The signatures it needs, in its order; at least one.
     pub tasks: Vec<Task>,
+    pub(crate) caveats: Caveats,
 }
 
 /// The public side of the key that a wallet's `key_id` stands for: the deciding party's own record of it.
@@ -333,6 +347,11 @@ fn decode_other(
                 rent: decoded.rent,
                 conflicts: nonce.into_iter().collect(),
                 rendering: decoded.rendering,
+                caveats: Caveats {
+                    decimals: decoded.decimals,
+                    has_memo: decoded.memo.is_some(),
+                    ..Caveats::default()
+                },
                 tasks: vec![Task {
                     scheme,
                     path: path.to_vec(),

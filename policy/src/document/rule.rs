@@ -204,7 +204,8 @@ fn read_match(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Matc
         v.one_or_more(p, parse_contract)
     });
     let selectors = table.optional("selector", problems, |v, p| {
-        v.one_or_more(p, parse_selector)
+        let contracts = contracts.as_ref().and_then(Option::as_ref);
+        v.one_or_more(p, |text| parse_selector(text, contracts))
     });
     let types = table.optional("type", problems, |v, p| v.one_or_more(p, parse_type));
     let fields = table.optional("fields", problems, read_fields);
@@ -294,10 +295,18 @@ fn parse_contract(text: &str) -> Result<Address, String> {
     }
 }
 
-/// The first four bytes of the data of a call whose effect nobody here knows.
-fn parse_selector(text: &str) -> Result<Selector, &'static str> {
+/// The first four bytes of the data of a call whose effect nobody here knows, at any of these contracts.
+fn parse_selector(
+    text: &str,
+    contracts: Option<&BTreeSet<Address>>,
+) -> Result<Selector, &'static str> {
+    let is_understood = |selector| {
+        contracts.into_iter().flatten().any(|contract| {
+matches!(contract, Address::Ethereum(at) if ethereum::is_understood(*at, selector))
+})
+    };
     match Selector::parse(text) {
-        Ok(Selector(bytes)) if ethereum::is_understood(bytes) => Err(
+        Ok(Selector(bytes)) if is_understood(bytes) => Err(
             "calls of this function are understood and are never of unknown effect; name them by the kind erc20_transfer or erc20_approve",
         ),
         Ok(selector) => Ok(selector),

@@ -21,6 +21,6 @@ pub(crate) fn purpose(_: &[u8]) -> Option<[u8; 32]> {
 }
 
 /// Any function could be one that the decoder knows, so no policy may call it unknown.
-pub(crate) fn is_understood(_: [u8; 4]) -> bool {
+pub(crate) fn is_understood(_: [u8; 20], _: [u8; 4]) -> bool {
     true
 }

@@ -39,11 +39,17 @@ const SET_APPROVAL_FOR_ALL: [u8; 4] = [0xa2, 0x2c, 0xb4, 0x65];
 const TRANSFER: [u8; 4] = [0xa9, 0x05, 0x9c, 0xbb];
 const TRANSFER_FROM: [u8; 4] = [0x23, 0xb8, 0x72, 0xdd];
 
-/// Those of them that ERC-721 has as well. There the last argument is the number of one token.
+/// Permit2, as its own library has it (Uniswap/permit2, `src/libraries/Permit2Lib.sol`).
+pub(crate) const PERMIT2: [u8; 20] = [
+    0x00, 0x00, 0x00, 0x00, 0x00, 0x22, 0xd4, 0x73, 0x03, 0x0f, 0x11, 0x6d, 0xde, 0xe9, 0xf6, 0xb4,
+    0x3a, 0xc7, 0x8b, 0xa3,
+];
+
+/// The functions that ERC-721 has as well. There the last argument is the number of one token.
 const ALSO_ERC721: [[u8; 4]; 2] = [APPROVE, TRANSFER_FROM];
 
 impl Call {
-    pub(super) fn read(data: &[u8]) -> Result<Self, Refusal> {
+    pub(super) fn read(contract: [u8; 20], data: &[u8]) -> Result<Self, Refusal> {
         if data.is_empty() {
             return Ok(Self::None);
         }
@@ -55,7 +61,8 @@ impl Call {
             INCREASE_ALLOWANCE => Self::approve("increaseAllowance", arguments),
             INCREASE_APPROVAL => Self::approve("increaseApproval", arguments),
             DAI_PERMIT | PERMIT => Self::permit(*selector, arguments),
-            PERMIT2_APPROVE => Self::permit2(arguments),
+            // It names a token other than the contract that is called, which only Permit2 can be believed about.
+            PERMIT2_APPROVE if contract == PERMIT2 => Self::permit2(arguments),
             SET_APPROVAL_FOR_ALL => {
                 let function = "setApprovalForAll";
                 let [operator, on] = words(function, arguments)?;
@@ -135,19 +142,16 @@ impl Call {
     }
 }
 
-/// Whether calls of a function are understood, so that none is ever one of unknown effect.
-pub(crate) const fn is_understood(selector: [u8; 4]) -> bool {
+/// Whether calls of a function of a contract are understood, so that none is ever one of unknown effect.
+pub(crate) fn is_understood(contract: [u8; 20], selector: [u8; 4]) -> bool {
+    !matches!(Call::read(contract, &selector), Ok(Call::Unknown { .. }))
+}
+
+/// Whether a call adds to an allowance, where the others replace it.
+pub(crate) fn raises_allowance(data: &[u8]) -> bool {
     matches!(
-        selector,
-        APPROVE
-            | DAI_PERMIT
-            | INCREASE_ALLOWANCE
-            | INCREASE_APPROVAL
-            | PERMIT
-            | PERMIT2_APPROVE
-            | SET_APPROVAL_FOR_ALL
-            | TRANSFER
-            | TRANSFER_FROM
+        data.first_chunk::<4>(),
+        Some(&(INCREASE_ALLOWANCE | INCREASE_APPROVAL))
     )
 }
 
@@ -232,7 +236,7 @@ mod tests {
             ),
         ] {
             assert_eq!(keccak256(signature)[..4], selector, "{signature}");
-            assert!(is_understood(selector), "{signature}");
+            assert!(is_understood(PERMIT2, selector), "{signature}");
         }
     }
 
@@ -241,7 +245,7 @@ mod tests {
         let mut good = TRANSFER.to_vec();
         good.extend([[0; 12].as_slice(), &[9; 20], &[0; 31], &[5]].concat());
         assert_eq!(
-            Call::read(&good),
+            Call::read([7; 20], &good),
             Ok(Call::Transfer {
                 function: "transfer",
                 from: None,
@@ -253,19 +257,22 @@ mod tests {
             function: "transfer",
         });
         for end in 4..good.len() {
-            assert_eq!(Call::read(&good[..end]), refused, "{end} bytes");
+            assert_eq!(Call::read([7; 20], &good[..end]), refused, "{end} bytes");
         }
         for extra in [1, 31, 32] {
             let long = [&good[..], &vec![0; extra]].concat();
-            assert_eq!(Call::read(&long), refused, "{extra} more");
+            assert_eq!(Call::read([7; 20], &long), refused, "{extra} more");
         }
         for at in 4..16 {
             let mut dirty = good.clone();
             dirty[at] = 1;
-            assert_eq!(Call::read(&dirty), refused, "dirty byte {at}");
+            assert_eq!(Call::read([7; 20], &dirty), refused, "dirty byte {at}");
         }
         for len in 1..4 {
-            assert_eq!(Call::read(&good[..len]), Err(Refusal::DataTooShort { len }));
+            assert_eq!(
+                Call::read([7; 20], &good[..len]),
+                Err(Refusal::DataTooShort { len })
+            );
         }
     }
 }

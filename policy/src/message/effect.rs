@@ -14,9 +14,9 @@ use super::typed::{Struct, TypedData, Value};
 use super::{Refusal, safe};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Kind};
-use crate::ethereum;
+use crate::ethereum::{self, PERMIT2};
 use crate::time::{MAX_INSTANT_MS, format_utc};
-use crate::transaction::{self, Transfer};
+use crate::transaction::{self, Caveats, Transfer};
 
 const SAFE_TX: &str = "SafeTx(address to,uint256 value,bytes data,uint8 operation,uint256 safeTxGas,uint256 baseGas,uint256 gasPrice,address gasToken,address refundReceiver,uint256 nonce)";
 const PERMIT: &str =
@@ -26,12 +26,7 @@ const DAI_PERMIT: &str =
 const TRANSFER: &str = "TransferWithAuthorization(address from,address to,uint256 value,uint256 validAfter,uint256 validBefore,bytes32 nonce)";
 const RECEIVE: &str = "ReceiveWithAuthorization(address from,address to,uint256 value,uint256 validAfter,uint256 validBefore,bytes32 nonce)";
 
-/// Permit2, as its own library has it (Uniswap/permit2, `src/libraries/Permit2Lib.sol`).
-const PERMIT2: [u8; 20] = [
-    0x00, 0x00, 0x00, 0x00, 0x00, 0x22, 0xd4, 0x73, 0x03, 0x0f, 0x11, 0x6d, 0xde, 0xe9, 0xf6, 0xb4,
-    0x3a, 0xc7, 0x8b, 0xa3,
-];
-/// The permits that it takes: types to the letter, and beginnings of types that name one field more, of any type.
+/// The permits that Permit2 takes: types to the letter, and beginnings of types that name one field more, of any type.
 const PERMIT2_TYPES: [&str; 4] = [
     "PermitSingle(PermitDetails details,address spender,uint256 sigDeadline)PermitDetails(address token,uint160 amount,uint48 expiration,uint48 nonce)",
     "PermitBatch(PermitDetails[] details,address spender,uint256 sigDeadline)PermitDetails(address token,uint160 amount,uint48 expiration,uint48 nonce)",
@@ -47,15 +42,19 @@ const PERMIT2_BEGINNINGS: [&str; 2] = [
 pub(super) type Effect = (Vec<Transfer>, Vec<String>);
 
 /// What a signature of the wallet brings about.
-pub(super) fn of(data: &TypedData, wallet: Address) -> Result<Effect, transaction::Refusal> {
+pub(super) fn of(
+    data: &TypedData,
+    wallet: Address,
+    caveats: &mut Caveats,
+) -> Result<Effect, transaction::Refusal> {
     let contract = Address::Ethereum(data.contract);
     let message = &data.message;
     let known = match data.type_text.as_str() {
-        SAFE_TX => return safe::confirmation(data),
+        SAFE_TX => return safe::confirmation(data, caveats),
         PERMIT => permit(message, data.contract),
         DAI_PERMIT => dai_permit(message, data.contract),
         TRANSFER | RECEIVE => authorization(message, data.contract),
-        _ if data.contract == PERMIT2 => permit2(data, wallet),
+        _ if data.contract == PERMIT2 => permit2(data, wallet, caveats),
         _ => {
             let transfer = movement(
                 Kind::TypedData,
@@ -162,7 +161,7 @@ fn authorization(message: &Struct, token: [u8; 20]) -> Option<Effect> {
 }
 
 /// Whatever Permit2 takes is a permit. `None` for anything else at its address.
-fn permit2(data: &TypedData, wallet: Address) -> Option<Effect> {
+fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<Effect> {
     let text = data.type_text.as_str();
     let begins = |beginning: &&str| text.starts_with(*beginning);
     let with_witness = PERMIT2_BEGINNINGS.iter().any(begins);
@@ -171,6 +170,7 @@ fn permit2(data: &TypedData, wallet: Address) -> Option<Effect> {
     let spender = Address::Ethereum(message.account("spender")?);
     // By the type and not by what is there: the name of a witness is for the spender to choose.
     let is_lasting = matches!(data.name.as_str(), "PermitSingle" | "PermitBatch");
+    caveats.is_one_time = !is_lasting;
     let (permitted, deadline) = if is_lasting {
         ("details", "sigDeadline")
     } else {

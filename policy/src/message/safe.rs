@@ -9,7 +9,7 @@ use super::typed::{TypedData, Value};
 use crate::amount::Amount;
 use crate::chain::Address;
 use crate::ethereum;
-use crate::transaction::{self, Transfer};
+use crate::transaction::{self, Caveats, Transfer};
 
 /// `MultiSendCallOnly` of the versions 1.3.0 (two addresses), 1.4.1 and 1.5.0 (safe-global/safe-deployments, `src/assets`).
 const BATCHES: [[u8; 20]; 4] = [
@@ -42,7 +42,10 @@ struct Call<'d> {
 }
 
 /// One owner's confirmation. The type of the message is that of a Safe.
-pub(super) fn confirmation(data: &TypedData) -> Result<Effect, transaction::Refusal> {
+pub(super) fn confirmation(
+    data: &TypedData,
+    caveats: &mut Caveats,
+) -> Result<Effect, transaction::Refusal> {
     let (message, safe) = (&data.message, Address::Ethereum(data.contract));
     let (Some(to), Some(value), Some(Value::Bytes(call))) = (
         message.account("to"),
@@ -86,6 +89,9 @@ pub(super) fn confirmation(data: &TypedData) -> Result<Effect, transaction::Refu
             ..transfer
         });
         lines.extend(words);
+        if ethereum::raises_allowance(data) {
+            caveats.raises.insert(instruction);
+        }
     }
     lines.push(format!(
         "gas: {} for the calls, {} for the rest (0: as much as there is)",

@@ -1,16 +1,17 @@
-//! What moves to whom, in the names of the policy. Every side renders for itself and compares, so the words are part of the format.
+//! What moves to whom, in the names of the policy. Every side renders for itself and compares, so the words are part of the format:
+//! none changes without a new version of readings, or honest nodes of two builds would differ.
 
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::signed::{HEADLINE, size};
-use super::units::{amount_in_words, unit};
+use super::units::{in_unit, unit};
 use crate::amount::Amount;
 use crate::chain::{Asset, Chain, Kind};
 use crate::document::{AddressEntry, Document};
 use crate::evaluate::reach::Reach;
 use crate::time::format_utc;
-use crate::transaction::Transfer;
+use crate::transaction::{Caveats, Transfer};
 
 /// The most movements with a headline of their own.
 const MAX_MOVEMENTS: usize = 64;
@@ -19,31 +20,43 @@ const MAX_SUMS: usize = 3;
 /// The longest word of a label that stands before its address. Every address is longer.
 const MAX_WORD: usize = 20;
 
-/// What the policy calls things on one chain.
+/// What the policy calls the things in one transaction.
 pub(super) struct Names<'d> {
     document: &'d Document,
     chain: Chain,
     /// When the request was made: lines cannot depend on anybody's clock.
     created_ms: u64,
+    caveats: &'d Caveats,
     reach: Reach,
 }
 
 impl<'d> Names<'d> {
-    pub(super) fn new(document: &'d Document, chain: Chain, created_ms: u64) -> Self {
+    pub(super) fn new(
+        document: &'d Document,
+        chain: Chain,
+        created_ms: u64,
+        caveats: &'d Caveats,
+    ) -> Self {
         Self {
             document,
             chain,
             created_ms,
+            caveats,
             reach: Reach::default(),
         }
     }
 
     /// One line about the whole. Of several movements then one for each, or for the largest as far as `room` bytes go.
     pub(super) fn headlines(&self, transfers: &[Transfer], room: usize) -> Vec<String> {
+        let memo = if self.caveats.has_memo {
+            "; with data that a recipient may act on"
+        } else {
+            ""
+        };
         if let [only] = transfers {
-            return vec![self.movement(only)];
+            return vec![self.movement(only) + memo];
         }
-        let whole = self.whole(transfers);
+        let whole = self.whole(transfers) + memo;
         let rest = |count: usize| format!("and {count} more, see below");
         let mut room = room
             .saturating_sub(size(HEADLINE, &whole))
@@ -68,9 +81,9 @@ impl<'d> Names<'d> {
             .collect()
     }
 
-    fn whole(&self, transfers: &[Transfer]) -> String {
+    fn total(&self, transfers: &[Transfer]) -> String {
         let mut sums = BTreeMap::new();
-        for transfer in transfers {
+        for transfer in transfers.iter().filter(|it| !is_unstated(it)) {
             let sum = sums.entry(transfer.asset).or_insert(Amount::ZERO);
             *sum = sum.saturating_add(transfer.amount);
         }
@@ -81,10 +94,17 @@ impl<'d> Names<'d> {
         if sums.len() > MAX_SUMS {
             words.push("other assets".to_owned());
         }
+        if transfers.iter().any(is_unstated) {
+            words.push("amounts not stated here".to_owned());
+        }
+        words.join(" and ")
+    }
+
+    fn whole(&self, transfers: &[Transfer]) -> String {
         let mut line = format!(
             "{} movements, in all {}",
             transfers.len(),
-            words.join(" and ")
+            self.total(transfers)
         );
         let mut remark = |what: &str, is_one: &dyn Fn(&Transfer) -> bool| {
             let count = transfers.iter().filter(|it| is_one(it)).count();
@@ -92,10 +112,23 @@ impl<'d> Names<'d> {
                 line.push_str(&format!("; {count} {what}"));
             }
         };
-        remark("as an allowance", &|it| it.kind == Kind::Erc20Approve);
+        let adds = |it: &Transfer| self.caveats.is_one_time || self.raises(it);
+        remark("as an allowance", &|it| {
+            it.kind == Kind::Erc20Approve && !adds(it)
+        });
+        remark("as a further allowance", &adds);
         remark("as stake", &|it| it.kind == Kind::Stake);
+        remark("within the wallet", &|it| it.kind == Kind::OwnAccount);
         remark("of unknown effect", &|it| it.kind == Kind::ContractCall);
-        remark("of an unnamed token", &|it| self.is_unnamed(it.asset));
+        remark("of an unnamed token", &|it| {
+            self.is_unnamed(it.asset) && !self.may_be_item(it.asset)
+        });
+        remark("of an unnamed token, whose numbers may name items", &|it| {
+            self.may_be_item(it.asset)
+        });
+        remark("with other decimals than the policy's", &|it| {
+            self.has_other_decimals(it.asset)
+        });
         remark("not on the allow-list", &|it| {
             let stays = it.kind == Kind::OwnAccount || it.is_empty();
             !stays && !self.entry(it).is_some_and(|entry| self.is_usable(entry))
@@ -109,6 +142,9 @@ impl<'d> Names<'d> {
         let what = match (transfer.kind, transfer.amount.is_zero()) {
             (Kind::Message, _) => return format!("a text, signed as {from}"),
             _ if transfer.is_empty() => return format!("no payment: {from} sends to itself"),
+            (Kind::OwnAccount, true) if from != to => {
+                return format!("a withdrawal to the wallet from its own account {from}");
+            }
             (Kind::OwnAccount, true) => {
                 return format!("a change to the wallet's own account {from}");
             }
@@ -116,6 +152,12 @@ impl<'d> Names<'d> {
                 return format!("{amount} into the wallet's own account {to}");
             }
             (Kind::ContractCall, _) => format!("a call of unknown effect with {amount}"),
+            (Kind::Erc20Approve, _) if self.raises(transfer) => {
+                format!("an allowance, raised by {amount},")
+            }
+            (Kind::Erc20Approve, _) if self.caveats.is_one_time => {
+                format!("a further, one-time allowance of {amount}")
+            }
             (Kind::Erc20Approve, _) => format!("an allowance of {amount}"),
             // What an older stake account holds is not in the transaction.
             (Kind::Stake, true) => format!("all the stake in {from} delegated"),
@@ -123,12 +165,12 @@ impl<'d> Names<'d> {
             (Kind::TypedData, _) => "typed data of unknown effect, addressed".to_owned(),
             (Kind::Erc20Transfer | Kind::SplTransfer | Kind::Transfer, _) => amount,
         };
-        // ERC-721 shares functions with ERC-20. Only a name in the policy says that the number is an amount.
-        let doubt = match transfer.asset {
-            Asset::Erc20(_) if self.is_unnamed(transfer.asset) => {
-                "; if this unnamed token is a collection, the number names one of its items"
-            }
-            _ => "",
+        let doubt = if self.may_be_item(transfer.asset) {
+            "; if this unnamed token is a collection, the number names one of its items"
+        } else if self.has_other_decimals(transfer.asset) {
+            "; the transaction gives this token other decimals than the policy"
+        } else {
+            ""
         };
         format!("{what} to {}{doubt}", self.recipient(transfer))
     }
@@ -137,11 +179,30 @@ impl<'d> Names<'d> {
         unit(self.document, self.chain, asset).is_none()
     }
 
+    /// ERC-721 shares functions with ERC-20. Only a name in the policy says that the number is an amount.
+    fn may_be_item(&self, asset: Asset) -> bool {
+        matches!(asset, Asset::Erc20(_)) && self.is_unnamed(asset)
+    }
+
+    /// If such a transaction passes on the chain, the policy's decimals are the wrong ones.
+    fn has_other_decimals(&self, asset: Asset) -> bool {
+        unit(self.document, self.chain, asset).is_some_and(|(_, named)| {
+            let mut stated = self.caveats.decimals.iter();
+            stated.any(|(token, decimals)| *token == asset && *decimals != named)
+        })
+    }
+
+    fn raises(&self, transfer: &Transfer) -> bool {
+        self.caveats.raises.contains(&transfer.instruction)
+    }
+
     fn amount(&self, asset: Asset, amount: Amount) -> String {
+        let unit =
+            unit(self.document, self.chain, asset).filter(|_| !self.has_other_decimals(asset));
         if amount != Amount::MAX {
-            return amount_in_words(self.document, self.chain, asset, amount);
+            return in_unit(unit, asset, amount);
         }
-        match unit(self.document, self.chain, asset) {
+        match unit {
             Some((name, _)) => format!("unlimited {name}"),
             None => format!("unlimited {asset}"),
         }
@@ -174,6 +235,11 @@ impl<'d> Names<'d> {
     const fn is_usable(&self, entry: &AddressEntry) -> bool {
         entry.usable_after_ms <= self.created_ms
     }
+}
+
+/// Whether a movement counts as nothing although it is about coins: those that an older account of the wallet holds.
+fn is_unstated(transfer: &Transfer) -> bool {
+    matches!(transfer.kind, Kind::OwnAccount | Kind::Stake) && transfer.amount.is_zero()
 }
 
 /// A label is any printable ASCII. Only plain words take the recipient's place: whatever could pass for an address, or for the end of the

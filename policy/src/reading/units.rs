@@ -21,7 +21,11 @@ pub fn unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8
 /// An amount with its unit, never rounded: `25,000 USDC`, or `7 base units of erc20:0x…` for a token without a name.
 #[must_use]
 pub fn amount_in_words(document: &Document, chain: Chain, asset: Asset, amount: Amount) -> String {
-    match unit(document, chain, asset) {
+    in_unit(unit(document, chain, asset), asset, amount)
+}
+
+pub(super) fn in_unit(unit: Option<(&str, u8)>, asset: Asset, amount: Amount) -> String {
+    match unit {
         Some((name, decimals)) => format!("{} {name}", grouped(amount, decimals)),
         None => format!("{} base units of {asset}", grouped(amount, 0)),
     }

@@ -19,6 +19,7 @@ pub(super) struct Draft {
     pub(super) memo: Option<String>,
     pub(super) nonce_account: Option<Address>,
     pub(super) lines: Vec<String>,
+    pub(super) decimals: BTreeSet<(Asset, u8)>,
     wallet: Address,
     unit_limit: Option<u32>,
     unit_price: Option<u64>,
@@ -54,6 +55,7 @@ impl Draft {
             memo: None,
             nonce_account: None,
             lines: Vec::new(),
+            decimals: BTreeSet::new(),
             wallet,
             unit_limit: None,
             unit_price: None,
@@ -123,6 +125,8 @@ impl Draft {
             }
             Action::Transfer { transfer, token } => {
                 self.lines.push(render::transfer(&transfer, token));
+                self.decimals
+                    .extend(token.map(|it| (transfer.asset, it.decimals)));
                 self.push(transfer)
             }
             Action::UnitLimit(limit) => {

@@ -365,7 +365,11 @@ fn a102_leave_to_spend_counts_as_spending_all_of_it() {
             Amount::MAX,
         ),
     ] {
-        let decoded = read(1, &Draft::call(call(signature, &words)).write()).unwrap();
+        let mut draft = Draft::call(call(signature, &words));
+        if words == permit2 {
+            draft.to = hex::decode("000000000022d473030f116ddee9f6b43ac78ba3").unwrap();
+        }
+        let decoded = read(1, &draft.write()).unwrap();
         let [transfer] = decoded.transfers.as_slice() else {
             panic!("one transfer");
         };

@@ -4,6 +4,7 @@ use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{Address as EthereumAddress, TxKind, U256, keccak256};
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Asset};
+use quorate_policy::document::Document;
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
@@ -103,7 +104,7 @@ pub(crate) fn word(address: [u8; 20]) -> [u8; 32] {
     EthereumAddress::from(address).into_word().0
 }
 
-fn number(value: u64) -> [u8; 32] {
+pub(crate) fn number(value: u64) -> [u8; 32] {
     U256::from(value).to_be_bytes()
 }
 
@@ -247,6 +248,37 @@ fn a102_an_unknown_call_needs_a_rule_that_names_contract_and_function() {
         denied(&decide(&policy, &stake(OTHER, 1))),
         [Code::DeniedByRule]
     );
+}
+
+#[test]
+fn a102_the_approve_of_permit2_is_an_unknown_call_at_any_other_contract() {
+    let permit2 = alloy_primitives::hex!("000000000022d473030f116ddee9f6b43ac78ba3");
+    let words = [word(TOKEN), word(DESK), number(5), number(9)];
+    let approve = |contract| {
+        call(
+            contract,
+            "approve(address,address,uint160,uint48)",
+            &words,
+            0,
+        )
+    };
+    let policy = installed(&ethereum(&listed_rule()));
+    assert!(is_approved(&decide(&policy, &approve(permit2))));
+    for contract in [OTHER, TOKEN, DESK] {
+        assert_eq!(denied(&decide(&policy, &approve(contract))), [Code::NoRule]);
+    }
+    let naming = |contract| {
+        ethereum(&format!(
+            "[[rule]]\nid = \"call\"\neffect = \"allow\"\nmatch = {{ contract = \"{}\", selector = \"0x87517c45\" }}\n",
+            at(contract)
+        ))
+    };
+    assert!(is_approved(&decide(
+        &installed(&naming(OTHER)),
+        &approve(OTHER)
+    )));
+    let error = Document::parse(naming(permit2).as_bytes()).unwrap_err();
+    assert!(error.to_string().contains("are understood"), "{error}");
 }
 
 #[test]

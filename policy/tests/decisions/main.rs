@@ -15,6 +15,7 @@ mod blockhash;
 mod chains;
 mod comparison;
 mod governance;
+mod headlines;
 #[path = "../chains/keys.rs"]
 mod keys;
 mod limits;

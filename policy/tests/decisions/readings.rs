@@ -24,17 +24,17 @@ use crate::support::*;
 
 const PAST: &str = "2026-11-02T00:00:00Z";
 
-fn asset(chain: &str, asset: Asset, name: &str, decimals: u32) -> String {
+pub(crate) fn asset(chain: &str, asset: Asset, name: &str, decimals: u32) -> String {
     format!(
         "[[asset]]\nchain = \"{chain}\"\nasset = \"{asset}\"\nname = \"{name}\"\ndecimals = {decimals}\n"
     )
 }
 
-fn token(name: &str, decimals: u32) -> String {
+pub(crate) fn token(name: &str, decimals: u32) -> String {
     asset("ethereum:1", Asset::Erc20(TOKEN), name, decimals)
 }
 
-fn decoded(intent: &Intent, keys: &dyn WalletKeys) -> Transaction {
+pub(crate) fn decoded(intent: &Intent, keys: &dyn WalletKeys) -> Transaction {
     decode(
         Chain::parse(&intent.chain).unwrap(),
         &intent.raw_tx,
@@ -44,7 +44,7 @@ fn decoded(intent: &Intent, keys: &dyn WalletKeys) -> Transaction {
     .unwrap()
 }
 
-fn on_solana(entries: &str, intent: &Intent) -> Lines {
+pub(crate) fn on_solana(entries: &str, intent: &Intent) -> Lines {
     Lines::new(
         &parse(&document(entries)),
         intent,
@@ -296,7 +296,7 @@ fn a104_an_approval_counts_over_true_headlines_or_none() {
 }
 
 /// The lines of a transaction, which must fit an approval and a reading beside the longest of everything else.
-fn fitting(chain: Chain, transaction: &Transaction) -> Lines {
+pub(crate) fn fitting(chain: Chain, transaction: &Transaction) -> Lines {
     let longest = "z".repeat(64);
     let intent = Intent {
         cluster_id: longest.clone(),
@@ -373,7 +373,7 @@ fn the_longest_headline_fits_beside_the_longest_details() {
     let lines = fitting(Chain::Ethereum(u64::MAX), &transaction);
     assert!(
         lines.headlines()[0]
-            .contains("and other assets; 29 as an allowance; 28 as stake; 29 of unknown effect")
+            .contains("and other assets; 29 as an allowance; 28 as stake; 28 within the wallet; 29 of unknown effect")
     );
 }
 
