@@ -35,6 +35,12 @@ impl Review {
         readings.map_or_else(|| self.lines.details(), Readings::to_sign)
     }
 
+    /// Headlines and details as rendered here, whichever of them a decision signs.
+    #[must_use]
+    pub const fn rendered(&self) -> &Lines {
+        &self.lines
+    }
+
     /// Which nodes read the same, as verified here; present after [`Client::review_with_readings`].
     #[must_use]
     pub const fn readings(&self) -> Option<&Readings> {

@@ -28,7 +28,7 @@ pub async fn approve(context: &Context, args: &DecideArgs) -> Result<Reply, Fail
 /// `quorate reject`.
 ///
 /// # Errors
-/// As [`approve`], whatever the nodes read.
+/// As [`approve`], but no node is asked what it reads.
 pub async fn reject(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
     decide(context, args, Decision::Reject).await
 }
@@ -36,11 +36,13 @@ pub async fn reject(context: &Context, args: &DecideArgs) -> Result<Reply, Fail>
 async fn decide(context: &Context, args: &DecideArgs, decision: Decision) -> Result<Reply, Fail> {
     let id = request::parse_id(&args.request.id)?;
     let client = context.connect("client").await?;
-    let review = client.review_with_readings(id).await?;
+    let review = match decision {
+        Decision::Approve => client.review_with_readings(id).await?,
+        // Stopping a payment must neither wait for readings nor fail with them.
+        Decision::Reject => client.review(id).await?,
+    };
     show(context, &review, decision);
-    if decision == Decision::Approve
-        && let Some(objection) = review.readings().and_then(Readings::objection)
-    {
+    if let Some(objection) = review.readings().and_then(Readings::objection) {
         return Err(Fail::new(Exit::Security, objection)
             .hint("nothing was signed; tell the operators. `quorate reject` still works"));
     }
@@ -112,10 +114,9 @@ fn show(context: &Context, review: &Review, decision: Decision) {
         "You are about to {} this, as decoded on this machine:",
         decision.as_str()
     ));
-    let readings = review.readings();
-    output.must_read(readings.map_or_else(|| review.lines(), |it| it.lines().all()));
+    output.must_read(review.rendered().all());
     output.must_see(&format!("      policy {}", hex::encode(review.policy())));
-    if let Some(readings) = readings {
+    if let Some(readings) = review.readings() {
         readings::show(output, readings);
     }
 }

@@ -35,8 +35,11 @@ async fn a104_people_approve_what_the_nodes_read() {
     let mut faulty = faulty::start(&world.cluster).await;
     world.cluster.connected(3).await.expect("all are there");
     let disputed = one_differs(&mut world).await;
+    let blocked = waiting(&mut world, 9_000).await;
+    reviewed(&world, &blocked, Differs).await;
     nothing_is_proved_against_one(&mut world).await;
     faulty.shutdown().await;
+    one_is_stopped_and_drained(&mut world, &blocked).await;
     world.cluster.start_node(3).expect("it starts");
     false_lines_count_nowhere(&mut world, &kept, &review).await;
     the_trail_has_the_proof(&world, &disputed).await;
@@ -114,7 +117,8 @@ async fn one_differs(world: &mut World) -> Prepared {
     let unwanted = waiting(world, 8_000).await;
     let (_, json, shown) = decide(world, "reject", &unwanted, "bob");
     assert_eq!(json["state"], "denied", "{shown}");
-    assert_eq!(json["readings"]["nodes"][2]["verdict"], "differs");
+    assert_eq!(json["readings"], Value::Null, "no node is asked");
+    assert!(shown.contains("0.000008 SOL to payee"), "{shown}");
 
     assert_eq!(run(world, &["node", "drain", "3"]).0, 0);
     reviewed(world, &request, SetAside).await;
@@ -124,6 +128,16 @@ async fn one_differs(world: &mut World) -> Prepared {
     released(world, &request).await;
     assert_eq!(run(world, &["node", "resume", "3"]).0, 0);
     request
+}
+
+async fn one_is_stopped_and_drained(world: &mut World, request: &Prepared) {
+    world.cluster.connected(2).await.expect("it is gone");
+    // Cutting off a node that objects must not be enough.
+    reviewed(world, request, Differs).await;
+    assert_eq!(run(world, &["node", "drain", "3"]).0, 0);
+    reviewed(world, request, Silent).await;
+    assert_eq!(decide(world, "approve", request, "alice").0, 0);
+    assert_eq!(run(world, &["node", "resume", "3"]).0, 0);
 }
 
 async fn nothing_is_proved_against_one(world: &mut World) {
@@ -180,7 +194,7 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
     assert_eq!(
         alerts.len(),
         2,
-        "one for each request, however often it was looked at"
+        "one for each request, however often it was looked at, and none for the rejected one"
     );
     let detail: Value = serde_json::from_str(&alerts[0].detail).expect("JSON");
     let field = |name: &str| detail[name].as_str().expect("a text");

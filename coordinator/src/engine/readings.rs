@@ -203,7 +203,12 @@ impl Engine {
         let links = self.links.all();
         let unasked = links.iter().filter(|link| !sheet.has_answer(link));
         join_all(unasked.map(|link| self.hear(link, intake, &sheet))).await;
-        let given: Vec<Given> = sheet.given().values().cloned().collect();
+        let mut given: Vec<Given> = sheet.given().values().cloned().collect();
+        // Draining and stopping a node that lies is the way out where too few others give readings to outvote it.
+        given.retain(|given| {
+            let node = given.signed.reading().node();
+            !self.is_drained(node) || self.links.get(node).is_some()
+        });
         let all_are_known = given.len() == self.cluster.nodes.len()
             && given.iter().all(|given| given.all_coordinators_read);
         // Older builds refuse a policy that names assets or passkeys, so they count nothing under one.
