@@ -49,10 +49,10 @@ impl Caller {
     }
 
     /// A machine or a person of the policy, as a client.
-    pub(crate) fn named(name: &str) -> Self {
+    pub(crate) const fn client(account: Account) -> Self {
         Self {
             role: RoleKind::Client,
-            account: Account::named(name),
+            account,
         }
     }
 

@@ -20,7 +20,7 @@ use proto::v1::{Failure, FailureCode};
 use tokio::sync::Semaphore;
 
 use self::visit::{call, open_call, open_page, page};
-use crate::http::{Problem, Site};
+use crate::http::{Pages, Problem, Site};
 
 mod assets;
 mod changes;
@@ -48,7 +48,7 @@ struct Console {
 }
 
 /// Everything that the console answers.
-pub(crate) fn router(site: &Site) -> Router {
+pub(crate) fn pages(site: &Site) -> Pages {
     let console = Console {
         site: site.clone(),
         sessions: sessions::Sessions::default(),
@@ -93,9 +93,13 @@ pub(crate) fn router(site: &Site) -> Router {
     for (path, handler) in routes {
         router = router.route(&format!("/console/{path}"), handler);
     }
-    router
-        .fallback(visit::nowhere)
-        .with_state(Arc::new(console))
+    let console = Arc::new(console);
+    Pages {
+        router: router
+            .fallback(visit::nowhere)
+            .with_state(Arc::clone(&console)),
+        session: Box::new(move |request| visit::account(&console, request)),
+    }
 }
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Problem {

@@ -5,6 +5,7 @@
 //! | `listener` | connections: TLS, how many, how slow, their end |
 //! | `guard` | what holds for every call: host, origin, rate, time, the headers of answers |
 //! | `auth` | who calls the API |
+//! | `budget` | room for the bodies under way |
 //! | `input` | bodies and queries |
 //! | `problem` | every refusal, as RFC 9457 has it |
 //! | `route` | one operation of the API, from which both its handler and its description are made |
@@ -16,13 +17,14 @@ use std::{
     sync::Arc,
 };
 
-use axum::Router;
+use axum::{Router, extract::Request};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::{listener::Listener, problem::Problem};
-use crate::{api::Api, config::Origin, engine::Engine};
+use crate::{api::Api, config::Origin, engine::Engine, intake::limit::Account};
 
 mod auth;
+mod budget;
 mod guard;
 pub(crate) mod hexadecimal;
 pub(crate) mod input;
@@ -59,7 +61,26 @@ impl Remote {
     }
 }
 
+impl From<Remote> for Account {
+    fn from(remote: Remote) -> Self {
+        Self::Address(remote.0)
+    }
+}
+
+/// Finds the session of a call, if it has one that holds.
+type SessionFinder = dyn Fn(&Request) -> Option<Account> + Send + Sync;
+
 /// Everything outside `/v1`.
-fn pages(site: &Site) -> Router {
-    crate::console::router(site)
+pub(crate) struct Pages {
+    pub(crate) router: Router,
+    pub(crate) session: Box<SessionFinder>,
+}
+
+impl Pages {
+    fn none() -> Self {
+        Self {
+            router: Router::new(),
+            session: Box::new(|_| None),
+        }
+    }
 }

@@ -90,7 +90,7 @@ impl Token {
         &self.name
     }
 
-    /// Whether one of these keys has signed it for this call, and it is in force. [`Self::covers`] checks the body.
+    /// Which of these keys has signed it for this call, if it is in force. [`Self::covers`] checks the body.
     ///
     /// # Errors
     /// [`TokenError::Time`], [`TokenError::Signature`].
@@ -99,16 +99,16 @@ impl Token {
         call: &Call<'_>,
         keys: &[[u8; 32]],
         now_ms: u64,
-    ) -> Result<(), TokenError> {
+    ) -> Result<[u8; 32], TokenError> {
         let expires_ms = self.expires_ms;
         if !(1..=MAX_LIFETIME_MS).contains(&expires_ms.saturating_sub(now_ms)) {
             return Err(TokenError::Time { expires_ms, now_ms });
         }
         let message = self.signed_hash(call);
-        let is_signed = keys
+        let signer = keys
             .iter()
-            .any(|key| verify_unremembered(key, &message, &self.signature));
-        is_signed.then_some(()).ok_or(TokenError::Signature)
+            .find(|key| verify_unremembered(key, &message, &self.signature));
+        signer.copied().ok_or(TokenError::Signature)
     }
 
     /// Whether it was made for this body.

@@ -18,6 +18,7 @@ use crate::{
     clock,
     error::unknown,
     http::Problem,
+    intake::limit::Account,
     store::proposals::{Consent, Proposal, Step},
 };
 
@@ -137,12 +138,9 @@ impl Quorum {
             Matter::Lift(_) => visit.calls.unfreeze(signatures).await.map(drop),
             Matter::Policy(_) => {
                 let document = visit.engine().proposed(self.id).await?.into();
-                let calls = visit
-                    .guest
-                    .console
-                    .site
-                    .api
-                    .admit_operator(&Caller::named(&visit.me.person).as_operator())?;
+                let calls = visit.guest.console.site.api.admit_operator(
+                    &Caller::client(Account::Session(visit.session)).as_operator(),
+                )?;
                 calls
                     .install_policy(v1::InstallPolicy {
                         document,

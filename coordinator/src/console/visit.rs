@@ -26,6 +26,7 @@ use crate::{
     clock,
     engine::Engine,
     http::{Problem, Remote, hexadecimal, input},
+    intake::limit::Account,
 };
 
 /// Bytes of a body from anybody,
@@ -110,7 +111,11 @@ impl Guest {
             self.console.sessions.end(&session);
             return None;
         }
-        let calls = self.console.site.api.admit(&Caller::named(&me.person));
+        let calls = self
+            .console
+            .site
+            .api
+            .admit(&Caller::client(Account::Session(session)));
         Some(
             calls
                 .map(|calls| Visit {
@@ -167,6 +172,17 @@ impl Visit {
             .voter(&self.me.person)
             .is_some_and(|me| me.groups().contains(group))
     }
+}
+
+/// Whom the listener counts a call for, if it has a session that holds.
+pub(super) fn account(console: &Arc<Console>, request: &Request) -> Option<Account> {
+    let guest = Guest::new(Arc::clone(console), request);
+    let session = sessions::name(cookie(&guest.headers, guest.session_cookie().0)?);
+    let holder = console.sessions.find(&session, false, clock::now_ms())?;
+    let policy = guest.engine().policy().ok()?;
+    holder
+        .counts(policy.document())
+        .then_some(Account::Session(session))
 }
 
 fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {

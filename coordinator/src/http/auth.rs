@@ -1,6 +1,6 @@
 //! Who calls the API: the signer of the token if there is one, otherwise the holder of the connection's certificate.
 
-use std::sync::{Arc, PoisonError, atomic::Ordering};
+use std::sync::{Arc, PoisonError};
 
 use axum::{
     extract::Request,
@@ -10,7 +10,7 @@ use policy::token::{Call, SCHEME, Token, TokenError};
 use proto::v1::FailureCode;
 
 use super::{Problem, Site, listener::Connection};
-use crate::{api::Caller, clock};
+use crate::{api::Caller, clock, intake::limit::Account};
 
 /// A caller whose body has not been read yet.
 pub(super) struct Authenticated {
@@ -38,11 +38,9 @@ pub(super) fn authenticate(site: &Site, request: &Request) -> Result<Authenticat
         // A browser shows its certificate whichever page makes it call.
         None if request.headers().contains_key(header::ORIGIN) => Err(nobody()),
         None => by_certificate(connection),
-    };
-    connection
-        .is_authenticated
-        .store(found.is_ok(), Ordering::Relaxed);
-    found
+    }?;
+    *connection.account() = found.caller.account;
+    Ok(found)
 }
 
 fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authenticated, Problem> {
@@ -64,7 +62,7 @@ fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authe
         .policy()
         .map_err(|failure| refuse(failure.message).hint(failure.hint))?;
     let keys = policy.document().initiator_keys(token.name());
-    token
+    let key = token
         .verify(&call, &keys, clock::now_ms())
         .map_err(bad_token)?;
     let mut operators = site
@@ -73,7 +71,7 @@ fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authe
         .http
         .iter()
         .flat_map(|http| &http.operators);
-    let mut caller = Caller::named(token.name());
+    let mut caller = Caller::client(Account::Key(key));
     if operators.any(|name| name == token.name()) {
         caller = caller.as_operator();
     }

@@ -16,17 +16,18 @@ use proto::v1::{Failure, FailureCode};
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt as _;
 
-use super::{Problem, Remote, Site, input::BodyTimeout, listener::Connection, pages, route};
+use super::{Pages, Problem, Remote, Site, budget::Budget, listener::Connection, route};
 use crate::{
     config::{Http, HttpTls, is_this_machine},
+    console,
     intake::{limit::CallLimit, unread::Unread},
 };
 
 /// Bytes of a target, and of all headers, at most.
 const HEAD_BYTES: usize = 16 << 10;
 
-/// Calls without a certificate or a good token for one address: per second, and at once.
-const ANONYMOUS: (u32, u32) = (50, 200);
+/// Calls without a certificate or a good token, for one session or else one address: per second, and at once.
+const UNSIGNED: (u32, u32) = (50, 200);
 
 /// How long the refusal of a bad token waits when there have been too many.
 const PENALTY: Duration = Duration::from_secs(1);
@@ -60,8 +61,9 @@ pub(super) struct Guard {
     pub(super) site: Site,
     pub(super) config: Http,
     api: Router,
-    pages: Router,
-    anonymous: CallLimit<Remote>,
+    pages: Pages,
+    bodies: Arc<Budget>,
+    unsigned: CallLimit,
 }
 
 impl Guard {
@@ -69,11 +71,12 @@ impl Guard {
         Self {
             api: route::router(site.clone(), unread),
             pages: if config.console {
-                pages(&site)
+                console::pages(&site)
             } else {
-                Router::new()
+                Pages::none()
             },
-            anonymous: CallLimit::new(ANONYMOUS.0, ANONYMOUS.1),
+            bodies: Arc::default(),
+            unsigned: CallLimit::new(UNSIGNED.0, UNSIGNED.1),
             site,
             config,
         }
@@ -122,27 +125,38 @@ impl Guard {
             return self.run(&self.api, request).await;
         }
         let remote = self.remote(connection.address, request.headers())?;
+        let stranger = remote.into();
+        *connection.account() = stranger;
         self.check_host(request.headers())?;
-        let extensions = request.extensions_mut();
-        extensions.insert(remote);
-        extensions.insert(connection);
-        extensions.insert(BodyTimeout(self.config.client_timeout));
-        if !is_api(&request) {
-            self.anonymous.check(&remote)?;
-            return self.run(&self.pages, request).await;
-        }
         if self.cors_origin(&request).is_none() {
-            self.check_own_origin(request.headers())?;
+            if is_api(&request) {
+                self.check_own_origin(request.headers())?;
+            }
+            check_site(request.headers())?;
         } else if request.method() == Method::OPTIONS {
             return Ok((StatusCode::NO_CONTENT, PREFLIGHT_HEADERS).into_response());
         }
+        // Held until the answer, as what was read of the body is.
+        let allowance = self
+            .bodies
+            .allowance(Arc::clone(&connection), self.config.client_timeout);
+        let extensions = request.extensions_mut();
+        extensions.insert(remote);
+        extensions.insert(Arc::clone(&connection));
+        extensions.insert(Arc::clone(&allowance));
+        if !is_api(&request) {
+            let account = (self.pages.session)(&request).unwrap_or(stranger);
+            *connection.account() = account;
+            self.unsigned.check(&account)?;
+            return self.run(&self.pages.router, request).await;
+        }
         if request.uri().path() == route::DESCRIPTION {
-            self.anonymous.check(&remote)?;
+            self.unsigned.check(&stranger)?;
         }
         let answer = self.run(&self.api, request).await?;
         // Counted afterwards, so that bad tokens do not lock out a good one from the same address.
         if answer.status() == StatusCode::UNAUTHORIZED
-            && let Err(failure) = self.anonymous.check(&remote)
+            && let Err(failure) = self.unsigned.check(&stranger)
         {
             sleep(PENALTY).await;
             return Err(failure.into());
@@ -248,6 +262,20 @@ fn forwarded(entry: &[u8]) -> Option<IpAddr> {
     text.parse()
         .or_else(|_| text.parse().map(|both: SocketAddr| both.ip()))
         .ok()
+}
+
+/// Another site may link here and nothing more. Refused before anything is counted: its page would use up the calls of its reader.
+fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
+    let says = |name, word: &str| headers.get(name).is_some_and(|value| value == word);
+    let is_foreign = says("sec-fetch-site", "cross-site") || says("sec-fetch-site", "same-site");
+    if !is_foreign || says("sec-fetch-dest", "document") {
+        return Ok(());
+    }
+    let failure = Failure::new(
+        FailureCode::NotAuthorised,
+        "pages of other sites may not load this",
+    );
+    Err(Problem::from(failure.hint("open it by a link")).field("Sec-Fetch-Site"))
 }
 
 fn check_size(request: &Request) -> Result<(), Problem> {

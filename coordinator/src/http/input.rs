@@ -1,6 +1,6 @@
 //! Bodies and queries: bounded, read strictly, and refused with the name of the field.
 
-use std::{collections::BTreeMap, fmt, marker::PhantomData, ops::RangeInclusive, time::Duration};
+use std::{collections::BTreeMap, fmt, marker::PhantomData, ops::RangeInclusive, sync::Arc};
 
 use axum::{
     extract::Request,
@@ -8,20 +8,16 @@ use axum::{
 };
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
-use proto::v1::FailureCode;
+use proto::v1::{Failure, FailureCode};
 use serde::{
     Deserialize, Deserializer,
     de::{DeserializeOwned, MapAccess, Visitor, value::MapAccessDeserializer},
 };
 use tokio::time::timeout;
 
-use super::Problem;
+use super::{Problem, budget::Allowance};
 
 pub(super) const JSON: &str = "application/json";
-
-/// How long a whole body may take; an extension of every request.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct BodyTimeout(pub(super) Duration);
 
 /// Reads a body of at most so many bytes that is one JSON object.
 pub(crate) async fn json<T: DeserializeOwned>(request: Request, most: usize) -> Result<T, Problem> {
@@ -69,12 +65,16 @@ pub(super) fn check_json(headers: &HeaderMap) -> Result<(), Problem> {
 
 /// Reads a body of at most so many bytes.
 pub(super) async fn body(request: Request, most: usize) -> Result<Vec<u8>, Problem> {
-    let BodyTimeout(patience) = request.extensions().get().copied().unwrap_or_default();
+    let allowance = request.extensions().get::<Arc<Allowance>>().cloned();
+    let allowance = allowance
+        .ok_or_else(|| Failure::new(FailureCode::Internal, "the call has passed no guard"))?;
+    let patience = allowance.timeout;
     let (mut body, mut bytes) = (request.into_body(), Vec::new());
     let read = async {
         loop {
             let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-            if bytes.len().saturating_add(announced) > most {
+            let size = bytes.len().saturating_add(announced);
+            if size > most {
                 let problem = Problem::new(
                     StatusCode::PAYLOAD_TOO_LARGE,
                     FailureCode::Malformed,
@@ -84,6 +84,7 @@ pub(super) async fn body(request: Request, most: usize) -> Result<Vec<u8>, Probl
                     .field("body")
                     .hint(format!("this call takes at most {most} bytes")));
             }
+            allowance.reserve(size)?;
             let Some(frame) = body.frame().await else {
                 return Ok(bytes);
             };

@@ -1,17 +1,15 @@
 //! Connections: TLS, how many, how slow, and their end.
 //!
-//! HTTP/1.1 only: a connection has one call at a time, so the bound on connections bounds calls and bodies too.
+//! HTTP/1.1 only: a connection has one call at a time, so the bound on connections bounds calls too.
 
 use std::{
+    cmp::Reverse,
     collections::BTreeMap,
     convert::Infallible,
     io,
     net::IpAddr,
     pin::{Pin, pin},
-    sync::{
-        Arc, Mutex, OnceLock,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -39,7 +37,7 @@ use crate::{
     Config, RunError,
     api::Api,
     config::{Http, HttpTls},
-    intake::unread::Unread,
+    intake::{limit::Account, unread::Unread},
 };
 
 /// The pause after the system has refused to accept, for want of file descriptors for instance.
@@ -59,8 +57,14 @@ const BUFFER: usize = 64 << 10;
 pub(super) struct Connection {
     pub(super) address: IpAddr,
     pub(super) certificate: OnceLock<Mutex<Presented>>,
-    /// Its last call of the API was by somebody known.
-    pub(super) is_authenticated: AtomicBool,
+    account: Mutex<Account>,
+}
+
+impl Connection {
+    /// Who made its latest call; a proxy uses one connection for many.
+    pub(super) fn account(&self) -> MutexGuard<'_, Account> {
+        self.account.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The port, before it is served.
@@ -136,7 +140,7 @@ impl Listener {
             let connection = Arc::new(Connection {
                 address,
                 certificate: OnceLock::new(),
-                is_authenticated: AtomicBool::new(false),
+                account: Mutex::new(Remote::of(address).into()),
             });
             let served = converse(
                 tcp,
@@ -164,8 +168,8 @@ impl Listener {
 struct Open(Vec<(Arc<Connection>, AbortHandle)>);
 
 impl Open {
-    /// Closes the oldest connection of the address that has the most, a stranger's first. Refusing the newcomer instead would give
-    /// the port to whoever has filled it.
+    /// Closes the oldest connection of the account that has the most. Refusing the newcomer instead would give the port to whoever has
+    /// filled it. While strangers have more than half, it is one of theirs: many addresses with one each must not wear a backend down.
     fn make_room(&mut self, most: usize) {
         if self.0.len() >= most {
             self.0.retain(|(_, task)| !task.is_finished());
@@ -175,16 +179,19 @@ impl Open {
         }
         let mut groups = BTreeMap::new();
         for (position, (connection, _)) in self.0.iter().enumerate() {
-            let is_stranger = !connection.is_authenticated.load(Ordering::Relaxed);
-            let group = groups.entry((is_stranger, Remote::of(connection.address)));
-            let (count, _oldest) = group.or_insert((0_usize, position));
+            let (count, _oldest) = groups
+                .entry(*connection.account())
+                .or_insert((0_usize, position));
             *count = count.saturating_add(1);
+        }
+        let is_stranger = |account: &Account| matches!(account, Account::Address(_));
+        let strangers = groups.iter().filter(|(account, _)| is_stranger(account));
+        if strangers.map(|(_, (count, _))| count).sum::<usize>() > most / 2 {
+            groups.retain(|account, _| is_stranger(account));
         }
         let crowded = groups
             .into_iter()
-            .max_by_key(|((is_stranger, _), (count, oldest))| {
-                (*is_stranger, *count, core::cmp::Reverse(*oldest))
-            });
+            .max_by_key(|(_, (count, oldest))| (*count, Reverse(*oldest)));
         if let Some((_, (_, oldest))) = crowded {
             self.0.remove(oldest).1.abort();
         }

@@ -2,6 +2,7 @@
 
 use std::{
     hash::Hash,
+    net::IpAddr,
     num::NonZeroU32,
     sync::atomic::{AtomicUsize, Ordering},
 };
@@ -15,22 +16,21 @@ use proto::{
     channel::identity::SpkiPin,
     v1::{Failure, FailureCode},
 };
-use sha2::{Digest as _, Sha256};
 
 /// After this many calls those who have been quiet are forgotten.
 const SWEEP_EVERY: usize = 4_096;
 
-/// Whom calls and unread answers are counted for: the key of a certificate, or a name of the policy.
+/// Whom calls, connections, bodies and unread answers are counted for. Never a person: who has stolen one key or session must not use up
+/// what its owner needs to suspend it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Account {
     Certificate(SpkiPin),
-    Name([u8; 32]),
-}
-
-impl Account {
-    pub(crate) fn named(name: &str) -> Self {
-        Self::Name(Sha256::digest(name).into())
-    }
+    /// That signs tokens.
+    Key([u8; 32]),
+    /// Of the console, by the hash of its token.
+    Session([u8; 32]),
+    /// Of somebody unknown.
+    Address(IpAddr),
 }
 
 /// A bucket of calls per caller.

@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn answers_count_until_their_last_part_is_gone() {
-        let (unread, caller) = (unread(), Account::Name([1; 32]));
+        let (unread, caller) = (unread(), Account::Key([1; 32]));
         let mut held: Vec<Bytes> = (0..4)
             .map(|_| unread.hold(caller, answer()).unwrap())
             .collect();
@@ -256,7 +256,7 @@ mod tests {
     #[test]
     fn nobody_is_kept_from_one_answer_by_what_others_leave() {
         let unread = unread();
-        let callers = [1, 2, 3].map(|byte| Account::Name([byte; 32]));
+        let callers = [1, 2, 3].map(|byte| Account::Key([byte; 32]));
         let most = (0..4).map(|_| unread.hold(callers[0], answer()).unwrap());
         let _most: Vec<Bytes> = most.collect();
         for caller in callers.into_iter().skip(1) {

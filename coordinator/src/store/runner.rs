@@ -41,7 +41,7 @@ struct Readers {
     open: Box<Open>,
     idle: Mutex<Vec<Box<dyn Database>>>,
     /// Bounds what is read and not used yet; further callers wait for their turn.
-    turns: Semaphore,
+    turns: Arc<Semaphore>,
 }
 
 impl core::fmt::Debug for Runner {
@@ -76,7 +76,7 @@ impl Runner {
             readers: Arc::new(Readers {
                 open: Box::new(open),
                 idle: Mutex::default(),
-                turns: Semaphore::new(readers),
+                turns: Arc::new(Semaphore::new(readers)),
             }),
         })
     }
@@ -108,20 +108,20 @@ impl Runner {
         work: impl FnOnce(&dyn Database) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let readers = Arc::clone(&self.readers);
-        // Held until the caller goes on, so that nothing piles up behind a busy one.
-        let turn = self.readers.turns.acquire().await;
-        let _turn = turn.map_err(|error| unavailable(&error))?;
-        tokio::task::spawn_blocking(move || {
+        // Held until the caller goes on, so that nothing piles up behind a busy one; and by the work, which outlives a caller that leaves.
+        let turn = Arc::clone(&readers.turns).acquire_owned().await;
+        let turn = turn.map_err(|error| unavailable(&error))?;
+        let read = tokio::task::spawn_blocking(move || {
             let mut db = readers.take()?;
             db.begin(Purpose::Read)?;
             let result = work(&*db);
             if db.run("ROLLBACK").is_ok() {
                 readers.idle().push(db);
             }
-            result
-        })
-        .await
-        .map_err(|error| unavailable(&error))?
+            result.map(|found| (found, turn))
+        });
+        let (found, _turn) = read.await.map_err(|error| unavailable(&error))??;
+        Ok(found)
     }
 }
 

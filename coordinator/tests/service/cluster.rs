@@ -449,7 +449,12 @@ impl Cluster {
             .await;
     }
 
-    async fn install(&self, running: &Running, text: String, version: u64) -> PolicyHash {
+    pub(crate) async fn install(
+        &self,
+        running: &Running,
+        text: String,
+        version: u64,
+    ) -> PolicyHash {
         let document =
             Document::parse(text.as_bytes()).unwrap_or_else(|error| panic!("{error}\n{text}"));
         let hash = PolicyHash::of(text.as_bytes());

@@ -2,6 +2,7 @@
 
 mod calls;
 mod config;
+mod fairness;
 mod listener;
 mod refusals;
 

@@ -339,7 +339,7 @@ async fn long_polls_are_bounded_and_answered_at_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_are_counted_for_each_name() {
+async fn calls_are_counted_for_each_key() {
     let served = serve("tls = \"none\"\n[limits]\nrequests_per_second = 1\nburst = 3");
     served.cluster.install_policy(&served.running).await;
     for _ in 0..LOOKS {

@@ -1,0 +1,83 @@
+//! How many bytes the bodies of calls under way may have together.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use proto::v1::{Failure, FailureCode};
+
+use super::listener::Connection;
+use crate::intake::limit::Account;
+
+/// Bodies up to this size are bounded by the connections alone, so that a freeze always has room.
+const SMALL: usize = 32 << 10;
+const PER_ACCOUNT: usize = 16 << 20;
+const TOTAL: usize = 128 << 20;
+
+/// The larger bodies, by the numbers of their calls.
+#[derive(Debug, Default)]
+pub(super) struct Budget {
+    calls: AtomicU64,
+    bodies: Mutex<BTreeMap<u64, (Account, usize)>>,
+}
+
+impl Budget {
+    pub(super) fn allowance(
+        self: &Arc<Self>,
+        connection: Arc<Connection>,
+        timeout: Duration,
+    ) -> Arc<Allowance> {
+        let call = self.calls.fetch_add(1, Ordering::Relaxed);
+        Arc::new(Allowance {
+            budget: Arc::clone(self),
+            call,
+            connection,
+            timeout,
+        })
+    }
+
+    fn bodies(&self) -> MutexGuard<'_, BTreeMap<u64, (Account, usize)>> {
+        self.bodies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Room and time for the body of one call; an extension of every request. Dropping it frees the room.
+#[derive(Debug)]
+pub(super) struct Allowance {
+    budget: Arc<Budget>,
+    call: u64,
+    connection: Arc<Connection>,
+    pub(super) timeout: Duration,
+}
+
+impl Allowance {
+    /// Takes room for so many bytes in all.
+    pub(super) fn reserve(&self, bytes: usize) -> Result<(), Failure> {
+        if bytes <= SMALL {
+            return Ok(());
+        }
+        let account = *self.connection.account();
+        let mut bodies = self.budget.bodies();
+        bodies.insert(self.call, (account, bytes));
+        let own = bodies.values().filter(|(owner, _)| *owner == account);
+        let own: usize = own.map(|(_, bytes)| bytes).sum();
+        let total: usize = bodies.values().map(|(_, bytes)| bytes).sum();
+        if own <= PER_ACCOUNT && total <= TOTAL {
+            return Ok(());
+        }
+        bodies.remove(&self.call);
+        let failure = Failure::new(FailureCode::Limit, "too many large bodies are under way");
+        Err(failure.hint("send it again when earlier calls have been answered"))
+    }
+}
+
+impl Drop for Allowance {
+    fn drop(&mut self) {
+        self.budget.bodies().remove(&self.call);
+    }
+}
