@@ -18,4 +18,4 @@ cd "$(dirname "$0")/../coordinator/tests/browser"
 
 [ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --silent --ignore-scripts --no-audit --no-fund
 node_modules/.bin/tsc
-node --test --test-concurrency=2 --test-reporter=spec ./*.test.js
+node --test --test-concurrency=3 --test-reporter=spec ./*.test.js

@@ -57,13 +57,13 @@ export class Cluster {
   /** @param {string} person @param {string} words A command that they sign with their key file. */
   as = (person, words) => this.run(`${words} --person ${person} --credential key --key c/people/${person}.key`);
 
-  /** Has alice and carol change the policy in a terminal. @param {(text: string) => string} edit */
+  /** Has alice and bob change the policy in a terminal. @param {(text: string) => string} edit */
   async changePolicy(edit) {
     const { hash, version, document } = await this.run("policy show");
     const head = `version = ${version + 1}\nprev_hash = "${hash}"`;
     this.write("next.toml", edit(document.replaceAll("\r", "").replace(/^version = .*(\nprev_hash = .*)?/m, head)));
-    for (const person of ["alice", "carol"]) await this.as(person, `policy sign next.toml --yes --out ${person}.${version}`);
-    await this.run(`policy activate next.toml --statement alice.${version} --statement carol.${version}`);
+    for (const person of ["alice", "bob"]) await this.as(person, `policy sign next.toml --yes --out ${person}.${version}`);
+    await this.run(`policy activate next.toml --statement alice.${version} --statement bob.${version}`);
   }
 
   /** Pays the supplier from a wallet without a waiting period; above 1 SOL it takes two people. @param {number} sol */

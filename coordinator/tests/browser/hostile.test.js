@@ -126,6 +126,22 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
     await alice.sees("0 of 2 approvals");
   });
 
+  await t.test("somebody in no group only reads, and not even that once their passkey is removed", async () => {
+    const carol = await Person.at(browser, origin);
+    const withCarol = await carol.makePasskey("carol");
+    await cluster.changePolicy((text) => withCarol(text).replace(/(id = "carol"\ngroups = ).*/, "$1[]"));
+    await carol.signIn("/console/freeze");
+    await carol.sees("Only members of treasury can freeze");
+    const headers = { origin, "x-csrf-token": (await carol.page.getAttribute("body", "data-csrf")) ?? "" };
+    const calls = { proposals: { document: "" }, invitations: { person: "alice" }, [`proposals/${"0".repeat(64)}/discard`]: {} };
+    for (const [path, data] of Object.entries(calls)) {
+      assert.match((await (await carol.page.request.post(`/console/${path}`, { headers, data })).json()).hint, /ask somebody who/);
+    }
+    await cluster.changePolicy((text) => text.replace(/# under.*"carol"\n.*\n(\w.*\n)+/, ""));
+    assert.match((await carol.page.request.get("/")).url(), /sign-in/);
+    await carol.page.close();
+  });
+
   await t.test("a server lies about the recipient, and the approval counts at no node", async (t) => {
     await bob.signIn(request);
     const [alices, bobs] = [await withheld(alice, "Approve", "signatures"), await withheld(bob, "Approve", "signatures")];

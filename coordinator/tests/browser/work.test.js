@@ -136,7 +136,7 @@ test("people at work", async (t) => {
     await choose((draft) => draft.replace("exchange-eth", "exchange\u202e"));
     await alice.press("Propose it");
     await alice.sees(/U\+202E/);
-    await choose((draft) => `\ufeff${draft.replace(/^(loosen.*)"0s"/m, '$1"24h"').replaceAll("\n", "\r\n")}`);
+    await choose((draft) => `\ufeff${draft.replace('max = "12000000000"', 'max = "11000000000"').replaceAll("\n", "\r\n")}`);
     await alice.open("Propose it", "button");
     await alice.sees("This tightens the policy");
     const another = async (/** @type {import("playwright-core").Route} */ route) => {
@@ -150,6 +150,7 @@ test("people at work", async (t) => {
   });
 
   await t.test("a loosening gathers signatures across a restart, waits, and is withdrawn", async () => {
+    await cluster.changePolicy((text) => text.replace(/^(loosen.*)"0s"/m, '$1"24h"'));
     await choose((draft) => draft.replace('max = "50000000000"', 'max = "80000000000"'));
     await alice.open("Propose it", "button");
     await alice.sees("80,000 USDC per wallet in 1 day");
@@ -165,12 +166,12 @@ test("people at work", async (t) => {
     await bob.signIn();
     await bob.open("A change that loosens");
     await bob.open("Sign with", "button");
-    await bob.sees("Version 5 is signed and waits");
+    await bob.sees("Version 6 is signed and waits");
     await bob.sees(/in 23 hrs? 5\d min/);
     await bob.inspect("policy-waiting");
     await bob.open("Withdraw", "button");
     await bob.open("Sign with", "button");
-    await bob.sees("Version 5, in force");
+    await bob.sees("Version 6, in force");
     assert.doesNotMatch((await cluster.run("policy show")).document, /"80000000000"/);
   });
 
@@ -185,23 +186,10 @@ test("people at work", async (t) => {
     await alice.inspect("error");
   });
 
-  await t.test("somebody in no group reads, and neither proposes, invites others nor freezes", async () => {
-    await cluster.changePolicy((text) => text.replace(/(id = "bob"\ngroups = ).*/, "$1[]"));
-    await bob.page.goto("/console/freeze");
-    await bob.sees("Only members of treasury can freeze");
-    const headers = { origin: cluster.told.http, "x-csrf-token": (await bob.page.getAttribute("body", "data-csrf")) ?? "" };
-    const calls = { proposals: { document: "" }, invitations: { person: "alice" }, [`proposals/${"0".repeat(64)}/discard`]: {} };
-    for (const [path, data] of Object.entries(calls)) {
-      assert.match((await (await bob.page.request.post(`/console/${path}`, { headers, data })).json()).hint, /ask somebody who/);
-    }
-  });
-
-  await t.test("a session ends with its passkey, suspended or removed", async () => {
+  await t.test("a session ends when its passkey is suspended", async () => {
     await cluster.as("carol", "suspend bob passkey");
     assert.match((await bob.page.request.get("/")).url(), /sign-in/);
     assert.doesNotMatch((await alice.page.request.get("/")).url(), /sign-in/);
-    await cluster.changePolicy((text) => text.replace(/# under.*\n.*\n(\w.*\n)+/, ""));
-    assert.match((await alice.page.request.get("/")).url(), /sign-in/);
   });
 
   assert.deepEqual([...alice.faults, ...bob.faults], []);

@@ -15,7 +15,7 @@ use crate::{
         words::{self, Mark, Summary, Tone},
     },
     store::{
-        RequestId,
+        Record, RequestId,
         search::{MAX_LIMIT, Payment, Search},
     },
 };
@@ -72,25 +72,32 @@ impl Item {
         }
     }
 
-    fn of_payment(
-        t: Text,
-        summary: &Summary,
-        payment: &Payment,
-        needs: Option<&v1::Needs>,
+    /// A request that the index has not reached yet is listed all the same.
+    fn of_request(
+        visit: &Visit,
+        labels: &Labels<'_>,
+        record: &Record,
+        payment: Option<&Payment>,
     ) -> Self {
-        let about = t.fill("inbox.from", &[&payment.wallet, &payment.initiator]);
+        let (t, needs) = (visit.guest.t, record.status.needs.as_ref());
+        let summary = payment.map_or_else(
+            || Summary::unknown(t),
+            |it| Summary::of(t, visit.document(), labels, it),
+        );
+        let note = payment.map_or("", |it| &it.note);
+        let about = t.fill("inbox.from", &[&record.status.wallet, &record.initiator]);
         let state = match needs.map(|needs| needs.groups.as_slice()) {
             Some([group]) => Tone::Wait.says(t.fill("inbox.approvals", &[&group.have, &group.min])),
-            _ => words::state(t, payment.state),
+            _ => words::state(t, record.state),
         };
         Self {
-            id: payment.id.to_string(),
-            path: format!("/console/requests/{}", payment.id),
+            id: record.id.to_string(),
+            path: format!("/console/requests/{}", record.id),
             title: summary.sentence(t),
-            about: if payment.note.is_empty() {
+            about: if note.is_empty() {
                 about
             } else {
-                format!("{about} · {:.80}", payment.note)
+                format!("{about} · {note:.80}")
             },
             state,
             expires_ms: needs.map(|needs| needs.expires_ms).filter(|ms| *ms > 0),
@@ -128,22 +135,14 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         records.sort_by_key(|record| record.status.created_ms);
         let mut found = Vec::new();
         for record in records.iter().take(most) {
-            found.extend(
-                visit
-                    .payment(record.id, &record.status)
-                    .await?
-                    .map(|payment| (payment, record.status.needs.as_ref())),
-            );
+            found.push((record, visit.payment(record.id, &record.status).await?));
         }
         let labels = Labels::new(document);
-        list.extend(found.iter().map(|(payment, needs)| {
-            Item::of_payment(
-                t,
-                &Summary::of(t, document, &labels, payment),
-                payment,
-                *needs,
-            )
-        }));
+        list.extend(
+            found.iter().map(|(record, payment)| {
+                Item::of_request(&visit, &labels, record, payment.as_ref())
+            }),
+        );
     }
     visit.show("inbox", t.say("inbox.title"), &page).await
 }
