@@ -121,6 +121,7 @@ impl Output {
     /// A line that must be seen whatever was asked for: what somebody is about to sign.
     pub fn must_see(self, text: &str) {
         line(&mut io::stderr().lock(), text);
+        crate::terminal::keep_for_question(&plain(text));
     }
 
     /// Prints what somebody is about to sign. Numbered, so that two people who compare what they see over the telephone can name a line;

@@ -54,6 +54,7 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         Verb::DemoConsole(args) => {
             Box::pin(async move { demo::console::run(&args, context.output).await })
         }
+        Verb::PersonCode(args) => Box::pin(async move { person::code(&args) }),
         Verb::PersonKeygen(args) => Box::pin(async move { person::keygen(&args) }),
         Verb::PolicyEdit(args) => Box::pin(async move { policy::edit::run(&context, &args).await }),
         Verb::PolicySign(args, flags) => {

@@ -9,8 +9,8 @@ use super::{
     BenchArgs, Cli, Command, Common, DemoArgs, PolicySignArgs,
     bench::BenchFlags,
     people::{
-        CertIssueArgs, CertVerbs, PersonKeygenArgs, PolicyEditArgs, PolicySignFlags, PolicyVerbs,
-        TopVerbs,
+        CertIssueArgs, CertVerbs, PersonCodeArgs, PersonKeygenArgs, PolicyEditArgs,
+        PolicySignFlags, PolicyVerbs, TopVerbs,
     },
 };
 
@@ -42,6 +42,7 @@ pub(crate) enum Verb {
     Bench(BenchArgs, BenchFlags),
     CertIssue(CertIssueArgs),
     DemoConsole(DemoArgs),
+    PersonCode(PersonCodeArgs),
     PersonKeygen(PersonKeygenArgs),
     PolicyEdit(PolicyEditArgs),
     PolicySign(PolicySignArgs, PolicySignFlags),
@@ -67,6 +68,7 @@ impl Line {
             ["bench"] => Verb::Bench(read(last)?, read(last)?),
             ["cert", "issue"] => Verb::CertIssue(read(last)?),
             ["demo"] if read::<DemoFlags>(last)?.console => Verb::DemoConsole(read(last)?),
+            ["person", "code"] => Verb::PersonCode(read(last)?),
             ["person", "keygen"] => Verb::PersonKeygen(read(last)?),
             ["policy", "edit"] => Verb::PolicyEdit(read(last)?),
             ["policy", "sign"] => Verb::PolicySign(read(last)?, read(last)?),

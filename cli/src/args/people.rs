@@ -27,6 +27,19 @@ pub(super) enum PersonVerbs {
         after_help = "Examples:\n  quorate person keygen alice\n  quorate person keygen alice --credential laptop --out laptop.key\n  quorate person keygen payroll --machine"
     )]
     Keygen(PersonKeygenArgs),
+    /// Print the check code of your key, by which those who sign it into the policy know that it is yours
+    #[command(
+        after_help = "Examples:\n  quorate person code alice.key\n  quorate person code id_ed25519.pub"
+    )]
+    Code(PersonCodeArgs),
+}
+
+/// `quorate person code`.
+#[derive(Debug, Args)]
+pub(crate) struct PersonCodeArgs {
+    /// A file that `person keygen` wrote, or the .pub file of an SSH key
+    #[arg(value_name = "FILE")]
+    pub(crate) file: PathBuf,
 }
 
 /// `quorate person keygen`.

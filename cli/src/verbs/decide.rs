@@ -2,8 +2,6 @@
 
 mod readings;
 
-use std::io::{self, BufRead as _, IsTerminal as _};
-
 use client::{Client, Review};
 use policy::{approval::Decision, reading::Readings, statement::Statement};
 use serde_json::json;
@@ -15,6 +13,7 @@ use crate::{
     fail::{Exit, Fail},
     output::Reply,
     people::{self, Signing},
+    terminal,
 };
 
 /// `quorate approve`.
@@ -126,18 +125,14 @@ fn confirm(args: &DecideArgs, decision: Decision) -> Result<(), Fail> {
     if args.yes || args.person.ssh_body.is_some() {
         return Ok(());
     }
-    if !io::stdin().is_terminal() {
+    if !terminal::is_attended() {
         return Err(
             Fail::new(Exit::Usage, "nobody is there to confirm what is shown")
                 .hint("run it on a terminal, or add --yes"),
         );
     }
-    let mut answer = String::new();
     let asked = format!("Type `{}` to sign it: ", decision.as_str());
-    io::Write::write_all(&mut io::stderr(), asked.as_bytes())
-        .and_then(|()| io::stdin().lock().read_line(&mut answer).map(|_| ()))
-        .map_err(|e| Fail::failed(format_args!("cannot ask: {e}")))?;
-    if answer.trim() == decision.as_str() {
+    if terminal::ask_blocking(&asked)?.as_deref() == Some(decision.as_str()) {
         Ok(())
     } else {
         Err(Fail::new(Exit::Interrupted, "nothing was signed"))

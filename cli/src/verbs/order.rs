@@ -2,7 +2,7 @@
 
 mod sheet;
 
-use std::io::{self, BufRead as _, IsTerminal as _};
+use std::io::{self, IsTerminal as _};
 
 use client::{Client, ceremony};
 use policy::{
@@ -20,6 +20,7 @@ use crate::{
     fail::{Exit, Fail},
     output::Reply,
     people::{self, Signing},
+    terminal,
 };
 
 /// Runs the verb.
@@ -204,18 +205,14 @@ pub fn ask(certain: bool, word: &str) -> Result<(), Fail> {
     if certain {
         return Ok(());
     }
-    if !io::stdin().is_terminal() {
+    if !terminal::is_attended() {
         return Err(
             Fail::new(Exit::Usage, "nobody is there to confirm what is shown")
                 .hint("run it on a terminal, or add --yes"),
         );
     }
-    let mut answer = String::new();
     let asked = format!("Type `{word}` to go on: ");
-    io::Write::write_all(&mut io::stderr(), asked.as_bytes())
-        .and_then(|()| io::stdin().lock().read_line(&mut answer).map(|_| ()))
-        .map_err(|e| Fail::failed(format_args!("cannot ask: {e}")))?;
-    if answer.trim() == word {
+    if terminal::ask_blocking(&asked)?.as_deref() == Some(word) {
         Ok(())
     } else {
         Err(Fail::new(Exit::Interrupted, "nothing was done"))

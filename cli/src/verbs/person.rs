@@ -1,9 +1,16 @@
-//! `quorate person keygen`.
+//! `quorate person keygen` and `code`.
 
 use policy::credential::CredentialKey;
 use serde_json::json;
+use zeroize::Zeroizing;
 
-use crate::{args::people::PersonKeygenArgs, fail::Fail, output::Reply, people};
+use crate::{
+    args::people::{PersonCodeArgs, PersonKeygenArgs},
+    disk,
+    fail::Fail,
+    output::Reply,
+    people,
+};
 
 pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
     let (name, credential) = (&args.name, &args.credential);
@@ -29,12 +36,40 @@ pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
         )
     };
     let human = format!(
-        "wrote {}; it is secret and stays on this machine\nthe key counts once the policy has these lines (`quorate policy edit`):\n\n{entry}\n{advice}",
-        file.display()
+        "wrote {}; it is secret and stays on this machine\nthe key counts once the policy has these lines (`quorate policy edit`):\n\n{entry}\n{advice}\n{}",
+        file.display(),
+        code_line(&public)
     );
     let json = json!({
         "name": name.as_str(), "credential": credential.as_str(), "public_key": public.to_string(),
-        "file": file.to_string_lossy(), "policy": entry,
+        "file": file.to_string_lossy(), "policy": entry, "check_code": public.check_code(),
     });
     Ok(Reply::new(human, json))
+}
+
+pub(super) fn code(args: &PersonCodeArgs) -> Result<Reply, Fail> {
+    let bytes = Zeroizing::new(disk::read(&args.file)?);
+    let text = str::from_utf8(&bytes)
+        .unwrap_or_default()
+        .trim_start_matches('\u{feff}')
+        .trim();
+    // A seed has no blank.
+    let public = if text.contains(' ') {
+        CredentialKey::parse("ssh", text).map_err(|error| {
+            Fail::invalid(format_args!("{}: {error}", args.file.display())).hint(
+                "give the .pub file of an SSH key, or a file that `quorate person keygen` wrote",
+            )
+        })?
+    } else {
+        CredentialKey::Ed25519(people::read_key(&args.file)?.verifying_key().to_bytes())
+    };
+    let json = json!({"public_key": public.to_string(), "check_code": public.check_code()});
+    Ok(Reply::new(code_line(&public), json))
+}
+
+fn code_line(key: &CredentialKey) -> String {
+    format!(
+        "check code {}: read it out to those who sign the key into the policy",
+        key.check_code()
+    )
 }

@@ -26,6 +26,7 @@ pub(super) mod edit;
 mod eval;
 pub(super) mod records;
 pub(super) mod sign;
+mod warnings;
 
 /// Runs the verb.
 ///

@@ -93,6 +93,14 @@ async fn somebody_joins_and_leaves() {
     let entries = [&key, &machine].map(|made| made["policy"].as_str().expect("lines"));
     fs::write(dir.join("entries"), entries.concat()).expect("written");
     the_policy_is_edited(dir);
+    for made in [&key, &machine] {
+        let code = made["check_code"].as_str().expect("a code");
+        let file = made["file"].as_str().expect("a name");
+        says(&quorate(&laptop, &["person", "code", file]), 0, code);
+        says(&quorate(dir, &["policy", "edit", "--no-editor"]), 0, code);
+        says(&typed(dir, SIGN, "no\n"), 130, code);
+    }
+    signers_are_warned(dir);
     signing_shows_and_asks(dir);
 
     done(dir, "cert rotate dora");
@@ -161,10 +169,73 @@ fn the_policy_is_edited(dir: &Path) {
     );
 }
 
+fn signers_are_warned(dir: &Path) {
+    let stopped = done(
+        dir,
+        "suspend carol key --person alice --credential key --key people/alice.key",
+    );
+    let record = &stopped["suspended"][0]["record"];
+    let draft = fs::read_to_string(dir.join("policy-2.toml")).expect("a draft");
+    fs::write(
+        dir.join("back.toml"),
+        format!("reinstate = [{record}]\n{draft}"),
+    )
+    .expect("written");
+    let (sign, named) = (SIGN.replace("policy-2", "back"), "counts again: carol/key");
+    says(&run(dir, "policy edit back.toml --no-editor"), 0, named);
+    says(&typed(dir, &sign, "no\n"), 130, named);
+    says(
+        &run(dir, &format!("{sign} --cluster nowhere.toml")),
+        0,
+        "key of unknown owner",
+    );
+
+    fs::write(
+        dir.join("full.toml"),
+        include_str!("../../../policy/tests/data/full.toml"),
+    )
+    .expect("written");
+    let compare = "policy edit moved.toml --previous full.toml --no-editor --cluster nowhere.toml";
+    assert_eq!(done(dir, compare)["warnings"], json!([]));
+    let draft = fs::read_to_string(dir.join("moved.toml")).expect("a draft");
+    fs::write(
+        dir.join("moved.toml"),
+        draft.replace("[1, 2, 3]", "[1, 4, 5]"),
+    )
+    .expect("written");
+    says(&run(dir, compare), 0, "change one at a time");
+
+    let line = draft
+        .split('"')
+        .find(|text| text.starts_with("ssh-ed25519 "))
+        .expect("alice's");
+    fs::write(dir.join("id.pub"), format!("\u{feff}{line}\r\n")).expect("written");
+    let code = &done(dir, "person code id.pub")["check_code"];
+    let code = format!(
+        "alice/yubikey for its check code: {}",
+        code.as_str().expect("a code")
+    );
+    says(&run(dir, &SIGN.replace("policy-2", "full")), 0, &code);
+    says(&run(dir, "person code full.toml"), 3, "the .pub file");
+}
+
 fn signing_shows_and_asks(dir: &Path) {
     let shown = "loosens: new person dora";
     let statement = dir.join("policy-2.alice.statement");
     says(&typed(dir, SIGN, "no\n"), 130, shown);
+    let silenced = typed(dir, &format!("{SIGN} >/dev/null 2>&1"), "no\n");
+    says(&silenced, 130, shown);
+    says(&silenced, 130, "why it loosens: person dora is new");
+    let uncompared = typed(dir, &format!("{SIGN} --cluster nowhere.toml"), "no\n");
+    let screen = String::from_utf8_lossy(&uncompared.stdout);
+    let above = screen
+        .lines()
+        .take_while(|line| !line.contains("Type `sign`"))
+        .last();
+    assert!(
+        above.is_some_and(|line| line.contains("cannot be compared")),
+        "{screen}"
+    );
     assert!(!statement.exists());
     says(&typed(dir, SIGN, "sign\n"), 0, "must sign  2 of");
     says(&typed(dir, &format!("{SIGN} --yes"), "no\n"), 0, shown);

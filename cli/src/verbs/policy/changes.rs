@@ -11,13 +11,22 @@ use serde_json::{Value, json};
 
 use crate::{clock::now_ms, fail::Fail};
 
-/// One for each difference.
+/// One for each difference, then one for each reason: what follows from differences together stands in none of them.
 pub(super) fn lines(comparison: &Comparison) -> Vec<String> {
     if comparison.differences.is_empty() {
         return vec!["nothing changes but the version".to_owned()];
     }
     let line = |one: &Difference| format!("{}: {one}", one.direction.as_str());
-    comparison.differences.iter().map(line).collect()
+    let reasons = comparison
+        .reasons
+        .iter()
+        .map(|why| format!("why it loosens: {why}"));
+    comparison
+        .differences
+        .iter()
+        .map(line)
+        .chain(reasons)
+        .collect()
 }
 
 /// Who must sign, and how long it waits.

@@ -81,8 +81,7 @@ pub(super) fn cluster_of(
     document: &Document,
     path: &Path,
 ) -> Result<Option<ClusterFile>, Fail> {
-    let cluster = cluster(&context.common.cluster)
-        .filter(|cluster| cluster.cluster_id == *document.cluster_id());
+    let cluster = cluster(context, document);
     if let Some(cluster) = &cluster {
         check_keepers(document, cluster).map_err(|error| match error {
             GovernanceError::Document(error) => faults(path, &error),
@@ -93,8 +92,9 @@ pub(super) fn cluster_of(
 }
 
 /// The cluster file, if it is at hand: what a limit comes to depends on it.
-fn cluster(path: &Path) -> Option<ClusterFile> {
-    ClusterFile::parse(&std::fs::read(path).ok()?).ok()
+pub(super) fn cluster(context: &Context, document: &Document) -> Option<ClusterFile> {
+    let cluster = ClusterFile::parse(&std::fs::read(&context.common.cluster).ok()?).ok();
+    cluster.filter(|cluster| cluster.cluster_id == *document.cluster_id())
 }
 
 fn nodes(cluster: &ClusterFile) -> Option<Nodes> {

@@ -8,7 +8,7 @@ use policy::{
 };
 use serde_json::json;
 
-use super::{active, changes, check, read};
+use super::{active, changes, check, read, warnings};
 use crate::{
     args::people::PolicyEditArgs,
     context::Context,
@@ -59,6 +59,8 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> R
         changes::lines(&comparison).join("\n  "),
         changes::needs(&comparison, &document)?,
     );
+    let warnings = warnings::of(context, Some(&base.document), &document).await;
+    human.extend(warnings.iter().map(|one| format!("warning    {one}\n")));
     if let Some(from) = base.waiting_ms.map(format_utc) {
         human.push_str(&format!(
             "another version {version} waits until {from}; only a tightening can take its place\n"
@@ -69,6 +71,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> R
     ));
     let json = json!({
         "file": path.to_string_lossy(), "version": version, "hash": hash.to_string(), "comparison": changes::object(&comparison),
+        "warnings": warnings,
     });
     Ok(Reply::new(human, json))
 }
@@ -174,7 +177,7 @@ async fn open(editor: &OsString, path: &Path) -> Result<(), Fail> {
         .arg("editor")
         .arg(Path::new(".").join(path))
         // Standard output is for the reply.
-        .stdout(std::io::stderr())
+        .stdout(terminal::screen().map_err(Fail::failed)?)
         .status()
         .await;
     match status {

@@ -13,7 +13,7 @@ use policy::{
 };
 use serde_json::{Value, json};
 
-use super::{changes, read};
+use super::{changes, read, warnings};
 use crate::{
     args::{PolicySignArgs, people::PolicySignFlags},
     context::Context,
@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// How long the coordinator is waited for. People also sign on machines without a network.
-const PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 
 pub(in crate::verbs) async fn run(
     context: &Context,
@@ -33,9 +33,15 @@ pub(in crate::verbs) async fn run(
 ) -> Result<Reply, Fail> {
     let (bytes, document) = read(&args.document)?;
     let hash = PolicyHash::of(&bytes);
-    let previous = previous(context, &document, flags).await?;
+    let (previous, not_compared) = previous(context, &document, flags).await?;
     let comparison = show(context, previous.as_ref(), &document)?;
     context.output.must_see(&format!("hash       {hash}"));
+    let mut warnings = warnings::of(context, previous.as_ref(), &document).await;
+    warnings.extend(not_compared);
+    // Last, so that no long document scrolls them away.
+    for warning in &warnings {
+        context.output.must_see(&format!("warning    {warning}"));
+    }
     // A signature of `ssh-keygen` that is handed in has been made already.
     let asks = !flags.yes && args.person.ssh_signature.is_none() && terminal::is_attended();
     if asks && terminal::ask("Type `sign` to sign it: ").await?.as_deref() != Some("sign") {
@@ -69,7 +75,7 @@ pub(in crate::verbs) async fn run(
                 args.document.display(),
                 out.display()
             );
-            let json = json!({"hash": hash.to_string(), "person": signed.person(), "statement": out, "comparison": comparison});
+            let json = json!({"hash": hash.to_string(), "person": signed.person(), "statement": out, "comparison": comparison, "warnings": warnings});
             Ok(Reply::new(human, json))
         }
         Signing::Written => {
@@ -80,18 +86,18 @@ pub(in crate::verbs) async fn run(
                     "wrote {}; sign it with\n  {command}\nand run this command again with --ssh-signature",
                     body.display()
                 ),
-                json!({"body": body, "sign_with": command, "comparison": comparison}),
+                json!({"body": body, "sign_with": command, "comparison": comparison, "warnings": warnings}),
             ))
         }
     }
 }
 
-/// The document that this one follows, if there is one and it can be had.
+/// The document that this one follows, or a warning if there is one that cannot be had.
 async fn previous(
     context: &Context,
     document: &Document,
     flags: &PolicySignFlags,
-) -> Result<Option<Document>, Fail> {
+) -> Result<(Option<Document>, Option<String>), Fail> {
     if let Some(path) = &flags.previous {
         let (bytes, previous) = read(path)?;
         if document.prev_hash() != Some(&PolicyHash::of(&bytes)) {
@@ -103,23 +109,23 @@ async fn previous(
                 "give the very file that was signed as the version before, or leave --previous out",
             ));
         }
-        return Ok(Some(previous));
+        return Ok((Some(previous), None));
     }
     let Some(hash) = document.prev_hash() else {
-        return Ok(None);
+        return Ok((None, None));
     };
     let version = document.version().saturating_sub(1);
     let why = match tokio::time::timeout(PATIENCE, fetch(context, version, hash)).await {
-        Ok(Ok(previous)) => return Ok(Some(previous)),
+        Ok(Ok(previous)) => return Ok((Some(previous), None)),
         Ok(Err(fail)) => fail.message,
         Err(_) => "the coordinator does not answer".to_owned(),
     };
     // On one line: these may be the coordinator's words.
     let why = crate::output::printable(&why);
-    context.output.must_see(&format!(
-        "warning: it cannot be compared with version {version}: {why}\nhint: --previous FILE names that document"
-    ));
-    Ok(None)
+    let warning = format!(
+        "it cannot be compared with version {version}, so no change is pointed out; --previous FILE names that document ({why})"
+    );
+    Ok((None, Some(warning)))
 }
 
 async fn fetch(context: &Context, version: u64, hash: &PolicyHash) -> Result<Document, Fail> {
