@@ -85,7 +85,7 @@ fn main() {
             runtime.block_on(index(&store, &path));
         }
         let found = runtime
-            .block_on(store.search(search.clone()))
+            .block_on(store.search(search.clone(), [].into()))
             .expect("a page");
         let partial = if found.partial { ", partial" } else { "" };
         let name = format!("{name} ({}{partial})", found.payments.len());
@@ -95,7 +95,7 @@ fn main() {
             Box::new(move || {
                 let start = Instant::now();
                 runtime
-                    .block_on(store.search(search.clone()))
+                    .block_on(store.search(search.clone(), [].into()))
                     .expect("a page");
                 start.elapsed()
             })

@@ -60,6 +60,8 @@ pub(crate) fn store_failure(error: &StoreError) -> Failure {
             .hint("wait until some have ended, then send the same bytes again"),
         StoreError::Newer { .. } => Failure::new(FailureCode::Internal, error.to_string()),
         StoreError::NotFound => unknown(),
+        StoreError::TooManyTokens { .. } => Failure::new(FailureCode::Malformed, error.to_string())
+            .hint("search for one asset at a time"),
         StoreError::Unavailable(_) => {
             Failure::new(FailureCode::Unavailable, "the store is not available")
                 .hint("send the same bytes again; see the coordinator's log")

@@ -13,6 +13,7 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use policy::{
+    chain::Asset,
     evaluate::Approved,
     ledger::{Debit, LedgerView},
     passkey::{Assertion, Passkey},
@@ -110,6 +111,14 @@ pub enum StoreError {
     /// What was read back is not what this software writes.
     #[error("store is damaged: {0}")]
     Damaged(&'static str),
+    /// A search by a Solana address would miss some of its token accounts.
+    #[error(
+        "asset is needed with a Solana address: payments were asked for in more than {bound} tokens that the policy does not name"
+    )]
+    TooManyTokens {
+        /// How many are tried.
+        bound: usize,
+    },
 }
 
 /// A request as it stands.
@@ -418,7 +427,8 @@ pub trait Store: Send + Sync + fmt::Debug {
     }
 
     /// One page of the payments that are indexed, newest first, for a search that passes [`Search::check`]. A store need not have an index.
-    fn search(&self, _search: Search) -> Answer<'_, Found> {
+    /// `known` are the assets that the policy names; they do not count towards [`StoreError::TooManyTokens`].
+    fn search(&self, _search: Search, _known: BTreeSet<Asset>) -> Answer<'_, Found> {
         let none = StoreError::Unavailable("this store has no index of payments".into());
         Box::pin(core::future::ready(Err(none)))
     }

@@ -67,7 +67,10 @@ use lists::{
     pages_show_every_request_once_whatever_is_asked_for,
 };
 use proposals::proposals_are_bounded_and_lapse;
-use search::{payments_are_found_by_all_that_can_be_asked, the_index_follows_what_comes_and_goes};
+use search::{
+    invented_tokens_hide_no_payment, payments_are_found_by_all_that_can_be_asked,
+    the_index_follows_what_comes_and_goes,
+};
 
 /// A store that can be closed and opened again.
 trait Place {
@@ -165,6 +168,7 @@ suite! {
     a_page_has_room_for_one_request_and_does_not_move
     payments_are_found_by_all_that_can_be_asked
     the_index_follows_what_comes_and_goes
+    invented_tokens_hide_no_payment
     only_what_is_over_is_archived
     an_archived_request_goes_on_counting
     a_name_is_free_once_nothing_counts_any_more

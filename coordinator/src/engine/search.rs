@@ -1,11 +1,16 @@
 //! Search over payments, and the task that keeps its index.
 
 use std::{
+    collections::BTreeSet,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use policy::transaction::{Scheme, WalletKeys};
+use policy::{
+    chain::Asset,
+    document::Document,
+    transaction::{Scheme, WalletKeys},
+};
 use proto::{
     convert::wallet_keys::PackageKeys,
     v1::{Failure, FailureCode},
@@ -37,18 +42,33 @@ impl WalletKeys for Key {
     }
 }
 
+/// All that a document gives a name, allows at an address or has a rule for.
+fn assets(document: &Document) -> BTreeSet<Asset> {
+    let named = document.assets().iter().map(|entry| &entry.asset);
+    let listed = document.addresses().iter().flat_map(|entry| &entry.assets);
+    let ruled = document
+        .rules()
+        .iter()
+        .flat_map(|rule| rule.matches.assets.iter().flatten());
+    named.chain(listed).chain(ruled).copied().collect()
+}
+
 impl Engine {
     /// One page of payments, among all that were submitted before this call.
     ///
     /// # Errors
-    /// `MALFORMED` for what [`Search::check`] refuses; `UNAVAILABLE`.
+    /// `MALFORMED` for what [`Search::check`] refuses, and where the asset is needed; `UNAVAILABLE`.
     pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
         search.check().map_err(|bad| {
             Failure::new(FailureCode::Malformed, bad.to_string())
                 .hint("correct it, or leave it out")
         })?;
         while self.index_some().await.map_err(from_store)? == Indexed::Behind {}
-        self.store.search(search).await.map_err(from_store)
+        let known = self.policy().map(|policy| assets(policy.document()));
+        self.store
+            .search(search, known.unwrap_or_default())
+            .await
+            .map_err(from_store)
     }
 
     /// Keeps the index of payments up to date until shutdown.

@@ -4,7 +4,10 @@ use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{FutureExt as _, future::BoxFuture};
-use policy::passkey::{Assertion, Passkey};
+use policy::{
+    chain::Asset,
+    passkey::{Assertion, Passkey},
+};
 use prost::bytes::Bytes;
 
 use super::{
@@ -174,9 +177,9 @@ impl<S: Runs + fmt::Debug> Store for S {
         search::index::step(self.runner(), keys).boxed()
     }
 
-    fn search(&self, search: Search) -> Answer<'_, Found> {
+    fn search(&self, search: Search, known: BTreeSet<Asset>) -> Answer<'_, Found> {
         self.runner()
-            .read(move |db| search::search(db, &search))
+            .read(move |db| search::search(db, &search, &known))
             .boxed()
     }
 

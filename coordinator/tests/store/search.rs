@@ -5,7 +5,7 @@ use std::sync::Arc;
 use coordinator::{
     state::State,
     store::{
-        Case, Decision, Judge, NewRequest, PolicyRow, Reach, Store,
+        Case, Decision, Judge, NewRequest, PolicyRow, Reach, Store, StoreError,
         search::{Indexed, KeyFinder, Payment, Search},
     },
 };
@@ -42,8 +42,8 @@ fn coins(to: u8, lamports: u64) -> Instruction {
     Instruction::transfer(Address::from_bytes(WALLET), payee(to), lamports)
 }
 
-fn tokens(owner: u8, amount: u64) -> Instruction {
-    let (authority, mint) = (Address::from_bytes(WALLET), Address::from_bytes(MINT));
+fn tokens(mint: [u8; 32], owner: u8, amount: u64) -> Instruction {
+    let (authority, mint) = (Address::from_bytes(WALLET), Address::from_bytes(mint));
     let account =
         |owner| associated_token_account(&owner, &mint, TokenProgram::Token).expect("an account");
     let transfer = TokenTransfer {
@@ -125,7 +125,7 @@ fn number(payment: &Payment) -> u32 {
 async fn pages(store: &dyn Store, mut search: Search) -> (Vec<u32>, usize) {
     let (mut numbers, mut partial) = (Vec::new(), 0);
     loop {
-        let found = store.search(search.clone()).await.expect("read");
+        let found = store.search(search.clone(), [].into()).await.expect("read");
         numbers.extend(found.payments.iter().map(number));
         partial += usize::from(found.partial);
         let Some(next) = found.next else {
@@ -151,7 +151,7 @@ pub(super) async fn payments_are_found_by_all_that_can_be_asked(place: &impl Pla
             "100% o'clock",
             &[coins(10, 70_000), coins(11, 5), coins(11, 6)],
         ),
-        request(3, "hot-sol", "Miete April", &[tokens(10, 256)]),
+        request(3, "hot-sol", "Miete April", &[tokens(MINT, 10, 256)]),
         new(4),
     ];
     for (number, request) in (0..).zip(requests) {
@@ -225,7 +225,11 @@ pub(super) async fn payments_are_found_by_all_that_can_be_asked(place: &impl Pla
             );
         }
     }
-    let batch = &store.search(text("clock")).await.expect("read").payments[0];
+    let batch = &store
+        .search(text("clock"), [].into())
+        .await
+        .expect("read")
+        .payments[0];
     assert_eq!((batch.id, batch.note.as_str()), (id(2), "100% o'clock"));
     let moved: Vec<_> = batch
         .transfers
@@ -271,6 +275,37 @@ pub(super) async fn the_index_follows_what_comes_and_goes(place: &impl Place) {
     }
 }
 
+pub(super) async fn invented_tokens_hide_no_payment(place: &impl Place) {
+    let store = &*open(place).await;
+    let paid = request(0, "hot-sol", "", &[tokens(MINT, 10, 1)]);
+    submit(store, paid, approve(1), 1).await;
+    let invented = (1..=64).map(|number| {
+        // Their texts begin with the first digit there is.
+        let mut mint = [number; 32];
+        mint[0] = 0;
+        submit(
+            store,
+            request(number.into(), "hot-sol", "", &[tokens(mint, 11, 1)]),
+            wait(),
+            2,
+        )
+    });
+    futures_util::future::join_all(invented).await;
+    index(store).await;
+    let token = Asset::SplMint(MINT);
+    for mut search in [
+        asking(|s| s.recipient = Some(payee(10))),
+        text(&payee(10).to_string()),
+    ] {
+        let found = store.search(search.clone(), [token].into()).await;
+        assert_eq!(found.expect("read").payments[0].id, id(0));
+        let refused = store.search(search.clone(), [].into()).await;
+        assert_eq!(refused, Err(StoreError::TooManyTokens { bound: 64 }));
+        search.asset = Some(token);
+        assert_eq!(pages(store, search).await.0, [0]);
+    }
+}
+
 #[tokio::test]
 async fn a_page_that_ends_early_says_so_and_nothing_is_lost() {
     let place = Lite::new();
@@ -298,7 +333,7 @@ async fn a_page_that_ends_early_says_so_and_nothing_is_lost() {
     futures_util::future::join_all(submitted).await;
 
     assert_eq!(store.index_payments(keys()).await, Ok(Indexed::Newest));
-    let early = store.search(text("key-1")).await.expect("read");
+    let early = store.search(text("key-1"), [].into()).await.expect("read");
     assert!(early.payments.is_empty() && early.partial && early.next.is_some());
     index(store).await;
     let mut search = text(&format!("{common} rent"));
@@ -343,7 +378,7 @@ pub(super) async fn finds_the_released_builds_payments(store: &dyn Store) {
     let keys: KeyFinder = Arc::new(move |_| Some(Arc::new(key.clone())));
     assert_eq!(store.index_payments(keys).await, Ok(Indexed::All));
     let found = store
-        .search(asking(|s| s.asset = Some(Asset::Native)))
+        .search(asking(|s| s.asset = Some(Asset::Native)), [].into())
         .await
         .expect("read");
     let names: Vec<_> = found

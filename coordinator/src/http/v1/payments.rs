@@ -143,7 +143,11 @@ async fn find(call: Call) -> Result<PaymentPage, Problem> {
     search
         .check()
         .map_err(|bad| Problem::malformed(bad.field, bad.to_string()))?;
-    let found = call.calls.search(search).await?;
+    let found = call
+        .calls
+        .search(search)
+        .await
+        .map_err(Problem::about("asset"))?;
     Ok(PaymentPage {
         items: each(found.payments),
         next_cursor: found.next.map(|place| hex::encode(place.to_bytes())),

@@ -2,11 +2,11 @@
 
 use std::{
     cell::RefCell,
-    collections::BTreeMap,
     error::Error as _,
     time::{Duration, Instant},
 };
 
+use hashlink::LruCache;
 use postgres::{
     Client, Statement,
     types::{IsNull, ToSql, Type, private::BytesMut, to_sql_checked},
@@ -40,6 +40,9 @@ const SESSION: &str = "SET synchronous_commit TO on; SET statement_timeout TO '3
 /// So soon after a failure nobody tries to connect again.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// The most statements that stay prepared on a connection. Searches come in thousands of shapes, and each takes memory of the server.
+const STATEMENTS: usize = 128;
+
 /// What the server says, with the reason below it.
 pub(super) fn failed(error: &postgres::Error) -> StoreError {
     let cause = error.source().map(|cause| format!(": {cause}"));
@@ -51,7 +54,7 @@ pub(super) struct Server {
     address: Address,
     number: i64,
     client: RefCell<Client>,
-    known: RefCell<BTreeMap<String, Statement>>,
+    known: RefCell<LruCache<String, Statement>>,
     failed: Option<Instant>,
 }
 
@@ -109,7 +112,7 @@ impl Server {
             client: RefCell::new(open(address, number)?),
             address: address.clone(),
             number,
-            known: RefCell::default(),
+            known: RefCell::new(LruCache::new(STATEMENTS)),
             failed: None,
         })
     }
@@ -126,7 +129,7 @@ impl Server {
         match open(&self.address, self.number) {
             Ok(client) => {
                 self.client = RefCell::new(client);
-                self.known = RefCell::default();
+                self.known.get_mut().clear();
                 self.failed = None;
                 Ok(())
             }
@@ -138,7 +141,7 @@ impl Server {
     }
 
     fn statement(&self, sql: &str) -> Result<Statement, StoreError> {
-        if let Some(known) = self.known.borrow().get(sql) {
+        if let Some(known) = self.known.borrow_mut().get(sql) {
             return Ok(known.clone());
         }
         let prepared = self.client.borrow_mut().prepare(&translate(sql));
@@ -276,7 +279,24 @@ impl ToSql for Param<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::translate;
+    use super::{Address, Database as _, Purpose, STATEMENTS, Server, translate};
+
+    #[test]
+    #[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
+    fn the_server_keeps_a_bounded_number_of_statements() {
+        let Ok(url) = std::env::var("QUORATE_POSTGRES") else {
+            eprintln!("skipped: QUORATE_POSTGRES names no PostgreSQL server");
+            return;
+        };
+        let address = Address::new(&format!("{url}/postgres"), None).unwrap();
+        let mut server = Server::connect(&address, 0).unwrap();
+        server.begin(Purpose::Read).unwrap();
+        for shape in 0..2 * STATEMENTS {
+            server.rows(&format!("SELECT {shape}"), &[]).unwrap();
+        }
+        let kept = server.rows("SELECT name FROM pg_prepared_statements", &[]);
+        assert_eq!(kept.unwrap().len(), STATEMENTS);
+    }
 
     #[test]
     fn placeholders_are_numbered_and_hints_left_out() {

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use policy::chain::Asset;
+
 use super::{Database, Kind, StoreError};
 use crate::store::{
     lists::Place,
@@ -41,14 +43,18 @@ const fn start_of(created_ms: u64) -> Place {
     }
 }
 
-pub(super) fn search(db: &dyn Database, search: &Search) -> Result<Found, StoreError> {
+pub(super) fn search(
+    db: &dyn Database,
+    search: &Search,
+    known: &BTreeSet<Asset>,
+) -> Result<Found, StoreError> {
     insist_on_indexes(db)?;
     let oldest = start_of(search.from_ms.unwrap_or(0));
     let end = start_of(search.until_ms.unwrap_or(u64::MAX));
     let before = search.after.map_or(end, |after| after.min(end));
     let from = oldest.max(index::reaches_back_to(db)?).min(before);
     let mut span = Span { from, before };
-    let ways = ways::of(db, search)?;
+    let ways = ways::of(db, search, known)?;
     let conditions = ways.iter().map(Vec::len).sum();
     let reach = WORK.checked_div(conditions).unwrap_or(WORK);
     let limit = search.page_size();

@@ -1,5 +1,7 @@
 //! The ways in which a payment can answer a search. A text may be words, an id or an address, and an address may stand for token accounts.
 
+use std::collections::BTreeSet;
+
 use policy::{
     amount::Amount,
     chain::{Address, Asset, Misspelt},
@@ -17,13 +19,20 @@ use crate::store::{
 /// The fewest digits that are taken for the beginning of a request id.
 const ID_DIGITS: usize = 8;
 
-/// The most tokens whose accounts an owner stands for in a search that names no asset.
+/// The most tokens, beside those of the policy, whose accounts an owner stands for in a search that names no asset.
 const MINTS: usize = 64;
 
 /// A payment is found if it meets all conditions of one way. Those that are likely to be rare come first.
-pub(super) fn of(db: &dyn Database, search: &Search) -> Result<Vec<Vec<Condition>>, StoreError> {
+pub(super) fn of(
+    db: &dyn Database,
+    search: &Search,
+    known: &BTreeSet<Asset>,
+) -> Result<Vec<Vec<Condition>>, StoreError> {
     let recipients = match search.recipient {
-        Some(owner) => accounts(db, owner, search)?.into_iter().map(Some).collect(),
+        Some(owner) => accounts(db, owner, search, known)?
+            .into_iter()
+            .map(Some)
+            .collect(),
         None => vec![None],
     };
     let text = search.text.as_deref().unwrap_or_default().trim();
@@ -36,7 +45,7 @@ pub(super) fn of(db: &dyn Database, search: &Search) -> Result<Vec<Vec<Condition
         );
     }
     if let Ok(owner) | Err(Misspelt::Case(owner)) = Address::read(text) {
-        let named = accounts(db, owner, search)?.into_iter().map(Some);
+        let named = accounts(db, owner, search, known)?.into_iter().map(Some);
         let named = named.filter(|to| search.recipient.is_none() || recipients.contains(to));
         ways.extend(named.map(|to| way(search, Vec::new(), to)));
     }
@@ -153,9 +162,10 @@ fn accounts(
     db: &dyn Database,
     owner: Address,
     search: &Search,
+    known: &BTreeSet<Asset>,
 ) -> Result<Vec<Address>, StoreError> {
     let mints = match (owner, search.asset) {
-        (Address::Solana(_), None) => mints(db)?,
+        (Address::Solana(_), None) => mints(db, known)?,
         (Address::Solana(_), Some(Asset::SplMint(mint))) => vec![mint],
         _ => Vec::new(),
     };
@@ -173,18 +183,21 @@ fn accounts(
     Ok(accounts)
 }
 
-/// The Solana tokens in the index, by one look-up each.
-fn mints(db: &dyn Database) -> Result<Vec<[u8; 32]>, StoreError> {
+/// The Solana tokens in the index, by one look-up each. All or none: an initiator can invent tokens, and must not hide payments behind them.
+fn mints(db: &dyn Database, known: &BTreeSet<Asset>) -> Result<Vec<[u8; 32]>, StoreError> {
     let next = "SELECT asset FROM payment_transfer WHERE asset > ? ORDER BY asset LIMIT 1";
     let (mut mints, mut last) = (Vec::new(), "spl:".to_owned());
-    while mints.len() < MINTS {
-        let Some(mut row) = db.row(next, params![last])? else {
-            break;
-        };
+    let mut room = MINTS;
+    while let Some(mut row) = db.row(next, params![last])? {
         last = row.take(0)?;
         let Ok(Asset::SplMint(mint)) = Asset::parse(&last) else {
             break;
         };
+        if !known.contains(&Asset::SplMint(mint)) {
+            room = room
+                .checked_sub(1)
+                .ok_or(StoreError::TooManyTokens { bound: MINTS })?;
+        }
         mints.push(mint);
     }
     Ok(mints)
