@@ -22,6 +22,16 @@ generated() {
   diff -u "$root/$1" "$work/$1" || { echo "$1 is not what docs/openapi.json says: run .ci/clients.sh --generate" && exit 1; }
 }
 
+# Runs an example twice for one invoice: the second run must be refused.
+pays_once() {
+  local invoice said
+  invoice=$(openssl rand -hex 8)
+  "$@" "$QUORATE_DEMO" "$invoice"
+  if said=$("$@" "$QUORATE_DEMO" "$invoice" 2>&1) || [[ $said != *"has this idempotency key"* ]]; then
+    echo "a second run for one invoice did not end in a conflict: $said" && exit 1
+  fi
+}
+
 check_typescript() {
   cd "$work/clients/typescript"
   npm ci --ignore-scripts
@@ -33,7 +43,7 @@ check_typescript() {
   cd "$work/examples/typescript"
   npm install --ignore-scripts
   npm run --silent build
-  node dist/withdrawal.js "$QUORATE_DEMO"
+  pays_once node dist/withdrawal.js
 }
 
 check_python() {
@@ -52,7 +62,7 @@ check_python() {
   uv pip install --quiet dist/*.whl
   mypy --cache-dir /dev/null src tests "$example"
   pytest --quiet
-  python "$example" "$QUORATE_DEMO"
+  pays_once python "$example"
 }
 
 check_typescript >"$work/typescript.log" 2>&1 &

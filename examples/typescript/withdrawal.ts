@@ -5,7 +5,9 @@ import { Transaction, weieth, weigwei } from "micro-eth-signer";
 import { Client, localKey } from "quorate-client";
 import { parse } from "smol-toml";
 
-const demo = parse(readFileSync(process.argv[2] ?? "quorate-demo.toml", "utf8")) as Record<string, string>;
+const [file, invoice] = process.argv.slice(2);
+if (!invoice) throw new Error("usage: withdrawal.js CONNECTION_FILE INVOICE_ID");
+const demo = parse(readFileSync(file, "utf8")) as Record<string, string>;
 const key = await localKey(readFileSync(demo.initiator_key, "utf8"));
 // A real backend adds `pins: { [wallet]: address }`, and asks its Ethereum node for nonce and fees.
 const client = new Client({ url: demo.http, clusterId: demo.cluster_id, initiator: demo.initiator, key });
@@ -18,8 +20,8 @@ const rawTx = Transaction.prepare({
   maxFeePerGas: weigwei.decode("20"),
 }).toBytes({ includeSignature: false });
 
-// Name the payment by its id in your books, and store the order: the same order is never paid twice.
-const order = { wallet: demo.ethereum_wallet, rawTx, idempotencyKey: `payout-${nonce}`, note: "Invoice 7" };
+// The key comes from your books, never from the transaction: a second run, with another nonce, is refused.
+const order = { wallet: demo.ethereum_wallet, rawTx, idempotencyKey: `invoice-${invoice}`, note: `Invoice ${invoice}` };
 const released = await client.sign(order, { onStatus: (status) => console.log(`state        ${status.state}`) });
 
 const signed = Transaction.fromBytes(released.signedTx);

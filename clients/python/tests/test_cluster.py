@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler
+from itertools import cycle
 from pathlib import Path
 
 import pytest
@@ -19,7 +20,7 @@ from embit.psbt import PSBT
 from embit.script import address_to_scriptpubkey
 from embit.transaction import Transaction, TransactionInput, TransactionOutput
 from eth_account import Account
-from quorate_client import AskError, Client, FixError, LocalKey, Order, Prepared, RetryError, StopError
+from quorate_client import AskError, Client, FixError, LocalKey, Order, Pin, Prepared, RetryError, StopError
 from solders.hash import Hash
 from solders.message import Message
 from solders.pubkey import Pubkey
@@ -35,8 +36,8 @@ URL, KEY = DEMO["http"], LocalKey(Path(DEMO["initiator_key"]).read_text())
 connect = partial(Client, cluster_id=DEMO["cluster_id"], initiator=DEMO["initiator"], key=KEY)
 
 
-def through(servers: Servers, meddle: Callable[[bytes, bytes, str], bytes | None]) -> Client:
-    """Every call reaches the cluster. From answer, body and target, `meddle` makes what is passed on, if anything."""
+def through(servers: Servers, meddle: Callable[[bytes, bytes, str], bytes | int | None]) -> Client:
+    """Every call reaches the cluster. From answer, body and target, `meddle` makes an answer, a status or nothing."""
 
     def forward(call: BaseHTTPRequestHandler) -> Reply:
         body = call.rfile.read(int(call.headers.get("content-length", 0)))
@@ -45,6 +46,8 @@ def through(servers: Servers, meddle: Callable[[bytes, bytes, str], bytes | None
             cluster.request(call.command, call.path, body or None, headers)
             answer = cluster.getresponse()
             passed = meddle(answer.read(), body, call.path)
+        if isinstance(passed, int):
+            return passed, {}, b""
         return (answer.status, {}, passed) if passed else None
 
     return connect(servers.start(forward))
@@ -78,7 +81,7 @@ async def test_a_caller_that_never_heard_an_answer_and_starts_again_gets_the_one
     order = payment()
     async with through(servers, lambda answer, body, _: None if body else answer) as deaf:
         prepared = await deaf.prepare(order)
-        with pytest.raises(RetryError):
+        with pytest.raises(RetryError, check=lambda error: error.request == prepared.id):
             await deaf.submit(prepared)
     async with connect(URL) as client:
         released = await client.sign(order)
@@ -87,6 +90,54 @@ async def test_a_caller_that_never_heard_an_answer_and_starts_again_gets_the_one
         assert (await client.wait(status.id)).signed_tx == released.signed_tx
         with pytest.raises(FixError, check=lambda error: (error.code, error.request) == ("conflict", prepared.id)):
             await client.sign(replace(order, raw_tx=payment().raw_tx))
+
+
+async def test_a_refusal_after_a_lost_answer_does_not_pass_for_the_end_of_the_payment(servers: Servers) -> None:
+    fates = cycle([None, 401])
+    async with through(servers, lambda answer, body, _: next(fates) if body else answer) as client:
+        prepared = await client.prepare(payment())
+        with pytest.raises(RetryError, check=lambda error: error.request == prepared.id):
+            await client.submit(prepared)
+        await client.wait(prepared.id)
+        with pytest.raises(RetryError, check=lambda error: error.code == "outcome_unknown"):
+            await client.sign(payment())
+
+
+@pytest.mark.parametrize("refused", ["/requests/", "/wallets/"])
+async def test_a_refusal_in_a_wait_does_not_pass_for_the_end_of_the_payment(servers: Servers, refused: str) -> None:
+    async with connect(URL) as client:
+        request = (await client.sign(payment())).status.id
+    async with through(servers, lambda answer, _, target: 404 if refused in target else answer) as hindered:
+        with pytest.raises(RetryError, check=lambda error: (error.code, error.request) == ("outcome_unknown", request)):
+            await hindered.wait(request)
+
+
+@pytest.mark.parametrize(("status", "kind"), [(404, FixError), (503, RetryError)])
+async def test_a_taken_key_warns_of_its_request(servers: Servers, status: int, kind: type[Exception]) -> None:
+    order = payment()
+    async with connect(URL) as client:
+        request = (await client.sign(order)).status.id
+        with pytest.raises(FixError, match=r"may have been paid; find out how it ended$"):
+            await client.submit(await client.prepare(replace(order, note="again")))
+    async with through(servers, lambda answer, _, target: status if request in target else answer) as hindered:
+        with pytest.raises(kind, match=f"^request {request} .*may have been paid"):
+            await hindered.sign(replace(order, note="again"))
+
+
+async def test_only_a_whole_pin_vouches_for_the_addresses_below_a_wallet() -> None:
+    async with connect(URL) as client:
+        wallet = await client.wallet(DEMO["bitcoin_wallet"])
+
+    async def vouches(pin: str | Pin) -> bool:
+        async with connect(URL, pins={wallet.id: pin}) as client:
+            return (await client.wallet(wallet.id)).children_pinned
+
+    whole = Pin(wallet.address, wallet.public_key.hex(), wallet.chain_code.hex())
+    assert await vouches(whole) and not await vouches(wallet.address)
+    negated = f"{wallet.public_key[0] ^ 1:02x}{whole.public_key[2:]}"
+    for other in [{"chain_code": "0" * 64}, {"public_key": negated}, {"address": DEMO["bitcoin_to"]}]:
+        with pytest.raises(StopError, match="is pinned to"):
+            await vouches(replace(whole, **other))
 
 
 async def test_a_wait_outlasts_a_lost_answer_and_so_does_a_cancellation(servers: Servers) -> None:

@@ -2,14 +2,23 @@
 
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { identifier, matches, requestId } from "./codec.js";
-import { FixError, malformed, QuorateError, RetryError, words, wrongAnswer } from "./errors.js";
+import {
+  FixError,
+  keyTaken,
+  malformed,
+  outcomeUnknown,
+  QuorateError,
+  RetryError,
+  words,
+  wrongAnswer,
+} from "./errors.js";
 import { type Connection, get, Http, pauseMs, post, sleep } from "./http.js";
 import { type Order, type Prepared, signOrder } from "./intent.js";
 import type { components, paths } from "./schema.js";
 import { type Call, type Speaker, signStatement } from "./statement.js";
 import { type Answer, hasEnded, obstacle, readStatus, type Status, wantsBlockhash } from "./status.js";
 import { type Released, verify } from "./verify.js";
-import { readWallet, type Wallet, type WalletAnswer } from "./wallet.js";
+import { type Pin, readWallet, type Wallet, type WalletAnswer } from "./wallet.js";
 
 const DEFAULT_PATIENCE_MS = 120_000;
 /** The longest that the service holds a question back. */
@@ -19,7 +28,7 @@ const PAYMENT = ["cluster_id", "key_id", "wallet", "chain", "raw_tx", "initiator
 
 export interface Options extends Connection, Speaker {
   /** The address of each wallet, by its id. With pins, no other wallet and no other key is taken from the service. */
-  pins?: Record<string, string>;
+  pins?: Record<string, string | Pin>;
 }
 
 export interface Waiting {
@@ -56,7 +65,7 @@ export class Client {
     const known = this.#wallets.get(identifier("wallet", id));
     if (known) return known;
     const { pins } = this.#options;
-    if (pins && typeof pins[id] !== "string") throw malformed("pins", `have no address for wallet ${id}`);
+    if (pins && !(Object.hasOwn(pins, id) && pins[id])) throw malformed("pins", `have no address for wallet ${id}`);
     const answer = await this.#http.call<WalletAnswer>(get(`/v1/wallets/${id}`), signal);
     const wallet = this.#wallets.get(id) ?? readWallet(id, answer, pins?.[id]);
     this.#wallets.set(id, wallet);
@@ -73,16 +82,17 @@ export class Client {
     const prepared = await this.prepare(order, signal);
     let answer: Answer;
     try {
-      answer = await this.#http.call(submission("/v1/requests", prepared), signal);
+      answer = await this.#submit(prepared, signal);
     } catch (error) {
       if (!isConflict(error) || !error.request) throw error;
-      const earlier = await this.#http.call<Answer>(get(pathOf(error.request)), signal).catch((lost) => {
+      const { request } = error;
+      const earlier = await this.#http.call<Answer>(get(pathOf(request)), signal).catch((lost) => {
         // It was archived. To call it unknown would invite a second payment.
-        throw lost instanceof FixError ? error : lost;
+        throw lost instanceof FixError ? error : outcomeUnknown(request, lost);
       });
-      const { intent } = readStatus(error.request, earlier);
+      const { intent } = readStatus(request, earlier);
       if (PAYMENT.some((field) => intent[field] !== prepared.intent[field])) throw error;
-      return this.#follow(error.request, earlier, deadline, waiting);
+      return this.#follow(request, earlier, deadline, waiting);
     }
     return this.#follow(prepared.id, answer, deadline, waiting);
   }
@@ -94,7 +104,7 @@ export class Client {
 
   /** Submits, and submits exactly the same bytes again while the service does not answer. */
   async submit(prepared: Prepared): Promise<Status> {
-    return readStatus(prepared.id, await this.#http.call(submission("/v1/requests", prepared)));
+    return readStatus(prepared.id, await this.#submit(prepared));
   }
 
   /** Says what would happen to these bytes now; reserves nothing. */
@@ -108,7 +118,7 @@ export class Client {
 
   /** Waits until the request has ended, and gives its signatures, verified here. */
   async wait(id: string, waiting: Waiting = {}): Promise<Released> {
-    return this.#follow(id, undefined, deadlineOf(waiting), waiting);
+    return this.#follow(requestId(id), undefined, deadlineOf(waiting), waiting);
   }
 
   /** Requests, the newest first. A page is fetched when the one before is used up. */
@@ -152,6 +162,18 @@ export class Client {
     return this.#http.once(body ? post(target, body) : get(target), 0);
   }
 
+  async #submit(prepared: Prepared, signal?: AbortSignal): Promise<Answer> {
+    let wasRepeated = false;
+    try {
+      return await this.#http.call(submission("/v1/requests", prepared), signal, () => {
+        wasRepeated = true;
+      });
+    } catch (error) {
+      if (isConflict(error) && error.request) throw keyTaken(error.request, error);
+      throw wasRepeated || error instanceof RetryError ? outcomeUnknown(prepared.id, error) : error;
+    }
+  }
+
   async #handIn(id: string, verb: "approve" | "cancel", statement: Uint8Array, signal?: AbortSignal): Promise<Status> {
     const body: components["schemas"]["SignedStatement"] = { statement: bytesToHex(statement) };
     return readStatus(id, await this.#http.call(post(`${pathOf(id)}/${verb}`, body), signal));
@@ -183,7 +205,7 @@ export class Client {
         }
         if (hasEnded(status) || leftMs() === 0) throw obstacle(status);
       } catch (error) {
-        if (!(error instanceof RetryError) || leftMs() === 0) throw error;
+        if (!(error instanceof RetryError) || leftMs() === 0) throw outcomeUnknown(id, error, last);
         trouble = error;
       }
       // A service that fails, or answers at once with nothing new, is not asked in a tight loop.

@@ -42,7 +42,7 @@ export class AskError extends QuorateError {
   override readonly name = "AskError";
 }
 
-/** These bytes, this identity or these options will not work; correct them first. */
+/** These bytes, this identity or these options will not work; correct them first. Only `status` tells how a payment ended. */
 export class FixError extends QuorateError {
   override readonly name = "FixError";
 }
@@ -63,6 +63,20 @@ export function malformed(field: string, rule: string): FixError {
 
 export function wrongAnswer(what: string): StopError {
   return new StopError("wrong_answer", `the service's answer cannot be right: ${what}`);
+}
+
+/** A failed call about a request that the cluster may have. Its refusal must not pass for that of the payment. */
+export function outcomeUnknown(request: string, cause: unknown, status?: Status): unknown {
+  if (!(cause instanceof FixError || cause instanceof RetryError) || cause.status) return cause;
+  const code = cause instanceof RetryError ? cause.code : "outcome_unknown";
+  const { field, afterMs } = cause;
+  const message = `request ${request} may have been paid; a call about it failed: ${cause.message}`;
+  return new RetryError(code, message, { request, status, field, afterMs, cause });
+}
+
+export function keyTaken(request: string, cause: FixError): FixError {
+  const message = `request ${request} has this idempotency key and may have been paid; find out how it ended`;
+  return new FixError("conflict", message, { request, cause });
 }
 
 /** An error in words, with what caused it: `fetch` says no more than that it failed. */

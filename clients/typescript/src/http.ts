@@ -55,8 +55,11 @@ export class Http {
     }
   }
 
-  /** A call that is made again while it is not answered. That the answer is a `T` is the service's word. */
-  async call<T>(call: Call, signal?: AbortSignal): Promise<T> {
+  /**
+   * A call that is made again while it is not answered; `onRepeat` hears of that. That the answer is a `T` is the
+   * service's word.
+   */
+  async call<T>(call: Call, signal?: AbortSignal, onRepeat?: () => void): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.once(call, 0, signal);
@@ -64,6 +67,7 @@ export class Http {
         if (!(error instanceof RetryError) || attempt === ATTEMPTS) throw error;
         const pause = pauseMs(attempt, error);
         if (pause > MAX_ASKED_PAUSE_MS) throw error;
+        onRepeat?.();
         await sleep(pause, signal);
       }
     }

@@ -13,6 +13,16 @@ const CHAINS = new Map(Object.entries({ bitcoin, ethereum, solana }));
 
 export type WalletAnswer = components["schemas"]["Wallet"];
 
+/**
+ * Vouches for the addresses below a wallet too. Its own address covers neither the chain code nor, with taproot, the
+ * sign of the key. Both are in lower-case hexadecimal.
+ */
+export interface Pin {
+  readonly address: string;
+  readonly publicKey: string;
+  readonly chainCode: string;
+}
+
 /** A wallet of the active policy. */
 export interface Wallet extends WalletKey {
   readonly id: string;
@@ -21,6 +31,8 @@ export interface Wallet extends WalletKey {
   readonly address: string;
   /** Whether the caller's pin vouches for the address. If not, the key is the coordinator's word. */
   readonly pinned: boolean;
+  /** Whether a `Pin` vouches for what is derived from `publicKey` and `chainCode`. */
+  readonly childrenPinned: boolean;
 }
 
 function chainOf(name: string): Chain {
@@ -29,7 +41,7 @@ function chainOf(name: string): Chain {
   return chain;
 }
 
-export function readWallet(id: string, answer: WalletAnswer, pin?: string): Wallet {
+export function readWallet(id: string, answer: WalletAnswer, pin?: string | Pin): Wallet {
   const { key, address } = answer;
   if (answer.id !== id) throw wrongAnswer(`it is about another wallet than ${id}`);
   if (!key || !address) throw new FixError("unknown", `wallet ${id} has no active key for its chain`);
@@ -48,10 +60,22 @@ export function readWallet(id: string, answer: WalletAnswer, pin?: string): Wall
   );
   // Ethereum's addresses are often kept without the capitals of their checksum.
   const spellings = address.startsWith("0x") ? [address, address.toLowerCase()] : [address];
-  if (pin !== undefined && !spellings.includes(pin)) {
-    throw new StopError("wrong_key", `wallet ${id} is pinned to ${pin}, and the service shows the key of ${address}`);
+  if (pin === undefined) return { ...wallet, pinned: false, childrenPinned: false };
+  const childrenPinned = typeof pin !== "string";
+  const pinned = childrenPinned ? pin.address : pin;
+  if (!spellings.includes(pinned)) {
+    throw new StopError(
+      "wrong_key",
+      `wallet ${id} is pinned to ${pinned}, and the service shows the key of ${address}`,
+    );
   }
-  return { ...wallet, pinned: pin !== undefined };
+  if (childrenPinned && (pin.publicKey !== key.public_key || pin.chainCode !== key.chain_code)) {
+    throw new StopError(
+      "wrong_key",
+      `wallet ${id} is pinned to another public key or chain code than the service shows`,
+    );
+  }
+  return { ...wallet, pinned: true, childrenPinned };
 }
 
 export function plan(wallet: Wallet, raw: Uint8Array): Assemble {

@@ -6,14 +6,15 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { describe, type TestContext, test } from "node:test";
-import { concatBytes, numberToBytesLE } from "@noble/curves/utils.js";
+import { bytesToHex, concatBytes, numberToBytesLE } from "@noble/curves/utils.js";
 import { base58 } from "@scure/base";
 import * as btc from "@scure/btc-signer";
 import { Transaction, weieth } from "micro-eth-signer";
-import { Client, localKey, type Options, type Order, Prepared } from "../src/index.js";
+import { Client, localKey, type Options, type Order, type Pin, Prepared } from "../src/index.js";
 import { serve } from "./serve.js";
 
 const FILE = process.env.QUORATE_DEMO;
+const UNKNOWN = { name: "RetryError", code: "outcome_unknown" };
 
 function demo(name: string): string {
   const value = readFileSync(`${FILE}`, "utf8").match(new RegExp(`^${name} = (".*")$`, "m"));
@@ -31,8 +32,11 @@ async function connect(options: Partial<Options> = {}): Promise<Client> {
   });
 }
 
-/** Every call reaches the cluster. `meddle` gives the answer to pass on, or nothing to cut the connection. */
-async function through(t: TestContext, meddle: (answer: string, body: string, target: string) => string | undefined) {
+/** Every call reaches the cluster. `meddle` gives the answer to pass on, a bare status, or nothing to hang up. */
+async function through(
+  t: TestContext,
+  meddle: (answer: string, body: string, target: string) => string | number | undefined,
+) {
   const proxy = createServer(async (request, response) => {
     const {
       method,
@@ -44,6 +48,7 @@ async function through(t: TestContext, meddle: (answer: string, body: string, ta
     const answer = await fetch(demo("http") + url, { method, headers, body: body || null });
     const passed = meddle(await answer.text(), body, url);
     if (passed === undefined) response.destroy();
+    else if (typeof passed === "number") response.writeHead(passed).end();
     else response.writeHead(answer.status).end(passed);
   });
   return connect({ url: `http://${await serve(t, proxy)}` });
@@ -72,7 +77,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
   test("a caller that never heard an answer and starts again gets the one payment", async (t) => {
     const [deaf, order] = [await through(t, (answer, body) => (body ? undefined : answer)), payment()];
     const prepared = await deaf.prepare(order);
-    await assert.rejects(deaf.submit(prepared), { name: "RetryError" });
+    await assert.rejects(deaf.submit(prepared), { name: "RetryError", request: prepared.id });
 
     const client = await connect();
     const released = await client.sign(order);
@@ -80,6 +85,50 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     const { id } = await client.submit(Prepared.fromBytes(prepared.bytes));
     assert.deepEqual((await client.wait(id)).signedTx, released.signedTx);
     await assert.rejects(client.sign({ ...order, rawTx: payment().rawTx }), { code: "conflict", request: id });
+  });
+
+  test("a refusal after a lost answer does not pass for the end of the payment", async (t) => {
+    let sent = 0;
+    const client = await through(t, (answer, body) => (body ? [undefined, 401][sent++ % 2] : answer));
+    const prepared = await client.prepare(payment());
+    await assert.rejects(client.submit(prepared), { ...UNKNOWN, request: prepared.id });
+    await client.wait(prepared.id);
+    await assert.rejects(client.sign(payment()), UNKNOWN);
+  });
+
+  test("nor does a refusal of a poll, or of the wallet of a released payment", async (t) => {
+    const client = await connect();
+    const request = (await client.sign(payment())).status.id;
+    for (const refused of ["/requests/", "/wallets/"]) {
+      const hindered = await through(t, (answer, _, target) => (target.includes(refused) ? 404 : answer));
+      await assert.rejects(hindered.wait(request), { ...UNKNOWN, request });
+    }
+  });
+
+  test("a taken key warns of its request, whether or not that can be read", async (t) => {
+    const [client, order] = [await connect(), payment()];
+    const request = (await client.sign(order)).status.id;
+    const taken = { code: "conflict", request, message: /may have been paid; find out how it ended$/ };
+    await assert.rejects(client.submit(await client.prepare({ ...order, note: "again" })), taken);
+    for (const [status, error] of [
+      [404, taken],
+      [503, { name: "RetryError", request }],
+    ] as const) {
+      const hindered = await through(t, (answer, _, target) => (target.includes(request) ? status : answer));
+      await assert.rejects(hindered.sign({ ...order, note: "again" }), error);
+    }
+  });
+
+  test("only a whole pin vouches for the addresses below a wallet", async () => {
+    const { id, address, publicKey, chainCode } = await (await connect()).wallet(demo("bitcoin_wallet"));
+    const whole = { address, publicKey: bytesToHex(publicKey), chainCode: bytesToHex(chainCode) };
+    const vouches = async (pin: string | Pin) =>
+      (await (await connect({ pins: { [id]: pin } })).wallet(id)).childrenPinned;
+    assert.deepEqual([await vouches(address), await vouches(whole)], [false, true]);
+    const negated = (publicKey[0] === 2 ? "03" : "02") + whole.publicKey.slice(2);
+    for (const other of [{ chainCode: "0".repeat(64) }, { publicKey: negated }, { address: demo("bitcoin_to") }]) {
+      await assert.rejects(vouches({ ...whole, ...other }), { code: "wrong_key" });
+    }
   });
 
   test("a wait outlasts a lost answer, and so does a cancellation", async (t) => {

@@ -6,7 +6,7 @@ from ._intent import Order, Prepared
 from ._key import InitiatorKey, LocalKey
 from ._status import Status
 from ._verify import Released
-from ._wallet import Wallet
+from ._wallet import Pin, Wallet
 
 __all__ = [
     "AskError",
@@ -16,6 +16,7 @@ __all__ = [
     "InitiatorKey",
     "LocalKey",
     "Order",
+    "Pin",
     "Prepared",
     "QuorateError",
     "Released",

@@ -12,14 +12,14 @@ from pydantic import BaseModel
 
 from . import schema
 from ._codec import identifier, matches, now_ms, request_id
-from ._errors import FixError, RetryError, asking, decoding, malformed, wrong_answer
+from ._errors import FixError, RetryError, asking, decoding, key_taken, malformed, outcome_unknown, wrong_answer
 from ._http import Http, Model, get, pause, post
 from ._intent import Order, Prepared, sign_order
 from ._key import MACHINE_CREDENTIAL, Identity, InitiatorKey
-from ._statement import Matter, sign_statement
+from ._statement import Call, Matter, sign_statement
 from ._status import Status, obstacle, read_status
 from ._verify import Released, verify
-from ._wallet import Wallet, read_wallet
+from ._wallet import Pin, Wallet, read_wallet
 
 # Longer than a coordinator holds a submission back.
 DEFAULT_TIMEOUT = 20
@@ -77,7 +77,7 @@ class Client:
         initiator: str,
         key: InitiatorKey,
         credential: str = MACHINE_CREDENTIAL,
-        pins: Mapping[str, str] | None = None,
+        pins: Mapping[str, str | Pin] | None = None,
         tls: ssl.SSLContext | None = None,
         token: bool = True,
         timeout: float = DEFAULT_TIMEOUT,
@@ -115,7 +115,7 @@ class Client:
         deadline = _deadline(waiting)
         prepared = await self.prepare(order)
         try:
-            request, answer = prepared.id, await self._send("/v1/requests", prepared)
+            request, answer = prepared.id, await self._submit(prepared)
         except FixError as error:
             if error.code != "conflict" or not error.request:
                 raise
@@ -123,7 +123,9 @@ class Client:
                 request, answer = error.request, await self._get(error.request)
             except FixError:
                 # It was archived. To call it unknown would invite a second payment.
-                raise error from None
+                raise error from error.__cause__
+            except RetryError as lost:
+                raise outcome_unknown(error.request, lost) from lost
             earlier = read_status(request, answer).intent
             if any(getattr(earlier, field) != getattr(prepared.intent, field) for field in PAYMENT):
                 raise
@@ -135,18 +137,19 @@ class Client:
 
     async def submit(self, prepared: Prepared) -> Status:
         """Submits, and submits exactly the same bytes again while the service does not answer."""
-        return read_status(prepared.id, await self._send("/v1/requests", prepared))
+        return read_status(prepared.id, await self._submit(prepared))
 
     async def explain(self, prepared: Prepared) -> Status:
         """Says what would happen to these bytes now; reserves nothing."""
-        return read_status(prepared.id, await self._send("/v1/requests/explain", prepared))
+        answer = await self._http.call(schema.Request, _submission("/v1/requests/explain", prepared))
+        return read_status(prepared.id, answer)
 
     async def status(self, request: str) -> Status:
         return read_status(request, await self._get(request))
 
     async def wait(self, request: str, **waiting: Unpack[Waiting]) -> Released:
         """Waits until the request has ended, and gives its signatures, verified here."""
-        return await self._follow(request, None, _deadline(waiting), waiting)
+        return await self._follow(request_id(request), None, _deadline(waiting), waiting)
 
     async def requests(self, **query: Unpack[Filter]) -> AsyncIterator[Status]:
         """Requests, the newest first. A page is fetched when the one before is used up."""
@@ -183,9 +186,16 @@ class Client:
     async def _get(self, request: str) -> schema.Request:
         return await self._http.call(schema.Request, get(_path(request)))
 
-    async def _send(self, path: str, prepared: Prepared) -> schema.Request:
-        submission = schema.Submission(intent=prepared.intent, signature=prepared.signature)
-        return await self._http.call(schema.Request, post(path, submission))
+    async def _submit(self, prepared: Prepared) -> schema.Request:
+        repeated = asyncio.Event()
+        try:
+            return await self._http.call(schema.Request, _submission("/v1/requests", prepared), repeated.set)
+        except (FixError, RetryError) as error:
+            if error.code == "conflict" and error.request:
+                raise key_taken(error.request) from error
+            if repeated.is_set() or isinstance(error, RetryError):
+                raise outcome_unknown(prepared.id, error) from error
+            raise
 
     async def _say(self, matter: Matter) -> bytes:
         return await sign_statement(matter, self._who, now_ms(), secrets.token_bytes(16))
@@ -220,9 +230,11 @@ class Client:
                     raise obstacle(last)
                 # A service that answers at once with nothing new is not asked in a tight loop.
                 rest = pause(idle) if idle else 0
-            except RetryError as error:
-                if not _left(deadline):
+            except (FixError, RetryError) as error:
+                if error.status:
                     raise
+                if isinstance(error, FixError) or not _left(deadline):
+                    raise outcome_unknown(request, error, last) from error
                 rest = max(pause(idle), error.after)
             await asyncio.sleep(min(rest, _left(deadline)))
             answer, idle = None, idle + 1
@@ -240,6 +252,10 @@ class Client:
 
 def _path(request: str) -> str:
     return f"/v1/requests/{request_id(request)}"
+
+
+def _submission(path: str, prepared: Prepared) -> Call:
+    return post(path, schema.Submission(intent=prepared.intent, signature=prepared.signature))
 
 
 def _deadline(waiting: Waiting) -> float:

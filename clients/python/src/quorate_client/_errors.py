@@ -49,7 +49,10 @@ class AskError(QuorateError):
 
 
 class FixError(QuorateError):
-    """These bytes, this identity or these options will not work; correct them first."""
+    """These bytes, this identity or these options will not work; correct them first.
+
+    Only `status` tells how a payment ended.
+    """
 
 
 class RetryError(QuorateError):
@@ -66,6 +69,18 @@ def malformed(field: str, rule: str) -> FixError:
 
 def wrong_answer(what: str) -> StopError:
     return StopError("wrong_answer", f"the service's answer cannot be right: {what}")
+
+
+def outcome_unknown(request: str, cause: FixError | RetryError, status: "Status | None" = None) -> RetryError:
+    """A failed call about a request that the cluster may have. Its refusal must not pass for that of the payment."""
+    code = cause.code if isinstance(cause, RetryError) else "outcome_unknown"
+    message = f"request {request} may have been paid; a call about it failed: {cause}"
+    return RetryError(code, message, request=request, status=status, field=cause.field, after=cause.after)
+
+
+def key_taken(request: str) -> FixError:
+    message = f"request {request} has this idempotency key and may have been paid; find out how it ended"
+    return FixError("conflict", message, request=request)
 
 
 def words(error: Exception) -> str:

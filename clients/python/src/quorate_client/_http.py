@@ -3,6 +3,7 @@
 import asyncio
 import random
 import ssl
+from collections.abc import Callable
 from typing import TypeVar
 from urllib.parse import urlencode
 
@@ -63,14 +64,15 @@ class Http:
     async def aclose(self) -> None:
         await self._pool.aclose()
 
-    async def call(self, model: type[Model], call: Call) -> Model:
-        """A call that is made again while it is not answered."""
+    async def call(self, model: type[Model], call: Call, on_repeat: Callable[[], object] = lambda: None) -> Model:
+        """A call that is made again while it is not answered; `on_repeat` hears of that."""
         for attempt in range(1, ATTEMPTS):
             try:
                 return await self.once(model, call)
             except RetryError as error:
                 if error.after > MAX_ASKED_PAUSE:
                     raise
+                on_repeat()
                 await asyncio.sleep(max(pause(attempt), error.after))
         return await self.once(model, call)
 

@@ -11,18 +11,33 @@ CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "solana": 
 
 
 @dataclass(frozen=True)
+class Pin:
+    """Vouches for the addresses below a wallet too.
+
+    Its own address covers neither the chain code nor, with taproot, the sign of the key. Both are in lower-case
+    hexadecimal.
+    """
+
+    address: str
+    public_key: str
+    chain_code: str
+
+
+@dataclass(frozen=True)
 class Wallet(WalletKey):
     """A wallet of the active policy.
 
     Attributes:
         address: Computed here from the public key.
         pinned: Whether the caller's pin vouches for the address. If not, the key is the coordinator's word.
+        children_pinned: Whether a `Pin` vouches for what is derived from `public_key` and `chain_code`.
     """
 
     id: str
     key_id: str
     address: str
     pinned: bool
+    children_pinned: bool
 
     def text_message(self, text: str) -> bytes:
         """The `raw_tx` by which it signs a text: BIP 322, EIP-191 or Solana's off-chain message."""
@@ -36,7 +51,7 @@ def _chain_of(wallet: Wallet) -> Chain:
     return CHAINS[family]
 
 
-def read_wallet(name: str, answer: schema.Wallet, pin: str | None = None) -> Wallet:
+def read_wallet(name: str, answer: schema.Wallet, pin: str | Pin | None = None) -> Wallet:
     key, address = answer.key, answer.address
     if answer.id != name:
         raise wrong_answer(f"it is about another wallet than {name}")
@@ -52,9 +67,15 @@ def read_wallet(name: str, answer: schema.Wallet, pin: str | None = None) -> Wal
             key_id=answer.key_id,
             address=address,
             pinned=pin is not None,
+            children_pinned=isinstance(pin, Pin),
         )
         ensure(len(bytes.fromhex(wallet.key_id)) == len(wallet.chain_code) == 32, "key id and chain code take 32 bytes")
         ensure(_chain_of(wallet).address(wallet) == address, f"{address} is not the address of its key")
+    if isinstance(pin, Pin):
+        if (pin.public_key, pin.chain_code) != (key.public_key, key.chain_code):
+            message = f"wallet {name} is pinned to another public key or chain code than the service shows"
+            raise StopError("wrong_key", message)
+        pin = pin.address
     # Ethereum's addresses are often kept without the capitals of their checksum.
     if pin not in (None, address, address.lower() if address.startswith("0x") else address):
         raise StopError("wrong_key", f"wallet {name} is pinned to {pin}, and the service shows the key of {address}")

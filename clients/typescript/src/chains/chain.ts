@@ -6,6 +6,7 @@ export interface WalletKey {
   readonly scheme: string;
   /** At the wallet's path: 32 bytes for Ed25519, 33 for secp256k1, before any taproot tweak. */
   readonly publicKey: Uint8Array;
+  /** No address vouches for it: derive addresses only from a wallet with `childrenPinned`. */
   readonly chainCode: Uint8Array;
 }
 
