@@ -48,6 +48,8 @@ mod messages;
 mod nonce_account;
 #[path = "end_to_end/orders.rs"]
 mod orders;
+#[path = "end_to_end/paid_once.rs"]
+mod paid_once;
 #[path = "end_to_end/people.rs"]
 mod people;
 #[path = "end_to_end/quickstart.rs"]

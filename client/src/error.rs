@@ -76,7 +76,7 @@ pub enum Fix {
         /// Every reason.
         reasons: Vec<Reason>,
     },
-    /// The request ended without a signature; pay again under a new idempotency key.
+    /// The request ended without a signature; unless another one has made the payment, pay again under a new idempotency key.
     #[error("the request ended as {state}: {message}")]
     Ended {
         /// Expired, cancelled or failed.
@@ -194,7 +194,9 @@ impl Error {
             Self::Fix(Fix::Config { .. }) => "correct the file",
             Self::Fix(Fix::Conflict { .. }) => "look at what is there already",
             Self::Fix(Fix::Denied { .. }) => "change the request, or the policy",
-            Self::Fix(Fix::Ended { .. }) => "submit a new request under a new idempotency key",
+            Self::Fix(Fix::Ended { .. }) => {
+                "unless another request has made this payment, submit it under a new idempotency key"
+            }
             Self::Fix(Fix::Malformed { .. }) => {
                 "correct what the message names; the same will never work"
             }

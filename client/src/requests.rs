@@ -68,6 +68,8 @@ impl Client {
 
     /// Submits, and submits exactly the same bytes again while the service does not answer.
     ///
+    /// An error is about the last attempt: an earlier one may have been taken. Only a [`Status`] tells how a payment ended.
+    ///
     /// # Errors
     /// [`Fix::Conflict`] when the idempotency key is taken by another body, [`Error::Retry`] when there was no answer.
     pub async fn submit(&self, prepared: &Prepared) -> Result<Status, Error> {

@@ -28,6 +28,7 @@ use policy::{
     initiator::InitiatorKey,
     intent::SignedIntent,
 };
+use proto::convert::holder_of_key;
 
 use crate::{
     admin::Wallet,
@@ -41,9 +42,6 @@ use crate::{
 
 /// How long a signature is waited for unless told otherwise.
 pub const DEFAULT_PATIENCE: Duration = Duration::from_secs(120);
-
-/// How many of the newest requests are searched for one that was submitted before.
-const SEARCHED: u32 = 1000;
 
 /// One wallet, ready to sign as one initiator. Cheap to clone.
 #[derive(Clone)]
@@ -125,10 +123,11 @@ impl Signer {
     /// Submits a transaction, waits for the policy, and gives the signature that was verified here.
     ///
     /// The same bytes are the same request, in this process and after a restart: two calls never count twice against a
-    /// limit.
+    /// limit, for as long as the policy keeps idempotency keys (`names` in `[ledger]`).
     ///
     /// # Errors
     /// [`Error::Ask`] when people or time are missing when the patience ends, [`Fix::Denied`] when the policy says no.
+    /// [`Fix::Conflict`] when the earlier request cannot be read, as after it was archived: it may have been paid.
     pub async fn sign(&self, raw_tx: Vec<u8>) -> Result<Released, Error> {
         // One transaction has one name, in whatever form it comes.
         let raw_tx = input::read(&raw_tx, &self.wallet)?.raw_tx;
@@ -144,30 +143,35 @@ impl Signer {
         let prepared = self.client.prepare_with(&order, &*self.key).await?;
         let id = match self.client.submit(&prepared).await {
             Ok(_) => prepared.id(),
-            Err(Error::Fix(conflict @ Fix::Conflict { .. })) => {
-                self.earlier(&order).await?.ok_or(conflict)?
+            Err(Error::Fix(Fix::Conflict { message })) => {
+                let earlier = self.earlier(&order, &message).await?;
+                earlier.ok_or(Fix::Conflict { message })?
             }
             Err(other) => return Err(other),
         };
         self.client.wait(id, self.patience).await
     }
 
-    /// The request that this very transaction was submitted with before.
-    async fn earlier(&self, order: &Order) -> Result<Option<RequestId>, Error> {
-        let requests = self.client.list("", &self.wallet.id, SEARCHED).await?;
-        let same = |signed: &[u8], id: &RequestId| {
-            SignedIntent::decode(signed).is_ok_and(|signed| {
-                let intent = signed.intent();
-                &signed.digest() == id.as_bytes()
-                    && intent.idempotency_key == order.idempotency_key
-                    && intent.raw_tx == order.raw_tx
-                    && intent.initiator == order.initiator
-            })
+    /// The request that a conflict names, if it is for this very transaction.
+    async fn earlier(&self, order: &Order, conflict: &str) -> Result<Option<RequestId>, Error> {
+        let Some(id) = holder_of_key(conflict).and_then(|id| id.parse::<RequestId>().ok()) else {
+            return Ok(None);
         };
-        Ok(requests
-            .into_iter()
-            .find(|status| same(&status.signed_intent, &status.id))
-            .map(|status| status.id))
+        let status = match self.client.status(id).await {
+            Ok(status) => status,
+            // The conflict stands: to call an archived request unknown would invite a second payment.
+            Err(Error::Fix(_)) => return Ok(None),
+            Err(other) => return Err(other),
+        };
+        let is_same = SignedIntent::decode(&status.signed_intent).is_ok_and(|signed| {
+            let intent = signed.intent();
+            &signed.digest() == id.as_bytes()
+                && intent.wallet == order.wallet
+                && intent.idempotency_key == order.idempotency_key
+                && intent.raw_tx == order.raw_tx
+                && intent.initiator == order.initiator
+        });
+        Ok(is_same.then_some(id))
     }
 }
 

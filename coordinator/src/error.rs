@@ -2,6 +2,7 @@
 
 use proto::{
     clock::ClockFault,
+    convert::{self, KEY_TAKEN_HINT},
     v1::{Failure, FailureCode},
 };
 
@@ -51,8 +52,9 @@ pub(crate) fn store_failure(error: &StoreError) -> Failure {
             let message = format!("{error}: the coordinator's archive has it under the same id");
             Failure::new(FailureCode::Unknown, message).hint("ask the coordinator's operator")
         }
-        StoreError::Conflict { .. } => Failure::new(FailureCode::Conflict, error.to_string())
-            .hint("the same key always stands for the same intent; use a fresh key for a new one"),
+        StoreError::Conflict { .. } | StoreError::Used { .. } => {
+            Failure::new(FailureCode::Conflict, error.to_string()).hint(KEY_TAKEN_HINT)
+        }
         StoreError::Elsewhere => {
             Failure::new(FailureCode::Unavailable, error.to_string()).hint("ask again in a moment")
         }
@@ -66,8 +68,6 @@ pub(crate) fn store_failure(error: &StoreError) -> Failure {
             Failure::new(FailureCode::Unavailable, "the store is not available")
                 .hint("send the same bytes again; see the coordinator's log")
         }
-        StoreError::Used { .. } => Failure::new(FailureCode::Conflict, error.to_string())
-            .hint("the same key always stands for the same intent; use a fresh key for a new one"),
         StoreError::WrongState { found } => Failure::new(
             FailureCode::Conflict,
             format!("the request is {found}, which does not allow this"),
@@ -78,13 +78,9 @@ pub(crate) fn store_failure(error: &StoreError) -> Failure {
     }
 }
 
-/// The request that has the idempotency key, if that is why a submission failed. A [`Failure`] has room for it in its message only.
+/// The request that has the idempotency key, if that is why a submission failed.
 pub(crate) fn holder_of_key(failure: &Failure) -> Option<[u8; 32]> {
-    let (_, rest) = failure
-        .message
-        .strip_prefix("idempotency key")?
-        .split_once(" request ")?;
-    hex::FromHex::from_hex(rest.get(..64)?).ok()
+    hex::FromHex::from_hex(convert::holder_of_key(&failure.message)?).ok()
 }
 
 /// The one answer about whatever the caller cannot know of: nothing tells a wrong id from another's.

@@ -108,7 +108,7 @@ pub(crate) fn read(
         return Err(refuse(
             FailureCode::Denied,
             "the key of this wallet has been taken out of use",
-            "use another wallet",
+            "use another wallet for new payments; one that was sent before may have been paid",
         ));
     }
     // What cannot be decoded is refused by the verdict, with the decoder's own words.

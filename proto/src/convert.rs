@@ -209,6 +209,19 @@ pub const fn may_retry(code: FailureCode) -> bool {
     }
 }
 
+/// The hint of every refusal for an idempotency key that another request has.
+pub const KEY_TAKEN_HINT: &str = "look at that request first: unless it has ended unsigned, the same payment under another key may be paid twice";
+
+/// The id, in hexadecimal, of the request that has the idempotency key, if that is what a coordinator's message says.
+/// A [`Failure`] has room for it in its message only; every released coordinator words it alike.
+#[must_use]
+pub fn holder_of_key(message: &str) -> Option<&str> {
+    let (_, rest) = message
+        .strip_prefix("idempotency key")?
+        .split_once(" request ")?;
+    rest.get(..64)
+}
+
 impl Failure {
     /// A failure with a message; add a [`hint`](Self::hint) wherever something can be done about it.
     #[must_use]

@@ -122,7 +122,7 @@ impl Tally {
             NoSignature::Never(failure.hint(hint))
         } else if never {
             NoSignature::Never(
-                failure.hint("see the reasons of each node, then submit a new request"),
+                failure.hint("see the reasons of each node before you pay again: a request that they name may have been paid"),
             )
         } else {
             NoSignature::Again(failure.hint("it is tried again until the request expires"))

@@ -143,7 +143,7 @@ impl Engine {
             "this idempotency key was used for another intent: request {}; {left}",
             hex::encode(other)
         );
-        let hint = "use a fresh idempotency key for a new request";
+        let hint = proto::convert::KEY_TAKEN_HINT;
         Err(Refusal::new(FailureCode::Conflict, message, hint))
     }
 

@@ -37,7 +37,7 @@ pub(super) fn check(
         return Err(Refusal::new(
             FailureCode::Conflict,
             "this node has accepted another blockhash for the request",
-            "a request takes one blockhash, ever; submit a new request",
+            "a request takes one blockhash, ever; find out whether the first was signed before you pay again",
         ));
     }
     let params = public.params();
