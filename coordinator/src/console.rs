@@ -17,7 +17,6 @@ use std::sync::Arc;
 
 use axum::{Router, routing::get};
 use proto::v1::{Failure, FailureCode};
-use tokio::sync::Semaphore;
 
 use self::visit::{call, open_call, open_page, page};
 use crate::http::{Pages, Problem, Site};
@@ -44,7 +43,7 @@ struct Console {
     sessions: sessions::Sessions,
     tickets: tickets::Tickets,
     attempts: sign_in::Attempts,
-    exports: Arc<Semaphore>,
+    exports: export::Turns,
 }
 
 /// Everything that the console answers.
@@ -54,7 +53,7 @@ pub(crate) fn pages(site: &Site) -> Pages {
         sessions: sessions::Sessions::default(),
         tickets: tickets::Tickets::default(),
         attempts: sign_in::attempts(),
-        exports: Arc::new(Semaphore::new(export::AT_ONCE)),
+        exports: export::Turns::default(),
     };
     let routes = [
         ("assets/{build}/{name}", get(assets::serve)),

@@ -117,7 +117,7 @@ async fn play(
     output: Output,
 ) -> Result<Reply, Fail> {
     let client = cluster.client("client").await?;
-    let mut last_trouble = None;
+    let (mut last_trouble, mut version) = (None, 1);
     loop {
         let round = async {
             for colleague in &mut *colleagues {
@@ -126,6 +126,13 @@ async fn play(
                 }
             }
             let [alice, _] = &mut *colleagues;
+            let now = client.policy(0).await?.version;
+            if std::mem::replace(&mut version, now) != now {
+                output.say(&format!(
+                    "a link works once; for another passkey: {}",
+                    alice.invite(NEWCOMER).await?
+                ));
+            }
             // An approval names its policy, so she is asked again after every change.
             for id in waiting {
                 if payments::lacks(&client, *id, alice.name).await? {

@@ -7,24 +7,29 @@ use policy::{
     chain::{Asset, Chain},
     document::{
         Document, Limit,
-        compare::{Action, Difference, Direction, Value, compare},
+        compare::{Action, Cautions, Difference, Direction, Value, cautions, compare},
     },
     governance::Change,
     reading::amount_in_words,
+    time::format_utc,
 };
 
 use super::{
-    enrolment::check_code,
     text::Text,
+    visit::Visit,
     words::{self, Fact, Mark, Tone},
 };
+use crate::clock;
 
 pub(super) struct Changes {
     pub(super) verdict: Mark,
     pub(super) loosens: bool,
     pub(super) list: Vec<Entry>,
-    /// Of each new passkey: whose it is said to be, and its check code.
+    /// Of each new key: whose it is said to be, and its check code.
     pub(super) codes: Vec<Fact>,
+    pub(super) warnings: Vec<String>,
+    /// Why it is a loosening, in English.
+    pub(super) reasons: Vec<String>,
 }
 
 pub(super) struct Entry {
@@ -42,17 +47,16 @@ pub(super) struct Field {
 }
 
 impl Changes {
-    pub(super) fn new(t: Text, old: &Document, new: &Document) -> Self {
+    /// Against the policy in force.
+    pub(super) fn new(visit: &Visit, new: &Document) -> Self {
+        let (t, old) = (visit.guest.t, visit.document());
         let comparison = compare(old, new);
         let loosens = comparison.change == Change::Loosen;
-        let codes = new.people().values().flat_map(|person| {
-            let known = old.people().get(&person.id);
-            let keys = person.credentials.values().filter(move |key| {
-                key.passkey().is_some()
-                    && !known.is_some_and(|known| known.credentials.values().any(|own| own == *key))
-            });
-            keys.map(|key| Fact::new(&person.id, check_code(key)))
-        });
+        let cautions = cautions(Some(old), new, Some(&visit.engine().cluster));
+        let codes = cautions
+            .new_keys
+            .iter()
+            .map(|key| Fact::new(&key.name, &key.check_code));
         Self {
             verdict: if loosens {
                 Tone::Wait.says(t.say("change.loosens"))
@@ -66,8 +70,33 @@ impl Changes {
                 .map(|one| entry(t, old, new, one))
                 .collect(),
             codes: codes.collect(),
+            warnings: warnings(visit, new, &cautions),
+            reasons: comparison.reasons,
         }
     }
+}
+
+/// What the list of differences makes look harmless.
+fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
+    let (t, suspended) = (visit.guest.t, visit.engine().suspended());
+    let reinstated = cautions.reinstated.iter().map(|record| {
+        match suspended
+            .iter()
+            .find(|one| one.record.as_ref() == record.as_bytes())
+        {
+            Some(one) => t.fill(
+                "change.reinstates",
+                &[&one.person, &one.credential, &one.by],
+            ),
+            None => t.say("change.reinstates_unknown").to_owned(),
+        }
+    });
+    let keepers = cautions
+        .several_keepers_change
+        .then(|| t.say("change.keepers").to_owned());
+    let from_ms = new.not_before_ms();
+    let late = (from_ms > clock::now_ms()).then(|| t.one("change.not_before", format_utc(from_ms)));
+    reinstated.chain(keepers).chain(late).collect()
 }
 
 fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> Entry {

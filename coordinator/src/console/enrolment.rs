@@ -1,5 +1,7 @@
 //! A new passkey on its way into the policy. Anybody gets its entry as text; only an invitation puts a proposal before people.
 
+use std::sync::Arc;
+
 use askama::Template;
 use policy::{
     credential::CredentialKey,
@@ -10,10 +12,9 @@ use policy::{
 use proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;
-use sha2::{Digest as _, Sha256};
 
 use super::{
-    proposals, refuse, sign_in,
+    aside, proposals, refuse, sign_in,
     text::Text,
     visit::{Guest, Outcome, Visit, json},
 };
@@ -48,12 +49,6 @@ pub(super) fn show(guest: &Guest) -> Outcome {
             person: named.unwrap_or_default(),
         },
     )
-}
-
-/// Eighty bits of a key's hash, for its owner to read out to those who sign it in.
-pub(super) fn check_code(key: &CredentialKey) -> String {
-    let hash = Sha256::digest(key.material());
-    Vec::from_iter(hash.chunks(2).take(5).map(hex::encode_upper)).join(" ")
 }
 
 pub(super) fn may_invite(document: &Document, host: &str, person: &PersonId) -> bool {
@@ -104,6 +99,7 @@ fn host<'i>(guest: &Guest, person: &PersonId, invitation: &'i str) -> Result<&'i
         .console
         .tickets
         .open(&purpose(person), invitation, clock::now_ms());
+    let content = content.filter(|_| !guest.console.sessions.is_redeemed(invitation));
     match content.and_then(|content| content.split_once('/')) {
         Some((host, credential))
             if document.credential(host, credential).is_some()
@@ -111,14 +107,13 @@ fn host<'i>(guest: &Guest, person: &PersonId, invitation: &'i str) -> Result<&'i
         {
             Ok(host)
         }
-        _ => {
-            let message = "the invitation has ended, or is for somebody else";
-            Err(
-                refuse(FailureCode::NotAuthorised, message, "ask for a new link")
-                    .field("invitation"),
-            )
-        }
+        _ => Err(ended()),
     }
+}
+
+fn ended() -> Problem {
+    let message = "the invitation has expired, has been used, or is for somebody else";
+    refuse(FailureCode::NotAuthorised, message, "ask for a new link").field("invitation")
 }
 
 #[derive(Deserialize)]
@@ -177,16 +172,30 @@ pub(super) async fn enrol(guest: Guest, new: Enrolment) -> Outcome {
             }
             name = named(&format!("{}-{number}", new.name))?;
         }
-        let text =
-            draft::with_credential(&proposals::successor(guest.engine())?, &person, &name, &key);
-        let text = text.map_err(|error| Problem::malformed("key", error.to_string()))?;
+        if !guest
+            .console
+            .sessions
+            .redeem(invitation, INVITATION_MS, clock::now_ms())
+        {
+            return Err(ended());
+        }
+        let (engine, entry) = (
+            Arc::clone(guest.engine()),
+            (person.clone(), name.clone(), key.clone()),
+        );
+        let text = aside(move || {
+            let (person, name, key) = &entry;
+            draft::with_credential(&proposals::successor(&engine)?, person, name, key)
+                .map_err(|error| Problem::malformed("key", error.to_string()))
+        })
+        .await??;
         proposals::keep(guest.engine(), text, host, Some(person.to_string())).await?;
     }
     let entry = format!(
         "# under [[person]] id = \"{person}\"\n[[person.credential]]\nid = \"{name}\"\n{}\n",
         key.toml_pairs().join("\n")
     );
-    Ok(json(&json!({"entry": entry, "code": check_code(&key)})))
+    Ok(json(&json!({"entry": entry, "code": key.check_code()})))
 }
 
 #[derive(Deserialize)]

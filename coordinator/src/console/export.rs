@@ -1,6 +1,10 @@
 //! All payments of a search as a file, one row for each transfer, sent while they are read.
 
-use std::{io, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
 
 use axum::body::Body;
 use futures_util::{StreamExt as _, stream};
@@ -14,16 +18,28 @@ use proto::v1::FailureCode;
 use super::{
     filter::Filter,
     frame::file,
-    refuse,
+    internal, refuse,
     visit::{Outcome, Visit},
 };
 use crate::{
+    clock,
     http::Problem,
     store::search::{MAX_LIMIT, Payment, Search, Transfer},
 };
 
-/// Exports that may run at one time.
-pub(super) const AT_ONCE: usize = 4;
+/// The export that each person has running: one, so that a slow reader keeps nobody else from theirs.
+#[derive(Default)]
+pub(super) struct Turns(Mutex<BTreeMap<String, Weak<()>>>);
+
+impl Turns {
+    fn take(&self, person: &str) -> Option<Arc<()>> {
+        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        running.retain(|_, turn| turn.strong_count() > 0);
+        let turn = (!running.contains_key(person)).then(|| Arc::new(()))?;
+        running.insert(person.to_owned(), Arc::downgrade(&turn));
+        Some(turn)
+    }
+}
 
 const COLUMNS: [&str; 16] = [
     "request",
@@ -55,7 +71,7 @@ pub(super) async fn csv(visit: Arc<Visit>) -> Outcome {
     Ok(file(
         "payments.csv",
         "text/csv; charset=utf-8",
-        body(visit, &head, csv_rows, "")?,
+        body(visit, &head, csv_rows, "").await?,
     ))
 }
 
@@ -63,51 +79,85 @@ pub(super) async fn json(visit: Arc<Visit>) -> Outcome {
     Ok(file(
         "payments.json",
         "application/json",
-        body(visit, "[", json_rows, "\n]\n")?,
+        body(visit, "[", json_rows, "\n]\n").await?,
     ))
 }
 
 /// An error on the way breaks the connection off, so that a part is never taken for the whole.
-fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Result<Body, Problem> {
+async fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Result<Body, Problem> {
     let search = Filter::read(visit.guest.uri.query())?.search(visit.document(), MAX_LIMIT);
     let search = search.map_err(|fault| fault.problem(visit.guest.t))?;
-    let turn = Arc::clone(&visit.guest.console.exports).try_acquire_owned();
-    let turn = turn.map_err(|_| {
+    let turn = visit.guest.console.exports.take(&visit.me.person);
+    let turn = turn.ok_or_else(|| {
         refuse(
             FailureCode::Limit,
-            "too many exports are running",
-            "try again when one has ended",
+            "another export of yours is running",
+            "try again when it has ended",
         )
     })?;
-    let pages = stream::try_unfold(
-        (Some(search), true, visit, turn),
-        move |(search, first, visit, turn)| async move {
-            let Some(search) = search else {
-                return Ok(None);
-            };
-            if visit.guest.console.site.stopping.is_cancelled() {
-                return Err(io::Error::other("the coordinator is shutting down"));
-            }
-            let found = visit
-                .engine()
-                .search(search.clone())
-                .await
-                .map_err(|failure| io::Error::other(failure.message))?;
-            let rows = rows(visit.document(), &found.payments);
-            let next = found.next.map(|place| Search {
-                after: Some(place),
-                ..search
-            });
-            Ok(Some((
-                format(&rows, first)?,
-                (next, first && rows.is_empty(), visit, turn),
-            )))
-        },
-    );
-    let fixed = |text: &str| stream::iter([Ok(text.as_bytes().to_vec())]);
+    let mut export = Export {
+        visit,
+        format,
+        search: Some(search),
+        first: true,
+        _turn: turn,
+    };
+    // What is wrong with the search is said before the headers go out.
+    let start = [
+        head.as_bytes().to_vec(),
+        export.next().await?.unwrap_or_default(),
+    ];
+    let rest = stream::try_unfold(export, |mut export| async move {
+        let page = export
+            .next()
+            .await
+            .map_err(|problem| io::Error::other(problem.detail()));
+        page.map(|page| page.map(|bytes| (bytes, export)))
+    });
+    let end = stream::iter([Ok(tail.as_bytes().to_vec())]);
     Ok(Body::from_stream(
-        fixed(head).chain(pages).chain(fixed(tail)),
+        stream::iter(start.map(Ok)).chain(rest).chain(end),
     ))
+}
+
+struct Export {
+    visit: Arc<Visit>,
+    format: Format,
+    /// What is left of it.
+    search: Option<Search>,
+    first: bool,
+    _turn: Arc<()>,
+}
+
+impl Export {
+    async fn next(&mut self) -> Result<Option<Vec<u8>>, Problem> {
+        let Some(search) = self.search.take() else {
+            return Ok(None);
+        };
+        let (visit, console) = (&self.visit, &self.visit.guest.console);
+        let (me, policy) = (
+            console.sessions.find(&visit.session, true, clock::now_ms()),
+            visit.engine().policy()?,
+        );
+        if console.site.stopping.is_cancelled()
+            || !me.is_some_and(|me| me.counts(policy.document()))
+        {
+            return Err(refuse(
+                FailureCode::NotAuthorised,
+                "the session has ended",
+                "sign in again",
+            ));
+        }
+        let found = visit.engine().search(search.clone()).await?;
+        self.search = found.next.map(|place| Search {
+            after: Some(place),
+            ..search
+        });
+        let rows = rows(visit.document(), &found.payments);
+        let bytes = (self.format)(&rows, self.first).map_err(internal)?;
+        self.first &= rows.is_empty();
+        Ok(Some(bytes))
+    }
 }
 
 fn rows(document: &Document, payments: &[Payment]) -> Vec<Row> {
@@ -211,6 +261,15 @@ fn json_rows(rows: &[Row], mut first: bool) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_person_has_one_export_at_a_time() {
+        let turns = Turns::default();
+        let held = turns.take("ann");
+        assert!(turns.take("ann").is_none() && turns.take("ben").is_some());
+        drop(held);
+        assert!(turns.take("ann").is_some());
+    }
 
     #[test]
     fn no_cell_begins_like_a_formula() {

@@ -110,7 +110,7 @@ impl Filter {
             .find(|wallet| wallet.id.as_str() == self.get("wallet"));
         let labelled =
             |label: &str| labelled(document, chain.or_else(|| Some(wallet?.chain)), label);
-        let mut search = Search {
+        let search = Search {
             text: self.0.get("text").cloned(),
             from_ms: day("from")?,
             until_ms: day("until")?.map(|ms| ms.saturating_add(DAY_MS)),
@@ -131,10 +131,6 @@ impl Filter {
             })?,
             limit,
         };
-        // The list shows labels, so people search for them; the store knows only addresses.
-        if let Some(address) = labelled(self.get("text")) {
-            search.text = Some(address.to_string());
-        }
         search.check().map_err(|bad| match bad.field {
             "until_ms" => Fault("until", "fault.order"),
             "max_amount" => Fault("max_amount", "fault.order"),

@@ -44,6 +44,7 @@ struct Frame<'a> {
     section: &'a str,
     person: &'a str,
     csrf: String,
+    maybe_copied: bool,
     waiting: usize,
     freeze: v1::FreezeState,
 }
@@ -165,6 +166,7 @@ impl Visit {
             section,
             person: &self.me.person,
             csrf: sessions::csrf_token(&self.session),
+            maybe_copied: self.me.maybe_copied,
             waiting: requests.saturating_add(quorums),
             freeze: self.engine().freeze_state(),
         }

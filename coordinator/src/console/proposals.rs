@@ -14,7 +14,9 @@ use serde_json::json;
 use super::{
     aside,
     frame::file,
-    internal, refuse,
+    internal,
+    quorum::{self, Matter, Quorum},
+    refuse,
     visit::{Nothing, Outcome, Visit, json},
 };
 use crate::{
@@ -120,9 +122,24 @@ pub(super) async fn withdraw(visit: Visit, _: Nothing) -> Outcome {
     propose(visit, Upload { document }).await
 }
 
+/// Discarding takes no signature, so it must cost nobody else theirs, and never stand in the way of a withdrawal.
+pub(super) fn may_discard(visit: &Visit, quorum: &Quorum) -> bool {
+    let (Matter::Policy(proposal), me) = (&quorum.matter, &visit.me.person) else {
+        return false;
+    };
+    let withdraws = !proposal.loosens && visit.engine().policy_state().pending_version > 0;
+    proposal.author == *me && quorum.signed.iter().all(|person| person == me) && !withdraws
+}
+
 pub(super) async fn discard(visit: Visit, _: Nothing) -> Outcome {
-    check_governs(&visit)?;
     let id = visit.id()?;
+    if !quorum::find(&visit, id)
+        .await?
+        .is_some_and(|quorum| may_discard(&visit, &quorum))
+    {
+        let message = "you can discard only your own proposal, if nobody else has signed it and it withdraws nothing";
+        return Err(refuse(FailureCode::NotAuthorised, message, "let it lapse"));
+    }
     visit.engine().gather_consent(Step::Drop(id)).await?;
     tracing::info!(
         policy = hex::encode(id),

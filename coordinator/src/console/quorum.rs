@@ -38,7 +38,7 @@ pub(super) struct Quorum {
     pub(super) signed: Vec<String>,
     pub(super) asks_me: bool,
     pub(super) groups: Vec<Fact>,
-    pub(super) delay: String,
+    pub(super) delay: Option<String>,
 }
 
 impl Quorum {
@@ -81,10 +81,7 @@ impl Quorum {
             asks_me: !signed.contains(&visit.me.person)
                 && clause.quorum.iter().any(|asked| visit.is_in(&asked.group)),
             groups: groups.collect(),
-            delay: match clause.delay.as_ms() {
-                0 => t.say("quorum.at_once").to_owned(),
-                _ => t.one("quorum.delay", words::period(t, clause.delay)),
-            },
+            delay: (clause.delay.as_ms() > 0).then(|| words::period(t, clause.delay)),
             statements,
             signed,
         }

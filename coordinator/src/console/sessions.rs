@@ -23,6 +23,8 @@ pub(super) struct Holder {
     pub(super) person: String,
     pub(super) credential: String,
     pub(super) passkey: Passkey,
+    /// Its sign counter was behind.
+    pub(super) maybe_copied: bool,
 }
 
 impl Holder {
@@ -46,11 +48,11 @@ impl Session {
     }
 }
 
-/// Sessions and answered challenges by their hashes: neither the tables nor the time of a look-up tell a token.
+/// Sessions and used tickets by their hashes: neither the tables nor the time of a look-up tell a token.
 #[derive(Default)]
 pub(super) struct Sessions {
     open: Mutex<BTreeMap<Name, Session>>,
-    answered: Mutex<BTreeMap<Name, u64>>,
+    redeemed: Mutex<BTreeMap<Name, u64>>,
 }
 
 pub(super) type Name = [u8; 32];
@@ -73,11 +75,17 @@ fn lock<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Sessions {
-    /// Uses a challenge up; false if it was before.
-    pub(super) fn redeem(&self, ticket: &str, now_ms: u64) -> bool {
-        let mut answered = lock(&self.answered);
-        answered.retain(|_, at_ms| now_ms.saturating_sub(*at_ms) <= CHALLENGE_MS);
-        answered.insert(name(ticket), now_ms).is_none()
+    /// Uses up a ticket that lives so long at most; false if it was before.
+    pub(super) fn redeem(&self, ticket: &str, life_ms: u64, now_ms: u64) -> bool {
+        let mut redeemed = lock(&self.redeemed);
+        redeemed.retain(|_, until_ms| now_ms <= *until_ms);
+        redeemed
+            .insert(name(ticket), now_ms.saturating_add(life_ms))
+            .is_none()
+    }
+
+    pub(super) fn is_redeemed(&self, ticket: &str) -> bool {
+        lock(&self.redeemed).contains_key(&name(ticket))
     }
 
     pub(super) fn begin(&self, name: Name, holder: Holder, now_ms: u64) {
@@ -129,6 +137,7 @@ mod tests {
             person: person.into(),
             credential: "phone".into(),
             passkey: device.passkey().clone(),
+            maybe_copied: false,
         }
     }
 

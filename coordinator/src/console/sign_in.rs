@@ -36,9 +36,8 @@ const DOMAIN: &str = "quorate/console/v1/sign-in\n";
 
 const PER_MINUTE: NonZeroU32 = NonZeroU32::MIN.saturating_add(19);
 
-/// By address and by the person whose passkey is named. Who does not know a passkey's id uses up none of its attempts, even from the same
-/// office.
-pub(super) type Attempts = CallLimit<(Option<Remote>, Option<String>)>;
+/// Failures by address. An answer that verifies is never counted, so guessing locks nobody out.
+pub(super) type Attempts = CallLimit<Option<Remote>>;
 
 pub(super) fn attempts() -> Attempts {
     CallLimit::with_quota(Quota::per_minute(PER_MINUTE))
@@ -103,6 +102,9 @@ pub(super) struct Proof {
     ticket: String,
     #[serde(deserialize_with = "input::object")]
     answer: Answer,
+    /// Where a copy of a passkey has run its counter ahead, the owner must still be able to stop things and to replace it.
+    #[serde(default)]
+    despite_counter: bool,
 }
 
 /// Every passkey that counts.
@@ -113,6 +115,7 @@ pub(super) fn holders(document: &Document) -> impl Iterator<Item = Holder> {
             person: person.to_string(),
             credential: id.to_string(),
             passkey,
+            maybe_copied: false,
         })
     })
 }
@@ -124,10 +127,6 @@ fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holde
         Vec::from_iter(holders(policy.document()).filter(|one| one.passkey.credential_id() == id))
     };
     let named = with_id(Some(&proof.answer.credential_id.0));
-    guest
-        .console
-        .attempts
-        .check(&(guest.remote, named.first().map(|one| one.person.clone())))?;
     let challenge = Sha256::new_with_prefix(DOMAIN)
         .chain_update(&proof.ticket)
         .finalize()
@@ -144,6 +143,7 @@ fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holde
             Err(_) => {}
         }
     }
+    guest.console.attempts.check(&guest.remote)?;
     Err(problem)
 }
 
@@ -161,14 +161,23 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
         ));
     }
     let assertion = proof.answer.assertion()?;
-    let holder = identify(&guest, &proof, &assertion)?;
-    if !console.sessions.redeem(&proof.ticket, now_ms) {
+    let mut holder = identify(&guest, &proof, &assertion)?;
+    if !console.sessions.redeem(&proof.ticket, CHALLENGE_MS, now_ms) {
         return Err(spent(
             FailureCode::Replayed,
             "the challenge has been answered before",
         ));
     }
-    count(&guest, &holder, &assertion).await?;
+    match guest
+        .engine()
+        .note_sign_count(&holder.passkey, &assertion)
+        .await
+    {
+        Ok(()) => {}
+        Err(failure) if failure.code() != FailureCode::Replayed => return Err(failure.into()),
+        Err(_) if proof.despite_counter => holder.maybe_copied = true,
+        Err(failure) => return Err(Problem::from(failure).field("answer.authenticator_data")),
+    }
     tracing::info!(
         person = holder.person,
         credential = holder.credential,
@@ -187,19 +196,6 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
         json(&json!({"csrf_token": sessions::csrf_token(&session)})),
     )
         .into_response())
-}
-
-/// Refuses a verified answer whose counter has not gone up.
-pub(super) async fn count(
-    guest: &Guest,
-    holder: &Holder,
-    assertion: &Assertion,
-) -> Result<(), Problem> {
-    let noted = guest
-        .engine()
-        .note_sign_count(&holder.passkey, assertion)
-        .await;
-    noted.map_err(|failure| Problem::from(failure).field("answer.authenticator_data"))
 }
 
 pub(super) async fn end(visit: Visit, _: Nothing) -> Outcome {

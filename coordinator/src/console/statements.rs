@@ -3,8 +3,8 @@
 use policy::{
     approval::Decision,
     statement::{
-        Common, Freeze, Lift, MAX_LIFTED, PolicyConsent, SignedStatement, Statement, Unfreeze,
-        signed_hash,
+        Common, Freeze, Lift, MAX_LIFTED, PolicyConsent, SignedStatement, Statement, Suspend,
+        Unfreeze, signed_hash,
     },
 };
 use proto::v1::FailureCode;
@@ -30,13 +30,14 @@ enum Action {
     Lift,
     Policy,
     Reject,
+    Suspend,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wish {
     action: Action,
-    /// The id of the request or the quorum; empty for a freeze.
+    /// The id of the request or the quorum, or `person/credential`; empty for a freeze.
     subject: String,
 }
 
@@ -65,6 +66,20 @@ pub(super) async fn word(visit: Visit, wish: Wish) -> Outcome {
         Action::Approve => vote(subject()?, Decision::Approve).await?,
         Action::Reject => vote(subject()?, Decision::Reject).await?,
         Action::Freeze => rendered(Statement::Freeze(Freeze { common })),
+        Action::Suspend => {
+            let named = wish
+                .subject
+                .split_once('/')
+                .filter(|(holder, id)| visit.document().enrolled(holder, id).is_some());
+            let (holder, id) = named.ok_or_else(|| {
+                Problem::malformed("subject", "the policy has no such credential")
+            })?;
+            rendered(Statement::Suspend(Suspend {
+                common,
+                holder: holder.to_owned(),
+                suspended: id.to_owned(),
+            }))
+        }
         Action::Lift | Action::Policy => {
             let quorum = quorum::find(&visit, subject()?).await?.ok_or_else(gone)?;
             rendered(consent(&visit, &quorum, common))
@@ -131,12 +146,15 @@ pub(super) async fn take(visit: Visit, given: Signed) -> Outcome {
             visit.calls.freeze(vec![signed.encode().into()]).await?;
             "done.frozen"
         }
+        Statement::Suspend(_) => {
+            visit.calls.suspend(vec![signed.encode().into()]).await?;
+            "done.suspended"
+        }
         statement => {
             let mut open = quorum::open(&visit).await?.into_iter();
             let quorum = open
                 .find(|quorum| consent(&visit, quorum, statement.common().clone()) == *statement)
                 .ok_or_else(gone)?;
-            sign_in::count(&visit.guest, me, &assertion).await?;
             if quorum.add(&visit, signed).await? {
                 "done.complete"
             } else {

@@ -51,12 +51,7 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
   await cluster.changePolicy((text) => withAlice(withBob(text)));
   const payment = await cluster.pay(2);
   const request = `/console/requests/${payment.id}`;
-
-  /** Calls as alice's page would. @param {string} path @param {object} data @param {Record<string, string>} other */
-  async function post(path, data, other = {}) {
-    const csrf = (await alice.page.getAttribute("body", "data-csrf")) ?? "";
-    return (await alice.page.request.post(`/console/${path}`, { data, headers: { origin, "x-csrf-token": csrf, ...other } })).json();
-  }
+  const { post } = alice;
 
   await t.test("a stranger reads nothing, and bad input is refused by the name of its field", async () => {
     const paths = ["", "payments", "payments.csv", "payments.json", "wallets", "policy", "policy/next.toml", "nodes", "freeze", "quorums.json"];
@@ -79,7 +74,7 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
     assert.equal((await post("sessions", newer)).field, "ticket");
     assert.match((await post("sessions", older)).detail, /counter/);
 
-    const guess = { ...(await post("challenges", {})), answer: { ...newer.answer, credential_id: "00" } };
+    const guess = { ...(await post("challenges", {})), answer: newer.answer };
     const guesses = await Promise.all(Array.from({ length: 40 }, () => post("sessions", guess)));
     assert.ok(guesses.some(({ status }) => status === 429));
     await alice.signIn("/console/sign-in?next=//elsewhere.localhost");
@@ -126,17 +121,26 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
     await alice.sees("0 of 2 approvals");
   });
 
-  await t.test("somebody in no group only reads, and not even that once their passkey is removed", async () => {
+  await t.test("somebody in no group only reads, is warned of a copied passkey, and is out once it is removed", async () => {
     const carol = await Person.at(browser, origin);
     const withCarol = await carol.makePasskey("carol");
     await cluster.changePolicy((text) => withCarol(text).replace(/(id = "carol"\ngroups = ).*/, "$1[]"));
     await carol.signIn("/console/freeze");
     await carol.sees("Only members of treasury can freeze");
-    const headers = { origin, "x-csrf-token": (await carol.page.getAttribute("body", "data-csrf")) ?? "" };
-    const calls = { proposals: { document: "" }, invitations: { person: "alice" }, [`proposals/${"0".repeat(64)}/discard`]: {} };
-    for (const [path, data] of Object.entries(calls)) {
-      assert.match((await (await carol.page.request.post(`/console/${path}`, { headers, data })).json()).hint, /ask somebody who/);
-    }
+    assert.match((await carol.post("proposals", { document: "" })).hint, /ask somebody who/);
+    assert.match((await carol.post("invitations", { person: "alice" })).hint, /ask somebody who/);
+
+    // As if a copy of her passkey had run ahead.
+    const { authenticatorId } = carol;
+    const [credential] = (await carol.cdp.send("WebAuthn.getCredentials", { authenticatorId })).credentials;
+    await carol.cdp.send("WebAuthn.clearCredentials", { authenticatorId });
+    await carol.cdp.send("WebAuthn.addCredential", { authenticatorId, credential: { ...credential, signCount: 0 } });
+    await carol.open("Sign out", "button");
+    await carol.press("Sign in");
+    await carol.sees("its counter has gone back");
+    await carol.open("Go on, to freeze", "button");
+    await carol.sees("Suspend it, and tell your colleagues");
+
     await cluster.changePolicy((text) => text.replace(/# under.*"carol"\n.*\n(\w.*\n)+/, ""));
     assert.match((await carol.page.request.get("/")).url(), /sign-in/);
     await carol.page.close();

@@ -72,9 +72,17 @@ export class Person {
     await this.page.getByLabel("Your name").fill(name);
     await this.press("Create the passkey");
     await this.sees("Now it goes into the policy");
+    await this.sees(/^([0-9A-F]{4} ?){5}$/);
     const entry = await this.page.textContent("#entry");
     return (/** @type {string} */ policy) => policy.replace(new RegExp(`^id = "${name}"\ngroups.*\n`, "m"), `$&${entry}`);
   }
+
+  /** Calls as their page would. @param {string} path @param {object} data @param {Record<string, string>} other */
+  post = async (path, data = {}, other = {}) => {
+    const csrf = (await this.page.getAttribute("body", "data-csrf")) ?? "";
+    const headers = { origin: new URL(this.page.url()).origin, "x-csrf-token": csrf, ...other };
+    return (await this.page.request.post(`/console/${path}`, { data, headers })).json();
+  };
 
   /** @param {string} name Of a link. */
   async download(name) {

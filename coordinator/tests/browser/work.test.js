@@ -1,10 +1,11 @@
 // What people do at the console, in order, on one cluster.
 import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
 import { test } from "node:test";
 import { Cluster } from "./cluster.js";
 import { Person, launch } from "./person.js";
 
-const MARKUP = `<img src=x onerror="alert(1)"></li><b>&amp; 发票`;
+const MARKUP = `<img src=x onerror="alert(1)"></li><b>&amp; 发票 exchange`;
 
 test("people at work", async (t) => {
   const cluster = new Cluster();
@@ -19,6 +20,9 @@ test("people at work", async (t) => {
     const buffer = Buffer.from(edit(String(await alice.download("Download a draft"))));
     await alice.page.getByLabel("The next version").setInputFiles({ name: "policy.toml", mimeType: "text/plain", buffer });
   }
+
+  /** @param {Person} who On the page of a proposal. */
+  const discard = (who) => who.post(`proposals/${who.page.url().slice(-64)}/discard`);
 
   await t.test("the first passkey counts only once people have signed it into the policy", async () => {
     const withPasskey = await alice.makePasskey("alice");
@@ -45,6 +49,7 @@ test("people at work", async (t) => {
     await bob.press("Create the passkey");
     await bob.sees("Waiting for your colleagues");
     await bob.inspect("enrol-code");
+    assert.equal((await bob.post("invitations/check", { person: "bob", invitation: link.split("#")[1] })).field, "invitation");
     await alice.open("A new passkey for bob");
     await alice.sees(await bob.page.innerText("#code"));
     await alice.press("Sign with");
@@ -109,6 +114,8 @@ test("people at work", async (t) => {
       const refused = await alice.page.request.get(`/console/payments.csv?${field}='--`);
       assert.deepEqual([refused.status(), (await refused.json()).field], [400, field]);
     }
+    await alice.page.goto("/console/payments?text=exchange");
+    for (const text of [MARKUP, "Show the payments to exchange", "more than 400 days ago"]) await alice.sees(text);
     await alice.page.goto("/console/payments?min_amount=1,000");
     await alice.sees("Lowest amount: choose an asset too");
     await alice.page.getByLabel("Asset").selectOption("USDC (ethereum:31337)");
@@ -127,6 +134,7 @@ test("people at work", async (t) => {
     await alice.sees("1 of 2 signatures");
     await bob.open("Waiting");
     await bob.open("Lift the freeze");
+    assert.equal((await bob.post(`proposals/${await bob.page.getAttribute("#lift", "data-subject")}/discard`)).status, 403);
     await bob.inspect("frozen");
     await bob.press("Sign to lift");
     await bob.sees("Freeze all payments");
@@ -165,31 +173,51 @@ test("people at work", async (t) => {
     await alice.open("Sign in with", "button");
     await bob.signIn();
     await bob.open("A change that loosens");
+    assert.equal((await discard(bob)).status, 403, "it is not his");
     await bob.open("Sign with", "button");
     await bob.sees("Version 6 is signed and waits");
     await bob.sees(/in 23 hrs? 5\d min/);
     await bob.inspect("policy-waiting");
     await bob.open("Withdraw", "button");
+    assert.equal((await discard(bob)).status, 403, "it is a withdrawal");
     await bob.open("Sign with", "button");
     await bob.sees("Version 6, in force");
     assert.doesNotMatch((await cluster.run("policy show")).document, /"80000000000"/);
   });
 
-  await t.test("a proposal is discarded", async () => {
+  await t.test("its author discards a proposal, until somebody else has signed", async () => {
     await alice.page.waitForURL("/console/policy");
     await choose((draft) => draft);
     await alice.open("Propose it", "button");
     await alice.open("Discard", "button");
     assert.equal(await alice.page.locator("#proposals").count(), 0);
+    await choose((draft) => draft.replace('max = "50000000000"', 'max = "60000000000"'));
+    await alice.open("Propose it", "button");
+    await bob.page.goto(alice.page.url());
+    await bob.press("Sign with");
+    await bob.sees("1 of 2 signatures");
+    assert.equal((await discard(alice)).status, 403);
     await alice.page.goto(`/console/requests/${"0".repeat(64)}`);
     await alice.sees("There is nothing here");
     await alice.inspect("error");
   });
 
   await t.test("a session ends when its passkey is suspended", async () => {
-    await cluster.as("carol", "suspend bob passkey");
+    await alice.open("Freeze");
+    await alice.page.getByLabel("Credential").selectOption("bob/passkey");
+    await alice.press("Suspend with");
+    await alice.sees("The credential is suspended");
     assert.match((await bob.page.request.get("/")).url(), /sign-in/);
     assert.doesNotMatch((await alice.page.request.get("/")).url(), /sign-in/);
+  });
+
+  await t.test("signers are warned of a late start, a reinstated credential and a new key of any kind", async () => {
+    const [{ record }] = (await cluster.run("cluster status")).suspended;
+    const key = generateKeyPairSync("ed25519").publicKey.export({ format: "der", type: "spki" }).subarray(-32).toString("hex");
+    const head = `not_before = "2099-01-01T00:00:00Z"\nreinstate = ["${record}"]`;
+    await choose((draft) => `${draft.replace(/^not_before.*/m, head)}\n[[machine]]\nid = "robot"\nkey = "${key}"\n`);
+    await alice.open("Propose it", "button");
+    for (const text of ["effect before 2099-01-01", "bob/passkey, which alice has suspended", "can sign as robot"]) await alice.sees(text);
   });
 
   assert.deepEqual([...alice.faults, ...bob.faults], []);

@@ -31,8 +31,12 @@ const DEEDS = {
     notify(message);
     await refresh();
   },
-  async signIn({ next = "/" }) {
-    await signIn();
+  suspend: () => DEEDS.sign({ action: "suspend", subject: input("credential").value }),
+  async signIn({ next = "/", despite }) {
+    await signIn(Boolean(despite)).catch((error) => {
+      if (error.key === "script.replayed.answer.authenticator_data") document.getElementById("despite")?.removeAttribute("hidden");
+      throw error;
+    });
     location.replace(next);
   },
   signOut: () => postAndGo("sessions/end", {}),

@@ -5,6 +5,7 @@ export class Refusal extends Error {
   /** @param {string} key @param {string} [detail] */
   constructor(key, detail = "") {
     super(say(key));
+    this.key = key;
     this.detail = detail;
   }
 }

@@ -8,7 +8,14 @@ const BACKUP_ELIGIBLE = 1 << 3;
 const utf8 = new TextEncoder();
 
 /** The kinds of statement that each button may sign. @type {Record<string, string[]>} */
-const KINDS = { approve: ["approval"], reject: ["approval"], freeze: ["freeze"], lift: ["lift", "unfreeze"], policy: ["policy"] };
+const KINDS = {
+  approve: ["approval"],
+  freeze: ["freeze"],
+  lift: ["lift", "unfreeze"],
+  policy: ["policy"],
+  reject: ["approval"],
+  suspend: ["suspend"],
+};
 
 /** @param {ArrayBuffer} bytes */
 const hex = (bytes) => Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("");
@@ -63,6 +70,7 @@ async function isOnDisplay(text, action, subject) {
 
   if (!KINDS[action]?.some((name) => kind === `quorate/${name}/v1`) || !says("person", [document.body.dataset.person])) return false;
   if (action === "policy") return says("policy", [hex(await tagged("policy", element("document").textContent ?? ""))]);
+  if (action === "suspend") return ["holder", "suspended"].every((key, at) => says(key, [subject.split("/")[at]]));
   if (action === "freeze" || action === "lift") return true;
   if (!says("request", [subject]) || !says("decision", [action])) return false;
   // A no counts whatever its lines.
@@ -76,9 +84,10 @@ export async function sign(action, subject) {
   return post("signatures", { text, answer: await assertion(await tagged("statement", text), credential_id) });
 }
 
-export async function signIn() {
+/** @param {boolean} despite_counter */
+export async function signIn(despite_counter) {
   const { ticket = "" } = await post("challenges", {});
-  await post("sessions", { ticket, answer: await assertion(await sha256("quorate/console/v1/sign-in\n", ticket)) });
+  await post("sessions", { ticket, despite_counter, answer: await assertion(await sha256("quorate/console/v1/sign-in\n", ticket)) });
 }
 
 /** Makes a passkey; gives its public side. @param {string} person @param {number[]} algorithms */

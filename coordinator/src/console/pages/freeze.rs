@@ -1,8 +1,9 @@
-//! Stopping everything, and going on.
+//! Stopping everything or one credential, and going on.
 
 use std::sync::Arc;
 
 use askama::Template;
+use policy::{document::Document, statement::MACHINE_CREDENTIAL};
 use proto::v1;
 
 use crate::console::{
@@ -21,6 +22,27 @@ struct Page {
     may_freeze: bool,
     groups: String,
     clause: String,
+    credentials: Vec<String>,
+}
+
+/// Those that count, as `holder/credential`.
+fn credentials(document: &Document) -> Vec<String> {
+    let people = document.people().values().flat_map(|person| {
+        person
+            .credentials
+            .keys()
+            .map(|id| (person.id.as_str(), id.as_str()))
+    });
+    let machines = document
+        .machines()
+        .keys()
+        .map(|id| (id.as_str(), MACHINE_CREDENTIAL));
+    let counting = people
+        .chain(machines)
+        .filter(|(holder, id)| document.credential(holder, id).is_some());
+    counting
+        .map(|(holder, id)| format!("{holder}/{id}"))
+        .collect()
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
@@ -30,6 +52,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         state: visit.engine().freeze_state(),
         lifting: quorum::lifting(&visit).await?,
         may_freeze: authority.freeze.iter().any(|group| visit.is_in(group)),
+        credentials: credentials(visit.document()),
         groups: t.list(&authority.freeze),
         clause: words::clause(t, &authority.unfreeze),
     };

@@ -4,7 +4,12 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use axum::http::StatusCode;
-use policy::{chain::Asset, document::Document, reading::Labels};
+use policy::{
+    chain::Asset,
+    document::{AddressEntry, Document},
+    reading::Labels,
+    time::Period,
+};
 
 use crate::{
     console::{
@@ -13,6 +18,7 @@ use crate::{
         visit::{Outcome, Visit},
         words::{self, Fact, Summary, Time},
     },
+    http::Problem,
     state::State,
     store::search::Payment,
 };
@@ -30,6 +36,9 @@ struct Page<'a> {
     states: Vec<Fact>,
     assets: Vec<Fact>,
     labels: BTreeSet<&'a str>,
+    /// Recipients whose label was searched for: the store knows only addresses.
+    named: Vec<&'a AddressEntry>,
+    retention: String,
     fault: Option<String>,
     rows: Vec<(Payment, Summary)>,
     searched_to: Option<Time>,
@@ -63,9 +72,19 @@ fn assets(document: &Document) -> Vec<Fact> {
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, document) = (visit.guest.t, visit.document());
+    let filter = Filter::read(visit.guest.uri.query())?;
     let mut page = Page {
         t,
-        filter: Filter::read(visit.guest.uri.query())?,
+        named: document
+            .addresses()
+            .iter()
+            .filter(|entry| entry.label.eq_ignore_ascii_case(filter.get("text")))
+            .collect(),
+        retention: words::period(
+            t,
+            Period::from_ms(visit.engine().config.retention.requests_ms),
+        ),
+        filter,
         wallets: document
             .wallets()
             .keys()
@@ -86,13 +105,13 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         searched_to: None,
         next: None,
     };
-    let status = match page
+    let search = page
         .filter
         .search(document, ROWS)
-        .map_err(|fault| fault.problem(t))
-    {
-        Ok(search) => {
-            let found = visit.engine().search(search).await?;
+        .map_err(|fault| fault.problem(t));
+    let found = async { visit.engine().search(search?).await.map_err(Problem::from) };
+    let status = match found.await {
+        Ok(found) => {
             let labels = Labels::new(document);
             for payment in found.payments {
                 let summary = Summary::of(t, document, &labels, &payment);

@@ -64,11 +64,7 @@ fn pending(visit: &Visit) -> Result<Option<Pending>, Problem> {
         return Ok(None);
     }
     let info = visit.calls.policy(version)?;
-    let changes = Changes::new(
-        visit.guest.t,
-        visit.document(),
-        &Document::parse(&info.document).map_err(internal)?,
-    );
+    let changes = Changes::new(visit, &Document::parse(&info.document).map_err(internal)?);
     Ok(Some(Pending {
         version,
         from: Time::until(info.effective_ms),

@@ -54,16 +54,11 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         // It is complete, discarded or overtaken, and that page shows what holds now.
         return Ok(Redirect::to("/console/policy").into_response());
     };
-    let (t, policy) = (visit.guest.t, Arc::clone(&visit.policy));
+    let (t, asking) = (visit.guest.t, Arc::clone(&visit));
     let text = visit.engine().proposed(proposal.id).await?;
     let compare = move || {
-        Document::parse(text.as_bytes()).map(|new| {
-            (
-                new.version(),
-                Changes::new(t, policy.document(), &new),
-                text,
-            )
-        })
+        Document::parse(text.as_bytes())
+            .map(|new| (new.version(), Changes::new(&asking, &new), text))
     };
     let (version, changes, text) = aside(compare).await?.map_err(internal)?;
     let page = Page {
@@ -74,7 +69,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         changes,
         text,
         quorum,
-        may_discard: proposals::governs(visit.document(), &visit.me.person),
+        may_discard: proposals::may_discard(&visit, quorum),
     };
     visit
         .show("policy", &t.one("proposal.title", version), &page)
