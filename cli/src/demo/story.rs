@@ -149,6 +149,8 @@ pub(super) fn policy(
     ssh: Option<&SshKey>,
 ) -> sample::Sample {
     let mut sample = cluster.made().sample.clone();
+    // One request is dated back, and its recipient is to have been on the allow-list by then.
+    sample.not_before_ms = sample.not_before_ms.saturating_sub(settlement::AGO_MS);
     sample.loosen_delay = "0s".to_owned();
     sample.unfreeze_delay = "0s".to_owned();
     if let (Some(ssh), Some(carol)) = (ssh, sample.people.last_mut()) {

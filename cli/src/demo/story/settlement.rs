@@ -29,7 +29,7 @@ pub(super) const USDC: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 const USDC_DECIMALS: u8 = 6;
 const USDC_UNIT: u64 = 1_000_000;
 /// How long ago the payment was asked for that people approve now: every blockhash of then is dead.
-const AGO_MS: u64 = 120_000;
+pub(super) const AGO_MS: u64 = 120_000;
 /// What the nonce account holds.
 const NONCE: [u8; 32] = [0x4e; 32];
 

@@ -55,7 +55,7 @@ fn every_sentence_that_is_asked_for_exists_and_none_is_idle() {
     };
     let quoted = source
         .split('"')
-        .filter(|text| tables.contains(&table(text)) && !is_file(text));
+        .filter(|text| tables.contains(&table(text)) && !is_file(text) && !text.ends_with('.'));
     let mut asked: BTreeSet<String> = quoted.map(str::to_owned).collect();
     asked.extend(PARTS.iter().map(|(part, _)| format!("part.{part}")));
     asked.extend(KEYS.iter().map(|(key, _)| format!("key.{key}")));
