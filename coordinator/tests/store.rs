@@ -134,13 +134,13 @@ macro_rules! suite {
 }
 
 use sign_counts::a_sign_counter_only_rises;
-use votes::one_credential_leaves_room_for_a_rejection;
+use votes::one_person_leaves_room_for_a_rejection;
 
 suite! {
     proposals_are_bounded_and_lapse
     a96_what_one_request_uses_is_refused_to_another_until_it_has_expired
     a_sign_counter_only_rises
-    one_credential_leaves_room_for_a_rejection
+    one_person_leaves_room_for_a_rejection
     failures_of_a_set_are_counted_for_ever
     a86_fifty_reservations_of_six_tenths_at_once_admit_one
     a87_many_small_requests_do_not_pass_the_limit

@@ -81,3 +81,11 @@ async def test_tokens() -> None:
     for case in cases:
         call = Call(case["method"], case["target"], case["body"].encode())
         assert await sign_token(call, who, case["expires_ms"]) == case["token"]
+
+
+def test_the_error_of_a_failed_request_has_the_nodes_warning() -> None:
+    case = load("solana")[2][0]
+    failure = {"code": "conflict", "message": "no", "reasons": ["paid"], "hint": "look", "culprits": []}
+    failed = schema.Request(**case["answer"] | {"state": "failed", "failure": failure})
+    with pytest.raises(FixError, match="no; paid; look"):
+        verify(failed.id, failed, read_wallet(case["wallet"]["id"], schema.Wallet(**case["wallet"])))

@@ -59,7 +59,8 @@ export function wantsBlockhash(status: Status): boolean {
 
 /** What a request that is not released means to somebody who wants its signature. */
 export function obstacle(status: Status): QuorateError {
-  const why = [status.failure?.message, ...status.reasons.flatMap(({ message, remedy }) => [message, remedy])];
+  const failure = [status.failure?.message, status.failure?.reasons, status.failure?.hint].flat();
+  const why = [...failure, ...status.reasons.flatMap(({ message, remedy }) => [message, remedy])];
   const message = [`request ${status.id} is ${status.state}`, ...why.filter((part) => areTexts(part))].join("; ");
   if (status.state === "announced") return new AskError("not_yet", message, { status });
   if (!hasEnded(status)) return new RetryError("deadline", message, { status });

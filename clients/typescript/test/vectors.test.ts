@@ -95,3 +95,10 @@ test("no value in any member of an answer brings out a foreign error or another 
     }
   }
 });
+
+test("the error of a failed request has the nodes' warning", async () => {
+  const { answer, wallet, signed } = (await load<Case>("solana")).cases[0] ?? assert.fail();
+  const failure: Answer["failure"] = { code: "conflict", message: "no", reasons: ["paid"], hint: "look", culprits: [] };
+  const failed: Answer = { ...answer, state: "failed", failure };
+  assert.throws(() => verify(signed.id, failed, readWallet(wallet.id, wallet)), /no; paid; look/);
+});

@@ -90,7 +90,9 @@ impl Engine {
             "the request expired while it was being signed: {}",
             failure.message
         );
-        failure.hint = "submit a new request".into();
+        failure.hint =
+            "nodes may have given their shares: look at the chain, then submit a new request"
+                .into();
         self.give_up(record, failure).await
     }
 

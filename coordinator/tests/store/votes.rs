@@ -2,7 +2,7 @@
 
 use super::*;
 
-pub(super) async fn one_credential_leaves_room_for_a_rejection(place: &dyn Place) {
+pub(super) async fn one_person_leaves_room_for_a_rejection(place: &dyn Place) {
     let store = place.open();
     let waits: Judge = Arc::new(|_| judgement(Decision::Wait(Vec::new(), v1::Needs::default())));
     let submitted = store.submit(new(0), Arc::clone(&waits), Reach::Reserve, 1);
@@ -11,6 +11,7 @@ pub(super) async fn one_credential_leaves_room_for_a_rejection(place: &dyn Place
         let info = v1::ApprovalInfo {
             person: person.into(),
             decision: decision.into(),
+            credential: format!("key-{}", nonce % 4),
             ..Default::default()
         };
         let statement = vec![nonce].into();

@@ -38,7 +38,8 @@ def read_status(request: str, answer: schema.Request) -> Status:
 
 def obstacle(status: Status) -> QuorateError:
     """What a request that is not released means to somebody who wants its signature."""
-    why = [status.failure.message] if status.failure else []
+    failure = status.failure
+    why = [part for part in (failure.message, *failure.reasons, failure.hint) if part] if failure else []
     why += [part for reason in status.reasons for part in (reason.message, reason.remedy) if part]
     message = "; ".join([f"request {status.id} is {status.state}", *why])
     if status.state == "announced":

@@ -20,7 +20,7 @@ use crate::{
 
 /// Votes kept for one request; far above any quorum, far below a flood.
 const APPROVALS_BOUND: usize = 64;
-/// Those of one credential that say the same. It signs again when its vote has expired or the policy has changed, and must leave room for a no.
+/// Those of one person that say the same. People sign again when a vote has expired or the policy has changed, and must leave room for a no.
 const REPEATS_BOUND: usize = 16;
 
 const UNREADABLE: StoreError = StoreError::Damaged("a stored message cannot be decoded");
@@ -429,13 +429,14 @@ fn add_approval(
         return Ok(false);
     }
     let new = &approval.info;
-    let repeats = record.status.approvals.iter().filter(|old| {
-        (&old.person, &old.credential, &old.decision)
-            == (&new.person, &new.credential, &new.decision)
-    });
+    let repeats = record
+        .status
+        .approvals
+        .iter()
+        .filter(|old| old.person == new.person && old.decision == new.decision);
     if repeats.count() >= REPEATS_BOUND {
         return Err(StoreError::Full {
-            what: "the number of like votes of one credential on one request",
+            what: "the number of like votes of one person on one request",
             bound: REPEATS_BOUND,
         });
     }
