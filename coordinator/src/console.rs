@@ -18,7 +18,7 @@ use std::sync::Arc;
 use axum::{Router, routing::get};
 use proto::v1::{Failure, FailureCode};
 
-use self::visit::{call, open_call, open_page, page};
+use self::visit::{call, governing_call, governing_page, open_call, open_page, page};
 use crate::http::{Pages, Problem, Site};
 
 mod assets;
@@ -37,6 +37,8 @@ mod text;
 mod tickets;
 mod visit;
 mod words;
+
+const HOMES: [&str; 3] = ["/", "/console", "/console/"];
 
 struct Console {
     site: Site,
@@ -60,7 +62,7 @@ pub(crate) fn pages(site: &Site) -> Pages {
         ("sign-in", open_page(sign_in::show)),
         ("challenges", open_call(sign_in::challenge)),
         ("sessions", open_call(sign_in::begin)),
-        ("sessions/end", call(sign_in::end)),
+        ("sessions/end", governing_call(sign_in::end)),
         ("enrol", open_page(enrolment::show)),
         ("enrolments", open_call(enrolment::enrol)),
         ("enrolments/state", open_call(enrolment::state)),
@@ -71,22 +73,25 @@ pub(crate) fn pages(site: &Site) -> Pages {
         ("payments.csv", page(export::csv)),
         ("payments.json", page(export::json)),
         ("wallets", page(pages::wallets::show)),
-        ("policy", page(pages::policy::show)),
-        ("policy/next.toml", page(proposals::draft)),
-        ("proposals", call(proposals::propose)),
-        ("proposals/{id}", page(pages::proposal::show)),
-        ("proposals/{id}/policy.toml", page(proposals::download)),
+        ("policy", governing_page(pages::policy::show)),
+        ("policy/next.toml", governing_page(proposals::draft)),
+        ("proposals", governing_call(proposals::propose)),
+        ("proposals/{id}", governing_page(pages::proposal::show)),
+        (
+            "proposals/{id}/policy.toml",
+            governing_page(proposals::download),
+        ),
         ("proposals/{id}/discard", call(proposals::discard)),
-        ("withdrawals", call(proposals::withdraw)),
-        ("quorums.json", page(quorum::list)),
-        ("consents/{id}/{person}", page(quorum::download)),
+        ("withdrawals", governing_call(proposals::withdraw)),
+        ("quorums.json", governing_page(quorum::list)),
+        ("consents/{id}/{person}", governing_page(quorum::download)),
         ("nodes", page(pages::nodes::show)),
-        ("freeze", page(pages::freeze::show)),
-        ("statements", call(statements::word)),
-        ("signatures", call(statements::take)),
+        ("freeze", governing_page(pages::freeze::show)),
+        ("statements", governing_call(statements::word)),
+        ("signatures", governing_call(statements::take)),
     ];
     let mut router = Router::new();
-    for home in ["/", "/console", "/console/"] {
+    for home in HOMES {
         router = router.route(home, page(pages::inbox::show));
     }
     for (path, handler) in routes {
@@ -99,6 +104,15 @@ pub(crate) fn pages(site: &Site) -> Pages {
             .with_state(Arc::clone(&console)),
         session: Box::new(move |request| visit::account(&console, request)),
     }
+}
+
+/// Whether somebody who comes to sign in and freeze needs this path.
+pub(crate) fn is_way_in(path: &str) -> bool {
+    HOMES.contains(&path)
+        || path.strip_prefix("/console/").is_some_and(|rest| {
+            matches!(rest, "sign-in" | "challenges" | "sessions" | "freeze")
+                || rest.starts_with("assets/")
+        })
 }
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Problem {

@@ -67,8 +67,16 @@ impl From<Remote> for Account {
     }
 }
 
+/// Whom a call with a session is counted for.
+pub(crate) struct SignedIn {
+    /// For the rate.
+    pub(crate) session: Account,
+    /// For connections and bodies.
+    pub(crate) passkey: Account,
+}
+
 /// Finds the session of a call, if it has one that holds.
-type SessionFinder = dyn Fn(&Request) -> Option<Account> + Send + Sync;
+type SessionFinder = dyn Fn(&Request) -> Option<SignedIn> + Send + Sync;
 
 /// Everything outside `/v1`.
 pub(crate) struct Pages {

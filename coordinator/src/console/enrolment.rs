@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    aside, proposals, refuse, sign_in,
+    aside, proposals, refuse,
     text::Text,
     visit::{Guest, Outcome, Visit, json},
 };
@@ -209,7 +209,12 @@ pub(super) async fn state(guest: Guest, asked: PublicKey) -> Outcome {
     let wanted = material(&passkey(&guest, &asked.key)?);
     let policy = guest.engine().policy();
     let counts = policy.is_ok_and(|policy| {
-        sign_in::holders(policy.document()).any(|one| material(&one.passkey) == wanted)
+        let document = policy.document();
+        let mut all = document
+            .people()
+            .keys()
+            .flat_map(|person| document.passkeys(person.as_str()));
+        all.any(|(_, passkey)| material(&passkey) == wanted)
     });
     Ok(json(
         &json!({"state": if counts { "enrolled" } else { "waiting" }}),

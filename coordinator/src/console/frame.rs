@@ -45,11 +45,16 @@ struct Frame<'a> {
     person: &'a str,
     csrf: String,
     maybe_copied: bool,
+    suspended: bool,
     waiting: usize,
     freeze: v1::FreezeState,
 }
 
 impl Frame<'_> {
+    fn offers(&self, section: &str) -> bool {
+        !self.suspended || section == "policy"
+    }
+
     fn is_in(&self, section: &str) -> bool {
         self.section == section
     }
@@ -167,6 +172,7 @@ impl Visit {
             person: &self.me.person,
             csrf: sessions::csrf_token(&self.session),
             maybe_copied: self.me.maybe_copied,
+            suspended: self.me.suspended,
             waiting: requests.saturating_add(quorums),
             freeze: self.engine().freeze_state(),
         }

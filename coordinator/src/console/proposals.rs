@@ -41,13 +41,21 @@ pub(super) fn governs(document: &Document, person: &str) -> bool {
         .is_some_and(|voter| asked.any(|one| voter.groups().contains(&one.group)))
 }
 
+pub(super) fn may_propose(visit: &Visit) -> bool {
+    let (document, me) = (visit.document(), &visit.me);
+    let authority = document.authority();
+    governs(document, &me.person)
+        && (me.is_admitted(document, &authority.tighten)
+            || me.is_admitted(document, &authority.loosen))
+}
+
 fn check_governs(visit: &Visit) -> Result<(), Problem> {
-    if governs(visit.document(), &visit.me.person) {
+    if may_propose(visit) {
         return Ok(());
     }
     Err(refuse(
         FailureCode::NotAuthorised,
-        "you are in no group that signs policies",
+        "you are in no group that signs policies, or your passkey is suspended",
         "ask somebody who is",
     ))
 }
@@ -103,7 +111,14 @@ pub(super) struct Upload {
 
 pub(super) async fn propose(visit: Visit, upload: Upload) -> Outcome {
     check_governs(&visit)?;
-    let hash = keep(visit.engine(), upload.document, &visit.me.person, None).await?;
+    let me = &visit.me;
+    // A thief neither speaks in the owner's name nor fills the owner's places.
+    let author = if me.suspended {
+        format!("{}/{}", me.person, me.credential)
+    } else {
+        me.person.clone()
+    };
+    let hash = keep(visit.engine(), upload.document, &author, None).await?;
     Ok(json(
         &json!({"location": format!("/console/proposals/{hash}")}),
     ))
@@ -128,7 +143,7 @@ pub(super) fn may_discard(visit: &Visit, quorum: &Quorum) -> bool {
         return false;
     };
     let withdraws = !proposal.loosens && visit.engine().policy_state().pending_version > 0;
-    proposal.author == *me && quorum.signed.iter().all(|person| person == me) && !withdraws
+    proposal.author == *me && !visit.me.suspended && !quorum.others_signed && !withdraws
 }
 
 pub(super) async fn discard(visit: Visit, _: Nothing) -> Outcome {
@@ -140,7 +155,17 @@ pub(super) async fn discard(visit: Visit, _: Nothing) -> Outcome {
         let message = "you can discard only your own proposal, if nobody else has signed it and it withdraws nothing";
         return Err(refuse(FailureCode::NotAuthorised, message, "let it lapse"));
     }
-    visit.engine().gather_consent(Step::Drop(id)).await?;
+    visit
+        .engine()
+        .gather_consent(Step::Discard(id, visit.me.person.clone()))
+        .await?;
+    if quorum::find(&visit, id).await?.is_some() {
+        return Err(refuse(
+            FailureCode::Conflict,
+            "somebody has just signed it",
+            "let it lapse",
+        ));
+    }
     tracing::info!(
         policy = hex::encode(id),
         by = visit.me.person,

@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use policy::{document::Clause, records::RecordId, statement::SignedStatement};
+use policy::{
+    document::{Clause, Requirement},
+    records::RecordId,
+    statement::SignedStatement,
+};
 use proto::v1::{self, Failure, FailureCode};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
@@ -36,26 +40,46 @@ pub(super) struct Quorum {
     pub(super) subject: String,
     statements: Vec<SignedStatement>,
     pub(super) signed: Vec<String>,
+    /// Whether or not their signatures still count.
+    pub(super) others_signed: bool,
     pub(super) asks_me: bool,
     pub(super) groups: Vec<Fact>,
     pub(super) delay: Option<String>,
 }
 
 impl Quorum {
+    /// `None` for a suspended passkey that would not count in it.
     fn new(
         visit: &Visit,
         matter: Matter,
         id: [u8; 32],
         clause: &Clause,
         consents: &[Consent],
-    ) -> Self {
+    ) -> Option<Self> {
         let (t, document) = (visit.guest.t, visit.document());
-        let counts = |one: &SignedStatement| {
+        let me = &visit.me;
+        if !me.is_admitted(document, clause) {
+            return None;
+        }
+        let key =
+            |one: &SignedStatement| Some(document.enrolled(one.person(), one.credential())?.1);
+        let in_force = |one: &SignedStatement| {
             document
                 .credential(one.person(), one.credential())
-                .is_some_and(|(_, key)| one.verify(&key).is_ok())
+                .is_some()
+        };
+        let counts_in = |one: &SignedStatement, asked: &Requirement| {
+            in_force(one)
+                || key(one).is_some_and(|key| {
+                    document.counts_despite_suspension(one.person(), &key, asked)
+                })
+        };
+        let counts = |one: &SignedStatement| {
+            clause.quorum.iter().any(|asked| counts_in(one, asked))
+                && key(one).is_some_and(|key| one.verify(&key).is_ok())
         };
         let own = consents.iter().filter(|consent| consent.subject == id);
+        let others_signed = own.clone().any(|consent| consent.person != me.person);
         let statements: Vec<_> = own
             .filter_map(|consent| SignedStatement::decode(&consent.statement).ok())
             .filter(counts)
@@ -69,22 +93,29 @@ impl Quorum {
                 .people_of(&asked.group)
                 .into_iter()
                 .map(|person| person.to_string());
-            let (have, others): (Vec<_>, Vec<_>) =
-                people.partition(|person| signed.contains(person));
+            let (have, others): (Vec<_>, Vec<_>) = people.partition(|person| {
+                statements
+                    .iter()
+                    .any(|one| one.person() == person && counts_in(one, asked))
+            });
             let progress = t.fill("quorum.progress", &[&have.len(), &asked.min, &asked.group]);
             Fact::new(progress, words::candidates(t, &others))
         });
-        Self {
+        // What a thief has signed with a suspended passkey must not take the place of its owner's word.
+        let has_mine = statements
+            .iter()
+            .any(|one| one.person() == me.person && (me.suspended || in_force(one)));
+        Some(Self {
             matter,
             id,
             subject: hex::encode(id),
-            asks_me: !signed.contains(&visit.me.person)
-                && clause.quorum.iter().any(|asked| visit.is_in(&asked.group)),
+            others_signed,
+            asks_me: !has_mine && clause.quorum.iter().any(|asked| visit.is_in(&asked.group)),
             groups: groups.collect(),
             delay: (clause.delay.as_ms() > 0).then(|| words::period(t, clause.delay)),
             statements,
             signed,
-        }
+        })
     }
 
     /// Adds a verified statement about the matter. True if that has completed it.
@@ -107,6 +138,8 @@ impl Quorum {
             statement: statement.encode(),
             expires_ms: statement.statement().common().expires_ms,
         };
+        self.statements
+            .retain(|one| one.person() != statement.person());
         self.statements.push(statement);
         // First, so that a statement that does not count is never kept.
         if self.hand_in(visit).await? {
@@ -176,7 +209,7 @@ pub(super) async fn open(visit: &Visit) -> Result<Vec<Quorum>, Problem> {
         names.sort_unstable();
         let id = Sha256::digest(names.concat()).into();
         let matter = Matter::Lift(names.into_iter().map(RecordId::from_bytes).collect());
-        all.push(Quorum::new(
+        all.extend(Quorum::new(
             visit,
             matter,
             id,
@@ -193,7 +226,7 @@ pub(super) async fn open(visit: &Visit) -> Result<Vec<Quorum>, Problem> {
                 &authority.tighten
             },
         );
-        all.push(Quorum::new(
+        all.extend(Quorum::new(
             visit,
             Matter::Policy(proposal),
             id,

@@ -5,15 +5,18 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use policy::{document::Document, passkey::Passkey};
+use policy::{
+    document::{Clause, Document},
+    passkey::Passkey,
+};
 use sha2::{Digest as _, Sha256};
 
 /// A session ends this long after its person last did something,
 const IDLE_MS: u64 = 15 * 60_000;
 /// and this long after it began.
 const LIFE_MS: u64 = 60 * 60_000;
-/// One more ends that person's oldest, and nobody else's.
-const PER_PERSON: usize = 8;
+/// One more ends that passkey's oldest, and no other's.
+const PER_PASSKEY: usize = 8;
 /// How long a challenge may be answered.
 pub(super) const CHALLENGE_MS: u64 = 5 * 60_000;
 
@@ -25,13 +28,32 @@ pub(super) struct Holder {
     pub(super) passkey: Passkey,
     /// Its sign counter was behind.
     pub(super) maybe_copied: bool,
+    /// It was suspended when it signed in, and serves only the quorums that cannot do without it.
+    pub(super) suspended: bool,
 }
 
 impl Holder {
-    /// False once the passkey is suspended, removed or replaced.
+    /// False once the passkey is suspended, reinstated, removed or replaced, or is a suspended one that no quorum needs.
     pub(super) fn counts(&self, document: &Document) -> bool {
-        let found = document.credential(&self.person, &self.credential);
+        let found = document.enrolled(&self.person, &self.credential);
+        let authority = document.authority();
+        let clauses = [&authority.tighten, &authority.loosen, &authority.unfreeze];
         found.and_then(|(_, key)| key.passkey()).as_ref() == Some(&self.passkey)
+            && document
+                .credential(&self.person, &self.credential)
+                .is_none()
+                == self.suspended
+            && clauses
+                .iter()
+                .any(|clause| self.is_admitted(document, clause))
+    }
+
+    /// False if a suspension keeps the passkey from counting under a clause.
+    pub(super) fn is_admitted(&self, document: &Document, clause: &Clause) -> bool {
+        !self.suspended
+            || clause.quorum.iter().any(|asked| {
+                document.counts_despite_suspension(&self.person, &(&self.passkey).into(), asked)
+            })
     }
 }
 
@@ -93,11 +115,11 @@ impl Sessions {
         open.retain(|_, session| session.lasts(now_ms));
         let own = open
             .iter()
-            .filter(|(_, session)| session.holder.person == holder.person);
+            .filter(|(_, session)| session.holder.passkey == holder.passkey);
         let own: Vec<_> = own
             .map(|(name, session)| (session.began_ms, *name))
             .collect();
-        if let Some((_, oldest)) = own.iter().min().filter(|_| own.len() >= PER_PERSON) {
+        if let Some((_, oldest)) = own.iter().min().filter(|_| own.len() >= PER_PASSKEY) {
             open.remove(oldest);
         }
         open.insert(
@@ -132,12 +154,14 @@ mod tests {
     use super::*;
 
     fn holder(person: &str) -> Holder {
-        let device = SoftwareAuthenticator::new(&[7; 32], "localhost", "http://localhost").unwrap();
+        let device =
+            SoftwareAuthenticator::new(&name(person), "localhost", "http://localhost").unwrap();
         Holder {
             person: person.into(),
             credential: "phone".into(),
             passkey: device.passkey().clone(),
             maybe_copied: false,
+            suspended: false,
         }
     }
 

@@ -107,17 +107,20 @@ pub(super) struct Proof {
     despite_counter: bool,
 }
 
-/// Every passkey that counts.
-pub(super) fn holders(document: &Document) -> impl Iterator<Item = Holder> {
-    document.people().keys().flat_map(|person| {
-        let own = document.passkeys(person.as_str()).into_iter();
-        own.map(|(id, passkey)| Holder {
-            person: person.to_string(),
-            credential: id.to_string(),
-            passkey,
-            maybe_copied: false,
+/// Every passkey that may sign in.
+fn holders(document: &Document) -> impl Iterator<Item = Holder> {
+    let enrolled = document.people().iter().flat_map(move |(person, entry)| {
+        entry.credentials.iter().filter_map(move |(id, key)| {
+            Some(Holder {
+                person: person.to_string(),
+                credential: id.to_string(),
+                passkey: key.passkey()?,
+                maybe_copied: false,
+                suspended: document.credential(person.as_str(), id.as_str()).is_none(),
+            })
         })
-    })
+    });
+    enrolled.filter(|one| !one.suspended || one.counts(document))
 }
 
 /// Whose answer it is. The policy need not give a passkey's id; those without one are all tried.
@@ -181,6 +184,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     tracing::info!(
         person = holder.person,
         credential = holder.credential,
+        suspended = holder.suspended,
         "signed in to the console"
     );
     let token = Zeroizing::new(hex::encode(random()?));

@@ -50,6 +50,9 @@ fn gone() -> Problem {
 }
 
 pub(super) async fn word(visit: Visit, wish: Wish) -> Outcome {
+    if !matches!(wish.action, Action::Lift | Action::Policy) {
+        visit.check_not_suspended()?;
+    }
     let (engine, me) = (visit.engine(), &visit.me);
     let subject = || hexadecimal::array("subject", &wish.subject);
     let vote = |id, decision| {
@@ -130,6 +133,12 @@ pub(super) async fn take(visit: Visit, given: Signed) -> Outcome {
     me.passkey
         .verify(&signed_hash(signed.body()), &assertion)
         .map_err(|error| sign_in::not_verified(&error))?;
+    if !matches!(
+        signed.statement(),
+        Statement::Lift(_) | Statement::Policy(_) | Statement::Unfreeze(_)
+    ) {
+        visit.check_not_suspended()?;
+    }
     let message = match signed.statement() {
         Statement::Approval(vote) => {
             let status = visit

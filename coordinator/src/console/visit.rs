@@ -1,4 +1,4 @@
-//! The four doors of the console: pages and calls, with a session and without. No handler is reached but through one of them.
+//! The doors of the console: pages and calls, with a session and without. No handler is reached but through one of them.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
     routing::{MethodRouter, get, post},
 };
-use policy::{document::Document, governance::Installed, id::GroupId};
+use policy::{credential::CredentialKey, document::Document, governance::Installed, id::GroupId};
 use proto::v1::FailureCode;
 use serde::{Deserialize, de::DeserializeOwned};
 use subtle::ConstantTimeEq as _;
@@ -25,7 +25,7 @@ use crate::{
     api::{Caller, Calls},
     clock,
     engine::Engine,
-    http::{Problem, Remote, hexadecimal, input},
+    http::{Problem, Remote, SignedIn, hexadecimal, input},
     intake::limit::Account,
 };
 
@@ -37,6 +37,13 @@ const BODY: usize = 2 * policy::document::MAX_DOCUMENT + OPEN_BODY;
 pub(super) type Outcome = Result<Response, Problem>;
 type Door = MethodRouter<Arc<Console>>;
 type Shared = State<Arc<Console>>;
+
+/// Which passkeys a door lets through.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Admits {
+    InForce,
+    SuspendedToo,
+}
 
 /// The body of a call that takes nothing.
 #[derive(Deserialize)]
@@ -167,6 +174,17 @@ impl Visit {
         )
     }
 
+    pub(super) fn check_not_suspended(&self) -> Result<(), Problem> {
+        if !self.me.suspended {
+            return Ok(());
+        }
+        Err(refuse(
+            FailureCode::NotAuthorised,
+            "your passkey is suspended",
+            "have a policy reinstate or replace it",
+        ))
+    }
+
     pub(super) fn is_in(&self, group: &GroupId) -> bool {
         self.document()
             .voter(&self.me.person)
@@ -175,14 +193,17 @@ impl Visit {
 }
 
 /// Whom the listener counts a call for, if it has a session that holds.
-pub(super) fn account(console: &Arc<Console>, request: &Request) -> Option<Account> {
+pub(super) fn account(console: &Arc<Console>, request: &Request) -> Option<SignedIn> {
     let guest = Guest::new(Arc::clone(console), request);
     let session = sessions::name(cookie(&guest.headers, guest.session_cookie().0)?);
     let holder = console.sessions.find(&session, false, clock::now_ms())?;
     let policy = guest.engine().policy().ok()?;
-    holder
-        .counts(policy.document())
-        .then_some(Account::Session(session))
+    holder.counts(policy.document()).then(|| SignedIn {
+        session: Account::Session(session),
+        passkey: Account::Passkey(sessions::name(
+            &CredentialKey::from(&holder.passkey).material(),
+        )),
+    })
 }
 
 fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
@@ -210,6 +231,21 @@ pub(super) fn page<F>(show: fn(Arc<Visit>) -> F) -> Door
 where
     F: Future<Output = Outcome> + Send + 'static,
 {
+    page_for(Admits::InForce, show)
+}
+
+/// As [`page`], and for a suspended passkey that a quorum needs.
+pub(super) fn governing_page<F>(show: fn(Arc<Visit>) -> F) -> Door
+where
+    F: Future<Output = Outcome> + Send + 'static,
+{
+    page_for(Admits::SuspendedToo, show)
+}
+
+fn page_for<F>(admits: Admits, show: fn(Arc<Visit>) -> F) -> Door
+where
+    F: Future<Output = Outcome> + Send + 'static,
+{
     get(move |State(console): Shared, request: Request| async move {
         let guest = Guest::new(console, &request);
         let next: String = form_urlencoded::byte_serialize(guest.target().as_bytes()).collect();
@@ -217,6 +253,9 @@ where
             return Ok(Redirect::to(&format!("/console/sign-in?next={next}")).into_response());
         };
         let visit = Arc::new(visit?);
+        if visit.me.suspended && admits == Admits::InForce {
+            return Ok(Redirect::to("/console/policy").into_response());
+        }
         match show(Arc::clone(&visit)).await {
             Ok(page) => Ok(page),
             Err(problem) => visit.explain(problem).await,
@@ -245,6 +284,23 @@ where
     T: DeserializeOwned + Send + 'static,
     F: Future<Output = Outcome> + Send + 'static,
 {
+    call_for(Admits::InForce, act)
+}
+
+/// As [`call`], and for a suspended passkey that a quorum needs.
+pub(super) fn governing_call<T, F>(act: fn(Visit, T) -> F) -> Door
+where
+    T: DeserializeOwned + Send + 'static,
+    F: Future<Output = Outcome> + Send + 'static,
+{
+    call_for(Admits::SuspendedToo, act)
+}
+
+fn call_for<T, F>(admits: Admits, act: fn(Visit, T) -> F) -> Door
+where
+    T: DeserializeOwned + Send + 'static,
+    F: Future<Output = Outcome> + Send + 'static,
+{
     post(move |State(console): Shared, request: Request| async move {
         let refused = |field, message| {
             refuse(FailureCode::NotAuthorised, message, "load the page again").field(field)
@@ -260,6 +316,9 @@ where
         );
         if !bool::from(due.as_bytes().ct_eq(given.as_bytes())) {
             return Err(refused("X-CSRF-Token", "the token is not this session's"));
+        }
+        if admits == Admits::InForce {
+            visit.check_not_suspended()?;
         }
         act(visit, input::json(request, BODY).await?).await
     })

@@ -29,7 +29,7 @@ const HEAD_BYTES: usize = 16 << 10;
 /// Calls without a certificate or a good token, for one session or else one address: per second, and at once.
 const UNSIGNED: (u32, u32) = (50, 200);
 
-/// How long the refusal of a bad token waits when there have been too many.
+/// How long the refusal of a bad token, or a step of signing in, waits when there have been too many.
 const PENALTY: Duration = Duration::from_secs(1);
 
 /// Of every answer that does not have its own.
@@ -145,9 +145,16 @@ impl Guard {
         extensions.insert(Arc::clone(&connection));
         extensions.insert(Arc::clone(&allowance));
         if !is_api(&request) {
-            let account = (self.pages.session)(&request).unwrap_or(stranger);
-            *connection.account() = account;
-            self.unsigned.check(&account)?;
+            let (caller, owner) = (self.pages.session)(&request)
+                .map_or((stranger, stranger), |found| (found.session, found.passkey));
+            *connection.account() = owner;
+            if let Err(failure) = self.unsigned.check(&caller) {
+                // A neighbour may have used up the rate. Waiting leaves one such call a second to each connection.
+                if !self.config.console || !console::is_way_in(request.uri().path()) {
+                    return Err(failure.into());
+                }
+                sleep(PENALTY).await;
+            }
             return self.run(&self.pages.router, request).await;
         }
         if request.uri().path() == route::DESCRIPTION {

@@ -27,6 +27,8 @@ pub(crate) enum Account {
     Certificate(SpkiPin),
     /// That signs tokens.
     Key([u8; 32]),
+    /// By the hash of its key. It has the connections and bodies of all its sessions, since it can begin any number.
+    Passkey([u8; 32]),
     /// Of the console, by the hash of its token.
     Session([u8; 32]),
     /// Of somebody unknown.

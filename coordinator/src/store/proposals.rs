@@ -39,6 +39,8 @@ pub struct Consent {
 pub enum Step {
     /// Keeps a statement, in the place of that person's earlier one.
     Consent(Consent),
+    /// As [`Self::Drop`], but does nothing if anybody other than this person has signed.
+    Discard([u8; 32], String),
     /// Forgets a subject with its statements.
     Drop([u8; 32]),
     /// Keeps a document, and forgets those that continue another policy.

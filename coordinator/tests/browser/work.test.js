@@ -220,5 +220,59 @@ test("people at work", async (t) => {
     for (const text of ["effect before 2099-01-01", "bob/passkey, which alice has suspended", "can sign as robot"]) await alice.sees(text);
   });
 
+  await t.test("suspended passkeys lift a freeze and reinstate where too few others can, and do nothing else", async () => {
+    await bob.page.goto("/");
+    await bob.press("Sign in with");
+    await bob.sees("or it is suspended");
+    await alice.open("Freeze");
+    await alice.press("Freeze with");
+    await alice.sees("alice has frozen all payments");
+    // That leaves carol, who is enough to tighten, but not to loosen or to lift.
+    for (const name of ["bob/key", "alice/key", "alice/passkey"]) {
+      await alice.page.getByLabel("Credential").selectOption(name);
+      await Promise.all([alice.page.waitForResponse("**/console/signatures"), alice.press("Suspend with")]);
+      if (name !== "alice/passkey") await alice.page.reload();
+    }
+    await alice.page.waitForURL(/sign-in/);
+    for (const who of [alice, bob]) await who.signIn();
+    await alice.sees("Your passkey is suspended");
+    await alice.inspect("suspended");
+    for (const path of ["", "payments", "payments.csv", "payments.json", "wallets", "nodes", `requests/${tokens}`]) {
+      assert.match((await alice.page.request.get(`/console/${path}`)).url(), /console\/policy$/, path);
+    }
+    for (const action of ["approve", "reject", "freeze", "suspend"]) {
+      assert.match((await alice.post("statements", { action, subject: tokens })).detail, /your passkey is suspended/);
+    }
+    assert.match((await alice.post("invitations", { person: "alice" })).detail, /your passkey is suspended/);
+    const tightening = await alice.post("proposals", { document: String(await alice.download("Download a draft")) });
+    assert.equal((await alice.post("statements", { action: "policy", subject: tightening.location.slice(-64) })).status, 409);
+    const records = await alice.page.locator("#suspensions code").allInnerTexts();
+    assert.equal(records.length, 4);
+
+    for (const who of [alice, bob]) {
+      await who.open("Frozen");
+      await who.press("Sign to lift");
+      await who.sees(who === alice ? "1 of 2 signatures" : "Freeze all payments");
+    }
+    await choose((draft) => `reinstate = ${JSON.stringify(records)}\n${draft}`);
+    await alice.open("Propose it", "button");
+    await alice.sees("by alice/passkey");
+    assert.match((await discard(alice)).detail, /your passkey is suspended/);
+    await alice.press("Sign with");
+    await alice.sees("1 of 2 signatures");
+    await bob.page.goto(alice.page.url());
+    await bob.press("Sign with");
+    await bob.sees("2 of 2 signatures");
+    // Suspended credentials alone install nothing.
+    cluster.write("back.toml", await bob.download("Download the document"));
+    const hers = await bob.page.request.get(`/console/consents/${bob.page.url().slice(-64)}/alice`);
+    cluster.write("alice.back", await hers.body());
+    await cluster.as("carol", "policy sign back.toml --yes --out carol.back");
+    await cluster.run("policy activate back.toml --statement alice.back --statement carol.back");
+    await bob.page.goto("/console/policy");
+    await bob.sees("Version 7 is signed and waits");
+    assert.equal(await bob.page.locator("#withdraw").count(), 0);
+  });
+
   assert.deepEqual([...alice.faults, ...bob.faults], []);
 });

@@ -45,6 +45,8 @@ pub(super) async fn proposals_are_bounded_and_lapse(place: &dyn Place) {
             .await
             .expect("kept");
     }
+    let discard = |person: &str| store.gather_consent(Step::Discard([0; 32], person.into()), 0);
+    discard("ben").await.expect("ann's signature keeps it");
     assert_eq!(
         store.proposals([1; 32], 99).await,
         Ok((all.clone(), vec![consent(2)]))
@@ -58,6 +60,17 @@ pub(super) async fn proposals_are_bounded_and_lapse(place: &dyn Place) {
         .gather_consent(Step::Drop([0; 32]), 0)
         .await
         .expect("dropped");
+    assert_eq!(
+        store.proposals([1; 32], 0).await,
+        Ok((all[1..].to_vec(), vec![]))
+    );
+
+    propose(all[0].clone()).await.expect("kept");
+    store
+        .gather_consent(Step::Consent(consent(1)), 0)
+        .await
+        .expect("kept");
+    discard("ann").await.expect("only she has signed");
     assert_eq!(
         store.proposals([1; 32], 0).await,
         Ok((all[1..].to_vec(), vec![]))

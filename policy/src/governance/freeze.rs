@@ -96,7 +96,7 @@ pub(crate) fn resuming_quorum(
     if !missing.is_empty() {
         return Err(FreezeError::Quorum {
             missing,
-            ignored: all.ignored,
+            ignored: all.ignored_by(document, clause),
         });
     }
     let issued = signatures

@@ -186,12 +186,23 @@ fn install_after(
                 now_ms,
                 consents(&document, &hash),
             );
-            check_any_governor(before, &consent)?;
+            let only_suspended = match check_any_governor(before, &consent) {
+                Ok(()) => false,
+                Err(_) if consent.has_needed_governor(before) => true,
+                Err(error) => return Err(error),
+            };
             let change = match continues {
                 true => classify(before, &document).change,
                 false => Change::Loosen,
             };
             let ready_ms = check_quorum(before, change, consent, now_ms)?;
+            if only_suspended {
+                return Err(GovernanceError::Quorum {
+                    change,
+                    missing: vec!["1 governor whose credential is not suspended".to_owned()],
+                    ignored: Vec::new(),
+                });
+            }
             (change, ready_ms.max(current.effective_ms))
         }
     };
@@ -410,7 +421,7 @@ fn check_quorum(
         Err(GovernanceError::Quorum {
             change,
             missing,
-            ignored: consent.ignored,
+            ignored: consent.ignored_by(before, &clause.quorum),
         })
     }
 }

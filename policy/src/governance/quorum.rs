@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::credential::CredentialKey;
 use crate::document::{Document, Requirement, Voter};
 use crate::evaluate::MAX_SKEW_MS;
 use crate::id::{GroupId, PersonId};
@@ -20,6 +21,8 @@ pub(crate) struct Consent {
     /// Those who signed with a credential that is in force, but of a kind that no group of theirs in the quorum takes.
     set_aside: BTreeSet<PersonId>,
     pub(super) ignored: Vec<String>,
+    /// The positions in `ignored` whose only fault is a suspension.
+    only_suspended: BTreeMap<usize, (PersonId, Assurance)>,
 }
 
 impl Consent {
@@ -40,6 +43,9 @@ impl Consent {
                                 .authenticate(&key)
                                 .map_err(|error| error.to_string())?;
                             if document.is_suspended(&key) {
+                                consent
+                                    .only_suspended
+                                    .insert(consent.ignored.len(), (person.id.clone(), assurance));
                                 consent
                                     .suspended
                                     .entry(person.id.clone())
@@ -95,7 +101,7 @@ impl Consent {
                 .iter()
                 .filter(|id| document.can_sign(id, &one.group));
             let is_short = |count: usize| u32::try_from(count).is_ok_and(|count| count < one.min);
-            let too_few = is_short(able.clone().count());
+            let too_few = document.has_too_few(one);
             let too_few_others = is_short(able.filter(|id| !was_refused(id)).count());
             let counts = |id: &&PersonId| {
                 let is_needed = too_few || too_few_others && was_refused(id);
@@ -119,6 +125,36 @@ impl Consent {
         missing
     }
 
+    /// Whether somebody whom a quorum for policies needs has signed with a suspended credential.
+    pub(super) fn has_needed_governor(&self, document: &Document) -> bool {
+        let authority = document.authority();
+        let mut asked = authority
+            .loosen
+            .quorum
+            .iter()
+            .chain(&authority.tighten.quorum);
+        asked.any(|one| {
+            self.suspended
+                .keys()
+                .any(|id| document.needs(id.as_str(), one))
+        })
+    }
+
+    /// What does not count, without the suspended credentials that this quorum counts all the same.
+    pub(super) fn ignored_by(self, document: &Document, quorum: &[Requirement]) -> Vec<String> {
+        let counts = |(id, assurance): &(PersonId, Assurance)| {
+            quorum.iter().any(|one| {
+                document.needs(id.as_str(), one)
+                    && document.objection(&one.group, *assurance).is_none()
+            })
+        };
+        let lines = self.ignored.into_iter().enumerate();
+        lines
+            .filter(|(at, _)| !self.only_suspended.get(at).is_some_and(counts))
+            .map(|(_, line)| line)
+            .collect()
+    }
+
     /// Sets the signatures aside that every group of their signer in this quorum objects to, and notes why.
     pub(super) fn for_quorum(mut self, document: &Document, quorum: &[Requirement]) -> Self {
         self.people.retain(|id, assurances| {
@@ -138,6 +174,31 @@ impl Consent {
             !assurances.is_empty()
         });
         self
+    }
+}
+
+impl Document {
+    /// Whether the credentials in force cannot meet a requirement.
+    fn has_too_few(&self, asked: &Requirement) -> bool {
+        let members = self.people_of(&asked.group);
+        let able = members.iter().filter(|id| self.can_sign(id, &asked.group));
+        u32::try_from(able.count()).is_ok_and(|count| count < asked.min)
+    }
+
+    /// Whether a person's key counts towards a requirement of governance even while it is suspended, because the group has too few others.
+    #[must_use]
+    pub fn counts_despite_suspension(
+        &self,
+        person: &str,
+        key: &CredentialKey,
+        asked: &Requirement,
+    ) -> bool {
+        self.needs(person, asked) && self.group_options(&asked.group).may_count(key)
+    }
+
+    fn needs(&self, person: &str, asked: &Requirement) -> bool {
+        matches!(self.voter(person), Some(Voter::Person(one)) if one.groups.contains(&asked.group))
+            && self.has_too_few(asked)
     }
 }
 

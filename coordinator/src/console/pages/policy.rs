@@ -36,6 +36,8 @@ struct Page {
     people: Vec<Person>,
     authority: [Fact; 4],
     governs: bool,
+    may_withdraw: bool,
+    suspensions: Vec<Fact>,
 }
 
 struct Pending {
@@ -120,8 +122,21 @@ fn person(visit: &Visit, person: &document::Person) -> Person {
         id: person.id.to_string(),
         groups: t.list(&person.groups),
         credentials: t.list(credentials),
-        may_invite: enrolment::may_invite(document, &visit.me.person, &person.id),
+        may_invite: !visit.me.suspended
+            && enrolment::may_invite(document, &visit.me.person, &person.id),
     }
+}
+
+/// With the records by which a document reinstates them.
+fn suspensions(visit: &Visit) -> Vec<Fact> {
+    let all = visit.engine().suspended().into_iter();
+    all.map(|one| {
+        Fact::new(
+            format!("{}/{}", one.person, one.credential),
+            hex::encode(&one.record),
+        )
+    })
+    .collect()
 }
 
 fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
@@ -144,6 +159,7 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
             .values()
             .map(|one| person(visit, one))
             .collect(),
+        suspensions: suspensions(visit),
         authority: [
             Fact::new(
                 t.say("policy.tighten"),
@@ -156,7 +172,9 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
             ),
             Fact::new(t.say("freeze.lift"), words::clause(t, &authority.unfreeze)),
         ],
-        governs: proposals::governs(document, &visit.me.person),
+        governs: proposals::may_propose(visit),
+        may_withdraw: proposals::may_propose(visit)
+            && visit.me.is_admitted(document, &authority.tighten),
     })
 }
 

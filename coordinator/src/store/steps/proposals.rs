@@ -20,10 +20,16 @@ pub(super) fn step(db: &dyn Database, step: &Step, now_ms: u64) -> Result<(), St
                 params![it.subject, it.person, it.statement, to_sql(it.expires_ms)?],
             )?;
         }
-        Step::Drop(id) => {
-            db.change("DELETE FROM proposal WHERE id = ?", params![id])?;
-            db.change("DELETE FROM consent WHERE subject = ?", params![id])?;
+        Step::Discard(id, person) => {
+            let others = db.rows(
+                "SELECT person FROM consent WHERE subject = ? AND person <> ?",
+                params![id, person],
+            )?;
+            if others.is_empty() {
+                forget(db, id)?;
+            }
         }
+        Step::Drop(id) => forget(db, id)?,
         Step::Propose(it, text) => {
             db.change("DELETE FROM proposal WHERE base <> ?", params![it.base])?;
             let others = db.rows(
@@ -43,6 +49,12 @@ pub(super) fn step(db: &dyn Database, step: &Step, now_ms: u64) -> Result<(), St
             )?;
         }
     }
+    Ok(())
+}
+
+fn forget(db: &dyn Database, id: &[u8; 32]) -> Result<(), StoreError> {
+    db.change("DELETE FROM proposal WHERE id = ?", params![id])?;
+    db.change("DELETE FROM consent WHERE subject = ?", params![id])?;
     Ok(())
 }
 

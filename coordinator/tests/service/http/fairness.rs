@@ -1,11 +1,13 @@
 //! Nobody uses up what another needs: connections, room for bodies, calls, readers of the store.
 
 use std::{
+    cell::Cell,
     sync::{Arc, Barrier},
     time::Duration,
 };
 
 use coordinator::store::{Decision, Judge, Judgement, RequestId, Sqlite, Store as _};
+use futures_util::future::join_all;
 use policy::{
     credential::CredentialKey,
     passkey::SoftwareAuthenticator,
@@ -24,7 +26,11 @@ fn phone() -> SoftwareAuthenticator {
     SoftwareAuthenticator::new(&[1; 32], "localhost", ORIGIN).expect("valid")
 }
 
-/// Behind a proxy, with Heidi, who has a passkey and two keys.
+fn tablet() -> SoftwareAuthenticator {
+    SoftwareAuthenticator::new(&[2; 32], "localhost", ORIGIN).expect("valid")
+}
+
+/// Behind a proxy, with Heidi, who has two passkeys and two keys.
 async fn office(options: &str) -> Served {
     let served = serve(&format!(
         "tls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{ORIGIN}'\nclient_timeout = '10m'\n{options}"
@@ -34,6 +40,7 @@ async fn office(options: &str) -> Served {
         served.cluster.policy() + "[[person]]\nid = \"heidi\"\ngroups = [\"security\"]\n";
     for (id, key) in [
         ("phone", phone().passkey().into()),
+        ("tablet", tablet().passkey().into()),
         ("laptop", key("heidi")),
         ("spare", key("spare")),
     ] {
@@ -47,7 +54,7 @@ async fn office(options: &str) -> Served {
 }
 
 /// A call of the freeze page in a new session.
-async fn sign_in(served: &Served) -> Vec<u8> {
+async fn sign_in(served: &Served, device: &SoftwareAuthenticator) -> Vec<u8> {
     let headers = format!("{JSON}Origin: {ORIGIN}\r\n");
     let mut connection = served.connect().await;
     let mut proof = connection
@@ -56,7 +63,7 @@ async fn sign_in(served: &Served) -> Vec<u8> {
         .ok();
     let ticket = proof["ticket"].as_str().expect("a ticket");
     let challenge = Sha256::digest(format!("quorate/console/v1/sign-in\n{ticket}"));
-    let answer = phone().assert(&challenge.into(), 0).expect("answers");
+    let answer = device.assert(&challenge.into(), 0).expect("answers");
     proof["answer"] = json!({
         "credential_id": "00", "authenticator_data": hex::encode(answer.authenticator_data()),
         "client_data_json": hex::encode(answer.client_data_json()), "signature": hex::encode(answer.signature()),
@@ -100,7 +107,7 @@ async fn exhaust(connection: &mut Connection, ask: &[u8]) {
 async fn whoever_has_the_most_connections_loses_one() {
     let served = office("connections = 8").await;
     let from = |address| anonymous("GET", "/", &format!("X-Forwarded-For: {address}\r\n"), b"");
-    let (page, visit) = (sign_in(&served).await, from("192.0.2.1"));
+    let (page, visit) = (sign_in(&served, &phone()).await, from("192.0.2.1"));
     let (mut person, mut visitor) = (used(&served, &page).await, used(&served, &visit).await);
     let mut crowd = Vec::new();
     for ask in [
@@ -113,6 +120,55 @@ async fn whoever_has_the_most_connections_loses_one() {
         assert_eq!(person.ask(&page).await.status, 200);
         assert_eq!(visitor.ask(&visit).await.status, 303);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_sessions_of_a_passkey_cost_others_neither_a_session_nor_a_connection() {
+    let served = office("connections = 8").await;
+    let own = sign_in(&served, &tablet()).await;
+    let mut stolen = Vec::new();
+    for _ in 0..8 {
+        stolen.push(sign_in(&served, &phone()).await);
+    }
+    let owners = [used(&served, &own).await, used(&served, &own).await];
+    let mut crowd = Vec::new();
+    for page in &stolen {
+        crowd.push(used(&served, page).await);
+    }
+    for mut connection in owners {
+        assert_eq!(connection.ask(&own).await.status, 200);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_neighbour_who_uses_up_the_rate_keeps_nobody_from_signing_in() {
+    let served = office("").await;
+    let get = |path: &str| anonymous("GET", path, "", b"");
+    let (mut neighbour, noise) = (served.connect().await, get("/console/nodes"));
+    exhaust(&mut neighbour, &noise).await;
+    let done = Cell::new(false);
+    let flood = async {
+        while !done.get() {
+            neighbour.ask(&noise).await;
+        }
+    };
+    let person = async {
+        let ways = [
+            ("/", 303),
+            ("/console/freeze", 303),
+            ("/console/sign-in", 200),
+            ("/console/assets/old/page.js", 404),
+        ];
+        let (served, get) = (&served, &get);
+        join_all(ways.map(|(path, status)| async move {
+            assert_eq!(served.send(&get(path)).await.status, status, "{path}");
+        }))
+        .await;
+        let page = sign_in(served, &phone()).await;
+        assert_eq!(served.send(&page).await.status, 200);
+        done.set(true);
+    };
+    tokio::join!(flood, person);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -147,7 +203,10 @@ async fn large_bodies_under_way_are_bounded_for_each_key() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn neither_a_neighbour_nor_a_stolen_key_or_session_uses_up_a_persons_calls() {
     let served = office("[limits]\nrequests_per_second = 1\nburst = 3").await;
-    let (stolen, own) = (sign_in(&served).await, sign_in(&served).await);
+    let (stolen, own) = (
+        sign_in(&served, &phone()).await,
+        sign_in(&served, &phone()).await,
+    );
     let mut proxy = served.connect().await;
     let foreign = |what| {
         anonymous(
@@ -190,7 +249,7 @@ async fn neither_a_neighbour_nor_a_stolen_key_or_session_uses_up_a_persons_calls
 
     exhaust(&mut proxy, &stolen).await;
     for _ in 0..3 {
-        exhaust(&mut proxy, &anonymous("GET", "/", "", b"")).await;
+        exhaust(&mut proxy, &anonymous("GET", "/console/nodes", "", b"")).await;
         assert_eq!(proxy.ask(&own).await.status, 200);
     }
 }
