@@ -216,6 +216,13 @@ impl PublicKeyPackage {
                 chain_code: child.chain_code,
             })
         }
+        // Most wallets use the key itself, whose encoding is at hand.
+        if path.0.is_empty() {
+            return Ok(ChildKey {
+                public_key: self.public_key(),
+                chain_code: *self.chain_code(),
+            });
+        }
         match self.purpose().suite() {
             Suite::Ed25519 => child::<Ed25519>(self, path),
             Suite::Secp256k1 => child::<Secp256k1>(self, path),

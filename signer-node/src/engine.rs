@@ -105,6 +105,7 @@ pub(crate) struct State {
     /// Who changes a key waits for its turn.
     turns: BTreeMap<[u8; 32], Arc<tokio::sync::Mutex<()>>>,
     ceremonies: dkg::Ceremonies,
+    last_order: reshare::LastOrder,
     /// That the store came out of a backup.
     origin: Option<sharings::Origin>,
     /// Nodes that are lost for good, by the word of whoever restored this store.
@@ -237,51 +238,60 @@ impl Engine {
     ) -> Result<Option<node_frame::Body>, Refusal> {
         use coordinator_frame::Body as Call;
         use node_frame::Body as Answer;
+        // Boxed, or the task of every call would be as large as that of the largest one.
         Ok(Some(match body {
-            Call::Announce(call) => Answer::Receipt(self.announce(&call).await?),
+            Call::Announce(call) => Answer::Receipt(Box::pin(self.announce(&call)).await?),
             Call::Prepare(call) => Answer::Commitments(self.prepare(&call)?),
-            Call::Sign(call) => Answer::Share(self.sign(&call).await?),
-            Call::StartDkg(call) => Answer::DkgProgress(self.start_dkg(call).await?),
-            Call::DkgCertificate(call) => Answer::DkgProgress(self.certify(call).await?),
-            Call::StartReshare(call) => Answer::ReshareProgress(self.start_reshare(call).await?),
+            Call::Sign(call) => Answer::Share(Box::pin(self.sign(&call)).await?),
+            Call::StartDkg(call) => Answer::DkgProgress(Box::pin(self.start_dkg(call)).await?),
+            Call::DkgCertificate(call) => Answer::DkgProgress(Box::pin(self.certify(call)).await?),
+            Call::StartReshare(call) => {
+                Answer::ReshareProgress(Box::pin(self.start_reshare(call)).await?)
+            }
             Call::ImportMessage(call) => {
                 self.on_import(&call)?;
                 return Ok(None);
             }
             Call::StopReshare(call) => Answer::ReshareProgress(self.stop_reshare(&call)?),
-            Call::Activate(call) => Answer::ReshareProgress(self.activate_sharing(call).await?),
+            Call::Activate(call) => {
+                Answer::ReshareProgress(Box::pin(self.activate_sharing(call)).await?)
+            }
             Call::ChainQuery(call) => Answer::Chain(self.chain_of(&call)?),
-            Call::Retire(call) => Answer::KeyState(self.retire(call).await?),
+            Call::Retire(call) => Answer::KeyState(Box::pin(self.retire(call)).await?),
             Call::AttestQuery(call) => Answer::Attestation(self.attest(&call)?),
-            Call::CatchUp(call) => Answer::Status(self.catch_up(call).await?),
-            Call::InstallPolicy(call) => Answer::PolicyState(self.install_policy(call).await?),
-            Call::Order(call) => Answer::FreezeState(self.order(call).await?),
+            Call::CatchUp(call) => Answer::Status(Box::pin(self.catch_up(call)).await?),
+            Call::InstallPolicy(call) => {
+                Answer::PolicyState(Box::pin(self.install_policy(call)).await?)
+            }
+            Call::Order(call) => Answer::FreezeState(Box::pin(self.order(call)).await?),
             Call::StatusQuery(_) => Answer::Status(self.status()),
             Call::Withdraw(call) => {
-                self.withdraw(&call).await?;
+                Box::pin(self.withdraw(&call)).await?;
                 Answer::Status(self.status())
             }
             Call::Tunnel(frame) => {
                 self.on_tunnel(link, &frame);
                 return Ok(None);
             }
-            Call::EcdsaOpen(call) => Answer::EcdsaRound1(self.ecdsa_open(&call).await?),
-            Call::EcdsaFinish(call) => Answer::EcdsaRound2(self.ecdsa_finish(&call).await?),
+            Call::EcdsaOpen(call) => Answer::EcdsaRound1(Box::pin(self.ecdsa_open(&call)).await?),
+            Call::EcdsaFinish(call) => {
+                Answer::EcdsaRound2(Box::pin(self.ecdsa_finish(&call)).await?)
+            }
             Call::EcdsaExplain(call) => Answer::EcdsaExplanation(self.ecdsa_explain(&call)?),
             Call::Evidence(call) => {
                 self.take_evidence(&call);
                 return Ok(None);
             }
-            Call::Waive(call) => Answer::Waiver(self.waive(&call).await?),
-            Call::GiveBack(call) => Answer::Kept(self.give_back(&call).await?),
+            Call::Waive(call) => Answer::Waiver(Box::pin(self.waive(&call)).await?),
+            Call::GiveBack(call) => Answer::Kept(Box::pin(self.give_back(&call)).await?),
             Call::RoomQuery(call) => Answer::Booked(self.booked(&call)?),
             Call::RecordsQuery(call) => Answer::Records(self.records_for(&call)?),
             Call::Records(call) => {
-                self.take_records(&call).await?;
+                Box::pin(self.take_records(&call)).await?;
                 Answer::Status(self.status())
             }
             Call::FillPool(call) => Answer::PoolEntries(self.fill_pool(&call)?),
-            Call::Export(call) => Answer::Exported(self.export(call).await?),
+            Call::Export(call) => Answer::Exported(Box::pin(self.export(call)).await?),
             Call::Challenge(_) => return Err(Refusal::malformed("a challenge after the greeting")),
         }))
     }

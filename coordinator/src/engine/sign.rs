@@ -69,7 +69,7 @@ impl Engine {
         }
         let engine = Arc::clone(self);
         self.tasks.spawn(async move {
-            let tried = engine.try_once(id, go).await;
+            let tried = Box::pin(engine.try_once(id, go)).await;
             engine.after_try(id, tried);
             engine.rested.notify_waiters();
         });

@@ -176,6 +176,17 @@ impl Link {
             .clone()
     }
 
+    /// Looks at what the latest status says of a key.
+    pub(crate) fn of_key<T>(
+        &self,
+        id: &[u8],
+        look: impl FnOnce(&v1::KeyState) -> Option<T>,
+    ) -> Option<T> {
+        let status = self.status()?;
+        let at = status.keys.partition_point(|key| key.key_id.as_ref() < id);
+        look(status.keys.get(at).filter(|key| key.key_id == id)?)
+    }
+
     /// Whether it is to be asked only if nobody else is left.
     pub(crate) fn is_shunned(&self, now_ms: u64) -> bool {
         self.shunned_until_ms.load(Ordering::Relaxed) > now_ms
@@ -263,7 +274,10 @@ impl Link {
     }
 
     /// Keeps a status that the node sent.
-    pub(crate) fn note_status(&self, status: v1::NodeStatus) {
+    pub(crate) fn note_status(&self, mut status: v1::NodeStatus) {
+        status
+            .keys
+            .sort_by(|one, other| one.key_id.cmp(&other.key_id));
         *self.status.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(status));
     }
 

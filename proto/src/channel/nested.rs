@@ -9,6 +9,7 @@
 //! The relay sees sizes, order and time. Whatever it changes, drops, repeats or reorders ends the session with a typed
 //! error before any byte of the affected record is handed out. Contents of messages are wiped on drop; buffers inside
 //! rustls are not under our control.
+mod framing;
 mod pinned;
 #[cfg(test)]
 mod tests;
@@ -16,7 +17,7 @@ mod tests;
 use std::{
     collections::VecDeque,
     fmt,
-    io::{Read as _, Write as _},
+    io::{BufRead as _, IoSlice, Write as _},
     sync::Arc,
 };
 
@@ -29,8 +30,9 @@ use rustls::{
     version::TLS13,
 };
 use thiserror::Error;
-use zeroize::{Zeroize, Zeroizing};
+use zeroize::{Zeroize as _, Zeroizing};
 
+use self::framing::{PREFIX, Partial};
 use self::pinned::{Own, Pinned};
 use super::{config::provider, key};
 
@@ -45,9 +47,6 @@ pub const MAX_CHUNK: usize = crate::limits::TUNNEL_DATA;
 
 /// The most bytes of messages that may wait for the handshake to finish.
 pub const MAX_WAITING: usize = 4 << 20;
-
-/// Bytes of the length before every message.
-const PREFIX: usize = 4;
 
 /// Why a tunnel ended, or why one call was refused.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -206,8 +205,7 @@ enum State {
 pub struct Tunnel {
     tls: Connection,
     state: State,
-    /// Plaintext of a message that has not arrived in full, length prefix included.
-    partial: Zeroizing<Vec<u8>>,
+    partial: Partial,
 }
 
 impl fmt::Debug for Tunnel {
@@ -253,7 +251,7 @@ impl Tunnel {
                 waiting: VecDeque::new(),
                 bytes: 0,
             },
-            partial: Zeroizing::default(),
+            partial: Partial::default(),
         }
     }
 
@@ -292,7 +290,7 @@ impl Tunnel {
         }
         self.take(bytes).map_err(|error| {
             self.state = State::Ended;
-            self.partial.zeroize();
+            self.partial = Partial::default();
             Failed {
                 error,
                 send: self.drain().unwrap_or_default(),
@@ -339,45 +337,22 @@ impl Tunnel {
     /// Moves `count` bytes of plaintext out of rustls and cuts them into messages.
     fn read(
         &mut self,
-        count: usize,
+        mut count: usize,
         messages: &mut Vec<Zeroizing<Vec<u8>>>,
     ) -> Result<(), TunnelError> {
-        let mut plain = Zeroizing::new(vec![0; count]);
-        self.tls
-            .reader()
-            .read_exact(&mut plain)
-            .map_err(|e| TunnelError::Tls(e.to_string()))?;
-        let mut rest = plain.as_slice();
-        while !rest.is_empty() {
-            let wanted = match self.partial.first_chunk::<PREFIX>() {
-                None => PREFIX,
-                Some(prefix) => {
-                    let size = usize::try_from(u32::from_be_bytes(*prefix)).unwrap_or(usize::MAX);
-                    if size > MAX_MESSAGE {
-                        return Err(TunnelError::TooLarge {
-                            what: "message",
-                            size,
-                            most: MAX_MESSAGE,
-                        });
-                    }
-                    PREFIX.saturating_add(size)
-                }
-            };
-            let missing = wanted.saturating_sub(self.partial.len());
-            let (now, later) = rest.split_at_checked(missing).unwrap_or((rest, &[]));
-            append(&mut self.partial, now);
-            rest = later;
-            if wanted > PREFIX && self.partial.len() == wanted || self.is_empty_message() {
-                let body = self.partial.get(PREFIX..).unwrap_or_default().to_vec();
-                messages.push(Zeroizing::new(body));
-                self.partial.zeroize();
+        let mut reader = self.tls.reader();
+        while count > 0 {
+            let plain = reader.fill_buf();
+            let plain = plain.map_err(|e| TunnelError::Tls(e.to_string()))?;
+            let taken = plain.len();
+            if taken == 0 {
+                return Err(TunnelError::Truncated);
             }
+            self.partial.take(plain, messages)?;
+            reader.consume(taken);
+            count = count.saturating_sub(taken);
         }
         Ok(())
-    }
-
-    fn is_empty_message(&self) -> bool {
-        *self.partial == [0; PREFIX]
     }
 
     /// After the handshake: checks the protocol and sends what has waited.
@@ -436,13 +411,13 @@ impl Tunnel {
         };
         let length = u32::try_from(message.len()).map_err(|_| too_large)?;
         // Written at once, so that a short message is one record.
-        let mut framed = Zeroizing::new(Vec::with_capacity(PREFIX.saturating_add(message.len())));
-        framed.extend_from_slice(&length.to_be_bytes());
-        framed.extend_from_slice(message);
-        self.tls
-            .writer()
-            .write_all(&framed)
-            .map_err(|e| TunnelError::Tls(e.to_string()))
+        let prefix = length.to_be_bytes();
+        let framed = [IoSlice::new(&prefix), IoSlice::new(message)];
+        match self.tls.writer().write_vectored(&framed) {
+            Ok(written) if written == PREFIX.saturating_add(message.len()) => Ok(()),
+            Ok(_) => Err(TunnelError::Tls("a short write".to_owned())),
+            Err(e) => Err(TunnelError::Tls(e.to_string())),
+        }
     }
 
     /// Closes the session in good order. The bytes tell the peer.
@@ -469,17 +444,6 @@ impl Tunnel {
         }
         Ok(out)
     }
-}
-
-/// Appends without leaving a copy behind in a smaller buffer.
-fn append(buffer: &mut Zeroizing<Vec<u8>>, bytes: &[u8]) {
-    if buffer.capacity().saturating_sub(buffer.len()) < bytes.len() {
-        let room = buffer.len().saturating_add(bytes.len()).next_power_of_two();
-        let mut larger = Zeroizing::new(Vec::with_capacity(room));
-        larger.extend_from_slice(buffer);
-        *buffer = larger;
-    }
-    buffer.extend_from_slice(bytes);
 }
 
 fn client_config(

@@ -121,6 +121,7 @@ impl Engine {
             challenge,
             ceremonies: Ceremonies::default(),
             spent: std::collections::BTreeSet::new(),
+            last_order: super::reshare::LastOrder::default(),
             decoded: ::policy::transaction::Memory::default(),
         };
         let mut state = fill(state, &contents, &vault)?;

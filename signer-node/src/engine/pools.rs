@@ -507,7 +507,9 @@ impl Engine {
     pub fn fill_pools(&self) {
         let needs_sessions = {
             let mut state = self.state();
-            self.read_clocks(&mut state).is_ok() && !state.keys.is_empty()
+            let reading = self.read_clocks(&mut state);
+            let aged = reading.map(|reading| self.pools().age(reading.boot_ms));
+            aged.is_ok() && !state.keys.is_empty()
         };
         // Nonces of every kind need the sessions: peers are asked in them whether this node is a copy.
         if needs_sessions {
@@ -516,16 +518,13 @@ impl Engine {
         self.refill_pools();
     }
 
-    /// As [`Self::fill_pools`], but dials nobody, so that it can follow every entry.
+    /// As [`Self::fill_pools`], but dials nobody and drops nothing, so that it can follow every entry.
     pub(crate) fn refill_pools(&self) {
         let (committees, reading) = {
             let mut state = self.state();
             (committees(&state), self.read_clocks(&mut state))
         };
-        let Ok(now_ms) = reading.map(|reading| reading.boot_ms) else {
-            return;
-        };
-        if committees.is_empty() {
+        if reading.is_err() || committees.is_empty() {
             return;
         }
         let who = &self.0.who;
@@ -538,7 +537,6 @@ impl Engine {
         {
             let pairs = self.pairs();
             let mut pools = self.pools();
-            pools.age(now_ms);
             let pooled = pools.pools.keys();
             all.extend(pooled.filter(|set| is_quorum(&committees, set)).cloned());
             let room = OWN_RUNS.saturating_sub(pools.runs.values().filter(|run| run.own).count());

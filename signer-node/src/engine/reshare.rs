@@ -6,6 +6,7 @@
 
 mod activate;
 mod driver;
+mod last_order;
 mod permit;
 
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ use proto::v1::{
 };
 use rand_core::UnwrapErr;
 
+pub(super) use self::last_order::LastOrder;
 use super::Engine;
 use super::dkg::{Slot, is_name};
 use super::pairs::Pairs;
@@ -127,10 +129,10 @@ impl Engine {
         tracing::info!(
             key = %hex::encode(key), epoch = approved.place.0, attempt = approved.place.1, "reshare started"
         );
-        tokio::spawn(
-            self.clone()
-                .drive(session, approved, setups, inbox, effects),
-        );
+        let drive = self
+            .clone()
+            .drive(session, approved, setups, inbox, effects);
+        tokio::spawn(Box::pin(drive));
         Ok(answer)
     }
 
@@ -209,11 +211,8 @@ impl Engine {
         if call.statements.len() > MAX_STATEMENTS {
             return Err(Refusal::malformed("an order has at most 64 statements"));
         }
-        let statements = call
-            .statements
-            .iter()
-            .map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed));
-        let statements: Vec<_> = statements.collect::<Result<_, _>>()?;
+        let statements = self.state().last_order.read(&call.statements);
+        let statements = statements.map_err(Refusal::malformed)?;
         let key = *request.key_id().as_bytes();
         let newcomer = {
             let known = self.state().sharings.contains_key(&key);

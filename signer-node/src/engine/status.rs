@@ -32,11 +32,12 @@ impl Engine {
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         let mut status = self.full_status();
+        if fits(&status) {
+            return status;
+        }
         // A frame that is too large would cost the link: what can be asked for otherwise is left out first.
-        if !fits(&status) {
-            for prepared in status.keys.iter_mut().flat_map(|key| &mut key.prepared) {
-                prepared.part.clear();
-            }
+        for prepared in status.keys.iter_mut().flat_map(|key| &mut key.prepared) {
+            prepared.part.clear();
         }
         if !fits(&status) {
             for key in &mut status.keys {

@@ -191,9 +191,12 @@ impl Tree {
         if self.groups.is_empty() {
             return Ok([0; 32]);
         }
-        let tags = self.groups.iter();
-        let tags = tags.fold(Writer::new(), |all, (group, tag)| all.u8(*group).fixed(tag));
-        Ok(vault.row_tag(&[b"buckets", name, &tags.finish()])?)
+        let mut tags = Vec::with_capacity(self.groups.len().saturating_mul(33));
+        for (group, tag) in &self.groups {
+            tags.push(*group);
+            tags.extend_from_slice(tag);
+        }
+        Ok(vault.row_tag(&[b"buckets", name, &tags])?)
     }
 }
 

@@ -96,16 +96,14 @@ impl Engine {
         let holder = |(number, node): (PartyIndex, NodeId)| {
             let link = self.links.get(number.get());
             let index = key.package.index_of(&node);
-            let states = link.as_ref().and_then(|link| link.status());
-            let state = states.and_then(|status| {
-                let mut keys = status.keys.iter();
-                let found = keys.find(|state| state.key_id.as_ref() == name)?;
+            let slim = |found: &v1::KeyState| {
                 // What only certificates are made of would fill an answer about many keys.
                 Some(v1::KeyState {
                     certificate_part: Bytes::new(),
                     ..found.clone()
                 })
-            });
+            };
+            let state = link.as_ref().and_then(|link| link.of_key(&name, slim));
             (index.is_some() || state.is_some()).then(|| v1::KeyHolder {
                 node: u32::from(number.get()),
                 index: index.map_or(0, |index| u32::from(index.get())),
@@ -120,17 +118,14 @@ impl Engine {
     /// The connected members that say they hold a share of the active sharing.
     pub(crate) fn active_on(&self, key: &Key) -> Vec<u32> {
         let (name, sharing) = (key.id(), sharing_to_wire(sharing_of(&key.package)));
-        let has = |status: &v1::NodeStatus| {
-            status.keys.iter().any(|state| {
-                state.key_id.as_ref() == name
-                    && state.state == "active"
-                    && state.sharing.as_ref().is_none_or(|own| *own == sharing)
-            })
+        let has = |state: &v1::KeyState| {
+            let is_same = state.sharing.as_ref().is_none_or(|own| *own == sharing);
+            (state.state == "active" && is_same).then_some(())
         };
         let links = self.links.all();
         let active = links
             .iter()
-            .filter(|link| link.status().as_ref().is_some_and(|status| has(status)));
+            .filter(|link| link.of_key(&name, has).is_some());
         active.map(|link| u32::from(link.index())).collect()
     }
 }

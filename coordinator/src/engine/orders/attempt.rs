@@ -454,8 +454,7 @@ impl Engine {
 
 /// Whether a node says that it has a record of a key.
 fn knows(link: &Link, name: &KeyName) -> bool {
-    link.status()
-        .is_some_and(|status| status.keys.iter().any(|key| key.key_id.as_ref() == name))
+    link.of_key(name, |_| Some(())).is_some()
 }
 
 fn named(number: u16, mut failure: Failure) -> Failure {

@@ -16,7 +16,7 @@ use proto::{
 use tokio_util::sync::CancellationToken;
 
 use super::{KEYS_AT_ONCE, KeyName, OrderId, has_ended, refuse, request_of};
-use crate::{clock, engine::Engine, error::from_store, keys::Key, links::Link};
+use crate::{clock, engine::Engine, error::from_store, keys::Key};
 
 /// Pause before the second attempt; every further one waits twice as long.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -265,18 +265,15 @@ impl Engine {
         let Some(key) = self.keys.get(name) else {
             return own;
         };
-        let signed = |link: &Link| {
-            let status = link.status();
-            let about = status.iter().flat_map(|status| &status.keys);
-            let about = about.filter(|key| key.key_id.as_ref() == name);
-            let prepared = about.flat_map(|key| &key.prepared);
+        let signed = |key: &v1::KeyState| {
+            let prepared = key.prepared.iter();
             let places = prepared.filter_map(|prepared| prepared.sharing.as_ref());
             let mine = places.filter(|place| place.epoch == epoch);
             mine.map(|place| place.attempt).max()
         };
         let nodes = key.package.nodes().values();
         let links = nodes.filter_map(|node| self.links.by_node(node));
-        let mut claims: Vec<u32> = links.filter_map(|link| signed(&link)).collect();
+        let mut claims: Vec<u32> = links.filter_map(|link| link.of_key(name, signed)).collect();
         claims.sort_unstable_by(|left, right| right.cmp(left));
         let needed = usize::from(key.package.params().threshold());
         let believed = claims.get(needed.saturating_sub(1)).copied();

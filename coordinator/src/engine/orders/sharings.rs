@@ -113,9 +113,7 @@ impl Engine {
             .iter()
             .filter(|link| place.is_none() || stated(link, name) == place);
         let said = holders.filter_map(|link| {
-            let status = link.status()?;
-            let key = status.keys.iter().find(|key| key.key_id.as_ref() == name)?;
-            (key.since_ms != 0).then_some(key.since_ms)
+            link.of_key(name, |key| (key.since_ms != 0).then_some(key.since_ms))
         });
         let mut said: Vec<u64> = said.collect();
         said.sort_unstable();
@@ -509,8 +507,8 @@ fn malformed(message: String) -> Failure {
 
 /// The sharing that a node's status names for a key.
 pub(super) fn stated(link: &Link, name: &KeyName) -> Option<(Epoch, Attempt)> {
-    let status = link.status()?;
-    let key = status.keys.iter().find(|key| key.key_id.as_ref() == name)?;
-    let sharing = key.sharing.as_ref()?;
-    Some((Epoch(sharing.epoch), Attempt(sharing.attempt)))
+    link.of_key(name, |key| {
+        let sharing = key.sharing.as_ref()?;
+        Some((Epoch(sharing.epoch), Attempt(sharing.attempt)))
+    })
 }
