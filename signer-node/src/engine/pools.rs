@@ -32,6 +32,8 @@ const OWN_RUNS: usize = 4;
 const RUNS_PER_SET: usize = 2;
 /// Runs under way at one time, whoever started them.
 const MAX_RUNS: usize = 64;
+/// How many of them one other node may have started. It has [`OWN_RUNS`] at a time, and some that it has given up may still wait here.
+const RUNS_PER_LEADER: usize = 4 * OWN_RUNS;
 /// Messages of one node for runs that have not started here yet.
 const MAX_EARLY: usize = 16;
 /// More sets than this are served on demand only.
@@ -209,6 +211,12 @@ impl Pools {
             .values()
             .filter(|run| run.signers == *signers)
             .count()
+    }
+
+    /// Whether a run of the node that `leads` certain sets can be joined. One that ends none of its runs must not keep the others' out.
+    fn has_room(&self, leads: impl Fn(&BTreeSet<NodeId>) -> bool) -> bool {
+        let its = self.runs.values().filter(|run| leads(&run.signers));
+        self.runs.len() < MAX_RUNS && its.count() < RUNS_PER_LEADER
     }
 
     /// Leaves as many sets as there is room for. Runs with a node that is gone last until they time out: a set of which none is under way comes
@@ -648,7 +656,7 @@ impl Engine {
         leader(who, signers) == Some(*from)
             && *from != who.node
             && is_quorum(committees, signers)
-            && pools.runs.len() < MAX_RUNS
+            && pools.has_room(|set| leader(who, set) == Some(*from))
             && pools.size(signers) < self.most_entries()
     }
 
@@ -725,6 +733,25 @@ impl Engine {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_leader_that_ends_no_run_leaves_room_for_the_others() {
+        let [hostile, honest, me] = [1, 2, 3].map(|byte| NodeId::from_bytes([byte; 32]));
+        let (mut pools, (inbox, _messages)) = (Pools::default(), mpsc::channel(1));
+        for name in 0..=u8::MAX {
+            if pools.has_room(|set| set.contains(&hostile)) {
+                let run = Run {
+                    signers: [hostile, me].into(),
+                    own: false,
+                    inbox: inbox.clone(),
+                    said: Vec::new(),
+                };
+                pools.runs.insert([name; 32], run);
+            }
+        }
+        assert!(pools.runs.len() >= OWN_RUNS);
+        assert!(pools.has_room(|set| set.contains(&honest)));
+    }
 
     #[test]
     fn runs_with_a_node_that_is_gone_do_not_take_all_the_room() {
