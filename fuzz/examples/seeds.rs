@@ -776,6 +776,11 @@ fn store_record(folder: &Path) -> Seeds {
                     .var(&FreezeState::new().encode());
             }),
         ),
+        ("note-keep", [&[6, 1][..], &[7; 32], &[0; 7], &[3]].concat()),
+        (
+            "note-kept",
+            [&[6, 2][..], &[7; 16], &[0; 7], &[2], &[8; 64]].concat(),
+        ),
         (
             "peer-message",
             record(&|out| {

@@ -8,7 +8,7 @@ mod asking;
 mod coins;
 mod generation;
 mod notes;
-mod wire;
+pub(super) mod wire;
 
 pub(super) use self::asking::Asked;
 pub(super) use self::coins::Coins;

@@ -2,7 +2,7 @@
 
 use mpc_core::id::NodeId;
 
-use super::{checks, dkg, freeze, intents, pairs, policy, pools, sharings};
+use super::{checks, dkg, freeze, image, intents, pairs, policy, pools, sharings};
 
 pub(crate) fn ceremony(bytes: &[u8]) -> Option<Vec<u8>> {
     let (record, digest) = dkg::Record::decode(bytes).ok()?;
@@ -39,6 +39,9 @@ pub(crate) fn pair(bytes: &[u8]) -> Option<Vec<u8>> {
 }
 
 pub(crate) fn peer_message(bytes: &[u8]) -> Option<Vec<u8>> {
+    if let Ok(note) = image::wire::Said::decode(bytes) {
+        return Some(note.encode());
+    }
     let early = dkg::decode_message(NodeId::from_bytes([0; 32]), bytes).ok()?;
     Some(dkg::encode_message(
         &early.request,

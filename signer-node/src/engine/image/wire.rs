@@ -20,7 +20,7 @@ pub(super) type Note = [u8; 32];
 
 /// The end of the list that one node keeps of another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Page {
+pub(in crate::engine) struct Page {
     /// The start of the node that keeps it.
     pub(super) boot: [u8; 16],
     /// How many notes it has taken since.
@@ -30,7 +30,7 @@ pub(super) struct Page {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Said {
+pub(in crate::engine) enum Said {
     /// With how often the sender has dropped its nonces.
     Keep {
         note: Note,
@@ -40,7 +40,7 @@ pub(super) enum Said {
 }
 
 impl Said {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(in crate::engine) fn encode(&self) -> Vec<u8> {
         let out = Writer::new().u8(NOTES);
         let out = match self {
             Self::Keep { note, losses } => out.u8(KEEP).fixed(note).u64(*losses),
@@ -53,7 +53,7 @@ impl Said {
         out.finish()
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+    pub(in crate::engine) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new("note", bytes);
         let said = match reader.array()? {
             [NOTES, KEEP] => Self::Keep {
