@@ -32,6 +32,7 @@ use rustls::{
 use thiserror::Error;
 use zeroize::{Zeroize as _, Zeroizing};
 
+pub use self::framing::discard;
 use self::framing::{PREFIX, Partial};
 use self::pinned::{Own, Pinned};
 use super::{config::provider, key};

@@ -452,6 +452,7 @@ impl Engine {
         }
         for message in outcome.messages {
             self.deliver(from, &message);
+            proto::channel::nested::discard(message);
         }
     }
 

@@ -33,6 +33,12 @@ impl Drop for Plain {
     }
 }
 
+/// Wipes and frees a message as dropping it does, in a fraction of the time.
+pub fn discard(mut message: Zeroizing<Vec<u8>>) {
+    let mut plain = Plain(std::mem::take(&mut *message));
+    plain.0.resize(plain.0.capacity(), 0);
+}
+
 /// A message that has not arrived in full.
 #[derive(Default)]
 pub(super) struct Partial {
