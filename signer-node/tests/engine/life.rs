@@ -324,7 +324,12 @@ async fn a_silent_node_ends_a_key_generation_without_blame() {
     }
     // Let the two who are there say what they have to say.
     let other = cluster.id(1);
-    let heard = patiently(|| cluster.engine(0).peer_version(&other).filter(|it| *it == 2));
+    let heard = patiently(|| {
+        cluster
+            .engine(0)
+            .peer_version(&other)
+            .filter(|it| *it > proto::versions::GREETING)
+    });
     heard.await.expect("they have a session");
     tokio::time::sleep(std::time::Duration::from_millis(500)).await;
     cluster.advance(61_000);
@@ -411,7 +416,7 @@ async fn calls_that_make_no_sense_are_refused() {
     });
     assert_eq!(code(cluster.call(0, unknown).await), FailureCode::Unknown);
     let other = v1::CoordinatorFrame {
-        version: 3,
+        version: proto::versions::Versions::OURS.highest() + 1,
         call_id: 1,
         body: Some(Call::StatusQuery(v1::StatusQuery {})),
     };

@@ -282,7 +282,6 @@ mod tests {
     use super::{Address, Database as _, Purpose, STATEMENTS, Server, translate};
 
     #[test]
-    #[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
     fn the_server_keeps_a_bounded_number_of_statements() {
         let Ok(url) = std::env::var("QUORATE_POSTGRES") else {
             eprintln!("skipped: QUORATE_POSTGRES names no PostgreSQL server");
