@@ -5,6 +5,7 @@
 //! and ask for one of them at all signers of its set.
 
 mod run;
+mod signers;
 mod wire;
 
 use core::time::Duration;
@@ -13,15 +14,16 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use mpc_core::ecdsa::{Opened, PoolEntry, Responded};
-use mpc_core::id::{NodeId, PairId, PartyIndex, Purpose, SessionId};
+use mpc_core::id::{NodeId, PairId, PartyIndex, SessionId};
 use mpc_core::session::{Inbound, Outbound, Recipient};
 use policy::evaluate::Approved;
 use proto::v1::{FillPool, PoolEntries, PoolState, node_frame};
 use tokio::sync::{Notify, mpsc};
 
+use self::signers::{Committee, committees, is_quorum, leader, leads, sets};
 use super::keys::Key;
 use super::pairs::Pairs;
-use super::{Engine, State, Who};
+use super::{Engine, Who};
 use crate::failure::Refusal;
 
 pub(super) use wire::{BOOT, Greeting, RUN, RunMessage, mask, unmask};
@@ -36,8 +38,6 @@ const MAX_RUNS: usize = 64;
 const RUNS_PER_LEADER: usize = 4 * OWN_RUNS;
 /// Messages of one node for runs that have not started here yet.
 const MAX_EARLY: usize = 16;
-/// More sets than this are served on demand only.
-const MAX_SETS: usize = 64;
 /// An entry that was not used for so long, in milliseconds, is made anew: its peers may have lost theirs.
 const MAX_AGE_MS: u64 = 900_000;
 /// How long an opened signature may wait for its second round, in milliseconds.
@@ -391,76 +391,6 @@ fn indices(who: &Who, signers: &BTreeSet<NodeId>) -> Vec<u32> {
         .collect();
     list.sort_unstable();
     list
-}
-
-/// Whether this node starts the runs of a set: the lowest index does.
-fn leads(who: &Who, signers: &BTreeSet<NodeId>) -> bool {
-    leader(who, signers) == Some(who.node)
-}
-
-fn leader(who: &Who, signers: &BTreeSet<NodeId>) -> Option<NodeId> {
-    let mut by_index = who.roster.by_index();
-    by_index
-        .find(|(_, node)| signers.contains(node))
-        .map(|(_, node)| node)
-}
-
-/// The nodes of a key and how many of them sign.
-type Committee = (BTreeSet<NodeId>, usize);
-
-/// Every set of signers of a committee with this node; none if there are too many.
-fn sets(who: &Who, (committee, size): &Committee) -> Vec<BTreeSet<NodeId>> {
-    let size = *size;
-    let others: Vec<NodeId> = committee
-        .iter()
-        .copied()
-        .filter(|node| *node != who.node)
-        .collect();
-    let mut found = vec![BTreeSet::from([who.node])];
-    for (position, node) in others.iter().enumerate() {
-        let left = others.len().saturating_sub(position);
-        let mut grown = Vec::new();
-        for set in found {
-            let missing = size.saturating_sub(set.len());
-            if missing > 0 {
-                let mut with = set.clone();
-                with.insert(*node);
-                grown.push(with);
-            }
-            // Without this node there must still be enough others.
-            if missing < left {
-                grown.push(set);
-            }
-        }
-        if grown.len() > MAX_SETS.saturating_mul(64) {
-            return Vec::new();
-        }
-        found = grown;
-    }
-    found.retain(|set| set.len() == size);
-    if found.len() > MAX_SETS {
-        Vec::new()
-    } else {
-        found
-    }
-}
-
-/// The committees of the active ECDSA keys.
-fn committees(state: &State) -> BTreeSet<Committee> {
-    let keys = state.keys.values().map(|key| key.share.public());
-    keys.filter(|public| matches!(public.purpose(), Purpose::Ecdsa | Purpose::EcdsaRaw))
-        .map(|public| {
-            let nodes = public.nodes().values().copied().collect();
-            (nodes, usize::from(public.params().threshold()))
-        })
-        .collect()
-}
-
-/// Whether a set of nodes signs for one of the committees.
-fn is_quorum(committees: &BTreeSet<Committee>, signers: &BTreeSet<NodeId>) -> bool {
-    committees
-        .iter()
-        .any(|(nodes, size)| signers.len() == *size && signers.is_subset(nodes))
 }
 
 impl Engine {
