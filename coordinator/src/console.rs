@@ -27,6 +27,7 @@ mod enrolment;
 mod export;
 mod filter;
 mod frame;
+mod lanes;
 mod pages;
 mod proposals;
 mod quorum;
@@ -136,5 +137,5 @@ fn random() -> Result<[u8; 32], Problem> {
 
 /// Runs what takes long with a large policy away from the threads that have payments signed.
 async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-    tokio::task::spawn_blocking(work).await.map_err(internal)
+    lanes::POLICIES.run(work).await
 }

@@ -183,5 +183,9 @@ pub(super) async fn draft(visit: Arc<Visit>) -> Outcome {
 }
 
 pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
+    if visit.me.suspended {
+        let found = quorum::find(&visit, visit.id()?).await?;
+        found.ok_or_else(crate::error::unknown)?;
+    }
     Ok(as_file(visit.engine().proposed(visit.id()?).await?))
 }

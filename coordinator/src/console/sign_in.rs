@@ -1,6 +1,6 @@
 //! Signing in with a passkey of the policy in force, and signing out.
 
-use std::num::NonZeroU32;
+use std::{num::NonZeroU32, sync::Arc};
 
 use askama::Template;
 use axum::{http::header, response::IntoResponse as _};
@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use super::{
-    random, refuse,
+    lanes, random, refuse,
     sessions::{self, CHALLENGE_MS, Holder},
     text::Text,
     visit::{Guest, Nothing, Outcome, Visit, json},
@@ -151,6 +151,7 @@ fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holde
 }
 
 pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
+    let (guest, proof) = (Arc::new(guest), Arc::new(proof));
     let (console, now_ms) = (&guest.console, clock::now_ms());
     let spent = |code, message| refuse(code, message, "sign in again").field("ticket");
     if console
@@ -164,7 +165,12 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
         ));
     }
     let assertion = proof.answer.assertion()?;
-    let mut holder = identify(&guest, &proof, &assertion)?;
+    let given = (Arc::clone(&guest), Arc::clone(&proof), assertion.clone());
+    let identified = lanes::SIGN_INS.run(move || {
+        let (guest, proof, assertion) = given;
+        identify(&guest, &proof, &assertion)
+    });
+    let mut holder = identified.await??;
     if !console.sessions.redeem(&proof.ticket, CHALLENGE_MS, now_ms) {
         return Err(spent(
             FailureCode::Replayed,
