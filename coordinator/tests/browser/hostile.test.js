@@ -73,12 +73,8 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
     assert.ok((await post("sessions", newer)).csrf_token);
     assert.equal((await post("sessions", newer)).field, "ticket");
     assert.match((await post("sessions", older)).detail, /counter/);
-
-    const guess = { ...(await post("challenges", {})), answer: newer.answer };
-    const guesses = await Promise.all(Array.from({ length: 40 }, () => post("sessions", guess)));
-    assert.ok(guesses.some(({ status }) => status === 429));
     await alice.signIn("/console/sign-in?next=//elsewhere.localhost");
-    assert.equal(alice.page.url(), `${origin}/`, "guessing has not locked her out, and she stays here");
+    assert.equal(alice.page.url(), `${origin}/`, "she stays here");
   });
 
   await t.test("a session takes calls from its own pages only, is not logged, and ends", async () => {
@@ -144,6 +140,18 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
     await cluster.changePolicy((text) => text.replace(/# under.*"carol"\n.*\n(\w.*\n)+/, ""));
     assert.match((await carol.page.request.get("/")).url(), /sign-in/);
     await carol.page.close();
+  });
+
+  // After all tests that read why a sign-in fails: from here on, failures of this address get 429.
+  await t.test("guessing is slowed down and locks nobody out", async () => {
+    await alice.open("Sign out", "button");
+    const { answer } = await withheld(alice, "Sign in", "sessions");
+    const guess = { ...(await post("challenges", {})), answer };
+    const guesses = await Promise.all(Array.from({ length: 40 }, () => post("sessions", guess)));
+    assert.ok(guesses.some(({ status }) => status === 429));
+    await alice.signIn();
+    await alice.page.goto(request);
+    await alice.sees("0 of 2 approvals");
   });
 
   await t.test("a server lies about the recipient, and the approval counts at no node", async (t) => {
