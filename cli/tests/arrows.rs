@@ -7,15 +7,20 @@ use cargo_metadata::{DependencyKind, MetadataCommand};
 
 /// Who may use whom (docs/architecture, section 2). Everything absent is forbidden.
 fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
-    let base = ["quorate-core", "quorate-policy", "quorate-proto"];
-    let all = [
+    let base = [
         "quorate-core",
         "quorate-policy",
         "quorate-proto",
+        "quorate-audit",
+        "quorate-service",
+        "quorate-keystore",
+    ];
+    let above = [
         "quorate-signer-node",
         "quorate-coordinator",
         "quorate-client",
     ];
+    let all: BTreeSet<&str> = base.into_iter().chain(above).collect();
     BTreeMap::from([
         ("quorate-core", BTreeSet::new()),
         ("quorate-policy", BTreeSet::new()),
@@ -23,14 +28,23 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
             "quorate-proto",
             BTreeSet::from(["quorate-core", "quorate-policy"]),
         ),
+        ("quorate-audit", BTreeSet::new()),
+        (
+            "quorate-service",
+            BTreeSet::from(["quorate-audit", "quorate-proto"]),
+        ),
+        (
+            "quorate-keystore",
+            BTreeSet::from(["quorate-proto", "quorate-service"]),
+        ),
         ("quorate-signer-node", BTreeSet::from(base)),
         ("quorate-coordinator", BTreeSet::from(base)),
         (
             "quorate-client",
             BTreeSet::from(["quorate-proto", "quorate-policy"]),
         ),
-        ("quorate", BTreeSet::from(all)),
-        ("benches", BTreeSet::from(all)),
+        ("quorate", all.clone()),
+        ("benches", all),
     ])
 }
 

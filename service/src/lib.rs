@@ -1,0 +1,2 @@
+//! What a node and a coordinator need to run for years: metrics, sinks, calls to other services, systemd.
+#![forbid(unsafe_code)]
