@@ -95,7 +95,7 @@ pub fn read_text(path: &Path) -> Result<String, Problem> {
     std::fs::read_to_string(path).map_err(|error| Problem::of_file(error.to_string()))
 }
 
-/// A TOML document of one level of tables.
+/// A TOML document of one level of tables, and of a second where [`Reader::tables_below`] asks for it.
 #[derive(Debug)]
 pub struct Reader<'t> {
     lines: Lines,
@@ -144,22 +144,58 @@ impl<'t> Reader<'t> {
             let line = reader.lines.of(&key.span());
             let name = key.into_inner().into_owned();
             match value.into_inner() {
-                DeValue::Table(table) => {
-                    reader.tables.insert(name.clone(), line);
-                    for (key, value) in table {
-                        let line = reader.lines.of(&key.span());
-                        let key = key.into_inner().into_owned();
-                        reader
-                            .fields
-                            .insert((name.clone(), key), (value.into_inner(), line));
-                    }
-                }
+                DeValue::Table(table) => reader.add_table(&name, table, line),
                 value => {
                     reader.fields.insert((String::new(), name), (value, line));
                 }
             }
         }
         reader
+    }
+
+    fn add_table(&mut self, name: &str, table: DeTable<'t>, line: usize) {
+        self.tables.insert(name.to_owned(), line);
+        for (key, value) in table {
+            let line = self.lines.of(&key.span());
+            let field = (name.to_owned(), key.into_inner().into_owned());
+            self.fields.insert(field, (value.into_inner(), line));
+        }
+    }
+
+    /// The names that the file gives to at most `most` tables `[table.NAME]`, sorted. Their fields are then read from the table
+    /// `"table.NAME"`. A name is fit for a file and for the label of a metric.
+    pub fn tables_below(&mut self, table: &str, most: usize) -> Vec<String> {
+        const LONGEST: usize = 32;
+        self.asked.insert((table.to_owned(), String::new()));
+        let keys = self.fields.keys().filter(|(above, _)| above == table);
+        let keys: Vec<String> = keys.map(|(_, key)| key.clone()).collect();
+        let mut names = Vec::new();
+        for name in keys {
+            let field = (table.to_owned(), name.clone());
+            let Some((DeValue::Table(below), line)) = self.fields.get(&field).cloned() else {
+                continue;
+            };
+            self.asked.insert(field);
+            let plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
+            if name.is_empty() || name.len() > LONGEST || !name.bytes().all(plain) {
+                let message = format!(
+                    "the NAME in [{table}.NAME] has 1 to {LONGEST} small letters, digits, - and _"
+                );
+                self.complain(table, &name, message);
+            } else if names.len() == most {
+                let message = format!("there can be {most} tables [{table}.NAME] at most");
+                self.complain(table, &name, message);
+            } else {
+                self.add_table(&full_name(table, &name), below, line);
+                names.push(name);
+            }
+        }
+        if let Some((_, line)) = self.fields.remove(&(String::new(), table.to_owned())) {
+            let message =
+                format!("write one table [{table}.NAME] for each, with a name of your choice");
+            self.problems.push(Problem { line, message });
+        }
+        names
     }
 
     /// Every problem, the keys that no one asked for included.
@@ -425,6 +461,20 @@ mod tests {
         assert_eq!(reader.text("t", "missing", None), None);
         let lines: Vec<usize> = reader.finish().iter().map(|problem| problem.line).collect();
         assert_eq!(lines, [2, 3, 4, 5, 6]);
+    }
+
+    #[test]
+    fn named_tables_are_read_like_others() {
+        let text = "[s.a]\nx = 1\ny = 2\n[s.\"../b\"]\n[s.c]\nx = 3\n[s.d]\n[[t]]\n";
+        let mut reader = Reader::new(text);
+        assert_eq!(reader.tables_below("s", 2), ["a", "c"]);
+        assert!(reader.tables_below("t", 2).is_empty());
+        assert_eq!(reader.integer("s.a", "x", None, 1, 5), Some(1));
+        assert_eq!(reader.integer("s.c", "x", None, 1, 5), Some(3));
+        let problems = reader.finish();
+        let lines: Vec<usize> = problems.iter().map(|problem| problem.line).collect();
+        assert_eq!(lines, [3, 4, 7, 8]);
+        assert_eq!(problems[0].message, "unknown key s.a.y");
     }
 
     #[test]
