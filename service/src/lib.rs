@@ -1,2 +1,4 @@
 //! What a node and a coordinator need to run for years: metrics, sinks, calls to other services, systemd.
 #![forbid(unsafe_code)]
+
+pub mod outbound;

@@ -1,0 +1,108 @@
+//! A connection to a [`Host`].
+
+use core::{fmt, net::SocketAddr};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use proto::settings::{check_readable, check_secret_file};
+use rustls::{
+    ClientConfig, RootCertStore,
+    crypto::aws_lc_rs,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
+};
+use tokio::net::{TcpStream, lookup_host};
+use tokio_rustls::{TlsConnector, client::TlsStream};
+use tokio_util::either::Either;
+
+use super::{CallError, Host, TargetError};
+
+pub(crate) type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+
+/// The PEM files with which this side proves who it is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub(crate) cert: PathBuf,
+    pub(crate) key: PathBuf,
+}
+
+pub(crate) struct Dialer {
+    host: Host,
+    tls: Option<TlsConnector>,
+}
+
+impl fmt::Debug for Dialer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Dialer({})", self.host.authority())
+    }
+}
+
+impl Dialer {
+    pub(crate) fn new(host: Host, identity: Option<&Identity>) -> Result<Self, TargetError> {
+        let tls = host.tls.then(|| client(host.ca.as_deref(), identity));
+        let tls = tls.transpose().map_err(TargetError::Certificates)?;
+        let tls = tls.map(|config| TlsConnector::from(Arc::new(config)));
+        Ok(Self { host, tls })
+    }
+
+    /// Has no deadline of its own.
+    pub(crate) async fn dial(&self) -> Result<Stream, CallError> {
+        let stream = self.connect().await.map_err(CallError::Connect)?;
+        let Some(tls) = &self.tls else {
+            return Ok(Either::Left(stream));
+        };
+        let stream = tls.connect(self.host.name.clone(), stream).await;
+        Ok(Either::Right(Box::new(stream.map_err(CallError::Tls)?)))
+    }
+
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let name = self.host.name.to_str().into_owned();
+        // Whatever a resolver makes of `localhost`, nothing leaves the machine in clear.
+        let addresses: Vec<SocketAddr> = lookup_host((name, self.host.port))
+            .await?
+            .filter(|address| self.host.tls || address.ip().is_loopback())
+            .collect();
+        let stream = TcpStream::connect(addresses.as_slice()).await?;
+        stream.set_nodelay(true)?;
+        Ok(stream)
+    }
+}
+
+fn client(ca: Option<&Path>, identity: Option<&Identity>) -> Result<ClientConfig, String> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(match ca {
+        Some(path) => certificates(path)?,
+        None => rustls_native_certs::load_native_certs().certs,
+    });
+    if roots.is_empty() {
+        return Err(ca.map_or_else(
+            || "the system has no certificates of authorities; name a file in `ca`".to_owned(),
+            |path| format!("{} holds no certificate of an authority", path.display()),
+        ));
+    }
+    let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?
+        .with_root_certificates(roots);
+    let Some(Identity { cert, key }) = identity else {
+        return Ok(builder.with_no_client_auth());
+    };
+    check_secret_file(key)?;
+    let secret = PrivateKeyDer::from_pem_file(key)
+        .map_err(|_| format!("{} holds no private key in PEM", key.display()))?;
+    builder
+        .with_client_auth_cert(certificates(cert)?, secret)
+        .map_err(|error| format!("{} and {}: {error}", cert.display(), key.display()))
+}
+
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    check_readable(path)?;
+    let text = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
+    all.ok()
+        .filter(|all| !all.is_empty())
+        .ok_or_else(|| format!("{} holds no certificate in PEM", path.display()))
+}

@@ -1,0 +1,148 @@
+//! A server that answers each request as its script says, and certificates for it.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use rustls::{ServerConfig, crypto::aws_lc_rs, pki_types::PrivateKeyDer};
+use tokio::{
+    io::{
+        AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _,
+        BufReader,
+    },
+    net::TcpListener,
+};
+use tokio_rustls::TlsAcceptor;
+
+pub(crate) enum Act {
+    /// These bytes; the connection stays.
+    Say(String),
+    /// These bytes, and the connection ends.
+    HangUp(String),
+    /// The head of an answer, then a byte now and then for ever.
+    Drip,
+    Silence,
+}
+
+pub(crate) fn status(code: u16, headers: &str) -> Act {
+    Act::Say(format!(
+        "HTTP/1.1 {code} X\r\n{headers}content-length: 2\r\n\r\nok"
+    ))
+}
+
+#[derive(Clone)]
+pub(crate) struct Seen {
+    pub(crate) line: String,
+    pub(crate) headers: BTreeMap<String, String>,
+    pub(crate) body: String,
+}
+
+/// Answers 200 once its script has ended.
+#[derive(Clone)]
+pub(crate) struct Server {
+    pub(crate) port: u16,
+    pub(crate) script: Arc<Mutex<VecDeque<Act>>>,
+    seen: Arc<Mutex<Vec<Seen>>>,
+}
+
+impl Server {
+    pub(crate) async fn start(
+        script: impl IntoIterator<Item = Act>,
+        tls: Option<TlsAcceptor>,
+    ) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let server = Self {
+            port: listener.local_addr().unwrap().port(),
+            script: Arc::new(Mutex::new(script.into_iter().collect())),
+            seen: Arc::default(),
+        };
+        let serving = server.clone();
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let (server, tls) = (serving.clone(), tls.clone());
+                tokio::spawn(async move {
+                    match tls {
+                        Some(tls) => server.serve(tls.accept(stream).await.ok()?).await,
+                        None => server.serve(stream).await,
+                    }
+                });
+            }
+        });
+        server
+    }
+
+    pub(crate) fn url(&self) -> String {
+        format!("http://127.0.0.1:{}/in", self.port)
+    }
+
+    pub(crate) fn seen(&self) -> Vec<Seen> {
+        self.seen.lock().unwrap().clone()
+    }
+
+    async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) -> Option<()> {
+        let mut stream = BufReader::new(stream);
+        loop {
+            let (mut line, mut headers) = (String::new(), BTreeMap::new());
+            stream.read_line(&mut line).await.ok()?;
+            loop {
+                let mut header = String::new();
+                stream.read_line(&mut header).await.ok()?;
+                let Some((name, value)) = header.split_once(':') else {
+                    break;
+                };
+                headers.insert(name.to_lowercase(), value.trim().to_owned());
+            }
+            let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
+            stream.read_exact(&mut body).await.ok()?;
+            let body = String::from_utf8(body).unwrap();
+            self.seen.lock().unwrap().push(Seen {
+                line,
+                headers,
+                body,
+            });
+            let act = self.script.lock().unwrap().pop_front();
+            match act.unwrap_or_else(|| status(200, "")) {
+                Act::Say(text) => stream.write_all(text.as_bytes()).await.ok()?,
+                Act::HangUp(text) => return stream.write_all(text.as_bytes()).await.ok(),
+                Act::Silence => std::future::pending().await,
+                Act::Drip => {
+                    let head = b"HTTP/1.1 200 X\r\ncontent-length: 60000\r\n\r\n";
+                    stream.write_all(head).await.ok()?;
+                    loop {
+                        stream.write_all(b"x").await.ok()?;
+                        tokio::time::sleep(Duration::from_millis(20)).await;
+                    }
+                }
+            }
+            stream.flush().await.ok()?;
+        }
+    }
+}
+
+/// Writes `NAME.pem` and `NAME.key` for `localhost`, signed by themselves.
+pub(crate) fn certify(folder: &Path, name: &str) -> TlsAcceptor {
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut params = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
+    params
+        .distinguished_name
+        .push(rcgen::DnType::CommonName, name);
+    let cert = params.self_signed(&key).unwrap();
+    std::fs::write(folder.join(format!("{name}.pem")), cert.pem()).unwrap();
+    write_secret(&folder.join(format!("{name}.key")), &key.serialize_pem());
+    let secret = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
+    let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![cert.der().clone()], secret);
+    TlsAcceptor::from(Arc::new(config.unwrap()))
+}
+
+pub(crate) fn write_secret(path: &Path, text: &str) {
+    std::fs::write(path, text).unwrap();
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).unwrap();
+}
