@@ -1,10 +1,13 @@
 //! Both services as subcommands.
 
-use std::{io, path::Path};
+mod lasting;
+
+use std::{io, path::Path, time::Duration};
 
 use coordinator::{ConfigError, store::Sqlite};
 use proto::settings::sync_folder_of;
 use serde_json::json;
+use service::systemd::{self, Supervision};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::{
     filter::{LevelFilter, Targets},
@@ -18,6 +21,9 @@ use crate::{
     output::Reply,
 };
 
+/// How long a service may take to close its store and its connections.
+const CLOSING: Duration = Duration::from_secs(60);
+
 /// `quorate node run`.
 ///
 /// # Errors
@@ -25,8 +31,10 @@ use crate::{
 pub async fn node(args: &ServiceRunArgs) -> Result<Reply, Fail> {
     let config = signer_node::Config::load(&args.config).map_err(config_error)?;
     log(&config.log)?;
-    let stop = stop(args.stop_on_eof)?;
-    signer_node::run(config, stop).await.map_err(stopped_by)?;
+    let stop = stop(args.stop_on_eof, CLOSING)?;
+    let supervision = Supervision::begin();
+    let ended = signer_node::run(config, stop).await;
+    ended.map_err(|error| stopped_by(&error, supervision.is_some() && lasting::of_node(&error)))?;
     Ok(stopped())
 }
 
@@ -41,8 +49,18 @@ pub async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
     };
     let config = coordinator::Config::load(&args.config).map_err(config_error)?;
     log(&config.log)?;
-    let stop = stop(args.stop_on_eof)?;
-    coordinator::run(config, stop).await.map_err(stopped_by)?;
+    let stop = stop(
+        args.stop_on_eof,
+        CLOSING.saturating_add(config.limits.drain),
+    )?;
+    let supervision = Supervision::begin();
+    let ended = coordinator::run(config, stop).await;
+    ended.map_err(|error| {
+        stopped_by(
+            &error,
+            supervision.is_some() && lasting::of_coordinator(&error),
+        )
+    })?;
     Ok(stopped())
 }
 
@@ -80,9 +98,14 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     ))
 }
 
-fn stopped_by(error: impl std::error::Error) -> Fail {
-    Fail::failed(chain(&error))
-        .hint("`quorate check-config FILE` looks through the configuration and the files it names")
+/// The units start a service again after every exit code but those of a wrong command line and a wrong file.
+fn stopped_by(error: &dyn std::error::Error, stays_stopped: bool) -> Fail {
+    let fail = if stays_stopped {
+        Fail::invalid(chain(error))
+    } else {
+        Fail::failed(chain(error))
+    };
+    fail.hint("`quorate check-config FILE` looks through the configuration and the files it names")
 }
 
 fn stopped() -> Reply {
@@ -149,8 +172,11 @@ pub async fn stop_signal() -> Result<&'static str, Fail> {
     })
 }
 
-/// What ends a service: a signal or, if asked for, the end of standard input.
-fn stop(stop_on_eof: bool) -> Result<impl Future<Output = ()> + Send + 'static, Fail> {
+/// What ends a service: a signal or, if asked for, the end of standard input. It may then take as long as `patience`.
+fn stop(
+    stop_on_eof: bool,
+    patience: Duration,
+) -> Result<impl Future<Output = ()> + Send + 'static, Fail> {
     let refused = |e| Fail::failed(format_args!("cannot wait for signals: {e}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
@@ -160,6 +186,7 @@ fn stop(stop_on_eof: bool) -> Result<impl Future<Output = ()> + Send + 'static, 
             _ = terminate.recv() => {}
             () = end_of_input(), if stop_on_eof => {}
         }
+        systemd::stopping(patience);
     })
 }
 
