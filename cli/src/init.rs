@@ -4,6 +4,7 @@
 //! originals are destroyed. The directory of a service is complete in itself.
 
 mod coordinators;
+pub(crate) mod host;
 
 use std::{fs, net::SocketAddr, path::Path};
 
@@ -90,11 +91,27 @@ pub fn run(args: &ClusterInitArgs) -> Result<Made, Fail> {
     run_with(args, &CoordinatorsArgs::default())
 }
 
-/// Writes a new cluster.
+/// Writes a new cluster whose services, while they lie together, read one set of public files.
 ///
 /// # Errors
 /// As [`run`]; several coordinators without a database.
 pub fn run_with(args: &ClusterInitArgs, coordinators: &CoordinatorsArgs) -> Result<Made, Fail> {
+    make(args, coordinators, PublicFiles::Shared)
+}
+
+/// `quorate cluster init`: no folder names a file of another.
+pub(crate) fn for_hosts(
+    args: &ClusterInitArgs,
+    coordinators: &CoordinatorsArgs,
+) -> Result<Made, Fail> {
+    make(args, coordinators, PublicFiles::Own)
+}
+
+fn make(
+    args: &ClusterInitArgs,
+    coordinators: &CoordinatorsArgs,
+    public: PublicFiles,
+) -> Result<Made, Fail> {
     let layout = Layout::new(&args.dir);
     let people = names(args)?;
     if args.threshold > args.nodes {
@@ -136,7 +153,14 @@ pub fn run_with(args: &ClusterInitArgs, coordinators: &CoordinatorsArgs) -> Resu
 
     let mut nodes = Vec::new();
     for index in 1..=args.nodes {
-        nodes.push(node(&layout, &cluster_id, &authority, index, validity)?);
+        let issuer = (&authority, validity);
+        nodes.push(make_node(
+            &layout,
+            &cluster_id,
+            issuer,
+            index,
+            (create_store, public),
+        )?);
     }
     let server_name = format!("coordinator.{cluster_id}");
     let mut pins = Vec::new();
@@ -151,6 +175,7 @@ pub fn run_with(args: &ClusterInitArgs, coordinators: &CoordinatorsArgs) -> Resu
             &layout.coordinator_config_at(number),
             *listen,
             coordinators.postgres.as_deref(),
+            public,
         )?;
         pins.push(*issued.leaf.pin.as_bytes());
     }
@@ -304,7 +329,7 @@ pub fn node(
         cluster_id,
         (authority, validity),
         index,
-        create_store,
+        (create_store, PublicFiles::Shared),
     )
 }
 
@@ -324,44 +349,107 @@ pub fn late_node(
         cluster_id,
         (authority, validity),
         index,
-        create_late_store,
+        (create_late_store, PublicFiles::Shared),
     )
 }
+
+/// How a store is made.
+type CreateStore = fn(&Path, &Unlock, &ClusterId) -> Result<PublicIdentity, InitError>;
 
 fn make_node(
     layout: &Layout,
     cluster_id: &ClusterId,
-    (authority, validity): (&Authority, Validity),
+    issuer: (&Authority, Validity),
     index: u16,
-    create_store: fn(&Path, &Unlock, &ClusterId) -> Result<PublicIdentity, InitError>,
+    (create_store, public): (CreateStore, PublicFiles),
 ) -> Result<NodeEntry, Fail> {
-    let dir = layout.node(index);
-    new_dir(&dir)?;
-    write_issued(&dir, &issue(authority, Role::Node(index), &[], validity)?)?;
-    let store_key = dir.join("store.key");
-    new_key(&store_key)?;
-    let public = create_store(
-        &dir.join("node.db"),
-        &Unlock::KeyFile(store_key),
-        cluster_id,
-    )
-    .map_err(|e| Fail::failed(format_args!("store of node {index}: {e}")))?;
-    write(
-        &layout.node_config(index),
-        &format!(
-            "{MOVED}schema = 1\nindex = {index}\ncluster = \"../cluster.toml\"\nstore = \"node.db\"\nlog = \"info\"\n\n\
-             [unlock]\nkind = \"key-file\"\npath = \"store.key\"\n\n{TLS}"
-        ),
-    )?;
+    write_node(layout, issuer, index, public)?;
+    let keys = make_store(&layout.node(index), cluster_id, create_store)?;
     Ok(NodeEntry {
         index,
-        identity: public.identity,
-        exchange: public.exchange,
+        identity: keys.identity,
+        exchange: keys.exchange,
     })
 }
 
-const MOVED: &str = "# The services of a cluster share what is named with ../ here. On a host of its own, the copies in this folder are used.\n";
-const TLS: &str = "[tls]\nca = \"../ca/ca.pem\"\ncrl = \"../ca/crl.pem\"\ncert = \"tls.pem\"\nkey = \"tls.key\"\n";
+/// Writes the directory of a late node for a host of its own. One whose keys are `known` has its store there already.
+pub(crate) fn enroll(
+    layout: &Layout,
+    cluster_id: &ClusterId,
+    issuer: (&Authority, Validity),
+    index: u16,
+    known: Option<NodeEntry>,
+) -> Result<NodeEntry, Fail> {
+    let own = PublicFiles::Own;
+    match known {
+        Some(entry) => write_node(layout, issuer, index, own).map(|()| entry),
+        None => make_node(layout, cluster_id, issuer, index, (create_late_store, own)),
+    }
+}
+
+/// All of a node's directory but its store.
+fn write_node(
+    layout: &Layout,
+    (authority, validity): (&Authority, Validity),
+    index: u16,
+    public: PublicFiles,
+) -> Result<(), Fail> {
+    let dir = layout.node(index);
+    new_dir(&dir)?;
+    write_issued(&dir, &issue(authority, Role::Node(index), &[], validity)?)?;
+    let (comment, cluster, tls) = public.lines();
+    write(
+        &layout.node_config(index),
+        &format!(
+            "{comment}schema = 1\nindex = {index}\n{cluster}store = \"node.db\"\nlog = \"info\"\n\n\
+             [unlock]\nkind = \"key-file\"\npath = \"store.key\"\n\n{tls}"
+        ),
+    )
+}
+
+fn make_store(
+    dir: &Path,
+    cluster_id: &ClusterId,
+    create_store: CreateStore,
+) -> Result<PublicIdentity, Fail> {
+    let store_key = dir.join("store.key");
+    new_key(&store_key)?;
+    let store = dir.join("node.db");
+    create_store(&store, &Unlock::KeyFile(store_key), cluster_id)
+        .map_err(|e| Fail::failed(format_args!("store {}: {e}", store.display())))
+}
+
+/// Where a service reads the cluster file, the authority's certificate and the revocation list.
+#[derive(Clone, Copy, Debug)]
+enum PublicFiles {
+    /// In its own folder: it is made for a host of its own.
+    Own,
+    /// In the cluster's directory, where a program that runs all services together changes each file once.
+    Shared,
+}
+
+impl PublicFiles {
+    /// The comment at the top of a configuration, its line `cluster`, and its table `[tls]`.
+    fn lines(self) -> (&'static str, String, String) {
+        let (comment, root, ca) = match self {
+            Self::Own => (
+                "# This folder has all that the service needs; paths begin here. `quorate install` makes it a service of a host.\n",
+                "",
+                "",
+            ),
+            Self::Shared => (
+                "# The services of a cluster share what is named with ../ here. On a host of its own, the copies in this folder are used.\n",
+                "../",
+                "../ca/",
+            ),
+        };
+        let cluster = format!("cluster = \"{root}cluster.toml\"\n");
+        let tls = format!(
+            "[tls]\nca = \"{ca}ca.pem\"\ncrl = \"{ca}crl.pem\"\ncert = \"tls.pem\"\nkey = \"tls.key\"\n"
+        );
+        (comment, cluster, tls)
+    }
+}
 
 fn new_key(path: &Path) -> Result<SigningKey, Fail> {
     let key = generate_key()?;

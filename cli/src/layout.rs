@@ -96,8 +96,8 @@ impl Layout {
             .collect()
     }
 
-    /// Gives the folder of every service, client and approver that is here its own copies of the cluster's public files. Services that lie together read the
-    /// common ones; one that is moved to its host has all that it needs.
+    /// Gives the folder of every service, client and approver that is here its own copies of the cluster's public files. So one that is moved to its host has
+    /// all that it needs.
     ///
     /// # Errors
     /// A file cannot be read or written.

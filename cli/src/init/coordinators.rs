@@ -4,7 +4,7 @@ use std::{net::SocketAddr, path::Path};
 
 use zeroize::Zeroizing;
 
-use super::{MOVED, TLS, write};
+use super::{PublicFiles, write};
 use crate::{
     args::CoordinatorsArgs,
     fail::{Exit, Fail},
@@ -77,11 +77,13 @@ pub(super) fn write_config(
     path: &Path,
     listen: SocketAddr,
     postgres: Option<&str>,
+    public: PublicFiles,
 ) -> Result<(), Fail> {
+    let (comment, cluster, tls) = public.lines();
     let before = format!(
-        "{MOVED}schema = 1\ncluster = \"../cluster.toml\"\nlisten = \"{listen}\"\nstore = \"coordinator.db\"\n"
+        "{comment}schema = 1\n{cluster}listen = \"{listen}\"\nstore = \"coordinator.db\"\n"
     );
-    let after = format!("log = \"info\"\n\n{TLS}");
+    let after = format!("log = \"info\"\n\n{tls}");
     match postgres {
         None => write(path, &format!("{before}{after}")),
         Some(url) => {

@@ -1,4 +1,6 @@
-//! Help topics and shell completion.
+//! Help topics, manual pages and shell completion.
+
+pub(crate) mod manual;
 
 use serde_json::json;
 

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::{cert::files::Place, order, services};
 pub use crate::committee::committee;
 use crate::{
-    args::{NodeCommand, NodeDrainArgs, NodeEnrollArgs, NodeReplaceArgs},
+    args::{NodeCommand, NodeDrainArgs, NodeEnrollArgs, NodeReplaceArgs, install::NodeEnrollFlags},
     clock::now_ms,
     context::Context,
     disk,
@@ -59,7 +59,7 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail>
             let node = client.drain_node(args.index, false).await?;
             Ok(Reply::new(line(&node), object(&node)))
         }
-        NodeCommand::Enroll(args) => enroll(context, &args),
+        NodeCommand::Enroll(args) => enroll(context, &args, &NodeEnrollFlags::default()),
         NodeCommand::Replace(args) => replace(context, &args).await,
         NodeCommand::Order(args) => records::order(context, &args).await,
         NodeCommand::Accept(args) => records::accept(context, &args).await,
@@ -217,7 +217,11 @@ pub fn object(node: &NodeInfo) -> Value {
 }
 
 /// Writes the directory of one more node and adds it to the cluster file.
-fn enroll(context: &Context, args: &NodeEnrollArgs) -> Result<Reply, Fail> {
+pub(crate) fn enroll(
+    context: &Context,
+    args: &NodeEnrollArgs,
+    flags: &NodeEnrollFlags,
+) -> Result<Reply, Fail> {
     let place = Place::open(context, &args.place)?;
     let mut cluster: ClusterFile = place.cluster.clone();
     let count = cluster.nodes.len().saturating_add(1);
@@ -249,19 +253,40 @@ fn enroll(context: &Context, args: &NodeEnrollArgs) -> Result<Reply, Fail> {
     let authority: Authority = place.authority()?;
     let validity = Validity::days(now_ms()? / 1000, u32::from(args.days));
     let layout = place.layout();
-    let entry = init::late_node(layout, &cluster.cluster_id, &authority, index, validity)?;
+    let known = flags
+        .from
+        .as_deref()
+        .map(|path| init::host::read(path, &cluster, index));
+    let issuer = (&authority, validity);
+    let entry = init::enroll(
+        layout,
+        &cluster.cluster_id,
+        issuer,
+        index,
+        known.transpose()?,
+    )?;
+    let identity = hex::encode(entry.identity);
     cluster.nodes.push(entry);
     place.write_cluster(&cluster)?;
+    let then = if flags.from.is_some() {
+        format!(
+            "Its identity must be the one that `node init` printed on its host: {identity}\n\
+         Then copy the files of the node's folder into the one that `node init` wrote, and run `quorate install` with that."
+        )
+    } else {
+        format!(
+            "Then move the node's folder to its host and run `quorate install` with it, or start\n  quorate node run --config {}",
+            layout.node_config(index).display()
+        )
+    };
     let human = format!(
-        "node {index} is in {} and in {}\nCopy the cluster file to every other host, into the folder of its service, and restart coordinator and nodes, one after the other.\n\
-         Then move the node's folder to its host and start\n  quorate node run --config {}",
+        "node {index} is in {} and in {}\nCopy the cluster file to every other host, into the folder of its service, and restart coordinator and nodes, one after the other.\n{then}",
         layout.node(index).display(),
         place.cluster_path().display(),
-        layout.node_config(index).display()
     );
     Ok(Reply::new(
         human,
-        json!({"index": index, "dir": layout.node(index), "cluster": place.cluster_path()}),
+        json!({"index": index, "dir": layout.node(index), "cluster": place.cluster_path(), "identity": identity}),
     ))
 }
 

@@ -1,0 +1,90 @@
+//! A node whose store is made on its own host: only its public keys travel to the authority.
+
+use std::path::Path;
+
+use policy::{
+    cluster::{ClusterFile, NodeEntry},
+    id::ClusterId,
+};
+use proto::{
+    convert::reshare::roster_of,
+    settings::{ConfigError, Reader, read_text},
+};
+use serde_json::json;
+use signer_node::init::create_late_store;
+
+use super::{make_store, new_dir, write};
+use crate::{args::install::NodeInitArgs, context::Context, disk, fail::Fail, output::Reply};
+
+/// `quorate node init`.
+pub(crate) fn run(context: &Context, args: &NodeInitArgs) -> Result<Reply, Fail> {
+    let path = &context.common.cluster;
+    let bytes = disk::read(path)
+        .map_err(|fail| fail.hint("name a copy of the cluster file with --cluster"))?;
+    let cluster = ClusterFile::parse(&bytes)
+        .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
+    let id = &cluster.cluster_id;
+    new_dir(&args.dir)?;
+    let public = make_store(&args.dir, id, create_late_store)?;
+    let (identity, exchange) = (hex::encode(public.identity), hex::encode(public.exchange));
+    let file = args.dir.join("identity.toml");
+    write(
+        &file,
+        &format!(
+            "# The public keys of a new node, for `quorate node enroll --from`.\n\
+             cluster_id = \"{id}\"\nidentity = \"{identity}\"\nexchange = \"{exchange}\"\n"
+        ),
+    )?;
+    let human = format!(
+        "a new node of cluster {id} has its store in {dir}\nidentity {identity}\n\
+         Take {file} to where the authority's key is, and run there\n  quorate node enroll --from identity.toml\n\
+         Then copy the files that it writes into {dir}.",
+        dir = args.dir.display(),
+        file = file.display(),
+    );
+    let json = json!({"dir": args.dir, "file": file, "identity": identity});
+    Ok(Reply::new(human, json))
+}
+
+/// Reads what [`run`] wrote, as the entry with this number; refuses keys that the cluster could not start with.
+pub(crate) fn read(path: &Path, cluster: &ClusterFile, index: u16) -> Result<NodeEntry, Fail> {
+    let wrong = |problems| {
+        Fail::invalid(ConfigError::new(path, problems))
+            .hint("--from takes the identity.toml that `quorate node init` wrote")
+    };
+    let text = read_text(path).map_err(|problem| wrong(vec![problem]))?;
+    let mut reader = Reader::new(&text);
+    let id = reader.text("", "cluster_id", None);
+    if id.is_some_and(|id| !ClusterId::parse(&id).is_ok_and(|id| id == cluster.cluster_id)) {
+        let message = format!("it is for another cluster than {}", cluster.cluster_id);
+        reader.complain("", "cluster_id", message);
+    }
+    let [identity, exchange] = ["identity", "exchange"].map(|key| {
+        let bytes = hex::FromHex::from_hex(reader.text("", key, None)?).ok();
+        if bytes.is_none() {
+            reader.complain("", key, format!("{key} must be 64 hexadecimal digits"));
+        }
+        bytes
+    });
+    let entry = match (identity, exchange, reader.finish()) {
+        (Some(identity), Some(exchange), problems) if problems.is_empty() => NodeEntry {
+            index,
+            identity,
+            exchange,
+        },
+        (_, _, problems) => return Err(wrong(problems)),
+    };
+    let refused = |why: String| Fail::invalid(format_args!("{}: {why}", path.display()));
+    let same =
+        |node: &&NodeEntry| node.identity == entry.identity || node.exchange == entry.exchange;
+    if let Some(node) = cluster.nodes.iter().find(same) {
+        return Err(refused(format!(
+            "node {} has these keys already",
+            node.index
+        )));
+    }
+    let mut larger = cluster.clone();
+    larger.nodes.push(entry);
+    roster_of(&larger).map_err(|error| refused(error.to_string()))?;
+    Ok(entry)
+}

@@ -1,0 +1,95 @@
+//! `quorate manual`: the help of every verb as a page for `man`.
+
+use std::{fs, io, path::Path};
+
+use clap::Command;
+use clap_mangen::{
+    Man,
+    roff::{Roff, bold, roman},
+};
+use serde_json::json;
+
+use crate::{
+    args::{command, install::ManualArgs},
+    disk,
+    fail::{Exit, Fail},
+    output::Reply,
+};
+
+/// Runs the verb.
+pub(crate) fn run(args: &ManualArgs) -> Result<Reply, Fail> {
+    fs::create_dir_all(&args.out).map_err(|e| Fail::write(&args.out, &e))?;
+    let mut tree = command();
+    tree.build();
+    let mut pages = Vec::new();
+    write(&tree, None, &args.out, &mut pages)?;
+    Ok(Reply::new(
+        format!("{} pages are in {}", pages.len(), args.out.display()),
+        json!({"dir": args.out, "pages": pages}),
+    ))
+}
+
+/// Writes the page of a verb and those of the verbs below it.
+fn write(
+    verb: &Command,
+    above: Option<&str>,
+    folder: &Path,
+    pages: &mut Vec<String>,
+) -> Result<(), Fail> {
+    let name = verb.get_display_name().unwrap_or_else(|| verb.get_name());
+    let file = format!("{name}.1");
+    let path = folder.join(&file);
+    let page = page(verb, name, above).map_err(|e| Fail::write(&path, &e))?;
+    disk::replace(&path, &page)?;
+    pages.push(file);
+    let mut below = verb.get_subcommands().filter(|verb| !verb.is_hide_set());
+    below.try_for_each(|below| write(below, Some(name), folder, pages))
+}
+
+fn page(verb: &Command, name: &str, above: Option<&str>) -> io::Result<Vec<u8>> {
+    let mut page = Vec::new();
+    // `Man` would run the examples together into one paragraph.
+    Man::new(verb.clone().after_help(None::<&str>))
+        .title(name.to_uppercase())
+        // An empty one is left out, and the next argument would take its place.
+        .date("\"\"")
+        .source(concat!("Quorate ", env!("CARGO_PKG_VERSION")))
+        .manual("Quorate Manual")
+        .render(&mut page)?;
+    let mut rest = Roff::new();
+    let after = verb.get_after_help().map(ToString::to_string);
+    let after = after.unwrap_or_default();
+    rest.control("SH", ["EXAMPLES"]);
+    for line in after.lines().filter(|line| *line != "Examples:") {
+        match line.strip_prefix("  ") {
+            Some(example) => rest
+                .control("EX", [])
+                .text([roman(example)])
+                .control("EE", []),
+            None => rest.control("PP", []).text([roman(line)]),
+        };
+    }
+    match above {
+        Some(above) => {
+            rest.control("SH", ["SEE ALSO"]);
+            rest.text([bold(above), roman("(1)")]);
+        }
+        None => exit_status(&mut rest),
+    }
+    page.extend(rest.to_roff().into_bytes());
+    Ok(page)
+}
+
+fn exit_status(page: &mut Roff) {
+    page.control("SH", ["EXIT STATUS"]);
+    for exit in Exit::ALL {
+        page.control("TP", []);
+        page.text([bold(exit.code().to_string())]);
+        page.text([roman(exit.word())]);
+    }
+    page.control("PP", []);
+    page.text([
+        bold("quorate help exit-codes"),
+        roman(" says what each means and what to do next."),
+    ]);
+}

@@ -1,0 +1,122 @@
+//! Durable copies with the owners and modes that a service needs, whatever the umask.
+
+use std::{
+    fs::{self, File, Permissions},
+    io::{self, Read},
+    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown},
+    path::Path,
+};
+
+use rustix::fs::{Mode, OFlags};
+use tempfile::TempDir;
+
+use crate::{fail::Fail, verbs::check::user::User};
+
+/// How many folders may lie in each other.
+const MAX_DEPTH: usize = 16;
+
+/// Who gets the copies.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rights {
+    user: u32,
+    group: Option<u32>,
+    /// The service owns everything, not only its secrets.
+    writes: bool,
+}
+
+impl Rights {
+    /// They stay the installer's, and the service reads them by its group. A secret must be its reader's own.
+    pub(super) fn settings(service: &User) -> Self {
+        let (user, group) = service.ids();
+        Self {
+            user,
+            group,
+            writes: false,
+        }
+    }
+
+    pub(super) fn state(service: &User) -> Self {
+        Self {
+            writes: true,
+            ..Self::settings(service)
+        }
+    }
+
+    pub(super) fn finish_folder(self, path: &Path) -> Result<(), Fail> {
+        let mode = if self.writes { 0o700 } else { 0o750 };
+        let given = File::open(path).and_then(|folder| self.give(&folder, self.writes, mode));
+        given.map_err(|e| Fail::write(path, &e))
+    }
+
+    fn give(self, file: &File, owned: bool, mode: u32) -> io::Result<()> {
+        fchown(file, owned.then_some(self.user), self.group)?;
+        file.set_permissions(Permissions::from_mode(mode))?;
+        file.sync_all()
+    }
+
+    /// Writes a new file, which is a secret if its original is.
+    fn write(self, mut bytes: impl Read, original: &fs::Metadata, to: &Path) -> Result<(), Fail> {
+        let owned = self.writes || original.permissions().mode() & 0o077 == 0;
+        let mut options = File::options();
+        let created = options.write(true).create_new(true).mode(0o600).open(to);
+        let written = created.and_then(|mut file| {
+            io::copy(&mut bytes, &mut file)?;
+            self.give(&file, owned, if owned { 0o600 } else { 0o640 })
+        });
+        written.map_err(|e| Fail::write(to, &e))
+    }
+}
+
+/// Makes a folder that everybody may look into, unless it is there.
+pub(super) fn open_folder(path: &Path) -> io::Result<()> {
+    if path.is_dir() {
+        return Ok(());
+    }
+    fs::create_dir_all(path)?;
+    fs::set_permissions(path, Permissions::from_mode(0o755))?;
+    proto::settings::sync_folder_of(path)
+}
+
+pub(super) fn closed_folder_in(above: &Path) -> io::Result<TempDir> {
+    tempfile::Builder::new()
+        .prefix(".part-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(above)
+}
+
+/// Writes another text in the manner of a copy of `original`.
+pub(super) fn text(text: &str, original: &Path, to: &Path, rights: Rights) -> Result<(), Fail> {
+    let metadata = original.metadata().map_err(|e| Fail::read(original, &e))?;
+    rights.write(text.as_bytes(), &metadata, to)
+}
+
+/// Copies a file, or a folder with all that is in it.
+pub(super) fn tree(from: &Path, to: &Path, rights: Rights) -> Result<(), Fail> {
+    below(from, to, rights, MAX_DEPTH)
+}
+
+fn below(from: &Path, to: &Path, rights: Rights, depth: usize) -> Result<(), Fail> {
+    let unread = |error: io::Error| Fail::read(from, &error);
+    let wrong = |what| Fail::invalid(format_args!("{} {what}", from.display()));
+    let kind = from.symlink_metadata().map_err(unread)?.file_type();
+    if kind.is_file() {
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = rustix::fs::open(from, flags, Mode::empty());
+        let file = File::from(file.map_err(|error| unread(error.into()))?);
+        return rights.write(&file, &file.metadata().map_err(unread)?, to);
+    }
+    // Through a link root would hand the service whatever it points to.
+    if !kind.is_dir() {
+        return Err(wrong("is a link, a device or the like")
+            .hint("nothing was changed; put the file itself there, or remove it"));
+    }
+    let depth = depth.checked_sub(1);
+    let depth = depth.ok_or_else(|| wrong("lies too deep in other folders"))?;
+    let made = fs::DirBuilder::new().mode(0o700).create(to);
+    made.map_err(|e| Fail::write(to, &e))?;
+    for entry in from.read_dir().map_err(unread)? {
+        let name = entry.map_err(unread)?.file_name();
+        below(&from.join(&name), &to.join(&name), rights, depth)?;
+    }
+    rights.finish_folder(to)
+}
