@@ -1,0 +1,164 @@
+#!/usr/bin/env bash
+# What install.sh has done in its container: the life of a cluster from packages, with the commands of docs/install.md.
+set -Eeuo pipefail
+[ "$(systemd-detect-virt --container)" = systemd-nspawn ] || exit 2
+SECONDS=$1
+cd /srv
+export DEBIAN_FRONTEND=noninteractive QUORATE_CLUSTER=/srv/custody/cluster.toml
+trap 'echo "failed in line $LINENO: $BASH_COMMAND" >&2' ERR
+units=(quorate-coordinator@1 quorate-node@{1,2,3})
+payee=H5hM4fqRjygvCYXnp6dgFLgZ6o4uJ8Q9z7dAsTfapHmF
+
+say() { printf '%4ss  %s\n' "$SECONDS" "$*"; }
+
+fail() {
+  echo "$*" >&2
+  exit 1
+}
+
+same() { [ "$1" = "$2" ] || fail "line ${BASH_LINENO[0]}: '$1' is not '$2'"; }
+
+# Shows what a command says only if it fails.
+quietly() { "$@" >said 2>&1 || fail "$*: exit code $?: $(cat said)"; }
+
+patiently() {
+  local until=$((SECONDS + 120))
+  until "$@" >said 2>&1; do
+    if [ "$SECONDS" -ge $until ]; then fail "not in time: $*: $(cat said)"; fi
+    sleep 0.3
+  done
+}
+
+property() { systemctl show --value -p "$2" "$1"; }
+has() { [ "$(property "$1" "$2")" = "$3" ]; }
+processes() { for unit in "${units[@]}"; do property "$unit" MainPID; done; }
+connected() { quorate node status --json | jq -e "[.nodes[] | select(.connected and (.catching_up | not))] | length == $1"; }
+
+# drop_in UNIT NAME, from standard input
+drop_in() {
+  install -D -m 644 /dev/stdin "/etc/systemd/system/$1.service.d/$2.conf"
+  systemctl daemon-reload
+}
+
+pay() {
+  quietly quorate request submit --wallet hot --to $payee --lamports "$1" --blockhash LbUiWL3xVV8hTFYBVdbTNrpDo41NKS6o3LHHuDzjfcY \
+    --idempotency-key "pay-$1" --initiator backend --initiator-key custody/client/initiator.key --wait 120 --json --quiet
+  cp said "payment-$1.json"
+  same "$(jq -r .state "payment-$1.json")" released
+}
+
+say "install"
+quietly apt-get install -y ./quorate_1_*.deb
+same "$(dpkg --verify quorate)" ""
+test -s /usr/share/man/man1/quorate-node-run.1.gz
+same "$(bash -c '. /usr/share/bash-completion/completions/quorate && complete -p quorate' | grep -c _quorate)" 1
+
+say "units"
+for role in node coordinator; do
+  same "$(systemd-analyze verify --man=no "quorate-$role@1.service" 2>&1)" ""
+  # Of 100. What is left is that they use the network, and the host's root folder and users.
+  quietly systemd-analyze security --offline=yes --threshold=15 "/usr/lib/systemd/system/quorate-$role@.service"
+  tail -1 said
+done
+for file in /usr/share/quorate/drop-ins/*.conf; do
+  install -D -m 644 -t /etc/systemd/system/quorate-node@all.service.d "$file"
+done
+same "$(systemd-analyze verify --man=no quorate-node@all.service 2>&1)" ""
+
+say "three nodes and a coordinator"
+quietly quorate cluster init --dir custody --nodes 3 --threshold 2
+for folder in coordinator node-{1,2,3}; do quietly quorate install "custody/$folder"; done
+same "$(stat -c '%U:%G %a' /etc/quorate/node-1{,/node.toml,/tls.key} /var/lib/quorate/{node,coordinator}-1 | xargs)" \
+  "root:quorate-node 750 root:quorate-node 640 quorate-node:quorate-node 600 quorate-node:quorate-node 700 quorate-coordinator:quorate-coordinator 700"
+# A file stands in for the hypervisor's device: its magic word, and the flag that it has a counter.
+{ printf VCLK && head -c 21 /dev/zero && printf '\1' && head -c 86 /dev/zero; } >/dev/vmclock0
+printf '[snapshots]\nvmclock = "/dev/vmclock0"\n' >>/etc/quorate/node-2/node.toml
+drop_in quorate-node@2 vmclock </usr/share/quorate/drop-ins/vmclock.conf
+quietly quorate check-config /etc/quorate/node-1/node.toml --user quorate-node
+quietly systemctl enable --now "${units[@]}"
+patiently connected 3
+
+say "what a node can see and do"
+pid=$(property quorate-node@1 MainPID)
+same "$(cd "/proc/$pid/root" && echo etc/quorate/* var/lib/quorate/*)" "etc/quorate/node-1 var/lib/quorate/node-1"
+same "$(findmnt -N "$pid" -n -o VFS-OPTIONS /etc/quorate/node-1 | cut -d, -f1)" ro
+same "$(awk '/^(CapBnd|NoNewPrivs|Seccomp):/ { print $2 }' "/proc/$pid/status" | xargs)" "0000000000000000 1 2"
+grep -q . "/proc/$pid/root/proc/sys/kernel/random/boot_id"
+if grep -q 'locked memory *unlimited' "/proc/$pid/limits"; then
+  same "$(journalctl -u quorate-node@1 | grep -c 'hardening incomplete' || true)" 0
+else
+  echo "skipped: this machine lets nobody lift the limit of locked memory"
+fi
+
+say "a payment"
+quietly quorate key create hot --json --quiet
+cat >>custody/policy.toml <<END
+[[wallet]]
+id = "hot"
+key_id = "$(jq -r .key_id said)"
+chain = "solana:localnet"
+kinds = ["transfer"]
+max_fee = "1000000"
+
+[[address]]
+label = "payee"
+chain = "solana:localnet"
+to = "$payee"
+assets = ["native"]
+added = "2026-01-01T00:00:00Z"
+usable_after = "2026-01-01T00:00:00Z"
+
+[[rule]]
+id = "payouts"
+effect = "allow"
+match = { wallet = "hot", kind = ["transfer"], to = "allowlist", initiator = ["backend"] }
+limits = [{ scope = "wallet", window = "24h", asset = "native", max = "1000000000" }]
+END
+for person in alice bob; do
+  quietly quorate policy sign custody/policy.toml --yes --person $person --credential key --key custody/people/$person.key --out $person.statement
+done
+quietly quorate policy activate custody/policy.toml --statement alice.statement --statement bob.statement
+pay 1
+
+say "a wrong file ends a node for good"
+systemctl stop quorate-node@3
+cp /etc/quorate/node-3/cluster.toml cluster.good
+echo wrong >/etc/quorate/node-3/cluster.toml
+if systemctl start quorate-node@3 2>/dev/null; then fail "it has started"; fi
+same "$(property quorate-node@3 SubState) $(property quorate-node@3 ExecMainStatus)" "failed 3"
+cp cluster.good /etc/quorate/node-3/cluster.toml
+
+say "the watchdog ends a node that hangs, and it comes back"
+printf '[Service]\nWatchdogSec=3s\nRestartSec=0\n' | drop_in quorate-node@3 impatient
+systemctl start quorate-node@3
+pid=$(property quorate-node@3 MainPID)
+kill -STOP "$pid"
+rm /etc/systemd/system/quorate-node@3.service.d/impatient.conf
+patiently sh -c "journalctl -u quorate-node@3 | grep 'Watchdog timeout'"
+systemctl daemon-reload
+patiently test ! -d "/proc/$pid"
+patiently has quorate-node@3 SubState running
+patiently connected 3
+
+say "an upgrade restarts nothing; the operator does, one after the other"
+before=$(processes)
+quietly apt-get install -y ./quorate_2_*.deb
+grep -q '^quorate-node@2.service' said
+same "$(processes)" "$before"
+for unit in "${units[@]}"; do
+  patiently quorate cluster upgrade-check
+  systemctl restart "$unit"
+  same "$(readlink "/proc/$(property "$unit" MainPID)/exe")" /usr/bin/quorate
+  patiently connected 3
+done
+pay 2
+
+say "remove and purge leave settings, stores and logs"
+quietly apt-get remove -y quorate
+for unit in "${units[@]}"; do same "$(property "$unit" MainPID)" 0; done
+kept() { find /etc/quorate /var/lib/quorate -type f -exec sha256sum {} + | sort; }
+before=$(kept)
+same "$(grep -c '/node.db$' <<<"$before") $(grep -c -e '-wal$' <<<"$before" || true)" "3 0"
+quietly apt-get purge -y quorate
+same "$(kept)" "$before"
+same "$(find /usr /etc/needrestart /etc/systemd/system/*.wants -name '*quorate*' 2>/dev/null || true)" ""
