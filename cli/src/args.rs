@@ -5,6 +5,7 @@ pub(crate) mod bench;
 mod cert;
 mod drill;
 mod grafts;
+pub(crate) mod install;
 mod message;
 mod nonce_account;
 mod operator;
@@ -218,7 +219,7 @@ pub enum Command {
     Evidence(EvidenceCommand),
     /// Check a node.toml, coordinator.toml or cluster.toml and report every problem at once
     #[command(
-        after_help = "Examples:\n  quorate check-config node-1/node.toml\n  sudo quorate check-config /etc/quorate/node-1/node.toml --user quorate"
+        after_help = "Examples:\n  quorate check-config node-1/node.toml\n  sudo quorate check-config /etc/quorate/node-1/node.toml --user quorate-node"
     )]
     CheckConfig(CheckConfigArgs),
     /// Print a completion script for a shell

@@ -8,6 +8,7 @@ pub mod decide;
 pub mod evidence;
 pub mod freeze;
 pub mod help;
+mod install;
 pub mod key;
 pub mod node;
 pub mod nonce_account;
@@ -54,6 +55,12 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         Verb::DemoConsole(args) => {
             Box::pin(async move { demo::console::run(&args, context.output).await })
         }
+        Verb::Install(args) => Box::pin(async move { install::run(&args) }),
+        Verb::Manual(args) => Box::pin(async move { help::manual::run(&args) }),
+        Verb::NodeEnroll(args, flags) => {
+            Box::pin(async move { node::enroll(&context, &args, &flags) })
+        }
+        Verb::NodeInit(args) => Box::pin(async move { crate::init::host::run(&context, &args) }),
         Verb::PersonCode(args) => Box::pin(async move { person::code(&args) }),
         Verb::PersonKeygen(args) => Box::pin(async move { person::keygen(&args) }),
         Verb::PolicyEdit(args) => Box::pin(async move { policy::edit::run(&context, &args).await }),

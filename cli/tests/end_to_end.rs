@@ -36,6 +36,8 @@ mod export;
 mod hostile;
 #[path = "end_to_end/import.rs"]
 mod import;
+#[path = "end_to_end/install.rs"]
+mod install;
 #[path = "end_to_end/key_service.rs"]
 mod key_service;
 #[path = "end_to_end/late.rs"]

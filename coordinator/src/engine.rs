@@ -58,6 +58,7 @@ mod rooms;
 mod search;
 mod sign;
 mod waiting;
+mod watchdog;
 
 /// A request that has not ended.
 struct Live {

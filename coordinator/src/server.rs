@@ -167,6 +167,8 @@ async fn serve(
         .serve_with_incoming_shutdown(incoming, stopping.clone().cancelled_owned());
     let mut server = tokio::spawn(server);
     tracing::info!(%address, "coordinator ready");
+    let watched = Arc::clone(&engine);
+    service::systemd::ready(move || Arc::clone(&watched).answers());
     // Nobody may be interested in the address.
     let _uninterested = ready.send(address);
 

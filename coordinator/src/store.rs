@@ -510,6 +510,11 @@ pub trait Store: Send + Sync + fmt::Debug {
     /// The nodes that are not chosen.
     fn drained(&self) -> Answer<'_, Vec<u16>>;
 
+    /// Takes its turn with the steps that write, and changes nothing.
+    fn write_nothing(&self) -> Answer<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Keeps the sign counter of a verified answer if it is its passkey's highest. False, with a row in the audit trail, if it should be and
     /// is not. It need not be if the passkey has only ever said zero, if this very answer showed the highest, or if `issued_ms` is given;
     /// if that is after the highest was seen, the row is written all the same.

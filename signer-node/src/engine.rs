@@ -44,6 +44,7 @@ mod status;
 mod tunnels;
 mod versions;
 mod vouch;
+mod watchdog;
 
 pub use load::OpenError;
 pub use status::SOFTWARE;

@@ -86,6 +86,8 @@ fn serve(
         let engine = Engine::open(&config, Arc::new(move || Reading::take(boot)))?;
         tracing::info!(node = %engine.node(), index = config.index, software = engine::SOFTWARE, "node started");
         let engine = running.get_or_init(|| engine);
+        let watched = engine.clone();
+        service::systemd::ready(move || watched.clone().answers());
         Ok(link::hold(engine, &config).await?)
     })
 }

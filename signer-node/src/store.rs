@@ -435,6 +435,11 @@ impl Pending {
         self.0.await.unwrap_or_else(|_| Err(gone()))
     }
 
+    /// Whether the writer is there to answer, with whatever outcome.
+    pub(crate) async fn answered(self) -> bool {
+        self.0.await.is_ok()
+    }
+
     /// As [`Self::durable`], for a thread that may block.
     ///
     /// # Errors

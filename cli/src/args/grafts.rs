@@ -6,8 +6,9 @@
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches, Subcommand as _};
 
 use super::{
-    BenchArgs, Cli, Command, Common, DemoArgs, PolicySignArgs,
+    BenchArgs, Cli, Command, Common, DemoArgs, NodeEnrollArgs, PolicySignArgs,
     bench::BenchFlags,
+    install::{HostVerbs, InstallArgs, ManualArgs, NodeEnrollFlags, NodeHostVerbs, NodeInitArgs},
     people::{
         CertIssueArgs, CertVerbs, PersonCodeArgs, PersonKeygenArgs, PolicyEditArgs,
         PolicySignFlags, PolicyVerbs, TopVerbs,
@@ -20,9 +21,12 @@ type Graft = fn(clap::Command) -> clap::Command;
 /// The words of a verb, and what it gets.
 const GRAFTS: &[(&[&str], Graft)] = &[
     (&[], TopVerbs::augment_subcommands),
+    (&[], HostVerbs::augment_subcommands),
     (&["bench"], BenchFlags::graft),
     (&["cert"], CertVerbs::augment_subcommands),
     (&["demo"], DemoFlags::augment_args),
+    (&["node"], NodeHostVerbs::augment_subcommands),
+    (&["node", "enroll"], NodeEnrollFlags::augment_args),
     (&["policy"], PolicyVerbs::augment_subcommands),
     (&["policy", "sign"], PolicySignFlags::augment_args),
 ];
@@ -42,6 +46,10 @@ pub(crate) enum Verb {
     Bench(BenchArgs, BenchFlags),
     CertIssue(CertIssueArgs),
     DemoConsole(DemoArgs),
+    Install(InstallArgs),
+    Manual(ManualArgs),
+    NodeEnroll(NodeEnrollArgs, NodeEnrollFlags),
+    NodeInit(NodeInitArgs),
     PersonCode(PersonCodeArgs),
     PersonKeygen(PersonKeygenArgs),
     PolicyEdit(PolicyEditArgs),
@@ -68,6 +76,10 @@ impl Line {
             ["bench"] => Verb::Bench(read(last)?, read(last)?),
             ["cert", "issue"] => Verb::CertIssue(read(last)?),
             ["demo"] if read::<DemoFlags>(last)?.console => Verb::DemoConsole(read(last)?),
+            ["install"] => Verb::Install(read(last)?),
+            ["manual"] => Verb::Manual(read(last)?),
+            ["node", "enroll"] => Verb::NodeEnroll(read(last)?, read(last)?),
+            ["node", "init"] => Verb::NodeInit(read(last)?),
             ["person", "code"] => Verb::PersonCode(read(last)?),
             ["person", "keygen"] => Verb::PersonKeygen(read(last)?),
             ["policy", "edit"] => Verb::PolicyEdit(read(last)?),

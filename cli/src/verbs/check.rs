@@ -1,6 +1,6 @@
 //! `quorate check-config`.
 
-mod user;
+pub(super) mod user;
 
 use std::{fmt::Display, path::Path};
 

@@ -19,7 +19,7 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, Fa
             let progress = context
                 .output
                 .spinner("making certificates and sealed stores");
-            let made = init::run_with(&args.cluster, &args.coordinators)?;
+            let made = init::for_hosts(&args.cluster, &args.coordinators)?;
             drop(progress);
             Ok(made.reply())
         }

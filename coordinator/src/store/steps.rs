@@ -319,6 +319,10 @@ impl<S: Runs + fmt::Debug> Store for S {
         self.runner().read(lifecycle::drained).boxed()
     }
 
+    fn write_nothing(&self) -> Answer<'_, ()> {
+        self.runner().write(|_| Ok(())).boxed()
+    }
+
     fn count_failure(
         &self,
         signers: Vec<u16>,

@@ -20,7 +20,7 @@ const MAKE: u32 = 0o3;
 
 /// A user of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct User {
+pub(crate) struct User {
     name: String,
     id: u32,
     groups: Vec<u32>,
@@ -34,7 +34,7 @@ impl fmt::Display for User {
 
 impl User {
     /// Looks a user up. `id` knows every directory of users that the machine has.
-    pub(super) fn named(name: &str) -> Result<Self, Fail> {
+    pub(crate) fn named(name: &str) -> Result<Self, Fail> {
         let unknown = || {
             Fail::new(Exit::Usage, format_args!("this machine has no user {name}"))
                 .hint("--user takes the `User` of the service's unit")
@@ -55,6 +55,11 @@ impl User {
             id,
             groups: numbers(&["-G"]).unwrap_or_default(),
         }
+    }
+
+    /// The numbers of the user and of the first group.
+    pub(crate) fn ids(&self) -> (u32, Option<u32>) {
+        (self.id, self.groups.first().copied())
     }
 
     pub(super) const fn is_root(&self) -> bool {
