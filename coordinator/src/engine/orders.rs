@@ -75,6 +75,8 @@ struct Ear {
     place: (Epoch, Attempt),
     /// Everybody who takes part, by number; nobody else is listened to.
     numbers: BTreeSet<u16>,
+    /// Whether the key is one of many in its order.
+    among_many: bool,
     sender: mpsc::Sender<Heard>,
 }
 
@@ -91,8 +93,8 @@ pub(super) struct Orders {
     ears: Mutex<BTreeMap<KeyName, Ear>>,
     /// How far each node has said that it holds certificates durably.
     acks: Mutex<BTreeMap<(KeyName, u16), (Epoch, Attempt)>>,
-    /// One more of them has come.
-    acked: Notify,
+    /// One more of them has come: by the first byte of the key's name, so that few are woken in vain.
+    acked: Box<[Notify; 256]>,
     /// Nodes that are being brought up to date with a key.
     spreading: Mutex<BTreeSet<(KeyName, u16)>>,
     /// Keys of which two sharings are certified for one place, and that was said; with the nodes that say so.
@@ -125,7 +127,7 @@ impl Orders {
             table: Mutex::new(table.collect()),
             ears: Mutex::default(),
             acks: Mutex::default(),
-            acked: Notify::new(),
+            acked: Box::new(core::array::from_fn(|_| Notify::new())),
             spreading: Mutex::default(),
             contradicted: Mutex::default(),
             overdue: Mutex::default(),
@@ -166,6 +168,12 @@ impl Orders {
         let entry = table.get_mut(id)?;
         entry.here = true;
         Some((entry.matter.clone(), entry.stop.clone()))
+    }
+
+    /// What wakes those who wait for acknowledgements of a key.
+    #[expect(clippy::indexing_slicing, reason = "there is one for every byte")]
+    fn acked(&self, [first, ..]: &KeyName) -> &Notify {
+        &self.acked[usize::from(*first)]
     }
 
     fn is_here(&self, id: &OrderId) -> bool {

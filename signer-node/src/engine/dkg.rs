@@ -364,7 +364,12 @@ impl Engine {
     }
 
     pub(super) fn close_slot(&self, request: &[u8; 32]) {
-        self.state().ceremonies.running.remove(request);
+        let open = {
+            let ceremonies = &mut self.state().ceremonies;
+            ceremonies.running.remove(request);
+            ceremonies.lockstep.leave(request)
+        };
+        self.let_through(open);
     }
 
     pub(super) async fn certify(&self, call: DkgCertificate) -> Result<DkgProgress, Refusal> {
@@ -391,14 +396,18 @@ impl Engine {
         Ok((self.0.time)()?.boot_ms)
     }
 
-    /// Sends a session's message, and remembers it for tunnels that come later.
-    pub(super) fn say(&self, request: &[u8; 32], attempt: u32, outbound: Outbound) {
-        let message = encode_message(request, attempt, &outbound.bytes);
+    /// Sends messages of sessions, each with request and attempt, and remembers them for tunnels that come later. All that is for one peer
+    /// travels together.
+    pub(super) fn say_all<'a>(
+        &self,
+        messages: impl IntoIterator<Item = (&'a [u8; 32], u32, &'a Outbound)>,
+    ) {
         let me = self.0.who.node;
-        let recipients: Vec<NodeId> = {
+        let mut for_peers: BTreeMap<NodeId, Vec<Vec<u8>>> = BTreeMap::new();
+        for (request, attempt, outbound) in messages {
             let mut state = self.state();
             let Some(running) = state.ceremonies.running.get_mut(request) else {
-                return;
+                continue;
             };
             let to = outbound.to;
             if to == Recipient::Everyone && running.slot.dealer.is_some() {
@@ -410,17 +419,20 @@ impl Engine {
                 };
                 self.send(&node_frame::Body::DkgProgress(said));
             }
-            running.said.push(outbound);
+            running.said.push(outbound.clone());
             let peers = running.slot.peers.iter().copied();
-            match to {
+            let recipients = match to {
                 Recipient::Everyone => peers.filter(|node| *node != me).collect(),
                 Recipient::One(node) => vec![node],
+            };
+            for node in recipients {
+                let message = encode_message(request, attempt, &outbound.bytes);
+                for_peers.entry(node).or_default().push(message);
             }
-        };
-        let mut tunnels = self.tunnels();
-        let up = self.links_up();
-        for node in recipients {
-            let pieces = tunnels.send(&node, &message, &up);
+        }
+        for (node, messages) in for_peers {
+            let mut tunnels = self.tunnels();
+            let pieces = tunnels.send_all(&node, &messages, &self.links_up());
             self.relay(&tunnels, pieces);
         }
     }

@@ -7,6 +7,7 @@
 mod activate;
 mod driver;
 mod last_order;
+mod lockstep;
 mod permit;
 
 use std::collections::BTreeMap;
@@ -19,7 +20,7 @@ use mpc_core::known::Known;
 use mpc_core::lineage::Lineage;
 use mpc_core::reshare::{Certificate, Request, Session, Setup};
 use policy::governance::MAX_STATEMENTS;
-use policy::statement::SignedStatement;
+use policy::statement::{SignedStatement, Statement};
 use proto::convert::array;
 use proto::limits;
 use proto::v1::{
@@ -29,6 +30,7 @@ use proto::v1::{
 use rand_core::UnwrapErr;
 
 pub(super) use self::last_order::LastOrder;
+pub(super) use self::lockstep::Lockstep;
 use super::Engine;
 use super::dkg::{Slot, is_name};
 use super::pairs::Pairs;
@@ -49,6 +51,10 @@ struct Approved {
     strikes: BTreeMap<NodeId, u32>,
     /// The key as it is to be known here once this node has signed; none if it is known already.
     newcomer: Option<Held>,
+    /// How long a round may take.
+    timeout_ms: u64,
+    /// Whether it is one of many, and goes through its rounds with them.
+    together: bool,
 }
 
 /// How a reshare is named in what nodes and coordinators say.
@@ -83,10 +89,6 @@ impl Engine {
         let makes_pairs = needs_pairs && self.makes_pairs(&request);
         let room = self.room_for(true, makes_pairs).await;
         let approved = self.approve(&call, &request)?;
-        let timeout = call
-            .deadline_ms
-            .min(self.0.limits.dkg_deadline_ms)
-            .max(1_000);
         let me = self.0.who.node;
         let makes_pairs = needs_pairs && self.makes_pairs(&approved.request);
         let pairs = if needs_pairs && approved.request.is_member(&me) {
@@ -104,7 +106,7 @@ impl Engine {
         let now_ms = self.boot_ms()?;
         let identity = Arc::clone(&self.0.who.identity);
         let rng = &mut UnwrapErr(getrandom::SysRng);
-        let started = Session::start(setup, identity, rng, now_ms, timeout);
+        let started = Session::start(setup, identity, rng, now_ms, approved.timeout_ms);
         let (session, step) = started.map_err(Refusal::malformed)?;
         let slot = Slot {
             request: approved.digest,
@@ -116,6 +118,7 @@ impl Engine {
             dealer: None,
         };
         let inbox = self.open_slot(slot)?;
+        self.fall_in(&approved);
         drop(room);
         let answer = progress(&approved, "round1");
         let begun = self.begin(&approved, step).await;
@@ -237,6 +240,12 @@ impl Engine {
             .admit(&rebuilt, &who.node)
             .map_err(|refusal| Refusal::denied(refusal.to_string()))?;
         let strikes = self.pairs().strikes();
+        let together = match statements.first().map(SignedStatement::statement) {
+            Some(Statement::Reshare(order)) => order.plan.keys.len() > 1,
+            // A policy asks for each key by itself.
+            _ => state.ceremonies.has_reshares(),
+        };
+        let most_ms = self.0.limits.dkg_deadline_ms;
         Ok(Approved {
             digest: rebuilt.digest(),
             key,
@@ -244,6 +253,8 @@ impl Engine {
             request: rebuilt,
             strikes,
             newcomer,
+            timeout_ms: call.deadline_ms.min(most_ms).max(1_000),
+            together,
         })
     }
 

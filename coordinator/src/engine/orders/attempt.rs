@@ -14,7 +14,7 @@ use mpc_core::{
 };
 use prost::bytes::Bytes;
 use proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
-use tokio::sync::mpsc;
+use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::CancellationToken;
 
 use super::{Ear, Heard, KeyName, OrderId, refuse, reshares::Right};
@@ -131,6 +131,7 @@ impl Engine {
         let ear = Ear {
             place,
             numbers: numbers.iter().copied().collect(),
+            among_many: matches!(right, Right::Ordered(plan) if plan.keys.len() > 1),
             sender,
         };
         self.ears().insert(name, ear);
@@ -152,6 +153,10 @@ impl Engine {
         }
         let ended = self.listen_to(id, &mut running, &mut heard, stop).await;
         self.ears().remove(&name);
+        heard.close();
+        while let Ok((number, progress)) = heard.try_recv() {
+            self.take_unheard(number, progress.certificate);
+        }
         if !matches!(ended, Ok(Ok(())) | Err(None)) {
             self.stop_attempt(&running).await;
         }
@@ -165,6 +170,18 @@ impl Engine {
             .unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
+    /// Whether a node takes part in the attempt at this place, as in those of many other keys.
+    pub(super) fn makes_among_many(
+        &self,
+        name: &KeyName,
+        place: (Epoch, Attempt),
+        number: u16,
+    ) -> bool {
+        let ears = self.ears();
+        ears.get(name)
+            .is_some_and(|ear| ear.among_many && ear.is_for(place, number))
+    }
+
     /// Takes in what a node says of a ceremony. A certificate counts whether or not anybody waits for it.
     pub(in crate::engine) fn hear_reshare(
         self: &Arc<Self>,
@@ -174,36 +191,46 @@ impl Engine {
         let Ok(name) = <KeyName>::try_from(progress.key_id.as_ref()) else {
             return;
         };
+        if progress.stage == "active" && self.keys.get(&name).is_some() {
+            self.note_ack(&name, link.index(), progress.sharing.as_ref());
+        }
         let place = (Epoch(progress.epoch), Attempt(progress.attempt));
         let sender = self
             .ears()
             .get(&name)
             .filter(|ear| ear.is_for(place, link.index()))
             .map(|ear| ear.sender.clone());
-        match sender {
-            Some(sender) => {
-                let heard = sender.try_send((link.index(), progress));
-                let _kept = heard.inspect_err(|_| {
-                    tracing::warn!(
-                        node = link.index(),
-                        "a progress message of a ceremony was dropped"
-                    );
-                });
+        let heard = (link.index(), progress);
+        let sent = match sender {
+            Some(sender) => sender.try_send(heard),
+            None => Err(TrySendError::Closed(heard)),
+        };
+        match sent {
+            Ok(()) => {}
+            Err(TrySendError::Closed((number, progress))) => {
+                self.take_unheard(number, progress.certificate);
             }
-            None if !progress.certificate.is_empty() => {
-                let (engine, number) = (Arc::clone(self), link.index());
-                self.tasks.spawn(async move {
-                    if let Err(failure) = engine.take_certificate(&progress.certificate).await {
-                        tracing::warn!(
-                            node = number,
-                            reason = failure.message,
-                            "a certificate was not taken"
-                        );
-                    }
-                });
+            Err(TrySendError::Full((node, _))) => {
+                tracing::warn!(node, "a progress message of a ceremony was dropped");
             }
-            None => {}
         }
+    }
+
+    /// Takes a certificate, if there is one, that no attempt listens to. Its node is shown none, so only here is it seen to contradict.
+    fn take_unheard(self: &Arc<Self>, number: u16, certificate: Bytes) {
+        if certificate.is_empty() {
+            return;
+        }
+        let engine = Arc::clone(self);
+        self.tasks.spawn(async move {
+            if let Err(failure) = engine.take_certificate(&certificate).await {
+                tracing::warn!(
+                    node = number,
+                    reason = failure.message,
+                    "a certificate was not taken"
+                );
+            }
+        });
     }
 
     fn start_at(

@@ -3,7 +3,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream};
+use futures_util::{
+    FutureExt as _,
+    future::{BoxFuture, join_all},
+};
 use mpc_core::{id::NodeId, reshare::Request};
 use policy::{
     governance::STANDING_ATTEMPTS,
@@ -15,7 +18,7 @@ use proto::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{KEYS_AT_ONCE, KeyName, OrderId, has_ended, refuse, request_of};
+use super::{KeyName, OrderId, has_ended, refuse, request_of};
 use crate::{clock, engine::Engine, error::from_store, keys::Key};
 
 /// Pause before the second attempt; every further one waits twice as long.
@@ -108,10 +111,7 @@ impl Engine {
             .iter()
             .map(|name| self.run_key(&id, name, &right, false, &stop).boxed())
             .collect();
-        stream::iter(runs)
-            .buffer_unordered(KEYS_AT_ONCE)
-            .collect::<Vec<bool>>()
-            .await;
+        join_all(runs).await;
         self.finish_order(&id).await;
     }
 
@@ -166,10 +166,13 @@ impl Engine {
         } else {
             None
         };
-        let Ok(_slot) = self.orders.slots.acquire().await else {
+        let Ok(slot) = self.orders.slots.acquire().await else {
             return false;
         };
-        match self.try_key(id, name, right, &known, stop).await {
+        let tried = self.try_key(id, name, right, &known, stop).await;
+        // The next key begins at once, and one write stores the end of this one and its beginning.
+        drop(slot);
+        match tried {
             Ok(()) => {
                 self.show_key(id, name, |key| {
                     "done".clone_into(&mut key.stage);
@@ -296,7 +299,7 @@ impl Engine {
         });
         let begun = std::time::Instant::now();
         loop {
-            let more = self.orders.acked.notified();
+            let more = self.orders.acked(&name).notified();
             let acked = self.acked(&name, sharing.place());
             self.show_key(id, &name, |one| {
                 for node in &mut one.nodes {

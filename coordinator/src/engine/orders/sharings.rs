@@ -35,6 +35,9 @@ use crate::{
 /// How long a node may take to store a certificate or to show a history.
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long a node that makes many certificates may take to say that it has one, before it is shown another node's copy.
+const OWN_COPY: Duration = Duration::from_secs(1);
+
 impl Engine {
     /// Takes a certificate in; one that is known, or lower than what is known, changes nothing.
     ///
@@ -128,10 +131,27 @@ impl Engine {
         self.keys.insert(Arc::clone(&key));
         for link in self.links.all() {
             let (engine, key) = (Arc::clone(self), Arc::clone(&key));
+            let makes_it = self.makes_among_many(&key.id(), key.sharing().place(), link.index());
             self.tasks.spawn(async move {
+                if makes_it {
+                    let acked = engine.await_ack(&key, link.index());
+                    let _late = tokio::time::timeout(OWN_COPY, acked).await;
+                }
                 engine.bring_up(&link, &key).await;
                 engine.signing.refill(&key, &link);
             });
+        }
+    }
+
+    /// Waits until a node has said that it holds the certificate of the key's sharing.
+    async fn await_ack(&self, key: &Key, number: u16) {
+        let name = key.id();
+        loop {
+            let more = self.orders.acked(&name).notified();
+            if self.place_of(&name, number) >= Some(key.sharing().place()) {
+                return;
+            }
+            more.await;
         }
     }
 
@@ -216,7 +236,7 @@ impl Engine {
         acked.max(told)
     }
 
-    fn note_ack(&self, name: &KeyName, number: u16, sharing: Option<&v1::Sharing>) {
+    pub(super) fn note_ack(&self, name: &KeyName, number: u16, sharing: Option<&v1::Sharing>) {
         let Some(sharing) = sharing else { return };
         let place = (Epoch(sharing.epoch), Attempt(sharing.attempt));
         let mut acks = self
@@ -226,7 +246,7 @@ impl Engine {
             .unwrap_or_else(PoisonError::into_inner);
         let known = acks.entry((*name, number)).or_insert(place);
         *known = place.max(*known);
-        self.orders.acked.notify_waiters();
+        self.orders.acked(name).notify_waiters();
     }
 
     /// Shows a node the certificates that it does not have, lowest first. Nodes that have no record of the key have no use for them.

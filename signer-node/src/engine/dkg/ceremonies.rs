@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 
 use super::{Order, Uncertified};
 use crate::config::Limits;
+use crate::engine::reshare::Lockstep;
 use crate::engine::sharings::Place;
 
 /// Messages of one peer for key generations that have not started here yet: this many in all.
@@ -53,6 +54,7 @@ pub(in crate::engine) struct Early {
 pub(crate) struct Ceremonies {
     pub(super) running: BTreeMap<[u8; 32], Running>,
     pub(super) uncertified: BTreeMap<[u8; 32], Uncertified>,
+    pub(in crate::engine) lockstep: Lockstep,
     early: BTreeMap<NodeId, VecDeque<Early>>,
     /// Requests whose key a dealer brought.
     imported: BTreeSet<[u8; 32]>,
@@ -79,6 +81,10 @@ impl Ceremonies {
 
     pub(in crate::engine) fn is_running(&self, request: &[u8; 32]) -> bool {
         self.running.contains_key(request)
+    }
+
+    pub(in crate::engine) fn has_reshares(&self) -> bool {
+        self.running.values().any(|one| one.slot.reshare.is_some())
     }
 
     /// The reshares of a key that are under way.

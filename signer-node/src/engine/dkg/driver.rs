@@ -47,15 +47,15 @@ impl Work for Order {
     }
 
     /// The write of the certificate has made the key active when the session ends.
-    fn take(&self, engine: &Engine, effects: Effects<DkgOutput>) -> bool {
+    async fn take(&self, engine: &Engine, _: &mut DkgSession, effects: Effects<DkgOutput>) -> bool {
         if !effects.send.is_empty() {
             let mut update = progress(self, "round2");
             if let Some(pending) = engine.state().ceremonies.uncertified.get(&self.request) {
                 "round3".clone_into(&mut update.stage);
                 update.certificate_part = pending.part.clone().into();
             }
-            for outbound in effects.send {
-                engine.say(&self.request, self.attempt, outbound);
+            for outbound in &effects.send {
+                engine.say_all([(&self.request, self.attempt, outbound)]);
             }
             engine.send(&node_frame::Body::DkgProgress(update));
         }

@@ -10,7 +10,8 @@ use mpc_core::reshare::{Certificate, Prepared};
 use proto::convert::array;
 use proto::v1::{Activate, FailureCode, ReshareProgress, node_frame};
 
-use super::erasures;
+use super::lockstep::Gate;
+use super::{Approved, erasures};
 use crate::engine::Engine;
 use crate::engine::dkg::sealed_digest;
 use crate::engine::keys::Key;
@@ -60,7 +61,7 @@ impl Engine {
         if *certificate.request().key_id().as_bytes() != key {
             return Err(Refusal::malformed("the certificate is for another key"));
         }
-        self.learn(&key, certificate).await
+        self.learn(&key, certificate, None).await
     }
 
     /// Whether these are the bytes of the certificate that is in force.
@@ -136,11 +137,13 @@ impl Engine {
         opened.map_err(Refusal::internal)
     }
 
-    /// Takes a certificate: checked, stored, and only then in force. The same one again changes nothing.
+    /// Takes a certificate: checked, stored, and only then in force. The same one again changes nothing. `made_by` is the session of this
+    /// node that brings it.
     pub(super) async fn learn(
         &self,
         key: &[u8; 32],
         certificate: Certificate,
+        made_by: Option<&Approved>,
     ) -> Result<ReshareProgress, Refusal> {
         let turn = self.turn_of(key);
         let _turn = turn.lock().await;
@@ -152,17 +155,20 @@ impl Engine {
             }
             Judged::Move(change) => *change,
         };
-        // Setups of one pair become active one after the other.
         let makes_pairs = change
             .gained
             .as_ref()
             .is_some_and(|(_, pairs)| !pairs.is_empty());
-        let _pairs = if makes_pairs {
-            Some(self.0.activation.lock().await)
-        } else {
-            None
-        };
-        self.activate_move(key, change).await
+        // Setups of one pair become active one after the other, and only the first activation after a restore may note that it is the first.
+        let goes_alone = makes_pairs || Self::unsettled(&self.state());
+        if !goes_alone {
+            return self.activate_move(key, change, made_by).await;
+        }
+        if let Some(approved) = made_by {
+            self.pass(approved, Gate::Commit, Vec::new()).await;
+        }
+        let _alone = self.0.activation.lock().await;
+        self.activate_move(key, change, None).await
     }
 
     fn judge_certificate(
@@ -299,6 +305,7 @@ impl Engine {
         &self,
         key: &[u8; 32],
         change: Move,
+        made_by: Option<&Approved>,
     ) -> Result<ReshareProgress, Refusal> {
         let Move {
             lineage,
@@ -346,6 +353,9 @@ impl Engine {
         };
         if let Some(before_ms) = settles {
             changes.push(sharings::append(&Record::Blind { before_ms }));
+        }
+        if let Some(approved) = made_by {
+            self.pass(approved, Gate::Commit, Vec::new()).await;
         }
         self.commit_now(changes).await?;
         if let Some(before_ms) = settles {

@@ -6,6 +6,7 @@ use mpc_core::reshare::{Output, Prepared, Session};
 use mpc_core::session::{Effects, Write, WriteKind};
 use proto::v1::{ReshareProgress, node_frame};
 
+use super::lockstep::Gate;
 use super::{Approved, progress};
 use crate::engine::Engine;
 use crate::engine::dkg::sealed_digest;
@@ -34,7 +35,9 @@ impl Work for Approved {
             WriteKind::Certificate => {
                 let certificate = engine.read_certificate(&self.key, write.bytes());
                 let certificate = certificate.map_err(Refusal::internal)?;
-                engine.learn(&self.key, certificate).await.map(|_| ())
+                engine.pass(self, Gate::Activate, Vec::new()).await;
+                let learnt = engine.learn(&self.key, certificate, Some(self));
+                learnt.await.map(|_| ())
             }
             _ => Err(Refusal::internal(
                 "a reshare asked for a write this node does not know",
@@ -43,22 +46,34 @@ impl Work for Approved {
     }
 
     /// The write of the certificate has made the sharing active when the session ends.
-    fn take(&self, engine: &Engine, effects: Effects<Output>) -> bool {
+    async fn take(&self, engine: &Engine, session: &mut Session, effects: Effects<Output>) -> bool {
         let ended = effects.output.is_some();
-        if !effects.send.is_empty() {
-            let mut update = progress(self, "round2");
-            if let Some(held) = engine.state().sharings.get(&self.key)
-                && let Some(stored) = held.prepared.get(&self.place)
-                && stored.request == self.digest
-            {
-                "round3".clone_into(&mut update.stage);
-                update.part = stored.part.clone().into();
-            }
-            for outbound in effects.send {
-                engine.say(&self.digest, self.place.1, outbound);
-            }
-            engine.send(&node_frame::Body::ReshareProgress(update));
+        if effects.send.is_empty() {
+            return ended;
         }
+        let part = {
+            let state = engine.state();
+            let held = state.sharings.get(&self.key);
+            let stored = held.and_then(|held| held.prepared.get(&self.place));
+            let own = stored.filter(|stored| stored.request == self.digest);
+            own.map(|stored| stored.part.clone())
+        };
+        let gate = match part {
+            Some(_) => Gate::Round3,
+            None if Self::is_in_round_1(session) => Gate::Round1,
+            None => Gate::Round2,
+        };
+        engine.pass(self, gate, effects.send).await;
+        let update = match part {
+            Some(part) => ReshareProgress {
+                part: part.into(),
+                ..progress(self, "round3")
+            },
+            // Of many keys nobody follows each round.
+            None if self.together => return ended,
+            None => progress(self, "round2"),
+        };
+        engine.send(&node_frame::Body::ReshareProgress(update));
         ended
     }
 
@@ -99,6 +114,7 @@ impl Engine {
             sealed: sealed.clone(),
         };
         let rows = prepared(&approved.digest, place.1, opened.pairs());
+        self.pass(approved, Gate::Prepare, Vec::new()).await;
         let turn = self.turn_of(&key);
         let _turn = turn.lock().await;
         let lineage = self.promise(approved, sharing, holds)?;
@@ -124,6 +140,7 @@ impl Engine {
             record: sealed,
         });
         changes.extend(rows.iter().map(pairs::append));
+        self.pass(approved, Gate::Commit, Vec::new()).await;
         self.commit_now(changes).await?;
         let mut known = self.pairs_mut();
         rows.iter().for_each(|row| known.follow(row));
