@@ -47,7 +47,12 @@ pub(super) trait Work: Sized + Send + Sync {
     ) -> impl Future<Output = Result<(), Refusal>> + Send;
 
     /// Sends what is due. True at the end of the session.
-    fn take(&self, engine: &Engine, effects: Effects<Self::Output>) -> bool;
+    fn take(
+        &self,
+        engine: &Engine,
+        session: &mut Self::Session,
+        effects: Effects<Self::Output>,
+    ) -> impl Future<Output = bool> + Send;
 
     /// Tells the coordinator of an early end.
     fn report(&self, engine: &Engine, end: End);
@@ -97,7 +102,7 @@ impl Engine {
         first: Effects<W::Output>,
     ) {
         self.redial();
-        let end = match work.take(&self, first) {
+        let end = match work.take(&self, &mut session, first).await {
             true => None,
             false => self.run(&mut session, &work, &mut inbox).await.err(),
         };
@@ -148,7 +153,7 @@ impl Engine {
                     Ok(Step::idle())
                 }
             };
-            if self.follow(work, step).await? {
+            if self.follow(work, session, step).await? {
                 return Ok(());
             }
             while session
@@ -156,7 +161,7 @@ impl Engine {
                 .is_some_and(|deadline| deadline <= now_ms)
             {
                 let step = session.tick(now_ms);
-                if self.follow(work, step).await? {
+                if self.follow(work, session, step).await? {
                     return Ok(());
                 }
             }
@@ -178,6 +183,7 @@ impl Engine {
     async fn follow<W: Work>(
         &self,
         work: &W,
+        session: &mut W::Session,
         step: Result<Step<W::Output>, Error>,
     ) -> Result<bool, End> {
         let step = match step {
@@ -189,7 +195,7 @@ impl Engine {
             Err(error) => return Err(End::Protocol(error)),
         };
         let effects = self.carry_out(work, step).await?;
-        Ok(work.take(self, effects))
+        Ok(work.take(self, session, effects).await)
     }
 
     /// Writes what has to be written; the effects come out only then.

@@ -156,6 +156,16 @@ impl Tunnels {
     /// Sends a message, if there is a session; without one it will be said again when one begins. The side that cannot dial
     /// asks the other one to: what it believes of the session may be out of date, and it may have nothing left to say.
     pub(super) fn send(&mut self, to: &NodeId, message: &[u8], up: &[u32]) -> Vec<Piece> {
+        self.send_all(to, &[message], up)
+    }
+
+    /// As [`Self::send`], in as few pieces as the messages fit into.
+    pub(super) fn send_all(
+        &mut self,
+        to: &NodeId,
+        messages: &[impl AsRef<[u8]>],
+        up: &[u32],
+    ) -> Vec<Piece> {
         let me = self.me;
         let Some(peer) = self.peers.get_mut(to) else {
             return Vec::new();
@@ -167,8 +177,9 @@ impl Tunnels {
                 ask_to_dial(me, *to, up).collect()
             };
         };
-        match live.tunnel.send(message) {
-            Ok(bytes) => live.pieces(me, *to, &bytes),
+        let records = messages.iter().map(|one| live.tunnel.send(one.as_ref()));
+        match records.collect::<Result<Vec<_>, _>>() {
+            Ok(records) => live.pieces(me, *to, &records.concat()),
             Err(error) => {
                 tracing::warn!(peer = %to, %error, "a message to a peer could not be sent");
                 peer.live = None;

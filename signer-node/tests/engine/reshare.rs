@@ -3,6 +3,7 @@
 mod conflict;
 mod crash;
 mod hostile;
+mod many;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -53,17 +54,22 @@ fn numbers(nodes: &[usize]) -> BTreeSet<u16> {
 impl Cluster {
     /// What people sign, and the request that follows from it.
     pub(crate) fn draft(&self, name: &str, wish: &Wish) -> (v1::StartReshare, Request) {
-        let package = &self.keys[name];
+        self.draft_all(&[name], wish).remove(0)
+    }
+
+    /// The same of one order about several keys.
+    fn draft_all(&self, names: &[&str], wish: &Wish) -> Vec<(v1::StartReshare, Request)> {
+        let keys = names.iter();
+        let keys = keys.map(|name| (*name, &self.keys[*name], wish.attempt, wish.attempt));
         let draft = Draft {
             request: rand_bytes(),
-            keys: vec![(name, package, wish.attempt, wish.attempt)],
+            keys: keys.collect(),
             members: numbers(&wish.members),
             threshold: wish.threshold,
             dealers: numbers(&wish.dealers),
             fresh_pairs: wish.fresh,
         };
         let plan = draft.plan(&self.roster).unwrap();
-        let request = ordered(&plan, name, package, wish.attempt, &self.roster).unwrap();
         let sign = |person: &str| {
             let statement = Statement::Reshare(Reshare {
                 common: self.common(person, 9),
@@ -74,16 +80,21 @@ impl Cluster {
                 .encode()
                 .into()
         };
-        let order = Self::order(name, "");
-        let call = v1::StartReshare {
-            request: request.encode().into(),
-            statements: ["erin", "frank"].map(sign).to_vec(),
-            name: name.to_owned(),
-            key_request: order.request_id,
-            chain: None,
-            deadline_ms: 60_000,
+        let statements = ["erin", "frank"].map(sign);
+        let start = |name: &&str| {
+            let package = &self.keys[*name];
+            let request = ordered(&plan, name, package, wish.attempt, &self.roster).unwrap();
+            let call = v1::StartReshare {
+                request: request.encode().into(),
+                statements: statements.to_vec(),
+                name: (*name).to_owned(),
+                key_request: Self::order(name, "").request_id,
+                chain: None,
+                deadline_ms: 60_000,
+            };
+            (call, request)
         };
-        (call, request)
+        names.iter().map(start).collect()
     }
 
     /// The public history of a key, as a node tells it.
