@@ -1,2 +1,46 @@
 //! An append-only log in tiles, with signed checkpoints that others cosign.
+//!
+//! A [`Log`] takes [`Entry`]s and lays them out as [tlog-tiles](https://c2sp.org/tlog-tiles). A [`Witness`] cosigns the
+//! [`Checkpoint`]s of other logs as long as those only grow. A [`Reader`] searches a log's folder and makes [`Proof`]s, which
+//! whoever has the nodes' identity keys, a [`Trust`], can check.
 #![forbid(unsafe_code)]
+
+mod checkpoint;
+mod cosigned;
+mod cursor;
+mod disk;
+mod entry;
+mod error;
+pub mod export;
+mod index;
+mod keys;
+mod log;
+mod merkle;
+mod offer;
+mod origin;
+mod proof;
+mod reader;
+mod text;
+mod tiles;
+mod witness;
+
+pub use checkpoint::Checkpoint;
+pub use cosigned::{Cosignature, Cosigned, Cosigner};
+pub use cursor::Cursor;
+pub use entry::{Entry, Kind, MAX_ENTRY, Record};
+pub use error::{Error, Invalid};
+pub use keys::{LogKey, PublicKey, Trust};
+pub use log::{Log, Options, Statistics, Ticket};
+pub use offer::Offer;
+pub use origin::{Origin, Party};
+pub use proof::{MAX_PROOF, Proof, Proven};
+pub use reader::{Query, Reader};
+pub use text::MAX_MESSAGE;
+pub use witness::{Held, Refusal, Witness};
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// No lock of this crate is held across anything that panics.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

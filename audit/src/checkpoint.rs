@@ -1,0 +1,184 @@
+//! Checkpoints as signed notes: c2sp.org/tlog-checkpoint, c2sp.org/signed-note and c2sp.org/tlog-cosignature.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::keys::{COSIGNATURE, ED25519};
+use crate::merkle::{self, Hash};
+use crate::{Invalid, LogKey, MAX_MESSAGE, Origin, PublicKey, text};
+
+const MAX_SIGNATURES: usize = 64;
+
+/// The size and root of a log, with signatures that nobody has checked yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Checkpoint {
+    origin: Origin,
+    size: u64,
+    root: Hash,
+    lines: Vec<Line>,
+}
+
+/// One signature of a note.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Line {
+    name: String,
+    id: [u8; 4],
+    signature: Vec<u8>,
+}
+
+impl Line {
+    fn parse(line: &str) -> Option<Self> {
+        let (name, bytes) = line.strip_prefix("\u{2014} ")?.split_once(' ')?;
+        let bytes: Vec<u8> = text::from_base64(bytes)?;
+        let (id, signature) = bytes.split_first_chunk()?;
+        let unfit = |c: char| c.is_whitespace() || c.is_control() || c == '+';
+        (!name.is_empty() && !name.contains(unfit)).then(|| Self {
+            name: name.to_owned(),
+            id: *id,
+            signature: signature.to_vec(),
+        })
+    }
+}
+
+impl Checkpoint {
+    pub(crate) fn sign(key: &LogKey, origin: Origin, size: u64, root: Hash) -> Self {
+        let name = origin.to_string();
+        let mut checkpoint = Self {
+            origin,
+            size,
+            root,
+            lines: Vec::new(),
+        };
+        checkpoint.lines.push(Line {
+            id: key.public().id(&name, ED25519),
+            signature: key.sign(&checkpoint.body()).to_vec(),
+            name,
+        });
+        checkpoint
+    }
+
+    /// The log.
+    #[must_use]
+    pub const fn origin(&self) -> &Origin {
+        &self.origin
+    }
+
+    /// How many entries it covers.
+    #[must_use]
+    pub const fn size(&self) -> u64 {
+        self.size
+    }
+
+    /// The root of their tree.
+    #[must_use]
+    pub const fn root(&self) -> &[u8; 32] {
+        &self.root
+    }
+
+    pub(crate) const fn tree(&self) -> (u64, &Hash) {
+        (self.size, &self.root)
+    }
+
+    pub(crate) fn body(&self) -> String {
+        let root = text::base64(self.root);
+        format!("{}\n{}\n{root}\n", self.origin, self.size)
+    }
+
+    fn line(&self, key: &PublicKey, name: &str, signature_type: u8) -> Option<&Line> {
+        let id = key.id(name, signature_type);
+        let mut lines = self.lines.iter();
+        lines.find(|line| line.name == name && line.id == id)
+    }
+
+    /// Checks the log's own signature, and gives the checkpoint with no other.
+    ///
+    /// # Errors
+    /// `key` is not of the party that the origin names, or has not signed.
+    pub fn signed_by(&self, key: &PublicKey) -> Result<Self, Invalid> {
+        let name = self.origin.to_string();
+        let line = self.line(key, &name, ED25519).filter(|line| {
+            key.name == self.origin.name && key.verifies(&self.body(), &line.signature)
+        });
+        Ok(Self {
+            lines: vec![line.ok_or(Invalid::Signature(name))?.clone()],
+            origin: self.origin.clone(),
+            ..*self
+        })
+    }
+
+    fn cosigned_message(&self, at_s: u64) -> String {
+        format!("cosignature/v1\ntime {at_s}\n{}", self.body())
+    }
+
+    pub(crate) fn cosign(&mut self, key: &LogKey, at_s: u64) {
+        let name = key.public().name.to_string();
+        let signature = key.sign(&self.cosigned_message(at_s));
+        self.lines.push(Line {
+            id: key.public().id(&name, COSIGNATURE),
+            signature: [at_s.to_be_bytes().as_slice(), &signature].concat(),
+            name,
+        });
+    }
+
+    /// The time and signature of `key`'s cosignature, unchecked.
+    pub(crate) fn cosignature(&self, key: &PublicKey) -> Option<(u64, &[u8])> {
+        let line = self.line(key, &key.name.to_string(), COSIGNATURE)?;
+        let (time, signature) = line.signature.split_first_chunk()?;
+        Some((u64::from_be_bytes(*time), signature))
+    }
+
+    /// When `key` cosigned.
+    pub(crate) fn cosigned_by(&self, key: &PublicKey) -> Result<u64, Invalid> {
+        let valid = self.cosignature(key).filter(|&(at_s, signature)| {
+            i64::try_from(at_s).is_ok() && key.verifies(&self.cosigned_message(at_s), signature)
+        });
+        let (at_s, _) = valid.ok_or_else(|| Invalid::Signature(key.name.to_string()))?;
+        Ok(at_s)
+    }
+
+    /// Takes `key`'s cosignature from another copy, in place of any under the same name.
+    pub(crate) fn adopt(&mut self, other: &Self, key: &PublicKey) {
+        let name = key.name.to_string();
+        self.lines.retain(|line| line.name != name);
+        let line = other.line(key, &name, COSIGNATURE);
+        self.lines.extend(line.cloned());
+    }
+
+    fn parse(note: &str) -> Option<Self> {
+        let mut lines = note.strip_suffix('\n')?.split('\n');
+        let origin = lines.next()?.parse().ok()?;
+        let size = text::number(lines.next()?)?;
+        let root = text::from_base64(lines.next()?)?;
+        lines.next().filter(|line| line.is_empty())?;
+        let lines: Vec<Line> = lines.map(Line::parse).collect::<Option<_>>()?;
+        let possible = size > 0 || root == merkle::root(&[]);
+        (possible && (1..=MAX_SIGNATURES).contains(&lines.len())).then_some(Self {
+            origin,
+            size,
+            root,
+            lines,
+        })
+    }
+}
+
+impl fmt::Display for Checkpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}", self.body())?;
+        self.lines.iter().try_for_each(|line| {
+            let bytes = [line.id.as_slice(), &line.signature].concat();
+            writeln!(f, "\u{2014} {} {}", line.name, text::base64(bytes))
+        })
+    }
+}
+
+impl FromStr for Checkpoint {
+    type Err = Invalid;
+
+    fn from_str(note: &str) -> Result<Self, Invalid> {
+        let short = Some(note).filter(|note| note.len() <= MAX_MESSAGE);
+        let read = short.and_then(Self::parse);
+        read.ok_or(Invalid::Malformed("a checkpoint"))
+    }
+}
+
+text::serde_as_text!(Checkpoint);

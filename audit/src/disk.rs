@@ -1,0 +1,108 @@
+//! The files of a log's folder, and how they are read and written.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::Path;
+use std::str::FromStr;
+
+use rustix::fs::{Mode, OFlags};
+
+use crate::{Error, Invalid, MAX_MESSAGE};
+
+pub(crate) const CHECKPOINT: &str = "checkpoint";
+pub(crate) const COSIGNED: &str = "cosigned";
+pub(crate) const INDEX: &str = "index";
+pub(crate) const JOURNAL: &str = "journal";
+pub(crate) const KEY: &str = "key.pub";
+pub(crate) const TILES: &str = "tile";
+pub(crate) const WITNESS: &str = "witness";
+
+/// Opens a file to read, if it is there. In a folder from somebody else, a pipe must not hold the reader.
+pub(crate) fn open(path: &Path) -> Result<Option<File>, Error> {
+    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = match rustix::fs::open(path, flags, Mode::empty()).map_err(io::Error::from) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        other => File::from(other.map_err(Error::io(path))?),
+    };
+    if file.metadata().map_err(Error::io(path))?.is_file() {
+        Ok(Some(file))
+    } else {
+        Err(Error::damaged(path, "it is not a file"))
+    }
+}
+
+pub(crate) fn read(path: &Path, most: u64) -> Result<Option<Vec<u8>>, Error> {
+    let Some(file) = open(path)? else {
+        return Ok(None);
+    };
+    let length = file.metadata().map_err(Error::io(path))?.len();
+    if length > most {
+        return Err(Error::damaged(
+            path,
+            format!("it has more than {most} bytes"),
+        ));
+    }
+    let mut bytes = Vec::with_capacity(length.try_into().unwrap_or(0));
+    let read = file.take(most).read_to_end(&mut bytes);
+    read.map(|_| Some(bytes)).map_err(Error::io(path))
+}
+
+/// Reads a checkpoint or a key.
+pub(crate) fn parse<T: FromStr<Err = Invalid>>(path: &Path) -> Result<Option<T>, Error> {
+    let bytes = read(path, MAX_MESSAGE as u64)?;
+    let parsed = bytes.map(|bytes| String::from_utf8_lossy(&bytes).parse());
+    let damaged = |invalid: Invalid| Error::damaged(path, invalid.to_string());
+    parsed.transpose().map_err(damaged)
+}
+
+/// The group may read: auditors need not be the service's user.
+pub(crate) fn writable() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).mode(0o640);
+    options
+}
+
+/// Writes a file that no reader looks at yet. It is not synced.
+pub(crate) fn write(path: &Path, bytes: &[u8]) -> io::Result<File> {
+    let mut file = writable().truncate(true).open(path)?;
+    file.write_all(bytes)?;
+    Ok(file)
+}
+
+/// Replaces a file at once. The new name is durable when its folder has been synced.
+pub(crate) fn swap(path: &Path, bytes: &[u8]) -> Result<File, Error> {
+    let draft = path.with_extension("new");
+    let swapped = write(&draft, bytes).and_then(|file| {
+        file.sync_data()?;
+        fs::rename(&draft, path)?;
+        Ok(file)
+    });
+    if swapped.is_err() {
+        // It takes room on a disk that may be full.
+        let _ = fs::remove_file(&draft);
+    }
+    swapped.map_err(Error::io(path))
+}
+
+/// Replaces a file at once and durably.
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<File, Error> {
+    let file = swap(path, bytes)?;
+    sync_parent(path)?;
+    Ok(file)
+}
+
+pub(crate) fn sync_folder(dir: &Path) -> Result<(), Error> {
+    let synced = File::open(dir).and_then(|dir| dir.sync_all());
+    synced.map_err(Error::io(dir))
+}
+
+pub(crate) fn sync_parent(path: &Path) -> Result<(), Error> {
+    let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+    sync_folder(parent.unwrap_or_else(|| Path::new(".")))
+}
+
+pub(crate) fn make_folder(dir: &Path) -> Result<(), Error> {
+    let made = DirBuilder::new().recursive(true).mode(0o750).create(dir);
+    made.map_err(Error::io(dir))
+}

@@ -1,0 +1,318 @@
+//! What a log holds.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::{Invalid, text};
+
+/// The most bytes of an entry: a bundle gives its length in 16 bits.
+pub const MAX_ENTRY: usize = u16::MAX as usize;
+/// The version of the format.
+const VERSION: u32 = 1;
+/// What the details of an entry that is cut may take, with their notes; the rest is for kind and actor.
+const ROOM: usize = 56_000;
+/// The characters that stay of what is cut. JSON may spend six bytes on each.
+const STUMP: usize = 512;
+/// Readers of JSON give up on deep nests.
+const MAX_DEPTH: usize = 32;
+
+/// What an entry is about. The list is open: a later version may write kinds that this one only shows.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Kind(Cow<'static, str>);
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])* $name:ident = $word:literal;)*) => {
+        impl Kind {
+            $($(#[$doc])* pub const $name: Self = Self(Cow::Borrowed($word));)*
+            /// The kinds that this version knows.
+            pub const ALL: &'static [Self] = &[$(Self::$name),*];
+        }
+    };
+}
+
+kinds! {
+    /// The service has started.
+    START = "start";
+    /// It has stopped in good order.
+    STOP = "stop";
+    /// A request came, or changed its state.
+    REQUEST = "request";
+    /// The policy has decided.
+    VERDICT = "verdict";
+    /// Somebody has approved, rejected or vetoed.
+    APPROVAL = "approval";
+    /// An amount was booked against limits.
+    BOOKING = "booking";
+    /// A node gave its share of a signature.
+    SHARE = "share";
+    /// A signature was released.
+    SIGNATURE = "signature";
+    /// An order was given or carried out.
+    ORDER = "order";
+    /// A key was made, refreshed, reshared, imported or exported.
+    CEREMONY = "ceremony";
+    /// A policy was proposed or took effect.
+    POLICY = "policy";
+    /// Signing was frozen or thawed.
+    FREEZE = "freeze";
+    /// Somebody signed in, or tried to.
+    SIGN_IN = "sign-in";
+    /// A certificate was issued, admitted or revoked.
+    CERTIFICATE = "certificate";
+    /// A seal of the store was added, removed or lost.
+    SEAL = "seal";
+    /// The clock was found to be wrong, or right again.
+    CLOCK = "clock";
+    /// A backup was made or restored.
+    BACKUP = "backup";
+    /// A party has shown itself to be faulty.
+    EVIDENCE = "evidence";
+    /// Another party shows a new log, or another key.
+    WITNESS = "witness";
+    /// The risk gate has answered.
+    RISK = "risk";
+    /// A block list was loaded, or has matched.
+    BLOCK_LIST = "block-list";
+    /// An incident was recorded.
+    INCIDENT = "incident";
+    /// Entries did not reach the disk.
+    LOSS = "loss";
+}
+
+impl Kind {
+    /// The kind of this name.
+    #[must_use]
+    pub fn new(word: &str) -> Self {
+        Self(Cow::Owned(word.to_owned()))
+    }
+
+    /// Its name.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+/// One thing that has happened. It never holds a secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Entry {
+    /// What it is about.
+    pub kind: Kind,
+    /// When, in Unix milliseconds by the writer's clock. The order of a log is that of its indices.
+    pub at_ms: u64,
+    /// The request that it belongs to.
+    pub request: Option<[u8; 32]>,
+    /// Who did it.
+    pub actor: Option<String>,
+    /// All else.
+    pub details: Map<String, Value>,
+    /// Length and SHA-256 of the JSON of each part that was too large and has been cut.
+    pub cut: Map<String, Value>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored<'a> {
+    v: u32,
+    at_ms: u64,
+    kind: Cow<'a, str>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    request: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    actor: Option<Cow<'a, str>>,
+    #[serde(default)]
+    details: Cow<'a, Map<String, Value>>,
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    cut: Map<String, Value>,
+}
+
+impl Entry {
+    /// An entry without details.
+    #[must_use]
+    pub fn new(kind: Kind, at_ms: u64) -> Self {
+        Self {
+            kind,
+            at_ms,
+            request: None,
+            actor: None,
+            details: Map::new(),
+            cut: Map::new(),
+        }
+    }
+
+    /// Names the request.
+    #[must_use]
+    pub fn request(mut self, id: [u8; 32]) -> Self {
+        self.request = Some(id);
+        self
+    }
+
+    /// Names who did it.
+    #[must_use]
+    pub fn actor(mut self, actor: impl Into<String>) -> Self {
+        self.actor = Some(actor.into());
+        self
+    }
+
+    /// Adds a detail, unless it is `None`.
+    #[must_use]
+    pub fn with(mut self, key: &str, value: impl Into<Value>) -> Self {
+        let value = value.into();
+        if !value.is_null() {
+            self.details.insert(key.to_owned(), value);
+        }
+        self
+    }
+
+    /// A detail that is text.
+    #[must_use]
+    pub fn text(&self, key: &str) -> Option<&str> {
+        self.details.get(key)?.as_str()
+    }
+
+    /// One JSON object of at most [`MAX_ENTRY`] bytes. What does not fit is cut, and named in `cut`.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let bytes = self.whole();
+        if bytes.len() <= MAX_ENTRY && self.details.values().all(|v| is_flat(v, MAX_DEPTH)) {
+            bytes
+        } else {
+            self.shortened().whole()
+        }
+    }
+
+    fn whole(&self) -> Vec<u8> {
+        let stored = Stored {
+            v: VERSION,
+            at_ms: self.at_ms,
+            kind: Cow::Borrowed(self.kind.as_str()),
+            request: self.request.map(hex::encode),
+            actor: self.actor.as_deref().map(Cow::Borrowed),
+            details: Cow::Borrowed(&self.details),
+            cut: self.cut.clone(),
+        };
+        // Only maps with keys other than text fail.
+        serde_json::to_vec(&stored).unwrap_or_default()
+    }
+
+    /// Keeps the smallest details whole, and a stump of the others while there is room.
+    fn shortened(&self) -> Self {
+        let mut cut = Map::new();
+        let mut word = |name: &str, whole: &str| {
+            let short = stump(whole);
+            if short.len() < whole.len() {
+                cut.insert(name.to_owned(), note(&json!(whole).to_string()));
+            }
+            short
+        };
+        let mut entry = Self::new(Kind::new(&word("kind", self.kind.as_str())), self.at_ms);
+        entry.actor = self.actor.as_deref().map(|actor| word("actor", actor));
+        entry.request = self.request;
+
+        let size = |key: &str, value: &Value| json!([key, value]).to_string().len();
+        let mut details: Vec<_> = self.details.iter().collect();
+        details.sort_by_cached_key(|(key, value)| size(key, value));
+        let (mut room, mut dropped) = (ROOM, Map::new());
+        for (key, value) in details {
+            let left = room.checked_sub(size(key, value));
+            if let Some(left) = left.filter(|_| is_flat(value, MAX_DEPTH)) {
+                room = left;
+                entry.details.insert(key.clone(), value.clone());
+                continue;
+            }
+            let whole = value.to_string();
+            let short = Value::from(stump(value.as_str().unwrap_or(&whole)));
+            let (name, note) = (format!("details.{key}"), note(&whole));
+            if let Some(left) =
+                room.checked_sub(size(key, &short).saturating_add(size(&name, &note)))
+            {
+                room = left;
+                entry.details.insert(key.clone(), short);
+                cut.insert(name, note);
+            } else {
+                dropped.insert(key.clone(), value.clone());
+            }
+        }
+        if !dropped.is_empty() {
+            cut.insert(
+                "details".to_owned(),
+                note(&Value::from(dropped).to_string()),
+            );
+        }
+        entry.cut = cut;
+        entry
+    }
+
+    /// Reads an entry, of a later version too as far as it has the same fields.
+    ///
+    /// # Errors
+    /// It is no JSON object with version, time and kind.
+    pub fn parse(bytes: &[u8]) -> Result<Self, Invalid> {
+        const WRONG: Invalid = Invalid::Malformed("an entry");
+        if bytes.len() > MAX_ENTRY || !bytes.starts_with(b"{") {
+            return Err(WRONG);
+        }
+        let stored: Stored<'_> = serde_json::from_slice(bytes).map_err(|_| WRONG)?;
+        let request = stored.request.map(|id| text::from_hex(&id).ok_or(WRONG));
+        Ok(Self {
+            kind: Kind(Cow::Owned(stored.kind.into_owned())),
+            at_ms: stored.at_ms,
+            request: request.transpose()?,
+            actor: stored.actor.map(Cow::into_owned),
+            details: stored.details.into_owned(),
+            cut: stored.cut,
+        })
+    }
+}
+
+fn stump(text: &str) -> String {
+    text.chars().take(STUMP).collect()
+}
+
+fn note(whole: &str) -> Value {
+    json!({"bytes": whole.len(), "sha256": hex::encode(Sha256::digest(whole))})
+}
+
+fn is_flat(value: &Value, depth: usize) -> bool {
+    let below = |value| depth.checked_sub(1).is_some_and(|d| is_flat(value, d));
+    match value {
+        Value::Array(values) => values.iter().all(below),
+        Value::Object(values) => values.values().all(below),
+        _ => true,
+    }
+}
+
+/// An entry at its place in a log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Record {
+    /// Its place, from 0.
+    pub index: u64,
+    /// What it says. What this version cannot read has the kind `unreadable`, and its bytes as the detail `text`.
+    pub entry: Entry,
+    /// What was hashed.
+    pub bytes: Vec<u8>,
+}
+
+impl Record {
+    pub(crate) fn new(index: u64, bytes: &[u8]) -> Self {
+        let entry = Entry::parse(bytes).unwrap_or_else(|_| {
+            Entry::new(Kind::new("unreadable"), 0).with("text", String::from_utf8_lossy(bytes))
+        });
+        Self {
+            index,
+            entry,
+            bytes: bytes.to_vec(),
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Entries for other programs: JSON lines, OCSF and CSV.
+
+mod ocsf;
+
+use std::str::FromStr;
+
+use serde_json::{Value, json};
+
+pub use self::ocsf::ocsf;
+use crate::{Cursor, Entry, Invalid, Origin, Record};
+
+const COLUMNS: [&str; 12] = [
+    "log", "index", "time", "kind", "event", "outcome", "request", "actor", "reason", "details",
+    "cut", "cursor",
+];
+
+/// The form of one entry as a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Format {
+    /// [`json`].
+    Json,
+    /// [`ocsf`].
+    Ocsf,
+    /// RFC 4180, with no cell that a spreadsheet would run.
+    Csv,
+}
+
+impl Format {
+    /// The line before all others, if the format has one.
+    #[must_use]
+    pub fn header(self) -> Option<String> {
+        (self == Self::Csv).then(|| COLUMNS.join(","))
+    }
+
+    /// One entry, with no line break in it or behind it.
+    #[must_use]
+    pub fn line(self, origin: &Origin, record: &Record) -> String {
+        match self {
+            Self::Json => json(origin, record).to_string(),
+            Self::Ocsf => ocsf(origin, record).to_string(),
+            Self::Csv => csv(origin, record),
+        }
+    }
+}
+
+impl FromStr for Format {
+    type Err = Invalid;
+
+    fn from_str(word: &str) -> Result<Self, Invalid> {
+        match word {
+            "jsonl" => Ok(Self::Json),
+            "ocsf" => Ok(Self::Ocsf),
+            "csv" => Ok(Self::Csv),
+            _ => Err(Invalid::Malformed("one of jsonl, ocsf and csv")),
+        }
+    }
+}
+
+/// The time of an entry as RFC 3339 writes it, in UTC; beyond the year 9999 the bare milliseconds.
+#[must_use]
+pub fn time(entry: &Entry) -> String {
+    let ms = i64::try_from(entry.at_ms).ok();
+    let time = ms.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
+    time.map_or_else(|| entry.at_ms.to_string(), |time| format!("{time:.3}"))
+}
+
+/// Whether the entry tells of something that was refused or has failed.
+#[must_use]
+pub fn is_failure(entry: &Entry) -> bool {
+    matches!(entry.text("outcome"), Some("refused" | "failed" | "denied"))
+}
+
+/// An entry with its log, index and cursor. Every field is always there.
+#[must_use]
+pub fn json(origin: &Origin, record: &Record) -> Value {
+    let entry = &record.entry;
+    json!({
+        "log": origin.to_string(),
+        "index": record.index,
+        "cursor": Cursor::after(origin, record).to_string(),
+        "time": time(entry),
+        "kind": entry.kind.as_str(),
+        "request": entry.request.map(hex::encode),
+        "actor": entry.actor,
+        "details": entry.details,
+        "cut": (!entry.cut.is_empty()).then_some(&entry.cut),
+    })
+}
+
+fn csv(origin: &Origin, record: &Record) -> String {
+    let all = json(origin, record);
+    let cells = COLUMNS.map(|column| {
+        let text = match all.get(column).or_else(|| record.entry.details.get(column)) {
+            None | Some(Value::Null) => String::new(),
+            Some(Value::String(text)) => text.clone(),
+            Some(other) => other.to_string(),
+        };
+        let cell = inert(&text.replace(char::is_control, " "));
+        if cell.contains([',', '"']) {
+            format!("\"{}\"", cell.replace('"', "\"\""))
+        } else {
+            cell
+        }
+    });
+    cells.join(",")
+}
+
+/// Puts an apostrophe before what a spreadsheet would run. In many countries it also begins a cell at each semicolon.
+#[must_use]
+pub fn inert(cell: &str) -> String {
+    let pieces = cell.split_inclusive(';').flat_map(|piece| {
+        let start = piece.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
+        let runs = start.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+        [if runs { "'" } else { "" }, piece]
+    });
+    pieces.collect()
+}

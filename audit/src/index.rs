@@ -1,0 +1,61 @@
+//! The side index: for each entry four bytes of its request and its time in seconds.
+//!
+//! It only spares work. Where it is short, or has zeros after a crash, the entries themselves are read.
+
+use std::fs::File;
+use std::io::{Read as _, Seek as _, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use crate::keys::prefix;
+use crate::tiles::WIDTH;
+use crate::{Entry, Error, Query, disk};
+
+pub(crate) type Row = [[u8; 4]; 2];
+pub(crate) const ROW: u64 = size_of::<Row>() as u64;
+pub(crate) const UNKNOWN: Row = [[0; 4]; 2];
+
+fn seconds(ms: u64) -> u32 {
+    (ms / 1000).try_into().unwrap_or(u32::MAX)
+}
+
+pub(crate) fn row(entry: &Entry) -> Row {
+    let request = entry.request.as_ref().map_or([0; 4], prefix);
+    [request, seconds(entry.at_ms).to_be_bytes()]
+}
+
+pub(crate) fn may_match(row: Row, query: &Query) -> bool {
+    let [request, time] = row;
+    let time = u32::from_be_bytes(time);
+    row == UNKNOWN
+        || (query.request.is_none_or(|id| id.starts_with(&request))
+            && query.since_ms.is_none_or(|since| time >= seconds(since))
+            && query.until_ms.is_none_or(|until| time <= seconds(until)))
+}
+
+/// The index as one search reads it.
+pub(crate) struct Rows {
+    pub(crate) path: PathBuf,
+    file: Option<File>,
+}
+
+impl Rows {
+    pub(crate) fn open(dir: &Path) -> Self {
+        let path = dir.join(disk::INDEX);
+        let file = disk::open(&path).ok().flatten();
+        Self { path, file }
+    }
+
+    /// The 256 rows of a bundle.
+    pub(crate) fn of(&self, bundle: u64) -> Result<Vec<Row>, Error> {
+        const BYTES: u64 = WIDTH * ROW;
+        let mut bytes = Vec::with_capacity(size_of::<[Row; 256]>());
+        if let Some(mut file) = self.file.as_ref() {
+            file.seek(SeekFrom::Start(bundle.saturating_mul(BYTES)))
+                .and_then(|_| file.take(BYTES).read_to_end(&mut bytes))
+                .map_err(Error::io(&self.path))?;
+        }
+        let mut rows: Vec<Row> = bytes.as_chunks::<4>().0.as_chunks::<2>().0.to_vec();
+        rows.resize(256, UNKNOWN);
+        Ok(rows)
+    }
+}

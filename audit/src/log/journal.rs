@@ -1,0 +1,172 @@
+//! The journal: the newest entries in one file, so that one write and one sync make a whole group durable.
+//!
+//! A header gives the index of the first record and the mark so far. A record is an entry as in a bundle, its mark, and a tag
+//! under the log's key over both and the index.
+
+use std::fs::File;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::queue::Item;
+use crate::{Error, LogKey, Origin, Record, disk, index, merkle};
+
+const MAGIC: &[u8] = b"quorate journal 1\n";
+/// From this length on it is begun anew after a checkpoint, which bounds the time of a start.
+const LONG: usize = 4 << 20;
+/// More than the longest queue behind a long journal.
+const MAX_FILE: u64 = 512 << 20;
+
+/// What a journal holds.
+pub(super) struct Contents {
+    pub(super) first: u64,
+    pub(super) items: Vec<Item>,
+    pub(super) mark: Option<u128>,
+    /// The bytes behind the last whole record.
+    pub(super) torn: usize,
+}
+
+pub(super) struct Journal {
+    pub(super) path: PathBuf,
+    key: Arc<LogKey>,
+    log: [u8; 16],
+    /// `None` while nothing is known of the file's end. After a failed sync the system may have dropped what was written and
+    /// report success the next time, so the file is never used again.
+    file: Option<File>,
+    length: usize,
+}
+
+fn mark_bytes(mark: Option<u128>) -> Vec<u8> {
+    mark.map_or_else(
+        || vec![0],
+        |mark| [[1].as_slice(), &mark.to_be_bytes()].concat(),
+    )
+}
+
+fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    let (taken, rest) = bytes.split_first_chunk()?;
+    *bytes = rest;
+    Some(*taken)
+}
+
+fn take_mark(bytes: &mut &[u8]) -> Option<Option<u128>> {
+    match take(bytes)? {
+        [0] => Some(None),
+        [1] => Some(Some(u128::from_be_bytes(take(bytes)?))),
+        _ => None,
+    }
+}
+
+impl Journal {
+    pub(super) fn new(dir: &Path, key: &Arc<LogKey>, origin: &Origin) -> Self {
+        Self {
+            path: dir.join(disk::JOURNAL),
+            key: Arc::clone(key),
+            log: origin.id(),
+            file: None,
+            length: 0,
+        }
+    }
+
+    /// Whether the journal in `dir`, of whichever log, has more than the header of a new log.
+    pub(super) fn has_entries(dir: &Path) -> bool {
+        const NEW: usize = MAGIC.len() + 8 + 1 + 16;
+        let file = dir.join(disk::JOURNAL).metadata();
+        file.is_ok_and(|file| file.len() > NEW as u64)
+    }
+
+    /// A header has no leaf.
+    fn tag(&self, index: u64, mark: Option<u128>, leaf: &[u8]) -> [u8; 16] {
+        let index = index.to_be_bytes();
+        self.key.tag(&[&self.log, &index, &mark_bytes(mark), leaf])
+    }
+
+    pub(super) fn read(&self) -> Result<Contents, Error> {
+        let bytes = disk::read(&self.path, MAX_FILE)?.ok_or_else(|| Error::missing(&self.path))?;
+        let parsed = self.parse(&bytes);
+        parsed.ok_or_else(|| Error::damaged(&self.path, "it is not the journal of this log"))
+    }
+
+    fn parse(&self, bytes: &[u8]) -> Option<Contents> {
+        let mut rest = bytes.strip_prefix(MAGIC)?;
+        let first = u64::from_be_bytes(take(&mut rest)?);
+        let mut mark = take_mark(&mut rest)?;
+        take(&mut rest).filter(|tag| *tag == self.tag(first, mark, &[]))?;
+        let mut items = Vec::new();
+        for index in first..u64::MAX {
+            let Some((item, behind)) = self.record(index, rest) else {
+                break;
+            };
+            (mark, rest) = (item.mark.or(mark), behind);
+            items.push(item);
+        }
+        Some(Contents {
+            first,
+            items,
+            mark,
+            torn: rest.len(),
+        })
+    }
+
+    fn record<'a>(&self, index: u64, mut bytes: &'a [u8]) -> Option<(Item, &'a [u8])> {
+        let length = u16::from_be_bytes(take(&mut bytes)?);
+        let (entry, mut rest) = bytes.split_at_checked(length.into())?;
+        let (mark, leaf) = (take_mark(&mut rest)?, merkle::leaf(entry));
+        take(&mut rest).filter(|tag| *tag == self.tag(index, mark, &leaf))?;
+        let Record { entry, bytes, .. } = Record::new(index, entry);
+        let row = index::row(&entry);
+        Some((
+            Item {
+                bytes,
+                leaf,
+                row,
+                mark,
+            },
+            rest,
+        ))
+    }
+
+    fn encode(&self, first: u64, items: &[Item], out: &mut Vec<u8>) {
+        for (item, index) in items.iter().zip(first..u64::MAX) {
+            item.write_to(out);
+            out.extend(mark_bytes(item.mark));
+            out.extend(self.tag(index, item.mark, &item.leaf));
+        }
+    }
+
+    pub(super) const fn is_open(&self) -> bool {
+        self.file.is_some()
+    }
+
+    pub(super) const fn is_long(&self) -> bool {
+        self.length > LONG
+    }
+
+    /// Adds entries durably, the first of which has the index `first`.
+    pub(super) fn append(&mut self, first: u64, items: &[Item]) -> Result<(), Error> {
+        let mut bytes = Vec::new();
+        self.encode(first, items, &mut bytes);
+        let mut file = self.file.take().ok_or(Error::Closed)?;
+        let written = file.write_all(&bytes).and_then(|()| file.sync_data());
+        written.map_err(Error::io(&self.path))?;
+        self.file = Some(file);
+        self.length = self.length.saturating_add(bytes.len());
+        Ok(())
+    }
+
+    /// Replaces the journal by one that begins at `first`. A durable checkpoint covers all before, and `mark` is theirs.
+    pub(super) fn restart(
+        &mut self,
+        first: u64,
+        mark: Option<u128>,
+        items: &[Item],
+    ) -> Result<(), Error> {
+        let tag = self.tag(first, mark, &[]);
+        let mut bytes = [MAGIC, &first.to_be_bytes(), &mark_bytes(mark), &tag].concat();
+        self.encode(first, items, &mut bytes);
+        self.file = None;
+        self.file = Some(disk::replace(&self.path, &bytes)?);
+        self.length = bytes.len();
+        Ok(())
+    }
+}

@@ -1,0 +1,174 @@
+//! Beginning a log, and finding where an existing one stands.
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Condvar, Mutex};
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::head::Head;
+use super::journal::{Contents, Journal};
+use super::queue::{Item, Queue, Shared};
+use super::writer::Writer;
+use super::{Options, Statistics};
+use crate::cosigned::Kept;
+use crate::reader::read_checkpoint;
+use crate::tiles::{Layer, WIDTH};
+use crate::{Checkpoint, Error, LogKey, Origin, PublicKey, Reader, disk, merkle, text};
+
+/// The lock on a log's folder.
+pub(super) struct Lock(File);
+
+impl Lock {
+    fn take(dir: &Path) -> Result<Self, Error> {
+        let folder = File::open(dir).map_err(Error::io(dir))?;
+        match folder.try_lock() {
+            Ok(()) => Ok(Self(folder)),
+            Err(TryLockError::WouldBlock) => Err(Error::Locked(dir.to_owned())),
+            Err(TryLockError::Error(error)) => Err(Error::io(dir)(error)),
+        }
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        // Closing is not enough while a child that is being started has a copy.
+        let _ = self.0.unlock();
+    }
+}
+
+pub(super) fn open(
+    dir: &Path,
+    key: Arc<LogKey>,
+    options: Options,
+) -> Result<(Writer, Kept), Error> {
+    disk::make_folder(dir)?;
+    let lock = Lock::take(dir)?;
+    let checkpoint = match read_checkpoint(dir) {
+        Err(Error::NoLog(_)) => begin(dir, &key)?,
+        other => other?,
+    };
+    let stored = disk::parse::<PublicKey>(&dir.join(disk::KEY))
+        .ok()
+        .flatten();
+    if stored.as_ref() != Some(key.public()) {
+        if stored.is_some() && checkpoint.signed_by(key.public()).is_err() {
+            return Err(Error::OtherKey(dir.to_owned()));
+        }
+        Reader::at(dir, &checkpoint, key.public().clone())?;
+        write_key(dir, &key)?;
+    }
+    let reader = Reader::at(dir, &checkpoint, key.public().clone())?;
+    let (head, size) = (Head::read(&reader)?, reader.size());
+    let journal = Journal::new(dir, &key, reader.origin());
+    let mut contents = journal.read()?;
+    contents.items = unpublished(dir, &journal, &mut contents, size)?;
+    let kept = read_kept(dir, &reader)?;
+
+    let queue = Queue {
+        weight: contents.items.iter().map(Item::weight).sum(),
+        mark: contents.mark,
+        figures: Statistics {
+            entries: size.saturating_add(contents.items.len() as u64),
+            ..Statistics::default()
+        },
+        ..Queue::default()
+    };
+    let (least, most) = (Duration::from_millis(1), Duration::from_secs(24 * 60 * 60));
+    let shared = Shared {
+        dir: dir.to_owned(),
+        origin: reader.origin().clone(),
+        key,
+        options: Options {
+            interval: options.interval.clamp(least, most),
+            queue_bytes: options.queue_bytes.clamp(256 << 10, 256 << 20),
+            ..options
+        },
+        queue: Mutex::new(queue),
+        wake: Condvar::new(),
+        durable: watch::Sender::new(size),
+        published: watch::Sender::new(size),
+        checkpoint: Mutex::new(reader.checkpoint().clone()),
+        observers: Mutex::default(),
+    };
+    Ok((Writer::new(shared, lock, head, journal, contents), kept))
+}
+
+fn write_key(dir: &Path, key: &LogKey) -> Result<(), Error> {
+    let line = format!("{}\n", key.public());
+    disk::replace(&dir.join(disk::KEY), line.as_bytes()).map(drop)
+}
+
+/// The checkpoint comes last, so a crash before it leaves no log.
+fn begin(dir: &Path, key: &Arc<LogKey>) -> Result<Checkpoint, Error> {
+    let path = dir.join(disk::CHECKPOINT);
+    if Journal::has_entries(dir) {
+        return Err(Error::missing(&path));
+    }
+    let mut origin = Origin {
+        name: key.public().name.clone(),
+        id: [0; 16],
+    };
+    let random = getrandom::fill(&mut origin.id);
+    random.map_err(|error| Error::io(dir)(io::Error::other(error.to_string())))?;
+    disk::sync_parent(dir)?;
+    write_key(dir, key)?;
+    Journal::new(dir, key, &origin).restart(0, None, &[])?;
+    let checkpoint = Checkpoint::sign(key, origin, 0, merkle::root(&[]));
+    disk::replace(&path, checkpoint.to_string().as_bytes())?;
+    Ok(checkpoint)
+}
+
+/// The entries of the journal behind the checkpoint. The journal reaches at least as far as every tile, since it is written first.
+fn unpublished(
+    dir: &Path,
+    journal: &Journal,
+    contents: &mut Contents,
+    size: u64,
+) -> Result<Vec<Item>, Error> {
+    let Some(covered) = size.checked_sub(contents.first) else {
+        let problem = format!(
+            "it has {size} entries, but one of {} has been signed",
+            contents.first
+        );
+        return Err(Error::damaged(&dir.join(disk::CHECKPOINT), problem));
+    };
+    let end = contents.first.saturating_add(contents.items.len() as u64);
+    let covered = usize::try_from(covered).ok();
+    match covered.filter(|_| end >= size && !has_bundle_beyond(dir, end)) {
+        Some(covered) => Ok(contents.items.split_off(covered)),
+        None => {
+            let problem = format!("it ends before entry {end}, and the log goes further");
+            Err(Error::damaged(&journal.path, problem))
+        }
+    }
+}
+
+fn has_bundle_beyond(dir: &Path, size: u64) -> bool {
+    let n = size / WIDTH;
+    let partials = fs::read_dir(Layer::Entries.partials(dir, n));
+    let files = partials.into_iter().flatten().flatten();
+    let mut widths = files.filter_map(|file| text::number(file.file_name().to_str()?));
+    Layer::Entries.path(dir, n, WIDTH).exists() || widths.any(|width| width > size % WIDTH)
+}
+
+/// Cosignatures come again, so the log goes on without those that cannot be read.
+fn read_kept(dir: &Path, reader: &Reader) -> Result<Kept, Error> {
+    let mut kept = Kept::read(dir).unwrap_or_else(|error| {
+        tracing::warn!(%error, "the audit log's cosignatures are dropped");
+        Kept::default()
+    });
+    kept.checkpoints
+        .retain(|kept| kept.checkpoint.origin() == reader.origin());
+    if let Some(last) = kept.checkpoints.last()
+        && last.checkpoint.signed_by(reader.key()).is_ok()
+        && !reader.continues(&last.checkpoint)?
+    {
+        let size = last.checkpoint.size();
+        let problem = format!("it does not continue the cosigned checkpoint of {size} entries");
+        return Err(Error::damaged(&dir.join(disk::CHECKPOINT), problem));
+    }
+    Ok(kept)
+}

@@ -1,0 +1,202 @@
+//! What callers and the writer share. No lock here is held while the disk is touched.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Condvar, Mutex};
+
+use tokio::sync::watch;
+
+use super::{Options, Statistics};
+use crate::index::{self, Row};
+use crate::merkle::{self, Hash};
+use crate::{Checkpoint, Entry, Error, LogKey, Origin, Reader, lock};
+
+type Observer = Arc<dyn Fn(&Entry) + Send + Sync>;
+
+/// An entry on its way into a tile.
+pub(super) struct Item {
+    pub(super) bytes: Vec<u8>,
+    pub(super) leaf: Hash,
+    pub(super) row: Row,
+    pub(super) mark: Option<u128>,
+}
+
+impl Item {
+    pub(super) fn weight(&self) -> usize {
+        self.bytes.len().saturating_add(size_of::<Self>())
+    }
+
+    /// As a bundle and the journal hold it.
+    pub(super) fn write_to(&self, out: &mut Vec<u8>) {
+        let length = u16::try_from(self.bytes.len()).unwrap_or(u16::MAX);
+        out.extend(length.to_be_bytes());
+        out.extend(&self.bytes);
+    }
+}
+
+/// What happens to an entry when the queue is full.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Room {
+    OrLose,
+    OrRefuse,
+    Always,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    Durable,
+    Published,
+}
+
+/// Entries that were lost, and of which the log says nothing yet.
+pub(super) struct Loss {
+    pub(super) entries: u64,
+    pub(super) first_ms: u64,
+    pub(super) last_ms: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Queue {
+    /// Those that the writer has not taken.
+    pub(super) items: Vec<Item>,
+    /// Of all that no checkpoint covers.
+    pub(super) weight: usize,
+    pub(super) mark: Option<u128>,
+    pub(super) loss: Option<Loss>,
+    /// The sizes that somebody waits for.
+    pub(super) wanted_durable: u64,
+    pub(super) wanted_published: u64,
+    /// The stage that the last attempt did not reach.
+    pub(super) failure: Option<(Stage, Error)>,
+    pub(super) closing: bool,
+    pub(super) figures: Statistics,
+}
+
+pub(super) struct Shared {
+    pub(super) dir: PathBuf,
+    pub(super) origin: Origin,
+    pub(super) key: Arc<LogKey>,
+    pub(super) options: Options,
+    pub(super) queue: Mutex<Queue>,
+    pub(super) wake: Condvar,
+    /// Both also wake their receivers when an attempt has failed.
+    pub(super) durable: watch::Sender<u64>,
+    pub(super) published: watch::Sender<u64>,
+    pub(super) checkpoint: Mutex<Checkpoint>,
+    pub(super) observers: Mutex<Arc<[Observer]>>,
+}
+
+impl Shared {
+    pub(super) fn push(&self, entry: &Entry, mark: Option<u128>, room: Room) -> Result<u64, Error> {
+        let bytes = entry.to_bytes();
+        let item = Item {
+            leaf: merkle::leaf(&bytes),
+            row: index::row(entry),
+            bytes,
+            mark,
+        };
+        let index = self.enqueue(item, entry.at_ms, room);
+        if index.is_ok() || room == Room::OrLose {
+            let observers = Arc::clone(&lock(&self.observers));
+            observers.iter().for_each(|observer| observer(entry));
+        }
+        index
+    }
+
+    fn enqueue(&self, item: Item, at_ms: u64, room: Room) -> Result<u64, Error> {
+        let queue = &mut *lock(&self.queue);
+        let weight = queue.weight.saturating_add(item.weight());
+        if room != Room::Always && (queue.closing || weight > self.options.queue_bytes) {
+            if room == Room::OrLose {
+                let loss = queue.loss.get_or_insert(Loss {
+                    entries: 0,
+                    first_ms: at_ms,
+                    last_ms: at_ms,
+                });
+                (loss.entries, loss.last_ms) = (loss.entries.saturating_add(1), at_ms);
+                queue.figures.lost = queue.figures.lost.saturating_add(1);
+            }
+            return Err(if queue.closing {
+                Error::Closed
+            } else {
+                Error::Full
+            });
+        }
+        if self.is_crowded(weight) && !self.is_crowded(queue.weight) {
+            self.wake.notify_one();
+        }
+        let (index, figures) = (queue.figures.entries, &mut queue.figures);
+        figures.entries = index.saturating_add(1);
+        figures.appended = figures.appended.saturating_add(1);
+        figures.bytes = figures.bytes.saturating_add(item.bytes.len() as u64);
+        queue.weight = weight;
+        queue.mark = item.mark.or(queue.mark);
+        queue.items.push(item);
+        Ok(index)
+    }
+
+    /// A burst is published before its time, so that it finds room.
+    pub(super) const fn is_crowded(&self, weight: usize) -> bool {
+        weight > self.options.queue_bytes / 4
+    }
+
+    /// Asks the writer to bring `size` entries to `stage`, and waits for it.
+    pub(super) async fn reach(&self, stage: Stage, size: u64) -> Result<(), Error> {
+        let mut reached = match stage {
+            Stage::Durable => self.durable.subscribe(),
+            Stage::Published => self.published.subscribe(),
+        };
+        let wait = async {
+            while *reached.borrow_and_update() < size {
+                self.ask(stage, size)?;
+                reached.changed().await.map_err(|_| Error::Closed)?;
+            }
+            Ok(())
+        };
+        let waited = tokio::time::timeout(self.options.patience, wait).await;
+        waited.unwrap_or(Err(Error::Late))
+    }
+
+    fn ask(&self, stage: Stage, size: u64) -> Result<(), Error> {
+        let queue = &mut *lock(&self.queue);
+        if let Some((failed, error)) = &queue.failure
+            && (*failed == Stage::Durable || stage == Stage::Published)
+        {
+            return Err(error.clone());
+        }
+        let wanted = match stage {
+            Stage::Durable => &mut queue.wanted_durable,
+            Stage::Published => &mut queue.wanted_published,
+        };
+        if *wanted < size {
+            *wanted = size;
+            self.wake.notify_one();
+        }
+        Ok(())
+    }
+
+    pub(super) fn close(&self) {
+        lock(&self.queue).closing = true;
+        self.wake.notify_one();
+    }
+
+    pub(super) fn observe(&self, observer: Observer) {
+        let mut all = lock(&self.observers);
+        *all = all.iter().cloned().chain([observer]).collect();
+    }
+
+    pub(super) fn figures(&self) -> Statistics {
+        let (published, durable) = (*self.published.borrow(), *self.durable.borrow());
+        let queue = lock(&self.queue);
+        Statistics {
+            durable,
+            published,
+            failing: queue.failure.as_ref().map(|(_, error)| error.to_string()),
+            ..queue.figures.clone()
+        }
+    }
+
+    pub(super) fn reader(&self) -> Result<Reader, Error> {
+        let checkpoint = lock(&self.checkpoint).clone();
+        Reader::at(&self.dir, &checkpoint, self.key.public().clone())
+    }
+}

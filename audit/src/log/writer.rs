@@ -1,0 +1,345 @@
+//! The thread that writes.
+//!
+//! The order on disk is journal, tiles, checkpoint, each synced before the next. Entries stay in memory until a checkpoint
+//! covers them, so after any failure all is simply written again.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::head::{self, Head};
+use super::journal::{Contents, Journal};
+use super::open::Lock;
+use super::queue::{Item, Room, Shared, Stage};
+use crate::index::{self, ROW, Row};
+use crate::{Checkpoint, Entry, Error, Kind, disk, lock};
+
+/// The longest pause after a failure.
+const RETRY: Duration = Duration::from_secs(1);
+/// The files that are open at once.
+const BATCH: usize = 32;
+/// The rows of the side index that are made from tiles with each checkpoint, while it is behind.
+const CATCH_UP: usize = 16_384;
+
+type Failure = (Stage, Error);
+
+fn unpublished(error: Error) -> Failure {
+    (Stage::Published, error)
+}
+
+pub(super) struct Writer {
+    pub(super) shared: Arc<Shared>,
+    _lock: Lock,
+    /// As of the checkpoint.
+    head: Head,
+    journal: Journal,
+    /// The entries behind the checkpoint, and how many of them the journal has.
+    pending: Vec<Item>,
+    journaled: usize,
+    /// The last mark that is known to be in the log, or in `pending`.
+    mark: Option<u128>,
+    /// The rows of the side index that are right.
+    indexed: u64,
+    /// Partial tiles of smaller trees have been removed.
+    swept: u64,
+    /// After a start or a failure, folders and names that exist may not be durable yet.
+    unsure: bool,
+    torn: usize,
+}
+
+impl Writer {
+    pub(super) fn new(
+        shared: Shared,
+        lock: Lock,
+        head: Head,
+        journal: Journal,
+        contents: Contents,
+    ) -> Self {
+        let rows = shared.dir.join(disk::INDEX).metadata();
+        Self {
+            shared: Arc::new(shared),
+            _lock: lock,
+            head,
+            journal,
+            pending: contents.items,
+            journaled: 0,
+            mark: contents.mark,
+            // The index is synced only when the journal begins anew.
+            indexed: rows.map_or(0, |file| file.len() / ROW).min(contents.first),
+            swept: contents.first,
+            unsure: true,
+            torn: contents.torn,
+        }
+    }
+
+    /// Publishes what a crash has left in the journal.
+    pub(super) fn recover(&mut self) {
+        if self.torn > 0 {
+            self.record(loss("torn-journal").with("bytes", self.torn));
+        }
+        let _ = self
+            .index_file()
+            .and_then(|file| file.set_len(self.indexed.saturating_mul(ROW)));
+        let _ = self.attempt(Stage::Published);
+    }
+
+    pub(super) fn run(mut self) -> Result<(), Error> {
+        let interval = self.shared.options.interval;
+        let mut last = Instant::now();
+        while let Some(stage) = self.wait(last, interval) {
+            let _ = self.attempt(stage);
+            if stage == Stage::Published {
+                last = Instant::now();
+            }
+        }
+        self.attempt(Stage::Published)?;
+        // For the entry that tells of losses.
+        self.attempt(Stage::Published)?;
+        self.restart_journal()
+    }
+
+    /// Sleeps until there is something to do, or the log is closed.
+    fn wait(&self, last: Instant, interval: Duration) -> Option<Stage> {
+        let mut queue = lock(&self.shared.queue);
+        while !queue.closing {
+            let failed = queue.failure.as_ref().map(|(stage, _)| *stage);
+            let pause = failed.map_or(interval, |_| interval.min(RETRY));
+            let left = pause.saturating_sub(last.elapsed());
+            let urgent =
+                queue.wanted_published > self.head.size || self.shared.is_crowded(queue.weight);
+            if left.is_zero() || (urgent && failed.is_none()) {
+                return Some(Stage::Published);
+            }
+            if queue.wanted_durable > self.durable() && failed != Some(Stage::Durable) {
+                return Some(Stage::Durable);
+            }
+            let woken = self.shared.wake.wait_timeout(queue, left);
+            queue = woken.unwrap_or_else(PoisonError::into_inner).0;
+        }
+        None
+    }
+
+    fn durable(&self) -> u64 {
+        self.head.size.saturating_add(self.journaled as u64)
+    }
+
+    fn attempt(&mut self, stage: Stage) -> Result<(), Error> {
+        let done = self.commit().and_then(|()| match stage {
+            Stage::Durable => Ok(()),
+            Stage::Published => self.publish(),
+        });
+        let mut queue = lock(&self.shared.queue);
+        match done {
+            Ok(()) if stage == Stage::Durable => Ok(()),
+            Ok(()) => {
+                let (failure, lost) = (queue.failure.take(), queue.loss.take());
+                drop(queue);
+                if failure.is_some() {
+                    tracing::info!("the audit log is written again");
+                }
+                if let Some(lost) = lost {
+                    let entry = loss("no-room").with("entries", lost.entries);
+                    self.record(
+                        entry
+                            .with("first_ms", lost.first_ms)
+                            .with("last_ms", lost.last_ms),
+                    );
+                }
+                Ok(())
+            }
+            Err((failed, error)) => {
+                queue.figures.failures = queue.figures.failures.saturating_add(1);
+                let before = queue.failure.replace((failed, error.clone()));
+                drop(queue);
+                if before.is_none() {
+                    tracing::error!(%error, "the audit log cannot be written; entries wait in memory");
+                }
+                self.unsure = true;
+                self.shared.durable.send_modify(|_| ());
+                self.shared.published.send_modify(|_| ());
+                Err(error)
+            }
+        }
+    }
+
+    fn record(&self, entry: Entry) {
+        let _ = self
+            .shared
+            .push(&entry.with("outcome", "failed"), None, Room::Always);
+    }
+
+    /// Makes all that has been appended durable.
+    fn commit(&mut self) -> Result<(), Failure> {
+        self.pending.append(&mut lock(&self.shared.queue).items);
+        let new = self.pending.get(self.journaled..).unwrap_or_default();
+        let began = Instant::now();
+        let written = if !self.journal.is_open() {
+            self.restart_journal()
+        } else if new.is_empty() {
+            return Ok(());
+        } else {
+            self.journal.append(self.durable(), new)
+        };
+        written.map_err(|error| (Stage::Durable, error))?;
+        self.journaled = self.pending.len();
+        let mut queue = lock(&self.shared.queue);
+        queue.figures.commits = queue.figures.commits.saturating_add(1);
+        queue.figures.commit_time = queue.figures.commit_time.saturating_add(began.elapsed());
+        if let Some((failed, _)) = &mut queue.failure {
+            *failed = Stage::Published;
+        }
+        drop(queue);
+        self.shared.durable.send_replace(self.durable());
+        Ok(())
+    }
+
+    /// Between two syncs of tiles, so that nobody waits for a whole checkpoint.
+    fn serve(&mut self) -> Result<(), Failure> {
+        let wanted = lock(&self.shared.queue).wanted_durable;
+        if wanted > self.durable() {
+            self.commit()
+        } else {
+            Ok(())
+        }
+    }
+
+    fn restart_journal(&mut self) -> Result<(), Error> {
+        // The new journal relies on the checkpoint's name.
+        if self.unsure {
+            disk::sync_folder(&self.shared.dir)?;
+        }
+        let _ = self.index_file().and_then(|file| file.sync_data());
+        self.journal
+            .restart(self.head.size, self.mark, &self.pending)
+    }
+
+    fn publish(&mut self) -> Result<(), Failure> {
+        let shared = Arc::clone(&self.shared);
+        let count = self.journaled;
+        if count > 0 {
+            let mut head = self.head.clone();
+            let files = head.grow(&shared.dir, &self.pending);
+            self.store(&files)?;
+            let checkpoint =
+                Checkpoint::sign(&shared.key, shared.origin.clone(), head.size, head.root());
+            let path = shared.dir.join(disk::CHECKPOINT);
+            disk::swap(&path, checkpoint.to_string().as_bytes()).map_err(unpublished)?;
+            // Readers may use these tiles from now on, so whatever fails next, they are not written again.
+            self.advance(head, count, checkpoint);
+        }
+        if self.swept < self.head.size {
+            disk::sync_folder(&shared.dir).map_err(unpublished)?;
+            head::sweep(&shared.dir, &(self.swept..self.head.size));
+            self.swept = self.head.size;
+        }
+        if self.indexed < self.head.size
+            && let Err(error) = self.catch_up()
+        {
+            tracing::debug!(%error, "the audit log's index stays behind");
+        }
+        if self.journal.is_long() {
+            self.restart_journal()
+                .map_err(|error| (Stage::Durable, error))?;
+        }
+        Ok(())
+    }
+
+    /// Writes files and syncs them with their folders.
+    fn store(&mut self, files: &[(PathBuf, Vec<u8>)]) -> Result<(), Failure> {
+        let (shared, mut folders) = (Arc::clone(&self.shared), BTreeSet::new());
+        for batch in files.chunks(BATCH) {
+            // All are written before the first is synced: the file system then commits them together.
+            let mut written = Vec::new();
+            for (path, bytes) in batch {
+                let (file, new_folder) = write_tile(path, bytes).map_err(unpublished)?;
+                let above = path
+                    .ancestors()
+                    .skip(1)
+                    .take_while(|dir| dir.starts_with(&shared.dir));
+                folders.extend(above.take(if new_folder || self.unsure {
+                    usize::MAX
+                } else {
+                    1
+                }));
+                written.push((path, file));
+            }
+            for (path, file) in written {
+                self.serve()?;
+                file.sync_data()
+                    .map_err(Error::io(path))
+                    .map_err(unpublished)?;
+            }
+        }
+        for folder in folders {
+            self.serve()?;
+            disk::sync_folder(folder).map_err(unpublished)?;
+        }
+        self.unsure = false;
+        Ok(())
+    }
+
+    fn advance(&mut self, head: Head, count: usize, checkpoint: Checkpoint) {
+        let covered: Vec<Item> = self.pending.drain(..count).collect();
+        self.journaled = self.journaled.saturating_sub(count);
+        self.mark = covered
+            .iter()
+            .rev()
+            .find_map(|item| item.mark)
+            .or(self.mark);
+        if self.indexed == self.head.size {
+            let rows: Vec<Row> = covered.iter().map(|item| item.row).collect();
+            let _ = self.add_rows(&rows);
+        }
+        self.head = head;
+        let weight = covered.iter().map(Item::weight).sum();
+        let mut queue = lock(&self.shared.queue);
+        queue.weight = queue.weight.saturating_sub(weight);
+        drop(queue);
+        *lock(&self.shared.checkpoint) = checkpoint;
+        self.shared.published.send_replace(self.head.size);
+    }
+
+    fn index_file(&self) -> io::Result<File> {
+        disk::writable().open(self.shared.dir.join(disk::INDEX))
+    }
+
+    fn add_rows(&mut self, rows: &[Row]) -> io::Result<()> {
+        let (bytes, at) = (
+            rows.as_flattened().as_flattened(),
+            self.indexed.saturating_mul(ROW),
+        );
+        self.index_file()?.write_all_at(bytes, at)?;
+        self.indexed = self.indexed.saturating_add(rows.len() as u64);
+        Ok(())
+    }
+
+    fn catch_up(&mut self) -> Result<(), Error> {
+        let reader = self.shared.reader()?;
+        let records = reader.entries(self.indexed).take(CATCH_UP);
+        let rows = records.map(|record| Ok(index::row(&record?.entry)));
+        let rows: Vec<Row> = rows.collect::<Result<_, Error>>()?;
+        self.add_rows(&rows).map_err(Error::io(&self.shared.dir))
+    }
+}
+
+/// Also says whether its folder had to be made.
+fn write_tile(path: &Path, bytes: &[u8]) -> Result<(File, bool), Error> {
+    let written = match (disk::write(path, bytes), path.parent()) {
+        (Err(error), Some(folder)) if error.kind() == io::ErrorKind::NotFound => {
+            disk::make_folder(folder)?;
+            disk::write(path, bytes).map(|file| (file, true))
+        }
+        (written, _) => written.map(|file| (file, false)),
+    };
+    written.map_err(Error::io(path))
+}
+
+fn loss(event: &str) -> Entry {
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let now_ms = now.as_millis().try_into().unwrap_or(u64::MAX);
+    Entry::new(Kind::LOSS, now_ms).with("event", event)
+}

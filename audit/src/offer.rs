@@ -1,0 +1,70 @@
+//! What a log asks a witness to cosign.
+
+use serde::{Deserialize, Serialize};
+
+use crate::merkle::{self, Hash};
+use crate::{Checkpoint, Invalid, LogKey, PublicKey, Trust, text};
+
+/// A checkpoint with the proof that it extends an older one.
+///
+/// The log signs the whole: a relay that spoils the proof cannot make the log look forked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    pub(crate) key: PublicKey,
+    checkpoint: Checkpoint,
+    pub(crate) old: u64,
+    proof: Vec<String>,
+    signature: String,
+}
+
+impl Offer {
+    pub(crate) fn sign(key: &LogKey, checkpoint: Checkpoint, old: u64, proof: &[Hash]) -> Self {
+        let proof = proof.iter().map(text::base64).collect();
+        let mut offer = Self {
+            key: key.public().clone(),
+            checkpoint,
+            old,
+            proof,
+            signature: String::new(),
+        };
+        offer.signature = text::base64(key.sign(&offer.message()));
+        offer
+    }
+
+    /// What is to be cosigned. Its origin says whose log the offer claims to be of.
+    #[must_use]
+    pub const fn checkpoint(&self) -> &Checkpoint {
+        &self.checkpoint
+    }
+
+    /// Its first line is no origin, so this cannot pass for a checkpoint.
+    fn message(&self) -> String {
+        let (body, proof) = (self.checkpoint.body(), self.proof.join(" "));
+        format!("quorate/offer/v1\n{body}{}\n{proof}\n", self.old)
+    }
+
+    fn hashes(&self) -> Option<Vec<Hash>> {
+        let hashes = self.proof.iter();
+        hashes.map(|hash| text::from_base64(hash)).collect()
+    }
+
+    /// Checks all but the proof, and gives the checkpoint with the log's signature alone.
+    pub(crate) fn verify(&self, trust: &Trust) -> Result<Checkpoint, Invalid> {
+        // Otherwise two hashes could be joined into one word under the same signature.
+        self.hashes().ok_or(Invalid::Malformed("an offer"))?;
+        trust.admit(&self.key)?;
+        let signature: Vec<u8> = text::from_base64(&self.signature).unwrap_or_default();
+        if !self.key.verifies(&self.message(), &signature) {
+            return Err(Invalid::Signature(self.key.name.to_string()));
+        }
+        self.checkpoint.signed_by(&self.key)
+    }
+
+    pub(crate) fn extends(&self, held: &Checkpoint) -> bool {
+        let proves =
+            |proof: Vec<Hash>| merkle::extends(self.checkpoint.tree(), held.tree(), &proof);
+        self.hashes().is_some_and(proves)
+    }
+}
+
+text::text_as_json!(Offer, "an offer");

@@ -1,0 +1,331 @@
+//! Reading a log's folder, also while it is written.
+
+use std::cmp::Reverse;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use crate::cosigned::Kept;
+use crate::index::{self, Rows};
+use crate::tiles::{Tiles, WIDTH};
+use crate::{
+    Checkpoint, Cosigned, Cursor, Error, Invalid, Kind, Origin, Proof, PublicKey, Record, disk,
+};
+
+/// The most entries that [`Reader::request`] gives.
+const MAX_OF_REQUEST: usize = 1024;
+
+/// Which entries are wanted: those that meet all conditions.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Query {
+    /// From this index on.
+    pub from: u64,
+    /// Of this request.
+    pub request: Option<[u8; 32]>,
+    /// At this time or later.
+    pub since_ms: Option<u64>,
+    /// Before this time.
+    pub until_ms: Option<u64>,
+    /// Of one of these kinds; of any if there are none.
+    pub kinds: Vec<Kind>,
+    /// By this actor.
+    pub actor: Option<String>,
+    /// With this text anywhere, in either case.
+    pub text: Option<String>,
+}
+
+impl Query {
+    fn matches(&self, Record { entry, bytes, .. }: &Record) -> bool {
+        let holds = |text: &String| {
+            // As it would stand in the entry's JSON.
+            let quoted = serde_json::Value::from(text.to_lowercase()).to_string();
+            let inner = quoted.strip_prefix('"').and_then(|t| t.strip_suffix('"'));
+            let all = String::from_utf8_lossy(bytes).to_lowercase();
+            all.contains(inner.unwrap_or(&quoted))
+        };
+        (self.request.is_none() || self.request == entry.request)
+            && self.since_ms.is_none_or(|since| entry.at_ms >= since)
+            && self.until_ms.is_none_or(|until| entry.at_ms < until)
+            && (self.kinds.is_empty() || self.kinds.contains(&entry.kind))
+            && (self.actor.is_none() || self.actor == entry.actor)
+            && self.text.as_ref().is_none_or(holds)
+    }
+}
+
+/// A log at one checkpoint. It writes nothing, and checks all that it gives against the checkpoint's root.
+///
+/// The checkpoint is checked against the key in the same folder; whose key that is, [`Cosigned::verify`] tells.
+#[derive(Debug)]
+pub struct Reader {
+    dir: PathBuf,
+    signed: Cosigned,
+    tiles: Tiles,
+}
+
+impl Reader {
+    /// Opens the log at its latest checkpoint, in a time that does not depend on its size.
+    ///
+    /// # Errors
+    /// There is no log, or its head is damaged.
+    pub fn open(dir: &Path) -> Result<Self, Error> {
+        let checkpoint = read_checkpoint(dir)?;
+        let path = dir.join(disk::KEY);
+        let key = disk::parse(&path)?.ok_or_else(|| Error::missing(&path))?;
+        Self::at(dir, &checkpoint, key)
+    }
+
+    pub(crate) fn at(dir: &Path, checkpoint: &Checkpoint, key: PublicKey) -> Result<Self, Error> {
+        let unsigned = |why: Invalid| Error::damaged(&dir.join(disk::CHECKPOINT), why.to_string());
+        let checkpoint = checkpoint.signed_by(&key).map_err(unsigned)?;
+        Ok(Self {
+            dir: dir.to_owned(),
+            tiles: Tiles::open(dir, &checkpoint)?,
+            signed: Cosigned::alone(checkpoint, key),
+        })
+    }
+
+    /// Moves on to the latest checkpoint.
+    ///
+    /// # Errors
+    /// As [`Self::open`]; [`Error::OtherLog`] if the folder no longer continues what has been read.
+    pub fn refresh(&mut self) -> Result<(), Error> {
+        let checkpoint = read_checkpoint(&self.dir)?;
+        if checkpoint.origin() != self.origin() {
+            return Err(Error::OtherLog);
+        }
+        if checkpoint != *self.checkpoint() {
+            let later = Self::at(&self.dir, &checkpoint, self.key().clone())?;
+            if !later.continues(self.checkpoint())? {
+                return Err(Error::OtherLog);
+            }
+            *self = later;
+        }
+        Ok(())
+    }
+
+    /// The name of the log.
+    #[must_use]
+    pub const fn origin(&self) -> &Origin {
+        self.checkpoint().origin()
+    }
+
+    /// How many entries it has.
+    #[must_use]
+    pub const fn size(&self) -> u64 {
+        self.checkpoint().size()
+    }
+
+    /// The checkpoint at which it is read.
+    #[must_use]
+    pub const fn checkpoint(&self) -> &Checkpoint {
+        &self.signed.checkpoint
+    }
+
+    /// The key that has signed it.
+    #[must_use]
+    pub const fn key(&self) -> &PublicKey {
+        &self.signed.key
+    }
+
+    pub(crate) const fn tiles(&self) -> &Tiles {
+        &self.tiles
+    }
+
+    /// Whether this log is that of `earlier`, with nothing but entries added. Signatures are not looked at.
+    ///
+    /// # Errors
+    /// A tile is damaged.
+    pub fn continues(&self, earlier: &Checkpoint) -> Result<bool, Error> {
+        Ok(earlier.origin() == self.origin()
+            && earlier.size() <= self.size()
+            && self.tiles.hash(0..earlier.size())? == *earlier.root())
+    }
+
+    /// The cosigned checkpoints that the log keeps, unchecked, and last the one at which it is read.
+    ///
+    /// # Errors
+    /// Their file cannot be read.
+    pub fn cosigned(&self) -> Result<Vec<Cosigned>, Error> {
+        let mut all = Kept::read(&self.dir)?.checkpoints;
+        all.push(self.signed.clone());
+        Ok(all)
+    }
+
+    fn bundles(&self, from: u64) -> Range<u64> {
+        from / WIDTH..self.size().div_ceil(WIDTH)
+    }
+
+    fn matches_in(&self, bundle: u64, query: &Query, rows: &Rows) -> Result<Vec<Record>, Error> {
+        let indices = bundle.saturating_mul(WIDTH)..self.size();
+        let wanted = |(index, row)| index >= query.from && index::may_match(row, query);
+        let wanted: Vec<bool> = indices.clone().zip(rows.of(bundle)?).map(wanted).collect();
+        if !wanted.contains(&true) {
+            return Ok(Vec::new());
+        }
+        let bundle = self.tiles.bundle(bundle)?;
+        let entries = indices.zip(bundle.entries()).zip(wanted);
+        let records = entries
+            .filter(|(_, wanted)| *wanted)
+            .map(|((index, bytes), _)| Record::new(index, bytes));
+        Ok(records.filter(|record| query.matches(record)).collect())
+    }
+
+    /// The entries from an index on. Nothing follows an error.
+    pub fn entries(&self, from: u64) -> impl Iterator<Item = Result<Record, Error>> + '_ {
+        self.search(Query {
+            from,
+            ..Query::default()
+        })
+    }
+
+    /// The entries that are asked for, in their order. Request and time are looked up in the side index. Nothing follows an error.
+    pub fn search(&self, query: Query) -> impl Iterator<Item = Result<Record, Error>> + '_ {
+        let (rows, mut bundles) = (Rows::open(&self.dir), self.bundles(query.from));
+        let mut found = Vec::new().into_iter();
+        std::iter::from_fn(move || {
+            loop {
+                if let Some(record) = found.next() {
+                    return Some(Ok(record));
+                }
+                match self.matches_in(bundles.next()?, &query, &rows) {
+                    Ok(records) => found = records.into_iter(),
+                    Err(error) => {
+                        bundles = Range::default();
+                        return Some(Err(error));
+                    }
+                }
+            }
+        })
+    }
+
+    /// The index from which on `query` has `count` matches, or all that it has.
+    ///
+    /// # Errors
+    /// A tile or bundle is damaged.
+    pub fn start_of_last(&self, query: &Query, count: usize) -> Result<u64, Error> {
+        let (rows, mut start, mut left) = (Rows::open(&self.dir), self.size(), count);
+        for bundle in self.bundles(query.from).rev() {
+            if left == 0 {
+                break;
+            }
+            for record in self
+                .matches_in(bundle, query, &rows)?
+                .iter()
+                .rev()
+                .take(left)
+            {
+                (start, left) = (record.index, left.saturating_sub(1));
+            }
+        }
+        Ok(start)
+    }
+
+    /// The first 1,024 entries of a request.
+    ///
+    /// # Errors
+    /// A tile or bundle is damaged.
+    pub fn request(&self, id: &[u8; 32]) -> Result<Vec<Record>, Error> {
+        let query = Query {
+            request: Some(*id),
+            ..Query::default()
+        };
+        self.search(query).take(MAX_OF_REQUEST).collect()
+    }
+
+    fn record(&self, index: u64) -> Result<Record, Error> {
+        let beyond = Error::Beyond { size: self.size() };
+        self.entries(index).next().unwrap_or(Err(beyond))
+    }
+
+    fn hashes(&self, ranges: Vec<Range<u64>>) -> Result<Vec<[u8; 32]>, Error> {
+        let ranges = ranges.into_iter();
+        ranges.map(|range| self.tiles.hash(range)).collect()
+    }
+
+    /// Proves an entry against the checkpoint with the most cosignatures among those that cover it.
+    ///
+    /// # Errors
+    /// There is no such entry yet, or a file is damaged.
+    pub fn prove(&self, index: u64) -> Result<Proof, Error> {
+        let entry = String::from_utf8(self.record(index)?.bytes);
+        let mut all = self.cosigned()?;
+        all.sort_by_key(|kept| Reverse((kept.witnesses.len(), kept.checkpoint.size())));
+        for cosigned in all {
+            let size = cosigned.checkpoint.size();
+            if index < size && self.continues(&cosigned.checkpoint)? {
+                return Ok(Proof {
+                    entry: entry.map_err(|_| Invalid::Malformed("an entry"))?,
+                    index,
+                    path: self.hashes(crate::merkle::inclusion(index, size))?,
+                    cosigned,
+                });
+            }
+        }
+        Err(Error::Beyond { size: self.size() })
+    }
+
+    /// The proof of RFC 6962 that the tree of `new` entries extends that of `old`.
+    ///
+    /// # Errors
+    /// The sizes are not in order, or a tile is damaged.
+    pub fn consistency(&self, old: u64, new: u64) -> Result<Vec<[u8; 32]>, Error> {
+        if old > new || new > self.size() {
+            let size = new.min(self.size());
+            return Err(Error::Beyond { size });
+        }
+        self.hashes(crate::merkle::consistency(old, new))
+    }
+
+    /// The index at which to go on.
+    ///
+    /// # Errors
+    /// [`Error::OtherLog`] if the entry before the cursor is not in this log.
+    pub fn resume(&self, cursor: &Cursor) -> Result<u64, Error> {
+        let fits = cursor.log == self.origin().id()
+            && cursor.index < self.size()
+            && self
+                .tiles
+                .hash(cursor.index..cursor.next())?
+                .starts_with(&cursor.leaf);
+        if fits {
+            Ok(cursor.next())
+        } else {
+            Err(Error::OtherLog)
+        }
+    }
+
+    /// Checks every tile and entry of the checkpoint, and the side index, with one bundle in memory at a time.
+    ///
+    /// # Errors
+    /// [`Error::Damaged`] names the first file and entry that is wrong.
+    pub fn verify(&self) -> Result<(), Error> {
+        let rows = Rows::open(&self.dir);
+        for n in self.bundles(0) {
+            let bundle = self.tiles.bundle(n)?;
+            let entries = bundle.entries().zip(n.saturating_mul(WIDTH)..u64::MAX);
+            for ((bytes, index), row) in entries.zip(rows.of(n)?) {
+                if row != index::UNKNOWN && row != index::row(&Record::new(index, bytes).entry) {
+                    return Err(Error::Damaged {
+                        path: rows.path,
+                        entry: Some(index),
+                        problem: format!(
+                            "it hides entry {index} from searches; remove the file, and the next start makes it anew"
+                        ),
+                    });
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn read_checkpoint(dir: &Path) -> Result<Checkpoint, Error> {
+    let path = dir.join(disk::CHECKPOINT);
+    disk::parse(&path)?.ok_or_else(|| {
+        if dir.join(disk::TILES).exists() {
+            Error::missing(&path)
+        } else {
+            Error::NoLog(dir.to_owned())
+        }
+    })
+}

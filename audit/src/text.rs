@@ -1,0 +1,68 @@
+//! What the text forms have in common.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+/// The most bytes of a checkpoint, an offer or a cosignature as text.
+pub const MAX_MESSAGE: usize = 32 * 1024;
+
+pub(crate) fn base64(bytes: impl AsRef<[u8]>) -> String {
+    STANDARD.encode(bytes)
+}
+
+/// Refuses every spelling but the one that [`base64`] gives.
+pub(crate) fn from_base64<T: TryFrom<Vec<u8>>>(text: &str) -> Option<T> {
+    STANDARD.decode(text).ok()?.try_into().ok()
+}
+
+pub(crate) fn from_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
+    let mut bytes = [0; N];
+    hex::decode_to_slice(text, &mut bytes).ok()?;
+    (!text.contains(char::is_uppercase)).then_some(bytes)
+}
+
+/// Decimal digits without sign or leading zero.
+pub(crate) fn number(text: &str) -> Option<u64> {
+    text.parse().ok().filter(|n: &u64| n.to_string() == text)
+}
+
+/// In JSON a type stands as its text.
+macro_rules! serde_as_text {
+    ($name:ty) => {
+        impl serde::Serialize for $name {
+            fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+                to.collect_str(self)
+            }
+        }
+
+        impl<'de> serde::Deserialize<'de> for $name {
+            fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+                let text = <String as serde::Deserialize>::deserialize(from)?;
+                text.parse().map_err(serde::de::Error::custom)
+            }
+        }
+    };
+}
+pub(crate) use serde_as_text;
+
+/// The text of a message is its JSON.
+macro_rules! text_as_json {
+    ($name:ty, $what:literal) => {
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str(&serde_json::to_string(self).map_err(|_| std::fmt::Error)?)
+            }
+        }
+
+        impl std::str::FromStr for $name {
+            type Err = crate::Invalid;
+
+            fn from_str(text: &str) -> Result<Self, crate::Invalid> {
+                let short = Some(text).filter(|text| text.len() <= crate::MAX_MESSAGE);
+                let read = short.and_then(|text| serde_json::from_str(text).ok());
+                read.ok_or(crate::Invalid::Malformed($what))
+            }
+        }
+    };
+}
+pub(crate) use text_as_json;

@@ -1,0 +1,271 @@
+//! Cosigning the logs of others.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::{fs, io};
+
+use crate::{
+    Checkpoint, Cosignature, Entry, Error, Invalid, Kind, Log, Offer, Origin, PublicKey, Trust,
+    disk, lock, text,
+};
+
+/// The most logs of one party. None is ever forgotten to make room: its keeper could then fork it unseen.
+const MAX_LOGS: usize = 64;
+/// The checkpoint that was held when the log contradicted it, and the offer that did.
+const FORK_HELD: &str = "fork-held";
+const FORK_OFFER: &str = "fork-offer";
+
+/// Why a witness does not cosign.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// Nothing is wrong: the log offers again, from what the witness holds.
+    #[error("the offer does not start from the checkpoint that the witness holds")]
+    Stale {
+        /// What it holds of this log.
+        held: Option<Box<Checkpoint>>,
+    },
+    /// The log has signed two histories.
+    #[error("the log does not continue the checkpoint that was cosigned before")]
+    Fork {
+        /// It had not contradicted itself before.
+        first: bool,
+    },
+    /// The log has lost entries that it had signed.
+    #[error("the log is shorter than the checkpoint that was cosigned before")]
+    Shrink {
+        /// It had not contradicted itself before.
+        first: bool,
+    },
+    /// A log has one key for life.
+    #[error("the log was signed with another key before")]
+    OtherKey,
+    /// The party has begun too many logs.
+    #[error(
+        "the witness holds {MAX_LOGS} logs of this party; move those that have ended out of its folder `witness`, and start it again"
+    )]
+    TooManyLogs,
+    /// The offer is not the log's.
+    #[error(transparent)]
+    Invalid(#[from] Invalid),
+    /// The witness could not remember what it would have signed.
+    #[error(transparent)]
+    Disk(#[from] Error),
+}
+
+/// What a witness remembers of one log.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Held {
+    /// The log's key.
+    pub key: PublicKey,
+    /// The last checkpoint that it has cosigned.
+    pub checkpoint: Checkpoint,
+    /// The log has contradicted a checkpoint, and the evidence is in `dir`.
+    pub forked: bool,
+    /// Where this is kept.
+    pub dir: PathBuf,
+    other_key: bool,
+}
+
+impl Held {
+    /// All that the keeper of the log in `dir` remembers of other logs.
+    ///
+    /// # Errors
+    /// A file is damaged or cannot be read.
+    pub fn read_all(dir: &Path) -> Result<Vec<Self>, Error> {
+        let dir = dir.join(disk::WITNESS);
+        let folders = match fs::read_dir(&dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            other => other.map_err(Error::io(&dir))?,
+        };
+        let mut all = Vec::new();
+        for folder in folders {
+            let folder = folder.map_err(Error::io(&dir))?.path();
+            if folder.is_dir() {
+                all.extend(Self::read(folder)?);
+            }
+        }
+        all.sort_by(|a, b| a.dir.cmp(&b.dir));
+        Ok(all)
+    }
+
+    fn read(dir: PathBuf) -> Result<Option<Self>, Error> {
+        let (path, key_path) = (dir.join(disk::CHECKPOINT), dir.join(disk::KEY));
+        // The checkpoint is written last: without it nothing was cosigned.
+        let Some(checkpoint) = disk::parse::<Checkpoint>(&path)? else {
+            return Ok(None);
+        };
+        let key = disk::parse(&key_path)?.ok_or_else(|| Error::missing(&key_path))?;
+        let signed = checkpoint.signed_by(&key);
+        Ok(Some(Self {
+            checkpoint: signed.map_err(|why| Error::damaged(&path, why.to_string()))?,
+            key,
+            forked: dir.join(FORK_OFFER).exists(),
+            dir,
+            other_key: false,
+        }))
+    }
+}
+
+/// Cosigns a checkpoint only if it extends the last that it has cosigned of that log. What it notices, it enters in its own log.
+#[derive(Debug)]
+pub struct Witness {
+    log: Log,
+    logs: Mutex<BTreeMap<Origin, Held>>,
+}
+
+impl Witness {
+    /// The witness that signs with the key of `log` and keeps its state in that folder.
+    ///
+    /// # Errors
+    /// Its state is damaged; [`Error::Locked`] if the log has a witness already.
+    pub fn open(log: &Log) -> Result<Self, Error> {
+        let all = Held::read_all(log.dir())?.into_iter();
+        let logs = all.map(|held| (held.checkpoint.origin().clone(), held));
+        if log.set_witnessing(true) {
+            return Err(Error::Locked(log.dir().join(disk::WITNESS)));
+        }
+        Ok(Self {
+            log: log.clone(),
+            logs: Mutex::new(logs.collect()),
+        })
+    }
+
+    /// Cosigns, after the checkpoint is on disk. It blocks.
+    ///
+    /// Any key may call itself a coordinator's: the caller sees to it that such an offer comes from a coordinator.
+    ///
+    /// # Errors
+    /// Why not.
+    pub fn cosign(
+        &self,
+        offer: &Offer,
+        trust: &Trust,
+        now_ms: u64,
+    ) -> Result<Cosignature, Refusal> {
+        // Another process may have the folder by now.
+        self.log.check_open()?;
+        let mut checkpoint = offer.verify(trust)?;
+        let mut logs = lock(&self.logs);
+        match logs.get_mut(checkpoint.origin()) {
+            Some(held) => self.advance(held, offer, &checkpoint, now_ms)?,
+            None => {
+                let party = checkpoint.origin().party();
+                let others = logs.keys().filter(|log| log.party() == party).count();
+                let held = self.meet(offer, &checkpoint, others, now_ms)?;
+                logs.insert(checkpoint.origin().clone(), held);
+            }
+        }
+        checkpoint.cosign(self.log.key(), now_ms / 1000);
+        let key = self.log.key().public().clone();
+        Ok(Cosignature { key, checkpoint })
+    }
+
+    fn meet(
+        &self,
+        offer: &Offer,
+        new: &Checkpoint,
+        others: usize,
+        now_ms: u64,
+    ) -> Result<Held, Refusal> {
+        if others >= MAX_LOGS {
+            return Err(Refusal::TooManyLogs);
+        }
+        let all = self.log.dir().join(disk::WITNESS);
+        let origin = new.origin();
+        let dir = all.join(format!("{}-{}", origin.party(), hex::encode(origin.id())));
+        disk::make_folder(&dir)?;
+        disk::sync_parent(&all)?;
+        disk::sync_parent(&dir)?;
+        disk::replace(&dir.join(disk::KEY), format!("{}\n", offer.key).as_bytes())?;
+        disk::replace(&dir.join(disk::CHECKPOINT), new.to_string().as_bytes())?;
+        let event = if others == 0 { "first-log" } else { "new-log" };
+        self.log.append(entry(Kind::WITNESS, event, offer, now_ms));
+        Ok(Held {
+            key: offer.key.clone(),
+            checkpoint: new.clone(),
+            forked: false,
+            dir,
+            other_key: false,
+        })
+    }
+
+    fn advance(
+        &self,
+        held: &mut Held,
+        offer: &Offer,
+        new: &Checkpoint,
+        now_ms: u64,
+    ) -> Result<(), Refusal> {
+        if offer.key.key != held.key.key {
+            if !std::mem::replace(&mut held.other_key, true) {
+                let entry = entry(Kind::WITNESS, "other-key", offer, now_ms);
+                self.log.append(entry.with("outcome", "refused"));
+            }
+            return Err(Refusal::OtherKey);
+        }
+        let old = &held.checkpoint;
+        if new.tree() == old.tree() {
+            return Ok(());
+        }
+        // An old offer that a relay plays again ends here, too: it is no evidence.
+        if offer.old != old.size() && new.size() != old.size() {
+            let held = Some(Box::new(old.clone()));
+            return Err(Refusal::Stale { held });
+        }
+        if offer.extends(old) {
+            disk::replace(&held.dir.join(disk::CHECKPOINT), new.to_string().as_bytes())?;
+            held.checkpoint = new.clone();
+            return Ok(());
+        }
+        let (first, shrunk) = (!held.forked, new.size() < old.size());
+        if first {
+            disk::replace(&held.dir.join(FORK_HELD), old.to_string().as_bytes())?;
+            disk::replace(&held.dir.join(FORK_OFFER), offer.to_string().as_bytes())?;
+            let event = if shrunk { "log-shrunk" } else { "log-forked" };
+            let entry = entry(Kind::EVIDENCE, event, offer, now_ms)
+                .with("held", old.to_string())
+                .with("offered", new.to_string());
+            self.log.append(entry.with("outcome", "refused"));
+            held.forked = true;
+        }
+        Err(if shrunk {
+            Refusal::Shrink { first }
+        } else {
+            Refusal::Fork { first }
+        })
+    }
+
+    /// The last checkpoint that it has cosigned of each log.
+    #[must_use]
+    pub fn held(&self) -> Vec<Checkpoint> {
+        let logs = lock(&self.logs);
+        logs.values().map(|held| held.checkpoint.clone()).collect()
+    }
+
+    /// The logs against which it has evidence.
+    #[must_use]
+    pub fn forks(&self) -> Vec<Origin> {
+        let logs = lock(&self.logs);
+        let forked = logs.iter().filter(|(_, held)| held.forked);
+        forked.map(|(origin, _)| origin.clone()).collect()
+    }
+}
+
+impl Drop for Witness {
+    fn drop(&mut self) {
+        self.log.set_witnessing(false);
+    }
+}
+
+fn entry(kind: Kind, event: &str, offer: &Offer, now_ms: u64) -> Entry {
+    let checkpoint = offer.checkpoint();
+    Entry::new(kind, now_ms)
+        .actor(checkpoint.origin().party().to_string())
+        .with("event", event)
+        .with("log", checkpoint.origin().to_string())
+        .with("size", checkpoint.size())
+        .with("key", text::base64(offer.key.key))
+}

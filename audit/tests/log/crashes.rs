@@ -1,0 +1,228 @@
+//! Crashes, edits, and disks that refuse.
+
+use audit::{Error, Reader};
+
+use super::*;
+
+fn damaged(dir: &Path) -> String {
+    match Log::open(dir, key(1), options()) {
+        Err(Error::Damaged { path, .. }) => path.strip_prefix(dir).unwrap().display().to_string(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn a_journal_torn_at_any_byte_gives_its_whole_entries_and_their_mark() {
+    let (dir, log) = fresh(1);
+    log.append_marked(entry(0), 100).unwrap();
+    log.flush().await.unwrap();
+    let mut ends = Vec::new();
+    for n in 0..3 {
+        if n > 0 {
+            let ticket = log.append_marked(entry(n), 100 + u128::from(n)).unwrap();
+            assert_eq!(ticket.durable().await, Ok(n));
+        }
+        ends.push(fs::read(dir.path().join("journal")).unwrap().len());
+    }
+    assert_eq!((*log.durable().borrow(), *log.published().borrow()), (3, 1));
+    // Each field of the last two records is hit.
+    let near = ends
+        .iter()
+        .flat_map(|end| [0, 1, 2, 50, end - ends[0]].map(|n| ends[0] + n));
+    let lengths = near.chain([1, 16, 17, 32, 33, 34].map(|n| ends[2] - n));
+    for length in lengths.collect::<std::collections::BTreeSet<_>>() {
+        let crashed = copy(dir.path());
+        edit(&crashed.path().join("journal"), |bytes| {
+            bytes.truncate(length);
+        });
+        let log = open(crashed.path(), 1);
+        let whole = ends.iter().filter(|end| **end <= length).count() as u64;
+        assert_eq!(log.mark(), Some(99 + u128::from(whole)));
+        let reader = log.reader().unwrap();
+        let mut entries: Vec<_> = reader
+            .entries(0)
+            .map(|record| record.unwrap().entry)
+            .collect();
+        if !ends.contains(&length) {
+            assert_eq!(entries.pop().unwrap().text("event"), Some("torn-journal"));
+        }
+        assert_eq!(entries, (0..whole).map(entry).collect::<Vec<_>>());
+    }
+}
+
+#[tokio::test]
+async fn a_crash_between_tiles_and_checkpoint_ends_in_the_same_tree() {
+    let (dir, log) = fresh(1);
+    fill(&log, 0..200).await;
+    log.append(entry(200));
+    log.append_marked(entry(201), 7)
+        .unwrap()
+        .durable()
+        .await
+        .unwrap();
+    for n in 202..600 {
+        log.append(entry(n));
+    }
+    log.append(entry(600)).durable().await.unwrap();
+    let crashed = copy(dir.path());
+    fs::write(crashed.path().join("tile/entries/000"), b"half").unwrap();
+    fs::write(crashed.path().join("tile/0/000"), b"").unwrap();
+    fs::write(crashed.path().join("checkpoint.new"), b"quo").unwrap();
+    fs::write(crashed.path().join("index"), [0; 77]).unwrap();
+    for _ in 0..2 {
+        let recovered = open(crashed.path(), 1);
+        assert_eq!(recovered.checkpoint(), log.flush().await.unwrap());
+        assert_eq!(recovered.mark(), Some(7));
+        recovered.reader().unwrap().verify().unwrap();
+    }
+    let index = |dir: &TempDir| fs::read(dir.path().join("index")).unwrap();
+    assert_eq!(index(&crashed), index(&dir));
+}
+
+#[tokio::test]
+async fn a_long_journal_begins_anew_and_keeps_the_mark() {
+    let (dir, log) = fresh(1);
+    log.append_marked(entry(0), 5).unwrap();
+    for n in 1..100 {
+        log.append(entry(n).with("filler", "x".repeat(50_000)));
+    }
+    log.flush().await.unwrap();
+    log.append(entry(100)).durable().await.unwrap();
+    assert!(fs::read(dir.path().join("journal")).unwrap().len() < 1000);
+    let crashed = copy(dir.path());
+    let log = open(crashed.path(), 1);
+    assert_eq!((log.mark(), log.checkpoint().size()), (Some(5), 101));
+}
+
+#[tokio::test]
+async fn a_head_that_was_cut_or_edited_does_not_open() {
+    let (dir, log) = fresh(1);
+    fill(&log, 0..290).await;
+    let older = log.checkpoint().to_string();
+    let journal = fs::read(dir.path().join("journal")).unwrap();
+    fill(&log, 290..300).await;
+    drop(log);
+    let files = [
+        "checkpoint",
+        "journal",
+        "tile/0/001.p/44",
+        "tile/1/000.p/1",
+        "tile/entries/001.p/44",
+    ];
+    let changes: [fn(&Path); 3] = [
+        |path| fs::remove_file(path).unwrap(),
+        |path| edit(path, |bytes| bytes.truncate(bytes.len() - 1)),
+        |path| edit(path, |bytes| *bytes.iter_mut().nth_back(9).unwrap() ^= 1),
+    ];
+    for file in files {
+        for change in changes {
+            let spoiled = copy(dir.path());
+            change(&spoiled.path().join(file));
+            assert_eq!(damaged(spoiled.path()), file);
+        }
+    }
+    let spoiled = copy(dir.path());
+    fs::write(spoiled.path().join("checkpoint"), older).unwrap();
+    assert_eq!(damaged(spoiled.path()), "checkpoint");
+    fs::write(spoiled.path().join("journal"), journal).unwrap();
+    assert_eq!(damaged(spoiled.path()), "journal");
+}
+
+#[tokio::test]
+async fn a_folder_has_one_writer_and_one_key() {
+    let (dir, log) = fresh(1);
+    let again =
+        |party| Log::open(dir.path(), key(party), options()).map(|log| log.origin().clone());
+    assert!(matches!(again(1), Err(Error::Locked(_))));
+    log.close().unwrap();
+    assert_eq!(log.append(entry(0)).durable().await, Err(Error::Closed));
+    assert!(matches!(again(2), Err(Error::OtherKey(_))));
+    assert_eq!(again(1).as_ref(), Ok(log.origin()));
+    assert_ne!(fresh(1).1.origin(), log.origin());
+    assert!(matches!(
+        Reader::open(&dir.path().join("none")),
+        Err(Error::NoLog(_))
+    ));
+}
+
+/// A folder in the place of the next file refuses even root.
+#[tokio::test]
+async fn a_disk_that_refuses_costs_counted_entries_and_no_restart() {
+    for obstacle in ["journal.new", "tile", "checkpoint.new"] {
+        let (dir, log) = fresh(1);
+        drop(log);
+        let path = dir.path().join(obstacle);
+        let mut options = options();
+        (options.interval, options.queue_bytes) = (Duration::from_millis(20), 0);
+        match obstacle {
+            "tile" => fs::write(&path, "").unwrap(),
+            _ => fs::create_dir(&path).unwrap(),
+        }
+        let log = Log::open(dir.path(), key(1), options).unwrap();
+        let first = log.append(entry(0)).durable().await;
+        assert_eq!(first.is_err(), obstacle == "journal.new", "{first:?}");
+        assert!(matches!(log.flush().await, Err(Error::Io { .. })));
+
+        let large = |n| entry(n).with("filler", "x".repeat(60_000));
+        let taken: Vec<_> = (1..=10)
+            .filter_map(|n| log.append(large(n)).index())
+            .collect();
+        assert_eq!(taken, [1, 2, 3, 4]);
+        assert!(matches!(log.append_marked(large(11), 1), Err(Error::Full)));
+        let figures = log.statistics();
+        assert_eq!((figures.lost, figures.published, log.mark()), (6, 0, None));
+        assert!(figures.failures > 0 && figures.failing.is_some());
+
+        fs::remove_dir(&path)
+            .or_else(|_| fs::remove_file(&path))
+            .unwrap();
+        let mut published = log.published();
+        let healed = tokio::time::timeout(PATIENCE, published.wait_for(|size| *size == 6));
+        drop(healed.await.unwrap().unwrap());
+        let reader = Reader::open(dir.path()).unwrap();
+        reader.verify().unwrap();
+        let loss = reader.entries(5).next().unwrap().unwrap().entry;
+        assert_eq!(
+            (&loss.kind, &loss.details["entries"]),
+            (&Kind::LOSS, &6.into())
+        );
+        assert_eq!(log.statistics().failing, None);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_append_while_one_reads() {
+    let dir = TempDir::new().unwrap();
+    let mut options = options();
+    options.interval = Duration::from_millis(2);
+    let log = Log::open(dir.path(), key(1), options).unwrap();
+    let seen = Arc::new(std::sync::atomic::AtomicU64::new(0));
+    let counter = Arc::clone(&seen);
+    log.observe(move |_| {
+        counter.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
+    });
+    let mut writers = tokio::task::JoinSet::new();
+    for writer in 0..30 {
+        let log = log.clone();
+        writers.spawn(async move {
+            let mut places = Vec::new();
+            for n in writer * 30..(writer + 1) * 30 {
+                places.push((log.append(entry(n)).durable().await.unwrap(), entry(n)));
+            }
+            places
+        });
+    }
+    let (mut reader, mut read) = (Reader::open(dir.path()).unwrap(), Vec::new());
+    let mut published = log.published();
+    while read.len() < 900 {
+        let more = published.wait_for(|size| *size > read.len() as u64);
+        drop(tokio::time::timeout(PATIENCE, more).await.unwrap().unwrap());
+        reader.refresh().unwrap();
+        let records = reader.entries(read.len() as u64).map(Result::unwrap);
+        read.extend(records.map(|record| (record.index, record.entry)));
+    }
+    let mut written = writers.join_all().await.concat();
+    written.sort_by_key(|(index, _)| *index);
+    assert_eq!(read, written);
+    assert_eq!(seen.load(std::sync::atomic::Ordering::SeqCst), 900);
+}
