@@ -1,0 +1,88 @@
+//! The metrics of a local cluster: a port for each service, and a way to read them.
+
+use std::{io, net::SocketAddr, path::Path};
+
+use serde_json::json;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+};
+
+use super::{LocalCluster, PATIENCE, append, free_address};
+use crate::fail::Fail;
+
+/// More than the figures of any service, in bytes.
+const MOST_BYTES: u64 = 4 << 20;
+
+/// Where the services of a local cluster serve their metrics.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MetricsPorts {
+    /// Of the coordinators, in the order of their numbers.
+    pub coordinators: Vec<SocketAddr>,
+    /// Of the nodes, likewise.
+    pub nodes: Vec<SocketAddr>,
+}
+
+impl LocalCluster {
+    /// Gives every service a loopback port for its metrics; takes effect at its next start.
+    ///
+    /// # Errors
+    /// There is no port, or a configuration cannot be written.
+    pub fn serve_metrics(&self) -> Result<MetricsPorts, Fail> {
+        let serve = |config: &Path| {
+            let address = free_address()?;
+            append(config, &format!("[metrics]\nlisten = \"{address}\"\n"))?;
+            Ok(address)
+        };
+        let (layout, nodes) = (self.layout(), self.indexes());
+        let coordinators =
+            (1..=self.coordinators()).map(|it| serve(&layout.coordinator_config_at(it)));
+        let nodes = nodes.iter().map(|it| serve(&layout.node_config(*it)));
+        Ok(MetricsPorts {
+            coordinators: coordinators.collect::<Result<_, Fail>>()?,
+            nodes: nodes.collect::<Result<_, Fail>>()?,
+        })
+    }
+}
+
+impl MetricsPorts {
+    /// All of them.
+    pub fn all(&self) -> impl Iterator<Item = SocketAddr> + '_ {
+        self.coordinators.iter().chain(&self.nodes).copied()
+    }
+
+    /// Writes them as a file that Prometheus's `file_sd_configs` reads, each with the name of its service as `instance`.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn write_targets(&self, path: &Path) -> Result<(), Fail> {
+        let coordinators = (1..).map(crate::layout::coordinator_name);
+        let nodes = (1_u16..).map(|index| format!("node-{index}"));
+        let named =
+            (self.coordinators.iter().zip(coordinators)).chain(self.nodes.iter().zip(nodes));
+        let group = |(address, name): (&SocketAddr, String)| json!({"targets": [address.to_string()], "labels": {"instance": name}});
+        let text = format!("{:#}\n", json!(named.map(group).collect::<Vec<_>>()));
+        std::fs::write(path, text).map_err(|e| Fail::write(path, &e))
+    }
+}
+
+/// The figures of the service at a loopback address, as Prometheus text.
+///
+/// # Errors
+/// It does not answer, or not with its figures.
+pub async fn scrape(address: SocketAddr) -> Result<String, Fail> {
+    let ask = async {
+        let mut tcp = TcpStream::connect(address).await?;
+        tcp.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
+        let mut answer = String::new();
+        tcp.take(MOST_BYTES).read_to_string(&mut answer).await?;
+        match answer.split_once("\r\n\r\n") {
+            Some((head, text)) if head.starts_with("HTTP/1.0 200 ") => Ok(text.to_owned()),
+            _ => Err(io::Error::other("the answer is no figures")),
+        }
+    };
+    let answer = tokio::time::timeout(PATIENCE, ask).await;
+    let answer = answer.unwrap_or_else(|late| Err(late.into()));
+    answer.map_err(|e| Fail::failed(format_args!("the metrics at {address}: {e}")))
+}

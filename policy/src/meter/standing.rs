@@ -1,0 +1,50 @@
+//! The meters that a policy has whatever is requested.
+
+use std::collections::BTreeMap;
+
+use super::{Counted, Meter};
+use crate::amount::Amount;
+use crate::document::{Document, Limit, Scope, Wallet};
+use crate::ledger::ScopeKey;
+
+/// The meters that the windowed limits of a policy are kept by, each with the lowest limit on it. Those of single destinations are not among
+/// them: they come with the requests.
+#[must_use]
+pub fn standing(document: &Document) -> BTreeMap<Meter, Amount> {
+    let mut lowest = BTreeMap::new();
+    for rule in document.rules() {
+        let named = rule.matches.wallets.as_ref();
+        let wallets = document.wallets().values();
+        for wallet in wallets.filter(|wallet| named.is_none_or(|ids| ids.contains(&wallet.id))) {
+            for (meter, most) in rule.limits.iter().flat_map(|it| meters_of(it, wallet)) {
+                let known = lowest.entry(meter).or_insert(most);
+                *known = most.min(*known);
+            }
+        }
+    }
+    lowest
+}
+
+/// The meters of a limit for one wallet, with what it lets through on each.
+fn meters_of(limit: &Limit, wallet: &Wallet) -> Vec<(Meter, Amount)> {
+    let scope = match (limit.scope, limit.asset) {
+        (Scope::Asset, Some(asset)) => ScopeKey::Asset {
+            chain: wallet.chain,
+            asset,
+        },
+        (Scope::Wallet, asset) => ScopeKey::Wallet {
+            wallet: wallet.id.clone(),
+            asset,
+        },
+        _ => return Vec::new(),
+    };
+    let Some(window) = limit.window else {
+        return Vec::new();
+    };
+    let amounts = limit.max.map(|max| (Counted::Amounts, max));
+    let count = limit.count.map(|count| Amount::from_u64(count.into()));
+    let requests = count.map(|count| (Counted::Requests, count));
+    let both = amounts.into_iter().chain(requests);
+    both.map(|(counted, most)| (Meter::new(&scope, window, counted), most))
+        .collect()
+}

@@ -1,0 +1,129 @@
+//! What leaves no trace in a service's state and is counted as it happens.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use super::scrape::{Buckets, Figure, Scrape, Value};
+
+/// From a flush to a fast disk up to the deadline of a call, in seconds.
+const WORK: &[f64] = &[
+    0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
+];
+
+/// From a payment that needs nobody up to one that waits a day for people, in seconds.
+const WAITS: &[f64] = &[
+    0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0, 600.0, 3_600.0, 86_400.0,
+];
+
+const WRITE_TIME: Figure = Figure::histogram(
+    "store_write_duration_seconds",
+    "Time to put one group of changes on disk",
+);
+const WRITE_FAILURES: Figure = Figure::counter(
+    "store_write_failures",
+    "Groups of changes that the store did not take",
+);
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// How often each of a few things has happened.
+///
+/// Whoever reports it names all of them, also those that never happened: a counter that begins with 1 shows no increase.
+#[derive(Debug)]
+pub struct Tally<K>(Mutex<BTreeMap<K, u64>>);
+
+impl<K> Default for Tally<K> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<K: Ord> Tally<K> {
+    /// It has happened once more.
+    pub fn count(&self, what: K) {
+        let mut counts = lock(&self.0);
+        let count = counts.entry(what).or_default();
+        *count = count.saturating_add(1);
+    }
+
+    /// How often it has happened.
+    pub fn of(&self, what: &K) -> u64 {
+        lock(&self.0).get(what).copied().unwrap_or_default()
+    }
+}
+
+/// A histogram of durations. The default is for work, from half a millisecond to ten seconds.
+#[derive(Debug)]
+pub struct Timings(Mutex<Buckets>);
+
+impl Default for Timings {
+    fn default() -> Self {
+        Self::with(WORK)
+    }
+}
+
+impl Timings {
+    /// For what may wait for people, up to a day.
+    #[must_use]
+    pub fn of_waits() -> Self {
+        Self::with(WAITS)
+    }
+
+    fn with(bounds: &'static [f64]) -> Self {
+        Self(Mutex::new(Buckets {
+            bounds,
+            counts: vec![0; bounds.len().saturating_add(1)],
+            sum: 0.0,
+        }))
+    }
+
+    /// Takes one duration in.
+    pub fn note(&self, took: Duration) {
+        let seconds = took.as_secs_f64();
+        let mut buckets = lock(&self.0);
+        let place = buckets.bounds.partition_point(|bound| *bound < seconds);
+        if let Some(count) = buckets.counts.get_mut(place) {
+            *count = count.saturating_add(1);
+        }
+        buckets.sum += seconds;
+    }
+
+    /// Says all of them as one series of a [histogram](Figure::histogram).
+    pub fn report(&self, scrape: &mut Scrape, figure: &Figure, labels: &[(&'static str, &str)]) {
+        let buckets = lock(&self.0).clone();
+        scrape.insert(figure, labels, Value::Buckets(buckets));
+    }
+}
+
+/// How the writes of a store go.
+#[derive(Debug, Default)]
+pub struct Writes {
+    timings: Timings,
+    failures: AtomicU64,
+}
+
+impl Writes {
+    /// A group of changes that was begun then is on disk.
+    pub fn done(&self, begun: Instant) {
+        self.timings.note(begun.elapsed());
+    }
+
+    /// The disk or the database did not take one.
+    pub fn failed(&self) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Says both.
+    pub fn report(&self, scrape: &mut Scrape) {
+        self.timings.report(scrape, &WRITE_TIME, &[]);
+        scrape.put(&WRITE_FAILURES, &[], self.failures.load(Ordering::Relaxed));
+    }
+}

@@ -1,0 +1,158 @@
+//! The figures that a node and a coordinator both have: disk, memory, clock, certificates, and what people have decided.
+
+use std::{
+    collections::BTreeMap,
+    ffi::OsString,
+    fs::{self, File},
+    io::Read as _,
+    path::Path,
+};
+
+use proto::v1::{PairState, PolicyState};
+use x509_parser::{
+    certificate::X509Certificate, pem::Pem, prelude::FromDer as _,
+    revocation_list::CertificateRevocationList,
+};
+
+use super::{Figure, Scrape, exporter::since_1970};
+
+const STORE: Figure = Figure::gauge("store_size_bytes", "The store with its write-ahead log");
+const FREE: Figure = Figure::gauge("disk_free_bytes", "Room left on the disk of the store");
+const SIZE: Figure = Figure::gauge("disk_size_bytes", "Size of the disk of the store");
+const MEMORY: Figure = Figure::gauge("memory_resident_bytes", "Memory that the process holds");
+const TIME: Figure = Figure::gauge("clock_timestamp_seconds", "What the host's clock says");
+const BELIEVED: Figure = Figure::gauge(
+    "clock_believed",
+    "0 while the service waits because its clock has jumped",
+);
+const BEGINS: Figure = Figure::gauge(
+    "certificate_start_timestamp_seconds",
+    "Since when a certificate or a revocation list holds",
+);
+const ENDS: Figure = Figure::gauge(
+    "certificate_end_timestamp_seconds",
+    "Until when a certificate or a revocation list holds; 0 if its file cannot be read",
+);
+const FROZEN: Figure = Figure::gauge("frozen", "1 while signing is stopped by a freeze");
+const POLICY: Figure = Figure::gauge("policy_version", "The policy in force; 0 for none");
+const PENDING: Figure = Figure::gauge(
+    "policy_pending_version",
+    "The policy that waits for its time; 0 for none",
+);
+const SUSPENDED: Figure = Figure::gauge("credentials_suspended", "Credentials that are suspended");
+const CONVICTED: Figure = Figure::gauge(
+    "node_convicted",
+    "1 if the node was caught breaking the protocol",
+);
+const DISPUTED: Figure = Figure::gauge(
+    "pair_disputed",
+    "1 if the node signs nothing with the peer because a check between them failed",
+);
+
+/// More than any file of certificates has, in bytes.
+const PEM_BYTES: u64 = 8 << 20;
+
+/// The disk of a store, the store itself if it is a file, and the memory of this process.
+pub fn resources(scrape: &mut Scrape, store: &Path) {
+    if let Ok(file) = fs::metadata(store) {
+        let mut log = OsString::from(store);
+        log.push("-wal");
+        let log = fs::metadata(log).map_or(0, |log| log.len());
+        scrape.put(&STORE, &[], file.len().saturating_add(log));
+    }
+    let folder = store.parent().filter(|it| !it.as_os_str().is_empty());
+    if let Ok(disk) = rustix::fs::statvfs(folder.unwrap_or_else(|| Path::new("."))) {
+        scrape.put(&FREE, &[], disk.f_bavail.saturating_mul(disk.f_frsize));
+        scrape.put(&SIZE, &[], disk.f_blocks.saturating_mul(disk.f_frsize));
+    }
+    if let Some(bytes) = resident() {
+        scrape.put(&MEMORY, &[], bytes);
+    }
+}
+
+/// The line `VmRSS` of `proc_pid_status(5)`.
+fn resident() -> Option<u64> {
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|it| it.strip_prefix("VmRSS:"))?;
+    let kibibytes: u64 = line.strip_suffix("kB")?.trim().parse().ok()?;
+    kibibytes.checked_mul(1024)
+}
+
+/// The host's clock, and whether the service believes it.
+pub fn clock(scrape: &mut Scrape, is_believed: bool) {
+    scrape.put(&TIME, &[], since_1970());
+    scrape.put(&BELIEVED, &[], is_believed);
+}
+
+/// What people have decided, as it counts at this service.
+pub fn decisions(scrape: &mut Scrape, policy: &PolicyState, is_frozen: bool, suspended: usize) {
+    let in_force = if policy.active { policy.version } else { 0 };
+    scrape.put(&POLICY, &[], in_force);
+    scrape.put(&PENDING, &[], policy.pending_version);
+    scrape.put(&FROZEN, &[], is_frozen);
+    scrape.put(&SUSPENDED, &[], suspended);
+}
+
+/// Whether a node of the cluster file was caught.
+pub fn conviction(scrape: &mut Scrape, node: u16, is_convicted: bool) {
+    scrape.put(&CONVICTED, &[("node", &node.to_string())], is_convicted);
+}
+
+/// What a node says of its pairs with the other nodes of the cluster file.
+pub fn disputes(scrape: &mut Scrape, node: u16, nodes: &[u16], pairs: &[PairState]) {
+    for peer in nodes.iter().filter(|peer| **peer != node) {
+        let is_disputed = pairs
+            .iter()
+            .any(|pair| pair.peer == u32::from(*peer) && pair.is_disputed());
+        let (node, peer) = (node.to_string(), peer.to_string());
+        scrape.put(&DISPUTED, &[("node", &node), ("peer", &peer)], is_disputed);
+    }
+}
+
+/// From when until when something holds, in seconds since 1970.
+type Life = (i64, i64);
+
+/// Of the certificates in a file the one that ends first: a chain ends with it, and so does the trust in several authorities.
+pub fn certificate(scrape: &mut Scrape, file: &str, path: &Path) {
+    let life = |der: &Vec<u8>| {
+        let (_, parsed) = X509Certificate::from_der(der).ok()?;
+        let validity = parsed.validity();
+        Some((
+            validity.not_before.timestamp(),
+            validity.not_after.timestamp(),
+        ))
+    };
+    let all = blocks(path, "CERTIFICATE");
+    first_end(scrape, file, all.iter().filter_map(life));
+}
+
+/// Of the newest revocation lists of all authorities the one that ends first.
+pub fn revocation_list(scrape: &mut Scrape, path: &Path) {
+    let mut newest: BTreeMap<Vec<u8>, Life> = BTreeMap::new();
+    for der in blocks(path, "X509 CRL") {
+        if let Ok((_, list)) = CertificateRevocationList::from_der(&der) {
+            let end = list.next_update().map_or(0, |time| time.timestamp());
+            let known = newest.entry(list.issuer().as_raw().to_vec()).or_default();
+            *known = (list.last_update().timestamp(), end).max(*known);
+        }
+    }
+    first_end(scrape, "crl", newest.into_values());
+}
+
+fn first_end(scrape: &mut Scrape, file: &str, lives: impl Iterator<Item = Life>) {
+    let (start, end) = lives.min_by_key(|(_, end)| *end).unwrap_or_default();
+    scrape.put(&BEGINS, &[("file", file)], start);
+    scrape.put(&ENDS, &[("file", file)], end);
+}
+
+/// The contents of a file's blocks with this label; none if it cannot be read.
+fn blocks(path: &Path, label: &str) -> Vec<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(PEM_BYTES).read_to_end(&mut bytes));
+    if read.is_err() {
+        return Vec::new();
+    }
+    let all = Pem::iter_from_buffer(&bytes).map_while(Result::ok);
+    let wanted = all.filter(|block| block.label == label);
+    wanted.map(|block| block.contents).collect()
+}

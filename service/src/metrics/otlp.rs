@@ -1,0 +1,136 @@
+//! The push to a receiver of OpenTelemetry: OTLP/HTTP in its JSON encoding.
+//!
+//! Counters and histograms are cumulative, so a push that fails is not repeated: the next one says everything that it would have said.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use proto::versions::SOFTWARE;
+use serde_json::{Value as Json, json};
+use tokio::time::sleep;
+
+use super::{
+    exporter::{Source, Who, since_1970},
+    scrape::{Figure, Kind, Labels, PREFIX, Scrape, Value},
+};
+use crate::outbound::Caller;
+
+/// How long a receiver may take.
+pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+
+/// `AGGREGATION_TEMPORALITY_CUMULATIVE`; the encoding takes no names of enum values.
+const CUMULATIVE: u8 = 2;
+
+/// Characters of a receiver's message that reach the log.
+const MESSAGE: usize = 200;
+
+/// Never ends.
+pub(super) async fn push(caller: &Caller, interval: Duration, source: &Arc<Source>) {
+    let mut was_failing = false;
+    loop {
+        let outcome = once(caller, source).await;
+        match &outcome {
+            Err(reason) if !was_failing => {
+                tracing::warn!(reason, "metrics.otlp_url does not take the figures");
+            }
+            Ok(()) if was_failing => tracing::info!("metrics.otlp_url takes the figures again"),
+            _ => {}
+        }
+        was_failing = outcome.is_err();
+        if let Some(failures) = &source.push_failures {
+            failures.fetch_add(u64::from(was_failing), Ordering::Relaxed);
+        }
+        sleep(interval).await;
+    }
+}
+
+async fn once(caller: &Caller, source: &Arc<Source>) -> Result<(), String> {
+    let taken = source.take().await.ok_or("they could not be taken")?;
+    let body = request(&source.who, &taken.scrape, since_1970()).to_string();
+    let answer = caller.post(&[], body.into_bytes()).await;
+    let answer = answer.map_err(|error| error.to_string())?;
+    judge(answer.status, &answer.body)
+}
+
+/// Whether an answer says that everything was taken.
+pub(super) fn judge(status: u16, body: &[u8]) -> Result<(), String> {
+    let said: Json = serde_json::from_slice(body).unwrap_or_default();
+    let words = |pointer| -> String {
+        let text = said.pointer(pointer).and_then(Json::as_str);
+        text.unwrap_or_default().chars().take(MESSAGE).collect()
+    };
+    if !(200..300).contains(&status) {
+        return Err(format!("status {status} {}", words("/message")));
+    }
+    // A number of 64 bits comes as text or as a number.
+    let rejected = said.pointer("/partialSuccess/rejectedDataPoints");
+    let rejected = rejected.and_then(|it| it.as_u64().or_else(|| it.as_str()?.parse().ok()));
+    match rejected {
+        None | Some(0) => Ok(()),
+        Some(count) => {
+            let why = words("/partialSuccess/errorMessage");
+            Err(format!("{count} data points were rejected {why}"))
+        }
+    }
+}
+
+/// An `ExportMetricsServiceRequest`. Receivers that feed Prometheus make the labels `job` and `instance` of the service's name and id.
+pub(super) fn request(who: &Who, scrape: &Scrape, now: Duration) -> Json {
+    let mut instance = who.party.clone();
+    if who.party == "coordinator" {
+        // A cluster may have several, and they have no numbers.
+        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        instance = format!("{instance}@{}", host.trim());
+    }
+    let resource = vec![
+        ("service.name", format!("{PREFIX}-{}", who.cluster)),
+        ("service.instance.id", instance),
+        ("service.version", SOFTWARE.to_owned()),
+    ];
+    let metrics = scrape.0.iter().map(|(figure, series)| {
+        let points = series.iter();
+        let points = points.map(|(labels, value)| point(labels, value, (who.started, now)));
+        metric(figure, &points.collect::<Vec<_>>())
+    });
+    json!({"resourceMetrics": [{
+        "resource": {"attributes": attributes(&resource)},
+        "scopeMetrics": [{"scope": {"name": PREFIX}, "metrics": metrics.collect::<Vec<_>>()}],
+    }]})
+}
+
+fn metric(figure: &Figure, points: &[Json]) -> Json {
+    let (kind, data) = match figure.kind {
+        Kind::Counter => (
+            "sum",
+            json!({"dataPoints": points, "aggregationTemporality": CUMULATIVE, "isMonotonic": true}),
+        ),
+        Kind::Gauge => ("gauge", json!({"dataPoints": points})),
+        Kind::Histogram => (
+            "histogram",
+            json!({"dataPoints": points, "aggregationTemporality": CUMULATIVE}),
+        ),
+    };
+    json!({"name": format!("{PREFIX}_{}", figure.name), "description": figure.help, kind: data})
+}
+
+fn point(labels: &Labels, value: &Value, (started, now): (Duration, Duration)) -> Json {
+    let (started, now) = (started.as_nanos().to_string(), now.as_nanos().to_string());
+    let attributes = attributes(labels);
+    match value {
+        Value::Number(number) => json!({
+            "attributes": attributes, "startTimeUnixNano": started, "timeUnixNano": now, "asDouble": number,
+        }),
+        Value::Buckets(buckets) => json!({
+            "attributes": attributes, "startTimeUnixNano": started, "timeUnixNano": now,
+            "count": buckets.count().to_string(), "sum": buckets.sum, "explicitBounds": buckets.bounds,
+            "bucketCounts": buckets.counts.iter().map(u64::to_string).collect::<Vec<_>>(),
+        }),
+    }
+}
+
+fn attributes(labels: &Labels) -> Vec<Json> {
+    let one = |(key, text): &(&str, String)| json!({"key": key, "value": {"stringValue": text}});
+    labels.iter().map(one).collect()
+}

@@ -1,0 +1,69 @@
+//! The table `[metrics]` of a node's and of a coordinator's configuration.
+
+use std::{net::SocketAddr, path::Path, time::Duration};
+
+use proto::settings::Reader;
+
+use crate::outbound::Target;
+
+const TABLE: &str = "metrics";
+
+/// Where the figures go. By default nowhere.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Settings {
+    /// Where `GET /metrics` is answered.
+    pub listen: Option<SocketAddr>,
+    /// Who is sent them.
+    pub otlp_url: Option<Push>,
+}
+
+/// A receiver of OTLP over HTTP.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Push {
+    /// Its whole address.
+    pub target: Target,
+    /// The pause between two pushes.
+    pub interval: Duration,
+}
+
+impl Settings {
+    /// Reads the table, which may be absent; what is wrong becomes a problem of the reader. `base` is where relative paths start.
+    pub fn read(reader: &mut Reader<'_>, base: &Path) -> Self {
+        let mut given = |key| {
+            reader
+                .text(TABLE, key, Some(""))
+                .filter(|it| !it.is_empty())
+        };
+        let (listen, url, authority) = (given("listen"), given("otlp_url"), given("otlp_ca"));
+        let interval_ms = reader.duration(TABLE, "otlp_interval", 60_000, 1_000, 3_600_000);
+        let listen = listen.and_then(|text| {
+            let address = text.parse().ok();
+            if address.is_none() {
+                let message =
+                    "metrics.listen must be an address and a port, such as \"127.0.0.1:9464\"";
+                reader.complain(TABLE, "listen", message);
+            }
+            address
+        });
+        if url.is_none() && authority.is_some() {
+            let message = "metrics.otlp_ca does nothing without metrics.otlp_url";
+            reader.complain(TABLE, "otlp_ca", message);
+        }
+        let authority = authority.map(|file| base.join(file));
+        let target = url.and_then(|url| {
+            let target = Target::new(&url, authority.as_deref());
+            if let Err(error) = &target {
+                reader.complain(TABLE, "otlp_url", format!("metrics.otlp_url: {error}"));
+            }
+            target.ok()
+        });
+        let interval = interval_ms.map(Duration::from_millis);
+        let push = |(target, interval)| Push { target, interval };
+        Self {
+            listen,
+            otlp_url: target.zip(interval).map(push),
+        }
+    }
+}

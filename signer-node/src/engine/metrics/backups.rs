@@ -1,0 +1,78 @@
+//! Which shares were backed up, and when: a file beside the store that `backup create` writes and the running node reads.
+//!
+//! It is a reminder and nothing is decided by it. What is lost or damaged of it counts as not backed up.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use mpc_core::keys::PublicKeyPackage;
+
+use crate::engine::sharings::place_of;
+
+/// Room for a line about each of far more keys than a node may have, in bytes.
+const MOST_BYTES: u64 = 4 << 20;
+
+/// By key: epoch and attempt of the share in its last backup, and when that was made, Unix milliseconds.
+#[derive(Debug, Default)]
+pub(super) struct Backups(BTreeMap<[u8; 32], ((u32, u32), u64)>);
+
+fn beside(store: &Path, ending: &str) -> PathBuf {
+    let mut name = OsString::from(store);
+    name.push(ending);
+    name.into()
+}
+
+impl Backups {
+    pub(super) fn read(store: &Path) -> Self {
+        let mut bytes = Vec::new();
+        let file = File::open(beside(store, ".backups"));
+        let _unread = file.and_then(|file| file.take(MOST_BYTES).read_to_end(&mut bytes));
+        let row = |line: &str| {
+            let (mut words, mut key) = (line.split(' '), [0; 32]);
+            hex::decode_to_slice(words.next()?, &mut key).ok()?;
+            let place = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            Some((key, (place, words.next()?.parse().ok()?)))
+        };
+        let text = String::from_utf8_lossy(&bytes);
+        Self(text.lines().filter_map(row).collect())
+    }
+
+    pub(super) fn has(&self, key: &[u8; 32], place: (u32, u32)) -> bool {
+        self.0.get(key).is_some_and(|(saved, _)| *saved == place)
+    }
+
+    pub(super) fn last_ms(&self) -> Option<u64> {
+        self.0.values().map(|(_, at_ms)| *at_ms).max()
+    }
+}
+
+/// Tells the node of this store that backups of its shares of these sharings were written at a time, Unix milliseconds.
+///
+/// # Errors
+/// The folder of the store cannot be written.
+pub fn note(store: &Path, sharings: &[PublicKeyPackage], at_ms: u64) -> io::Result<()> {
+    let mut known = Backups::read(store).0;
+    for public in sharings {
+        known.insert(*public.key_id().as_bytes(), (place_of(public), at_ms));
+    }
+    let lines = known.iter().map(|(key, ((epoch, attempt), at_ms))| {
+        format!("{} {epoch} {attempt} {at_ms}\n", hex::encode(key))
+    });
+    let draft = beside(store, &format!(".backups.{}-{at_ms}", std::process::id()));
+    // A new file, so that root follows no link that the service's user has laid.
+    let mut file = File::create_new(&draft)?;
+    let written = file
+        .write_all(lines.collect::<String>().as_bytes())
+        // Root may write it and the service's user must read it. The folder keeps others out.
+        .and_then(|()| file.set_permissions(fs::Permissions::from_mode(0o644)))
+        .and_then(|()| file.sync_all())
+        .and_then(|()| fs::rename(&draft, beside(store, ".backups")));
+    if written.is_err() {
+        let _left = fs::remove_file(&draft);
+    }
+    written
+}
