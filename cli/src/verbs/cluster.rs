@@ -1,5 +1,6 @@
 //! `quorate cluster`.
 
+pub(crate) mod nagios;
 mod upgrade;
 
 use policy::time::format_utc;

@@ -1,0 +1,284 @@
+//! `quorate cluster status --nagios`: one line and an exit code as the Monitoring Plugins guidelines have them.
+
+use std::collections::BTreeMap;
+
+use proto::v1;
+use serde_json::json;
+
+use crate::{
+    context::Context,
+    fail::{Exit, Fail},
+    output::{Reply, printable},
+    verbs::node::warnings,
+};
+
+/// So far may a node's clock be from the coordinator's without a word, in milliseconds; as the alert `QuorateClockOff`.
+const CLOCK_MS: u64 = 30_000;
+
+/// In the order in which they are told.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    Critical,
+    Warning,
+    Unknown,
+    Ok,
+}
+
+impl Level {
+    /// The word, and whichever of this program's exits has the number that the convention gives it: 0, 1, 2 and 3.
+    const fn told(self) -> (&'static str, Exit) {
+        match self {
+            Self::Ok => ("OK", Exit::Done),
+            Self::Warning => ("WARNING", Exit::Failed),
+            Self::Critical => ("CRITICAL", Exit::Usage),
+            Self::Unknown => ("UNKNOWN", Exit::Invalid),
+        }
+    }
+}
+
+/// What is wrong, and the figures behind the bar.
+#[derive(Debug, Default)]
+struct Findings {
+    problems: Vec<(Level, String)>,
+    figures: Vec<(&'static str, i64)>,
+}
+
+/// Looks at the cluster. Nothing is an error: a monitoring system reads standard output alone.
+pub(crate) async fn check(context: &Context) -> Reply {
+    let asked = async { Ok::<_, Fail>(context.connect("client").await?.cluster_info().await?) };
+    let findings = match asked.await {
+        Ok(info) => judge(&info),
+        Err(fail) => {
+            let level = match fail.exit {
+                Exit::Unavailable | Exit::Security => Level::Critical,
+                _ => Level::Unknown,
+            };
+            Findings {
+                problems: vec![(level, fail.message)],
+                ..Findings::default()
+            }
+        }
+    };
+    reply(findings)
+}
+
+fn judge(info: &v1::ClusterInfo) -> Findings {
+    let mut problems = Vec::new();
+    let mut say = |level, text: String| problems.push((level, text));
+    let spare = spare_nodes(info);
+    match spare {
+        ..0 => say(Level::Critical, "too few nodes can sign".to_owned()),
+        0 => say(Level::Warning, "no node to spare".to_owned()),
+        _ => {}
+    }
+    if info.freeze.as_ref().is_some_and(|freeze| freeze.frozen) {
+        say(Level::Critical, "signing is frozen".to_owned());
+    }
+    if !info.policy.as_ref().is_some_and(|policy| policy.active) {
+        say(Level::Warning, "no policy is in force".to_owned());
+    }
+    if let Some(clock) = &info.clock {
+        let text = format!("the coordinator's clock: {}", clock.fault);
+        say(Level::Critical, text);
+    }
+    let is_of_today = |index: &u32| info.nodes.iter().any(|node| node.index == *index);
+    for node in info.convicted.iter().filter(|node| is_of_today(node)) {
+        say(Level::Critical, format!("node {node} broke the protocol"));
+    }
+    for set in info
+        .stopped
+        .iter()
+        .filter(|set| set.signers.iter().all(is_of_today))
+    {
+        let text = format!("signatures of nodes {:?} do not verify", set.signers);
+        say(Level::Critical, text);
+    }
+    for node in &info.nodes {
+        let index = node.index;
+        let pairs = node.status.iter().flat_map(|status| &status.pairs);
+        for pair in pairs.filter(|pair| pair.is_disputed() && is_of_today(&pair.peer)) {
+            let text = format!("node {index} disputes its pair with node {}", pair.peer);
+            say(Level::Critical, text);
+        }
+        if !node.connected && !node.drained {
+            say(Level::Warning, format!("node {index} is not connected"));
+        }
+        if node.clock_offset_ms.unsigned_abs() > CLOCK_MS {
+            let seconds = node.clock_offset_ms / 1000;
+            let text = format!("the clock of node {index} is off by {seconds} s");
+            say(Level::Warning, text);
+        }
+        for warning in warnings(node) {
+            say(Level::Warning, format!("node {index}: {warning}"));
+        }
+    }
+    for one in &info.suspended {
+        let text = format!("a credential of {} is suspended", one.person);
+        say(Level::Warning, text);
+    }
+    let connected = info.nodes.iter().filter(|node| node.connected).count();
+    Findings {
+        problems,
+        figures: vec![("connected", number(connected)), ("spare", spare)],
+    }
+}
+
+fn number(count: usize) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}
+
+/// How many more nodes may fail before some key cannot sign. By what the connected nodes say: a client may not list the keys.
+fn spare_nodes(info: &v1::ClusterInfo) -> i64 {
+    // By key and epoch: the threshold, and the nodes that can sign.
+    let mut sharings = BTreeMap::<(&[u8], u32), (u32, usize)>::new();
+    let mut able = 0_usize;
+    for node in &info.nodes {
+        let Some(status) = &node.status else { continue };
+        let can_sign = !node.drained && status.can_sign();
+        able = able.saturating_add(can_sign.into());
+        let in_use = |key: &&v1::KeyState| {
+            matches!(key.state.as_str(), "active" | "lost" | "left" | "conflict")
+        };
+        for key in status.keys.iter().filter(in_use) {
+            let sharing = sharings.entry((&key.key_id, key.epoch));
+            let (_, holders) = sharing.or_insert((key.threshold, 0));
+            *holders = holders.saturating_add((can_sign && key.state == "active").into());
+        }
+    }
+    let beyond = |nodes, threshold: u32| number(nodes).saturating_sub(threshold.into());
+    let spare = |((key, _), (threshold, holders))| (key, beyond(holders, threshold));
+    // The latest epoch of each key comes last, and stays.
+    let mut latest = BTreeMap::new();
+    latest.extend(sharings.into_iter().map(spare));
+    let spare = latest.into_values().min();
+    spare.unwrap_or_else(|| beyond(able, info.threshold))
+}
+
+fn reply(findings: Findings) -> Reply {
+    let Findings {
+        mut problems,
+        figures,
+    } = findings;
+    problems.sort_by_key(|(level, _)| *level);
+    let level = problems.first().map_or(Level::Ok, |(level, _)| *level);
+    let (word, exit) = level.told();
+    // What follows a bar is read as figures, and the words come from services that are not trusted.
+    let plain = |text: &str| printable(text).replace('|', " ");
+    let mut lines = problems.iter().map(|(_, text)| plain(text));
+    let mut human = match (lines.next(), lines.len()) {
+        (None, _) => format!("QUORATE {word} - signing, with a node to spare"),
+        (Some(first), 0) => format!("QUORATE {word} - {first}"),
+        (Some(first), more) => format!("QUORATE {word} - {first} (and {more} more)"),
+    };
+    if !figures.is_empty() {
+        human.push_str(" |");
+        human.extend(
+            figures
+                .iter()
+                .map(|(name, value)| format!(" {name}={value}")),
+        );
+    }
+    human.extend(lines.map(|line| format!("\n{line}")));
+    let problems = problems
+        .iter()
+        .map(|(level, text)| json!({"level": level.told().0.to_lowercase(), "message": text}));
+    let mut reply = Reply::new(
+        human,
+        json!({"level": word.to_lowercase(), "problems": problems.collect::<Vec<_>>()}),
+    );
+    for (name, value) in figures {
+        reply = reply.field(name, json!(value));
+    }
+    reply.exit(exit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The worst about four nodes, three of which hold a key that two must sign with, after a change.
+    fn worst(change: impl FnOnce(&mut v1::ClusterInfo)) -> Level {
+        let key = v1::KeyState {
+            state: "active".to_owned(),
+            threshold: 2,
+            epoch: 1,
+            ..Default::default()
+        };
+        let node = |index| v1::NodeInfo {
+            index,
+            connected: true,
+            status: Some(v1::NodeStatus {
+                clock_ms: 1,
+                certificate_days: 90,
+                keys: Vec::from_iter((index < 4).then(|| key.clone())),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let mut info = v1::ClusterInfo {
+            threshold: 2,
+            nodes: (1..=4).map(node).collect(),
+            policy: Some(v1::PolicyState {
+                active: true,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        change(&mut info);
+        let levels = judge(&info).problems.into_iter();
+        levels.map(|(level, _)| level).min().unwrap_or(Level::Ok)
+    }
+
+    fn status(info: &mut v1::ClusterInfo, node: usize) -> &mut v1::NodeStatus {
+        info.nodes[node].status.as_mut().unwrap()
+    }
+
+    #[test]
+    fn the_codes_are_those_of_the_convention() {
+        let levels = [Level::Ok, Level::Warning, Level::Critical, Level::Unknown];
+        assert_eq!(levels.map(|level| level.told().1.code()), [0, 1, 2, 3]);
+    }
+
+    #[test]
+    fn nodes_are_spare_only_for_the_sharing_that_they_hold() {
+        assert_eq!(worst(|_| ()), Level::Ok);
+        assert_eq!(worst(|info| info.nodes[3].drained = true), Level::Ok);
+        assert_eq!(worst(|info| info.nodes[0].drained = true), Level::Warning);
+        assert_eq!(
+            worst(|info| status(info, 0).keys[0].epoch = 0),
+            Level::Warning
+        );
+        let two_out = worst(|info| {
+            status(info, 0).keys[0].state = "lost".to_owned();
+            status(info, 1).clock_ms = 0;
+        });
+        assert_eq!(two_out, Level::Critical);
+    }
+
+    #[test]
+    fn a_liar_is_critical_until_it_has_left_the_cluster() {
+        assert_eq!(worst(|info| info.convicted = vec![2]), Level::Critical);
+        assert_eq!(worst(|info| info.convicted = vec![9]), Level::Ok);
+        let pair = v1::PairState {
+            peer: 2,
+            status: "poisoned".to_owned(),
+            ..Default::default()
+        };
+        assert_eq!(
+            worst(|info| status(info, 0).pairs.push(pair)),
+            Level::Critical
+        );
+    }
+
+    #[test]
+    fn a_clock_that_is_off_is_a_warning() {
+        assert_eq!(
+            worst(|info| info.nodes[1].clock_offset_ms = -29_000),
+            Level::Ok
+        );
+        assert_eq!(
+            worst(|info| info.nodes[1].clock_offset_ms = -31_000),
+            Level::Warning
+        );
+    }
+}
