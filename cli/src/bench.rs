@@ -22,7 +22,7 @@ use crate::{
     args::{BenchArgs, bench::BenchFlags},
     context::Context,
     fail::{Exit, Fail},
-    local::LocalCluster,
+    local::{LocalCluster, MetricsPorts, scrape},
     output::Reply,
     people,
     sample::{self, SampleWallet},
@@ -33,6 +33,8 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The part of the time that a payment has only if other nodes had to book parts of it before anybody signed.
 const VOUCHERS: &str = "vouchers";
+/// The pause between two scrapes of a local cluster: shorter than anybody would set it.
+const SCRAPE_PAUSE: Duration = Duration::from_secs(1);
 /// Where the transfers of a local cluster go.
 const SINK: [u8; 32] = [0xbe; 32];
 
@@ -98,6 +100,10 @@ pub(crate) async fn run_with(
     let progress = context.output.spinner("starting a cluster");
     let mut cluster = LocalCluster::create(&executable, &dir.path().join("cluster"), false)?;
     cluster.configure_coordinator(OPEN)?;
+    let ports = cluster.serve_metrics()?;
+    if let Some(file) = &flags.targets {
+        ports.write_targets(file)?;
+    }
     if args.refresh {
         drop(progress);
         let end = refresh::measure(context, &mut cluster, args).await;
@@ -112,10 +118,25 @@ pub(crate) async fn run_with(
         load.http = Some(http);
     }
     drop(progress);
-    let end = measure(context, args, load).await;
+    let end = tokio::select! {
+        end = measure(context, args, load) => end,
+        fail = keep_scraping(&ports) => Err(fail),
+    };
     cluster.check()?;
     drop(cluster);
     end
+}
+
+/// Reads the figures of every service, as a monitoring system would, until one does not give them.
+async fn keep_scraping(ports: &MetricsPorts) -> Fail {
+    loop {
+        for address in ports.all() {
+            if let Err(fail) = scrape(address).await {
+                return fail;
+            }
+        }
+        tokio::time::sleep(SCRAPE_PAUSE).await;
+    }
 }
 
 async fn local(cluster: &mut LocalCluster, args: &BenchArgs) -> Result<Load, Fail> {

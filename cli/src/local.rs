@@ -2,6 +2,7 @@
 
 mod coordinators;
 mod life;
+mod metrics;
 mod ports;
 pub mod postgres;
 mod process;
@@ -21,6 +22,7 @@ use proto::v1;
 
 pub use self::{
     life::Ended,
+    metrics::{MetricsPorts, scrape},
     ports::{free_address, free_addresses},
     process::Process,
 };
@@ -103,11 +105,16 @@ impl LocalCluster {
     /// # Errors
     /// Its configuration cannot be written.
     pub fn configure_coordinator(&self, tables: &str) -> Result<(), Fail> {
-        let path = self.layout().coordinator_config();
-        let mut text = std::fs::read_to_string(&path).map_err(|e| Fail::read(&path, &e))?;
-        text.push('\n');
-        text.push_str(tables);
-        std::fs::write(&path, text).map_err(|e| Fail::write(&path, &e))
+        append(&self.layout().coordinator_config(), tables)
+    }
+
+    /// Adds tables to the configuration of every node; takes effect at its next start.
+    ///
+    /// # Errors
+    /// A configuration cannot be written.
+    pub fn configure_nodes(&self, tables: &str) -> Result<(), Fail> {
+        let mut nodes = self.indexes().into_iter();
+        nodes.try_for_each(|index| append(&self.layout().node_config(index), tables))
     }
 
     /// What was written.
@@ -417,6 +424,11 @@ impl Key {
         <[u8; 32]>::try_from(self.public.bytes())
             .map_err(|_| Fail::failed(format_args!("key {} is not an ed25519 key", self.name)))
     }
+}
+
+fn append(config: &Path, tables: &str) -> Result<(), Fail> {
+    let text = std::fs::read_to_string(config).map_err(|e| Fail::read(config, &e))?;
+    std::fs::write(config, format!("{text}\n{tables}")).map_err(|e| Fail::write(config, &e))
 }
 
 fn deadline(patience: Duration) -> Result<Instant, Fail> {

@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# The alert rules: each fires on its test series, and a real Prometheus that watches the demonstration raises no false one.
+#   .ci/monitoring.sh QUORATE_BINARY [CONNECTION_FILE]   of a `quorate demo --keep-running` that runs already; otherwise it starts one
+# Needs prometheus, promtool, curl, jq and Python.
+set -euo pipefail
+quorate=$(realpath -e "${1:?give the quorate binary}")
+ops=$(realpath "$(dirname "$0")/../ops")
+work=$(mktemp -d)
+started=()
+finish() {
+  for pid in "${started[@]}"; do kill "$pid" 2>/dev/null || true; done
+  for pid in "${started[@]}"; do timeout 20 tail --pid="$pid" -s 0.1 -f /dev/null || true; done
+  rm -rf "$work"
+}
+trap finish EXIT
+
+promtool check rules "$ops/prometheus/alerts.yml"
+promtool test rules "$ops/prometheus/alerts.test.yml"
+
+connection=${2:-$work/connection.toml}
+setting() { sed -n "s/^$1 = \"\(.*\)\"/\1/p" "$connection"; }
+if [ $# -lt 2 ]; then
+  "$quorate" demo --keep-running --dir "$work/cluster" --connection "$connection" >"$work/demo.out" || { cat "$work/demo.out"; exit 1; }
+  read -ra started <<<"$(setting pids)"
+fi
+
+cp "$ops/prometheus/alerts.yml" "$(setting metrics_targets)" "$work"
+sed 's/15s/1s/' "$ops/prometheus/prometheus.yml" >"$work/prometheus.yml"
+services=$(jq length "$work/prometheus-targets.json")
+port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
+prometheus --config.file="$work/prometheus.yml" --storage.tsdb.path="$work/data" --web.listen-address="127.0.0.1:$port" 2>"$work/prometheus.log" &
+started+=($!)
+
+api() { curl --noproxy '*' -sS --fail-with-body "http://127.0.0.1:$port/api/v1/$1" "${@:2}"; }
+value() { api query --data-urlencode "query=$1" 2>/dev/null | jq -r '.data.result[0].value[1]' 2>/dev/null || true; }
+stirring() { api alerts | jq -r '.data.alerts[] | [.labels.alertname, .labels.scope // .labels.instance, .state] | join(" ")'; }
+# The demonstration spends the whole limit of one wallet on purpose. Until the first scrape there are no figures, which is an alert too.
+spent="QuorateLimitNearlySpent wallet/vault/native firing"
+is_silent() {
+  [ "$(value 'count(count_over_time(quorate_build_info[5m]) >= 4)')" = "$services" ] && [ "$(stirring)" = "$spent" ]
+}
+looks=0
+until is_silent; do
+  if ((++looks > 120)); then
+    echo "Prometheus does not read all $services services, or has other alerts than $spent:"
+    stirring
+    tail "$work/prometheus.log"
+    exit 1
+  fi
+  sleep 0.5
+done
+api rules | jq -e '[.data.groups[].rules[].health] | length > 20 and all(. == "ok")' >/dev/null
+[ "$(value 'count(count_over_time(ALERTS{alertstate="firing"}[1h]))')" = 1 ] || { echo "another alert has fired"; exit 1; }
+
+jq -r '.panels[].targets[]?.expr' "$ops/grafana/quorate.json" | sed 's/\$job/quorate/g; s/\$__rate_interval/1m/g' | while read -r query; do
+  api query --data-urlencode "query=$query" >"$work/answer" || { echo "$query"; cat "$work/answer"; exit 1; }
+done
+echo "no false alert stirs in the demonstration, and Prometheus takes every query of the dashboard"

@@ -1,0 +1,242 @@
+//! One cluster of real processes goes through what should wake somebody, and the shipped rules judge what it says of itself.
+
+#[path = "monitoring/names.rs"]
+mod names;
+#[path = "monitoring/replay.rs"]
+mod replay;
+
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use cli::{
+    demo::rogue::Reaction,
+    local::{LocalCluster, MetricsPorts, free_address},
+    people, sample,
+};
+use mpc_core::identity::ExchangeKey;
+use policy::statement::{Freeze, Statement};
+
+use self::replay::{Moment, assert_alerts, promtool};
+use crate::{
+    hostile::take_over,
+    world::{PATIENCE, QUORATE, World},
+};
+
+/// Lamports in a day.
+const LIMIT: u64 = 10_000_000;
+
+/// Lamports that need no approvals.
+const LARGE: u64 = LIMIT / 2;
+
+const SPENT: &str = "QuorateLimitNearlySpent";
+
+fn repository() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// A cluster with a key, and where it is watched.
+struct Watched {
+    world: World,
+    ports: MetricsPorts,
+}
+
+impl Watched {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
+        let mut cluster = cluster.expect("a cluster");
+        let ports = cluster.serve_metrics().expect("ports");
+        // The last table is `[metrics]`. The port is this test's, and nobody listens there.
+        let receiver = free_address().expect("a port");
+        let push = format!("otlp_url = \"http://{receiver}/v1/metrics\"\notlp_interval = \"1h\"\n");
+        cluster.configure_coordinator(&push).expect("written");
+        cluster.start().await.expect("all services come up");
+        let world = World::of(cluster, dir, (LIMIT, LARGE)).await;
+        Self { world, ports }
+    }
+
+    /// The first moment at which something holds.
+    async fn when(&self, holds: impl Fn(&Moment) -> bool) -> Moment {
+        let until = Instant::now() + PATIENCE;
+        loop {
+            let moment = Moment::take(&self.ports).await;
+            if holds(&moment) {
+                return moment;
+            }
+            assert!(Instant::now() < until, "{:#?}", moment.series);
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    async fn pay(&mut self, name: &str, lamports: u64) {
+        let prepared = self.world.order(name, lamports).await;
+        self.world.client.submit(&prepared).await.expect("taken in");
+        let end = self.world.client.wait(prepared.id(), PATIENCE).await;
+        self.world.assert_signed(&end.expect("signed"));
+    }
+
+    /// The exit code and the output of `cluster status`.
+    fn status(&self, flags: &[&str]) -> (Option<i32>, String) {
+        let output = Command::new(QUORATE)
+            .args(["cluster", "status", "--cluster"])
+            .arg(self.world.cluster.layout().cluster())
+            .args(flags)
+            .output()
+            .expect("it runs");
+        let said = String::from_utf8(output.stdout).expect("text");
+        (output.status.code(), said)
+    }
+
+    fn back_up(&self) {
+        let recovery = ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
+        let layout = self.world.cluster.layout();
+        for node in 1..=3 {
+            let output = Command::new(QUORATE)
+                .args([
+                    "backup",
+                    "create",
+                    "--recipient",
+                    &hex::encode(recovery.public()),
+                ])
+                .arg("--config")
+                .arg(layout.node_config(node))
+                .arg("--out")
+                .arg(layout.root().join("backups"))
+                .output()
+                .expect("it runs");
+            assert!(
+                output.status.success() && output.stderr.is_empty(),
+                "{output:?}"
+            );
+        }
+    }
+}
+
+/// Whether all nodes are there and know what the coordinator knows.
+fn is_settled(now: &Moment) -> bool {
+    now.sum("quorate_spare_nodes", &[]) == 1.0
+        && now.sum("quorate_policy_version", &[]) == 4.0
+        && now.sum("quorate_coordinators_connected", &[]) == 3.0
+        && now.sum("quorate_node_behind", &[]) == 0.0
+        && now.sum("quorate_otlp_push_failures_total", &[]) == 1.0
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
+    if Command::new("promtool").arg("--version").output().is_err() {
+        eprintln!("skipped: promtool, of the package prometheus, is not installed");
+        return;
+    }
+    let mut watched = Watched::start().await;
+    let fresh = watched.when(is_settled).await;
+    watched.pay("first", 1_000).await;
+    let released = |now: &Moment| now.sum("quorate_requests_ended_total", &["released"]);
+    let shares = |now: &Moment| now.sum("quorate_sign_calls_total", &["\"ok\""]);
+    let paid = watched
+        .when(|now| released(now) == 1.0 && shares(now) >= 2.0)
+        .await;
+    assert_eq!(paid.sum("quorate_signer_turns_total", &["signed"]), 2.0);
+    assert_alerts(&fresh, &paid, &[]);
+    for text in &paid.texts {
+        promtool(&["check", "metrics"], text);
+    }
+
+    assert_alerts(&paid, &paid.hours_later(2), &["QuorateBackupMissing"]);
+    watched.back_up();
+    let saved = watched
+        .when(|now| now.sum("quorate_shares_without_backup", &[]) == 0.0)
+        .await;
+    assert_alerts(&saved, &saved.hours_later(2), &[]);
+    // Its certificates are for a week.
+    assert_alerts(
+        &saved,
+        &saved.hours_later(5 * 24),
+        &["QuorateCertificateEndsSoon"],
+    );
+    names::check(&[&paid, &saved]);
+
+    a_coordinator_asks_without_approvals(&mut watched, &saved).await;
+    let calm = watched.when(is_settled).await;
+    watched.pay("second", LARGE / 100 * 95).await;
+    watched.pay("third", LARGE / 100 * 95).await;
+    let used = |now: &Moment| now.sum("quorate_limit_used_ratio", &["wallet/hot/native"]) / 3.0;
+    let spent = watched.when(|now| used(now) > 0.94).await;
+    assert_alerts(&calm, &spent, &[SPENT]);
+    let (code, said) = watched.status(&["--nagios"]);
+    assert_eq!(code, Some(1), "{said}");
+    assert!(said.starts_with("QUORATE WARNING - node 1: its certificate expires in 6 days"));
+    assert!(said.contains(" | connected=3 spare=1\n"), "{said}");
+
+    a_freeze_and_a_crash(watched, &spent).await;
+}
+
+async fn a_coordinator_asks_without_approvals(watched: &mut Watched, before: &Moment) {
+    let large = watched.world.order("large", LARGE + 1).await;
+    let rogue = take_over(&mut watched.world).await;
+    let key = (&watched.world.key.id, 0);
+    let reactions = rogue.sign(&[1, 2], key, large.as_bytes(), &[], &[]).await;
+    assert!(
+        reactions
+            .expect("answers")
+            .values()
+            .all(Reaction::is_refusal)
+    );
+    let refused = |now: &Moment| {
+        now.sum("quorate_sign_calls_total", &["unapproved"]) == 2.0
+            && now.sum("quorate_coordinators_connected", &[]) == 3.0
+    };
+    let after = watched.when(refused).await;
+    rogue.stop().await;
+    assert_alerts(before, &after, &["QuorateHostDown", "QuorateNodeRefused"]);
+    watched
+        .world
+        .cluster
+        .start_coordinator()
+        .expect("it starts");
+    watched
+        .world
+        .cluster
+        .connected(3)
+        .await
+        .expect("all are back");
+}
+
+async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
+    let cluster = &watched.world.cluster;
+    let common = people::common(cluster.id(), "alice", sample::CREDENTIAL).expect("a nonce");
+    let freeze = cluster.sign("alice", &Statement::Freeze(Freeze { common }));
+    let operator = cluster.client("operator").await.expect("a client");
+    operator
+        .freeze(&freeze.expect("signed"))
+        .await
+        .expect("frozen");
+    let is_frozen = |now: &Moment| now.sum("quorate_frozen", &[]) == 4.0 && is_settled(now);
+    let frozen = watched.when(is_frozen).await;
+    assert_alerts(before, &frozen, &["QuorateFrozen", SPENT]);
+    let (code, said) = watched.status(&["--nagios"]);
+    assert_eq!(code, Some(2), "{said}");
+    assert!(
+        said.starts_with("QUORATE CRITICAL - signing is frozen"),
+        "{said}"
+    );
+    assert_eq!(watched.status(&[]).0, Some(0), "scripts rely on it");
+
+    watched.world.cluster.crash_node(3).expect("it ran");
+    let short = watched
+        .when(|now| now.sum("quorate_spare_nodes", &[]) == 0.0)
+        .await;
+    let alerts = [
+        "QuorateFrozen",
+        "QuorateHostDown",
+        "QuorateNoNodeToSpare",
+        "QuorateNodeAway",
+        SPENT,
+    ];
+    assert_alerts(&frozen, &short, &alerts);
+
+    std::fs::remove_file(watched.world.cluster.layout().cluster()).expect("removed");
+    assert_eq!(watched.status(&["--nagios"]).0, Some(3));
+}

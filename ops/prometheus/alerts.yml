@@ -1,0 +1,224 @@
+# Alerts for Quorate. One Prometheus job for each cluster, whose name begins with "quorate"; see docs/monitoring.md.
+# severity: critical wakes somebody, warning waits for the morning.
+groups:
+  - name: quorate-attack-or-fault
+    rules:
+      # Refusals for want of time, room or fresh nonces happen in a healthy cluster and are left out.
+      - alert: QuorateNodeRefused
+        expr: sum by (job, instance, result) (increase(quorate_sign_calls_total{result=~"denied|unapproved|conflict|malformed|replayed|security_abort"}[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refused ({{ $labels.result }}) what a coordinator had allowed"
+          runbook: docs/runbooks/alerts.md#quoratenoderefused
+      - alert: QuorateNodeKeepsRefusing
+        expr: sum by (job, instance, result) (increase(quorate_sign_calls_total{result=~"not_yet|limit|unavailable|internal"}[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps answering {{ $labels.result }}"
+          runbook: docs/runbooks/alerts.md#quoratenodekeepsrefusing
+      - alert: QuorateNodeConvicted
+        expr: max by (job, node) (quorate_node_convicted) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.node }} was caught breaking the protocol"
+          runbook: docs/runbooks/alerts.md#quoratenodeconvicted
+      - alert: QuoratePairDisputed
+        expr: max by (job, node, peer) (quorate_pair_disputed) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.node }} signs nothing with node {{ $labels.peer }}"
+          runbook: docs/runbooks/alerts.md#quoratepairdisputed
+      - alert: QuorateSignersStopped
+        expr: max by (job) (quorate_signer_sets_stopped) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The signatures of a set of nodes do not verify"
+          runbook: docs/runbooks/alerts.md#quoratesignersstopped
+      - alert: QuorateFrozen
+        expr: max by (job) (quorate_frozen) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Signing is stopped by a freeze"
+          runbook: docs/runbooks/alerts.md#quoratefrozen
+      - alert: QuoratePolicyWaits
+        expr: max by (job) (quorate_policy_pending_version) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Policy version {{ $value }} waits for its time"
+          runbook: docs/runbooks/alerts.md#quoratepolicywaits
+      - alert: QuorateCredentialSuspended
+        expr: max by (job) (quorate_credentials_suspended) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A credential is suspended"
+          runbook: docs/runbooks/alerts.md#quoratecredentialsuspended
+  - name: quorate-signing
+    rules:
+      # With several coordinators the one that reaches the most nodes counts.
+      - alert: QuorateCannotSign
+        expr: max by (job) (quorate_spare_nodes) < 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Too few nodes can sign with some key"
+          runbook: docs/runbooks/alerts.md#quoratecannotsign
+      - alert: QuorateNoNodeToSpare
+        expr: max by (job) (quorate_spare_nodes) == 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "One more failure stops signing"
+          runbook: docs/runbooks/alerts.md#quoratenonodetospare
+      - alert: QuorateHostDown
+        expr: up{job=~"quorate.*"} == 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          runbook: docs/runbooks/alerts.md#quoratehostdown
+      - alert: QuorateNoCoordinator
+        expr: max by (job) (quorate_coordinators_connected) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node reaches a coordinator"
+          runbook: docs/runbooks/alerts.md#quoratenocoordinator
+      - alert: QuorateNoFigures
+        expr: absent(quorate_build_info)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "No service gives any figures"
+          runbook: docs/runbooks/alerts.md#quoratenofigures
+      - alert: QuorateNodeAway
+        expr: quorate_node_connected == 0 unless quorate_node_drained == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} has no link to {{ $labels.instance }}"
+          runbook: docs/runbooks/alerts.md#quoratenodeaway
+      - alert: QuorateNodeBehind
+        expr: max by (job, node) (quorate_node_behind) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} follows another policy or freeze than the coordinator"
+          runbook: docs/runbooks/alerts.md#quoratenodebehind
+      - alert: QuorateSignatureLate
+        expr: quorate_signature_wait_seconds > 300 unless quorate_frozen == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "An allowed request has had no signature for {{ $value | humanizeDuration }}"
+          runbook: docs/runbooks/alerts.md#quoratesignaturelate
+      - alert: QuorateRequestsFail
+        expr: sum by (job) (increase(quorate_requests_ended_total{state="failed"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Requests ended without a signature after they were allowed"
+          runbook: docs/runbooks/alerts.md#quoraterequestsfail
+      - alert: QuorateRequestsPileUp
+        expr: sum by (job, instance) (quorate_requests_live) > 0.8 * max by (job, instance) (quorate_requests_live_limit)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} will soon take no more requests"
+          runbook: docs/runbooks/alerts.md#quoraterequestspileup
+      # Every node keeps an equal part of a limit, so their mean is the whole.
+      - alert: QuorateLimitNearlySpent
+        expr: avg by (job, scope, window, counted) (quorate_limit_used_ratio) > 0.9
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.window }} limit on {{ $labels.counted }} of {{ $labels.scope }} is {{ $value | humanizePercentage }} spent"
+          runbook: docs/runbooks/alerts.md#quoratelimitnearlyspent
+  - name: quorate-keys-and-certificates
+    rules:
+      - alert: QuorateRefreshOverdue
+        expr: max by (job) (quorate_keys_refresh_overdue) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The refresh of {{ $value }} keys is overdue"
+          runbook: docs/runbooks/alerts.md#quoraterefreshoverdue
+      - alert: QuorateBackupMissing
+        expr: time() - quorate_shares_without_backup_since_timestamp_seconds > 3600
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has shares without a backup"
+          runbook: docs/runbooks/alerts.md#quoratebackupmissing
+      - alert: QuorateBackupOld
+        expr: time() - quorate_backup_last_success_timestamp_seconds > 31 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
+          runbook: docs/runbooks/alerts.md#quoratebackupold
+      # Thirty days before the end, or in the last third of a shorter life.
+      - alert: QuorateCertificateEndsSoon
+        expr: |-
+          quorate_certificate_end_timestamp_seconds - time()
+            < clamp_max((quorate_certificate_end_timestamp_seconds - quorate_certificate_start_timestamp_seconds) / 3, 30 * 86400)
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.file }} file of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          runbook: docs/runbooks/alerts.md#quoratecertificateendssoon
+      - alert: QuorateCertificateEnds
+        expr: |-
+          quorate_certificate_end_timestamp_seconds - time()
+            < clamp_max((quorate_certificate_end_timestamp_seconds - quorate_certificate_start_timestamp_seconds) / 10, 3 * 86400)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.file }} file of {{ $labels.instance }} is about to end, has ended or cannot be read"
+          runbook: docs/runbooks/alerts.md#quoratecertificateends
+  - name: quorate-hosts
+    rules:
+      - alert: QuorateClockNotBelieved
+        expr: quorate_clock_believed == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} waits because its clock has jumped"
+          runbook: docs/runbooks/alerts.md#quorateclocknotbelieved
+      - alert: QuorateClockOff
+        expr: abs(quorate_clock_timestamp_seconds - timestamp(quorate_clock_timestamp_seconds)) > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} from that of Prometheus"
+          runbook: docs/runbooks/alerts.md#quorateclockoff
+      - alert: QuorateNodeClockOff
+        expr: abs(quorate_node_clock_offset_seconds) > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of node {{ $labels.node }} is {{ $value | humanizeDuration }} from that of {{ $labels.instance }}"
+          runbook: docs/runbooks/alerts.md#quoratenodeclockoff
+      - alert: QuorateStoreNotWritable
+        expr: increase(quorate_store_write_failures_total[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The store of {{ $labels.instance }} refuses writes"
+          runbook: docs/runbooks/alerts.md#quoratestorenotwritable
+      - alert: QuorateDiskFull
+        expr: quorate_disk_free_bytes < 2 * quorate_disk_reserve_bytes or quorate_disk_free_bytes < 256 * 2^20
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left on its disk"
+          runbook: docs/runbooks/alerts.md#quoratediskfull
+      # Not before there are six hours to go by.
+      - alert: QuorateDiskFilling
+        expr: predict_linear(quorate_disk_free_bytes[6h], 4 * 86400) < 0 and quorate_disk_free_bytes offset 6h
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within four days"
+          runbook: docs/runbooks/alerts.md#quoratediskfilling
+      - alert: QuorateStoreGrowing
+        expr: quorate_store_size_bytes > 2 * (quorate_store_size_bytes offset 1d) and quorate_store_size_bytes > 2^30
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The store of {{ $labels.instance }} has doubled in a day"
+          runbook: docs/runbooks/alerts.md#quoratestoregrowing
