@@ -22,6 +22,9 @@ use crate::{
     sample,
 };
 
+/// Where a cluster that keeps running serves its metrics, in its folder.
+const TARGETS: &str = "prometheus-targets.json";
+
 /// Runs the demonstration.
 ///
 /// # Errors
@@ -52,6 +55,10 @@ pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
         .keep_running
         .then(|| Web::configure(&cluster))
         .transpose()?;
+    if args.keep_running {
+        let targets = place.dir().join(TARGETS);
+        cluster.serve_metrics()?.write_targets(&targets)?;
+    }
     let end = if args.lifecycle {
         lifecycle::tell(&mut cluster, &mut report).await
     } else {
@@ -113,6 +120,8 @@ fn leave_running(
         dir.display()
     ));
     report.say(&format!("HTTP API: {}/v1/openapi.json", web.origin()));
+    let targets = dir.join(TARGETS);
+    report.say(&format!("metrics, for Prometheus: {}", targets.display()));
     let ids: Vec<String> = cluster
         .process_ids()
         .iter()
@@ -175,6 +184,7 @@ fn connection(dir: &Path, pids: &str, cluster_id: &str, web: &Web) -> Result<Str
         ("cluster", path("cluster.toml")),
         ("cluster_id", cluster_id.to_owned()),
         ("http", web.origin()),
+        ("metrics_targets", path(TARGETS)),
         ("initiator", sample::INITIATOR.to_owned()),
         ("initiator_key", path("client/initiator.key")),
         ("solana_wallet", story::WALLET.to_owned()),

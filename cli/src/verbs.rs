@@ -52,6 +52,7 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
             Box::pin(async move { bench::run_with(&context, &args, &flags).await })
         }
         Verb::CertIssue(args) => Box::pin(async move { cert::holders::issue(&context, &args) }),
+        Verb::ClusterNagios => Box::pin(async move { Ok(cluster::nagios::check(&context).await) }),
         Verb::DemoConsole(args) => {
             Box::pin(async move { demo::console::run(&args, context.output).await })
         }

@@ -46,6 +46,8 @@ mod late;
 mod limits;
 #[path = "end_to_end/messages.rs"]
 mod messages;
+#[path = "end_to_end/monitoring.rs"]
+mod monitoring;
 #[path = "end_to_end/nonce_account.rs"]
 mod nonce_account;
 #[path = "end_to_end/orders.rs"]

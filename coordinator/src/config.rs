@@ -173,6 +173,8 @@ pub struct Config {
     pub retention: Retention,
     /// The HTTP API and the console, if they are served.
     pub http: Option<Http>,
+    /// Where the figures go.
+    pub metrics: service::metrics::Settings,
 }
 
 impl Default for Limits {
@@ -332,6 +334,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let links = read_links(reader);
     let retention = read_retention(reader, base);
     let http = http::read(reader, base);
+    let metrics = service::metrics::Settings::read(reader, base);
     schema?;
     Some(Config {
         cluster: cluster?,
@@ -354,6 +357,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
         links: links?,
         retention: retention?,
         http,
+        metrics,
     })
 }
 

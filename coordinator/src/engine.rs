@@ -46,6 +46,7 @@ mod freeze;
 mod give_back;
 mod keepers;
 mod keys;
+mod metrics;
 pub(crate) mod orders;
 mod passkeys;
 mod peers;
@@ -99,6 +100,7 @@ pub(crate) struct Engine {
     evidence: evidence::Archive,
     live: Mutex<BTreeMap<RequestId, Live>>,
     deadlines: expiry::Deadlines,
+    counts: metrics::Counts,
     /// One change of policy, freeze or keys at a time.
     admin: tokio::sync::Mutex<()>,
     /// One look at what is to be given back at a time.
@@ -181,6 +183,7 @@ impl Engine {
             evidence,
             live: Mutex::default(),
             deadlines: expiry::Deadlines::default(),
+            counts: metrics::Counts::default(),
             admin: tokio::sync::Mutex::default(),
             returning: tokio::sync::Mutex::default(),
             indexing: tokio::sync::Mutex::default(),
@@ -301,7 +304,9 @@ impl Engine {
     /// Takes in a request that is not here yet.
     fn admit(&self, record: Record, arrived: Option<Instant>) -> Arc<Record> {
         let record = Arc::new(record);
-        if !record.state.is_final() {
+        if record.state.is_final() {
+            self.counts.end(&record, arrived);
+        } else {
             let live = Live {
                 record: Arc::clone(&record),
                 status: watch::Sender::new(record.status.clone()),
@@ -329,8 +334,10 @@ impl Engine {
             live.record = Arc::clone(&record);
             live.status.send_replace(record.status.clone());
         }
-        if record.state.is_final() {
-            table.remove(&record.id);
+        if record.state.is_final()
+            && let Some(ended) = table.remove(&record.id)
+        {
+            self.counts.end(&record, ended.arrived);
         }
         record
     }

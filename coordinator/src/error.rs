@@ -31,6 +31,9 @@ pub enum RunError {
         /// What the system says.
         source: std::io::Error,
     },
+    /// The figures cannot be given out.
+    #[error(transparent)]
+    Metrics(#[from] service::metrics::StartError),
     /// What is stored does not fit the cluster file: another cluster's store, or a changed genesis.
     #[error("the store does not belong to this cluster file: {0}")]
     Mismatch(String),

@@ -107,7 +107,9 @@ async fn serve(
     let (incoming, monitor) =
         acceptor::accept(listener, options).map_err(|error| RunError::Tls(error.to_string()))?;
     let http = http::Listener::bind(&config, monitor).await?;
+    let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
     engine.start(reports);
+    tasks.spawn(Arc::clone(&engine).export_metrics(exporter));
 
     let api = Api::new(
         Arc::clone(&engine),

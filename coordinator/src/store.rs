@@ -337,6 +337,9 @@ pub trait Store: Send + Sync + fmt::Debug {
         Box::pin(core::future::pending())
     }
 
+    /// Says how its writes go.
+    fn report(&self, _scrape: &mut service::metrics::Scrape) {}
+
     /// Whether this coordinator is to do what one is to do for all.
     fn leads(&self) -> bool {
         true

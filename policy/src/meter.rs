@@ -1,7 +1,10 @@
 //! What one windowed limit adds up, and what a request asks of it.
 
+mod standing;
+
 use core::fmt;
 
+pub use self::standing::standing;
 use crate::amount::Amount;
 use crate::digest::{Hasher, Tag};
 use crate::ledger::ScopeKey;

@@ -83,7 +83,8 @@ impl Part {
     }
 
     /// How many thousandths of `other` this is, rounded down; what is above 2^64 counts as that.
-    pub(crate) fn thousandths_of(self, other: Self) -> u64 {
+    #[must_use]
+    pub fn thousandths_of(self, other: Self) -> u64 {
         let all = self.0.saturating_mul(U256::from(1_000));
         let all = all.checked_div(other.0).unwrap_or(U256::MAX);
         u64::try_from(all).unwrap_or(u64::MAX)

@@ -58,6 +58,13 @@ impl EvidenceFiles {
         self.names().iter().any(|name| name.ends_with(&end))
     }
 
+    /// How many files there are against a node.
+    #[must_use]
+    pub fn against(&self, node: u16) -> usize {
+        let (start, names) = (format!("node-{node}-"), self.names());
+        names.iter().filter(|name| name.starts_with(&start)).count()
+    }
+
     /// Keeps evidence against a node. The caller has verified it.
     ///
     /// # Errors
@@ -66,9 +73,7 @@ impl EvidenceFiles {
         if self.has(bytes) {
             return Ok(Kept::Known);
         }
-        let start = format!("node-{node}-");
-        let held = self.names();
-        if held.iter().filter(|name| name.starts_with(&start)).count() >= PER_NODE {
+        if self.against(node) >= PER_NODE {
             return Ok(Kept::Enough);
         }
         fs::DirBuilder::new()
@@ -76,7 +81,7 @@ impl EvidenceFiles {
             .mode(0o700)
             .create(&self.folder)?;
         sync_folder_of(&self.folder)?;
-        let name = format!("{start}{}.evidence", digest(bytes));
+        let name = format!("node-{node}-{}.evidence", digest(bytes));
         let draft = self.folder.join(format!("{name}.part"));
         let mut file = fs::OpenOptions::new()
             .write(true)

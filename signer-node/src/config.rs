@@ -134,6 +134,8 @@ pub struct Config {
     pub link: LinkTimes,
     /// Signs of a resumed memory.
     pub snapshots: Snapshots,
+    /// Where the figures go.
+    pub metrics: service::metrics::Settings,
 }
 
 impl Default for Snapshots {
@@ -269,6 +271,7 @@ impl Config {
         let clock = Self::read_clock(reader);
         let link = Self::read_link(reader);
         let snapshots = Self::read_snapshots(reader, base);
+        let metrics = service::metrics::Settings::read(reader, base);
         schema?;
         let secret = secret?;
         Some(Self {
@@ -293,6 +296,7 @@ impl Config {
             clock: clock?,
             link: link?,
             snapshots: snapshots?,
+            metrics,
         })
     }
 

@@ -25,6 +25,7 @@ pub(crate) mod keys;
 pub(crate) mod ledger;
 mod links;
 mod load;
+mod metrics;
 pub(crate) mod names;
 mod open;
 mod pairs;
@@ -153,6 +154,7 @@ struct Inner {
     /// Held while requests that are over leave the ledger.
     putting_away: tokio::sync::Mutex<()>,
     outboxes: Mutex<links::Outboxes>,
+    figures: metrics::Figures,
 }
 
 /// A signer node without its connection; cheap to clone.
@@ -213,11 +215,13 @@ impl Engine {
     pub async fn call_over(&self, link: u32, frame: CoordinatorFrame) -> Option<NodeFrame> {
         let (call_id, asked) = (frame.call_id, frame.version);
         let spoken = Versions::OURS.include(asked);
+        let begun = metrics::Call::begin(frame.body.as_ref());
         let outcome = match frame.body {
             _ if !spoken => Err(Refusal::version(asked)),
             Some(body) => self.dispatch(link, body).await,
             None => Err(Refusal::malformed("a frame without a body")),
         };
+        self.0.figures.end_call(begun, outcome.as_ref().err());
         let body = match outcome {
             Ok(body) => body,
             Err(refusal) => {

@@ -49,6 +49,9 @@ pub enum RunError {
     /// The connection's configuration is unusable.
     #[error(transparent)]
     Link(#[from] link::LinkError),
+    /// The figures cannot be given out.
+    #[error(transparent)]
+    Metrics(#[from] service::metrics::StartError),
 }
 
 /// Runs a node until `shutdown` resolves.
@@ -86,8 +89,12 @@ fn serve(
         let engine = Engine::open(&config, Arc::new(move || Reading::take(boot)))?;
         tracing::info!(node = %engine.node(), index = config.index, software = engine::SOFTWARE, "node started");
         let engine = running.get_or_init(|| engine);
+        let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
         let watched = engine.clone();
         service::systemd::ready(move || watched.clone().answers());
-        Ok(link::hold(engine, &config).await?)
+        tokio::select! {
+            held = link::hold(engine, &config) => Ok(held?),
+            never = engine.export_metrics(exporter, &config) => match never {},
+        }
     })
 }

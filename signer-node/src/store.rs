@@ -38,6 +38,7 @@ use core::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use service::metrics::Writes;
 use tokio::sync::oneshot;
 
 use crate::clock::Mark;
@@ -359,6 +360,7 @@ pub struct Store {
     // Declared first: the writer's connection must be the last one to close, for that one leaves a single file.
     reader: Arc<reader::Reader>,
     jobs: std::sync::mpsc::Sender<writer::Order>,
+    writes: Arc<Writes>,
     directory: PathBuf,
 }
 
@@ -371,6 +373,10 @@ impl fmt::Debug for Store {
 }
 
 impl Store {
+    pub(crate) fn writes(&self) -> &Writes {
+        &self.writes
+    }
+
     /// Queues changes that become durable together or not at all; the answer comes after the fsync.
     ///
     /// `mark` is the time of the change; the stored witnessed time never goes back.

@@ -1,11 +1,13 @@
 //! Flags that are grafted onto `quorate bench`.
 
+use std::path::PathBuf;
+
 use clap::Args;
 
 /// What names a running cluster's wallet, and is required unless the cluster is a throw-away one.
 const REMOTE: [&str; 4] = ["wallet", "initiator", "initiator_key", "to"];
 
-/// The way that payments take.
+/// The way that payments take, and what runs beside them.
 #[derive(Debug, Default, Args)]
 pub(crate) struct BenchFlags {
     /// Pay over the HTTP API, with TLS and a client certificate, in the place of gRPC; implies --local
@@ -14,6 +16,9 @@ pub(crate) struct BenchFlags {
     /// With --http: sign a token for each call in the place of the certificate
     #[arg(long, requires = "http", conflicts_with_all = REMOTE, conflicts_with = "refresh")]
     pub(crate) tokens: bool,
+    /// Write the metrics ports of the throw-away cluster into this file, as Prometheus's file_sd_configs reads them
+    #[arg(long, value_name = "FILE", conflicts_with_all = REMOTE)]
+    pub(crate) targets: Option<PathBuf>,
 }
 
 impl BenchFlags {

@@ -24,6 +24,7 @@ const GRAFTS: &[(&[&str], Graft)] = &[
     (&[], HostVerbs::augment_subcommands),
     (&["bench"], BenchFlags::graft),
     (&["cert"], CertVerbs::augment_subcommands),
+    (&["cluster", "status"], StatusFlags::augment_args),
     (&["demo"], DemoFlags::augment_args),
     (&["node"], NodeHostVerbs::augment_subcommands),
     (&["node", "enroll"], NodeEnrollFlags::augment_args),
@@ -38,6 +39,13 @@ struct DemoFlags {
     console: bool,
 }
 
+#[derive(Debug, Args)]
+struct StatusFlags {
+    /// For a monitoring system: one line, and the exit codes 0 (ok), 1 (warning), 2 (critical) and 3 (unknown)
+    #[arg(long)]
+    nagios: bool,
+}
+
 /// A verb with all of its arguments.
 #[derive(Debug)]
 pub(crate) enum Verb {
@@ -45,6 +53,7 @@ pub(crate) enum Verb {
     Plain(Box<Command>),
     Bench(BenchArgs, BenchFlags),
     CertIssue(CertIssueArgs),
+    ClusterNagios,
     DemoConsole(DemoArgs),
     Install(InstallArgs),
     Manual(ManualArgs),
@@ -75,6 +84,7 @@ impl Line {
         let verb = match words.as_slice() {
             ["bench"] => Verb::Bench(read(last)?, read(last)?),
             ["cert", "issue"] => Verb::CertIssue(read(last)?),
+            ["cluster", "status"] if read::<StatusFlags>(last)?.nagios => Verb::ClusterNagios,
             ["demo"] if read::<DemoFlags>(last)?.console => Verb::DemoConsole(read(last)?),
             ["install"] => Verb::Install(read(last)?),
             ["manual"] => Verb::Manual(read(last)?),

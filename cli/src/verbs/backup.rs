@@ -51,7 +51,7 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<Reply, Fai
         BackupCommand::Keygen(args) => keygen(&args),
         BackupCommand::Split(args) => split(&args),
         BackupCommand::Join(args) => join(&args),
-        BackupCommand::Create(args) => create(&args),
+        BackupCommand::Create(args) => create(context, &args),
         BackupCommand::Verify(args) => verify(context, &args).await,
         BackupCommand::Restore(args) => restore(context, &args).await,
     }
@@ -133,7 +133,7 @@ pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
     Ok(bytes)
 }
 
-fn create(args: &BackupCreateArgs) -> Result<Reply, Fail> {
+fn create(context: &Context, args: &BackupCreateArgs) -> Result<Reply, Fail> {
     let config = Config::load(&args.config).map_err(config_error)?;
     let mut recipients = args
         .recipients
@@ -156,7 +156,7 @@ fn create(args: &BackupCreateArgs) -> Result<Reply, Fail> {
     }
     fs::create_dir_all(&args.out).map_err(|e| Fail::write(&args.out, &e))?;
     let made_ms = now_ms()?;
-    let mut reply = Listing::default();
+    let (mut reply, mut saved) = (Listing::default(), Vec::new());
     for held in &secrets.keys {
         if !args.keys.is_empty() && !args.keys.contains(&held.name) {
             continue;
@@ -177,10 +177,17 @@ fn create(args: &BackupCreateArgs) -> Result<Reply, Fail> {
         let name = shelf::name(&held.name, sharing, config.index, made_ms);
         let path = shelf::put(&args.out, &name, &text)?;
         reply.add(&path, &file, &package);
+        saved.push(package);
     }
     if reply.rows.is_empty() {
         return Err(Fail::invalid("this node has no key to back up yet")
             .hint("`quorate key create` makes one"));
+    }
+    if let Err(error) = signer_node::backup::note(&config.store, &saved, made_ms) {
+        context.output.must_see(&format!(
+            "warning: the node's metrics will not know of this backup: no note could be written beside {}: {error}",
+            config.store.display()
+        ));
     }
     Ok(reply.reply("written and checked; give a copy to a peer, who checks it with `quorate backup verify FILE`"))
 }

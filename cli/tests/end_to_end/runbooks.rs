@@ -150,7 +150,9 @@ fn pages() -> Vec<String> {
     let entries = std::fs::read_dir(folder).expect("the folder of the runbooks");
     let names = entries.map(|entry| entry.expect("an entry").file_name().into_string());
     let mut names: Vec<String> = names.map(|name| name.expect("a plain name")).collect();
-    names.retain(|name| name.ends_with(".md") && name != "README.md");
+    names.retain(|name| {
+        name.ends_with(".md") && !["README.md", "alerts.md"].contains(&name.as_str())
+    });
     names
 }
 

@@ -7,9 +7,7 @@ use std::{
 
 use futures_util::future::join_all;
 use policy::{
-    document::{Limit, Rule, Scope, Wallet},
-    ledger::ScopeKey,
-    meter::{Counted, Meter},
+    meter::{Meter, standing},
     part::Part,
 };
 use proto::v1::{self, FailureCode, coordinator_frame, node_frame};
@@ -29,30 +27,6 @@ const SUMS: usize = 64;
 
 /// No window begins later than this, which is all that a database can keep.
 const LATEST_MS: u64 = u64::MAX >> 1;
-
-/// The meters of a limit for one wallet. Those of destinations are asked for when a request is about one.
-fn meters_of(limit: &Limit, wallet: &Wallet) -> Vec<Meter> {
-    let scope = match (limit.scope, limit.asset) {
-        (Scope::Asset, Some(asset)) => ScopeKey::Asset {
-            chain: wallet.chain,
-            asset,
-        },
-        (Scope::Wallet, asset) => ScopeKey::Wallet {
-            wallet: wallet.id.clone(),
-            asset,
-        },
-        _ => return Vec::new(),
-    };
-    let Some(window) = limit.window else {
-        return Vec::new();
-    };
-    let amounts = limit.max.map(|_| Counted::Amounts);
-    let requests = limit.count.map(|_| Counted::Requests);
-    let counted = amounts.into_iter().chain(requests);
-    counted
-        .map(|counted| Meter::new(&scope, window, counted))
-        .collect()
-}
 
 /// Reads what a node says; `None` for an answer that is not about these meters, one by one.
 fn read(meters: &[Meter], booked: &v1::Booked) -> Option<Vec<Told>> {
@@ -76,20 +50,7 @@ impl Engine {
         let Ok(policy) = self.policy() else {
             return Vec::new();
         };
-        let document = policy.document();
-        let is_about = |rule: &Rule, wallet: &Wallet| {
-            let wallets = rule.matches.wallets.as_ref();
-            wallets.is_none_or(|wallets| wallets.contains(&wallet.id))
-        };
-        let mut meters = BTreeSet::new();
-        for rule in document.rules() {
-            let wallets = document.wallets().values();
-            for wallet in wallets.filter(|wallet| is_about(rule, wallet)) {
-                let limits = rule.limits.iter();
-                meters.extend(limits.flat_map(|limit| meters_of(limit, wallet)));
-            }
-        }
-        meters.into_iter().collect()
+        standing(policy.document()).into_keys().collect()
     }
 
     /// Asks every connected node. Returns those that did not say.

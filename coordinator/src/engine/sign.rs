@@ -220,6 +220,7 @@ impl Engine {
         };
         let vouched_us = job.plan.vouched.then(|| clock::micros_since(begun));
         let outcome = self.signing.sign(job).await;
+        self.counts.run(job.key.package.purpose(), begun, &outcome);
         let found = outcome.found;
         self.follow_signers(job, &found).await;
         let alarmed = !found.alarms.is_empty();

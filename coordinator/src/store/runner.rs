@@ -5,6 +5,7 @@ use std::{
     thread::JoinHandle,
 };
 
+use service::metrics::Writes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
@@ -35,6 +36,7 @@ pub struct Runner {
     jobs: Option<mpsc::Sender<Job>>,
     thread: Option<JoinHandle<()>>,
     readers: Arc<Readers>,
+    pub(super) writes: Arc<Writes>,
 }
 
 struct Readers {
@@ -66,13 +68,16 @@ impl Runner {
         open: impl Fn() -> Result<Box<dyn Database>, StoreError> + Send + Sync + 'static,
     ) -> Result<Self, StoreError> {
         let (jobs, receiver) = mpsc::channel(QUEUE);
+        let writes = Arc::<Writes>::default();
+        let counted = Arc::clone(&writes);
         let thread = std::thread::Builder::new()
             .name("store".into())
-            .spawn(move || writer::run(writer, receiver))
+            .spawn(move || writer::run(writer, receiver, &counted))
             .map_err(|error| unavailable(&error))?;
         Ok(Self {
             jobs: Some(jobs),
             thread: Some(thread),
+            writes,
             readers: Arc::new(Readers {
                 open: Box::new(open),
                 idle: Mutex::default(),

@@ -51,6 +51,10 @@ impl<S: Runs + fmt::Debug> Store for S {
         }
     }
 
+    fn report(&self, scrape: &mut service::metrics::Scrape) {
+        self.runner().writes.report(scrape);
+    }
+
     fn leads(&self) -> bool {
         self.peers().is_none_or(Peers::leads)
     }

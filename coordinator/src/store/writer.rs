@@ -1,6 +1,9 @@
 //! The one thread that writes: it takes every job that waits, runs each in its own savepoint and commits them together,
 //! so that many requests share one flush to disk.
 
+use std::time::Instant;
+
+use service::metrics::Writes;
 use tokio::sync::mpsc;
 
 use super::{
@@ -19,12 +22,16 @@ pub(super) type Finish = Box<dyn FnOnce(Result<(), StoreError>) + Send>;
 pub(super) type Job = Box<dyn FnOnce(&dyn Database) -> (bool, Finish) + Send>;
 
 /// Runs until every sender is gone.
-pub(super) fn run(mut db: Box<dyn Database>, mut jobs: mpsc::Receiver<Job>) {
+pub(super) fn run(mut db: Box<dyn Database>, mut jobs: mpsc::Receiver<Job>, writes: &Writes) {
     let mut finished: Vec<Finish> = Vec::with_capacity(GROUP);
     while let Some(first) = jobs.blocking_recv() {
+        let begun = Instant::now();
         let outcome = commit_group(&mut *db, first, &mut jobs, &mut finished);
         if let Err(error) = &outcome {
             tracing::error!(%error, jobs = finished.len(), "a group of steps was not stored");
+            writes.failed();
+        } else {
+            writes.done(begun);
         }
         for finish in finished.drain(..) {
             finish(outcome.clone());

@@ -14,6 +14,7 @@ use mpc_core::keys::KeyShare;
 
 use super::dkg::sealed_digest;
 use super::load::{OpenError, read_cluster};
+pub use super::metrics::backups::note;
 use super::sharings::{self, Held as Known, Record, Stop, place_of, seal_lineage, share_label};
 use crate::clock::Reading;
 use crate::codec::Malformed;

@@ -307,6 +307,12 @@ impl Ledger {
         steps.into_iter().collect()
     }
 
+    /// All that is booked on a meter since a moment, witnessed milliseconds.
+    pub(crate) fn used(&self, meter: &Meter, since_ms: u64) -> Part {
+        let archived = self.archive.used(meter, since_ms);
+        archived.saturating_add(self.bookings.used(meter, since_ms))
+    }
+
     /// Forgets the own records of intents that expired long ago, and bookings that no window reaches.
     pub(crate) fn compact(&mut self, wall_ms: u64, witnessed_ms: u64) {
         let old = |expires_ms: u64| expires_ms.saturating_add(KEEP_MS) <= wall_ms;

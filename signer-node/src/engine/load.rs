@@ -162,6 +162,7 @@ impl Engine {
             activation: tokio::sync::Mutex::new(()),
             putting_away: tokio::sync::Mutex::new(()),
             outboxes: Mutex::default(),
+            figures: super::metrics::Figures::default(),
         })))
     }
 }

@@ -217,7 +217,7 @@ impl Held {
     }
 
     /// What this node is to the key, in one word.
-    fn word(&self, me: &NodeId) -> &'static str {
+    pub(super) fn word(&self, me: &NodeId) -> &'static str {
         match (
             self.stopped,
             self.lineage.holds_active(),

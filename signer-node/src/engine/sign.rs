@@ -39,6 +39,9 @@ use crate::store::{Change, Pending};
 /// The most statements or receipts of one call.
 const MAX_EVIDENCE: usize = 256;
 
+/// What a request is refused with that lacks approvals. Clocks may differ about a delay; about this a coordinator knows better.
+pub(super) const UNAPPROVED: &str = "approvals are missing";
+
 /// A share that is decided, debited and on its way to the disk.
 struct Ready {
     approved: Box<Approved>,
@@ -533,7 +536,13 @@ fn verdict(
         }
         Verdict::Needs(needs) => {
             let hint = "gather the missing approvals or wait, then ask again";
-            let refusal = Refusal::new(FailureCode::NotYet, "approvals or time are missing", hint);
+            let lacks = |reason: &Reason| reason.code == Code::ApprovalsMissing;
+            let message = if needs.reasons.iter().any(lacks) {
+                UNAPPROVED
+            } else {
+                "time is missing"
+            };
+            let refusal = Refusal::new(FailureCode::NotYet, message, hint);
             Err(refusal.with_reasons(sentences(&needs.reasons)))
         }
     }

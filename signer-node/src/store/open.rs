@@ -141,10 +141,11 @@ impl Store {
         } = opened;
         let tags = Arc::new(Mutex::new(tags));
         let reader = Reader::open(path, Arc::clone(&vault), Arc::clone(&tags))?;
-        let jobs = writer::start(connection, lock, path, Arc::clone(&vault), head, tags)?;
+        let (jobs, writes) = writer::start(connection, lock, path, Arc::clone(&vault), head, tags)?;
         let store = Self {
             reader: Arc::new(reader),
             jobs,
+            writes,
             directory: parent(path),
         };
         Ok((store, contents, vault))

@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use rusqlite::{Connection, TransactionBehavior};
+use service::metrics::Writes;
 use tokio::sync::oneshot;
 
 use super::draft::Draft;
@@ -41,6 +43,7 @@ struct Writer {
     tags: Arc<Mutex<Tags>>,
     /// Something secret was removed, and copies of its pages may still stand in the write-ahead log.
     unwiped: bool,
+    writes: Arc<Writes>,
     // Declared last: the process lock goes after the connection is closed.
     _lock: Lock,
 }
@@ -52,8 +55,9 @@ pub(super) fn start(
     vault: Arc<Vault>,
     head: Head,
     tags: Arc<Mutex<Tags>>,
-) -> Result<Sender<Order>, StoreError> {
+) -> Result<(Sender<Order>, Arc<Writes>), StoreError> {
     let (sender, receiver) = channel();
+    let writes = Arc::default();
     let writer = Writer {
         connection,
         path: path.to_path_buf(),
@@ -61,6 +65,7 @@ pub(super) fn start(
         head,
         tags,
         unwiped: true,
+        writes: Arc::clone(&writes),
         _lock: lock,
     };
     std::thread::Builder::new()
@@ -69,7 +74,7 @@ pub(super) fn start(
         .map_err(|error| StoreError::Unavailable {
             reason: error.to_string(),
         })?;
-    Ok(sender)
+    Ok((sender, writes))
 }
 
 impl Writer {
@@ -138,7 +143,13 @@ impl Writer {
 
     /// Returns only after the commit is on disk; on an error nothing was written and the head is as before.
     fn write(&mut self, group: &[Job]) -> Result<(), StoreError> {
+        let begun = Instant::now();
         let written = self.transact(group);
+        match &written {
+            Ok(_) => self.writes.done(begun),
+            Err(StoreError::Unavailable { .. }) => self.writes.failed(),
+            Err(_) => {}
+        }
         keyed::lock(&self.tags).end(written.is_ok());
         self.head = written?;
         self.unwiped |= group.iter().flat_map(|job| &job.changes).any(is_erasure);
