@@ -4,6 +4,7 @@
 //! deadline; bytes of nested sessions are handled in the order in which they came.
 
 mod reader;
+mod witness;
 
 use core::future::Future;
 use core::pin::Pin;
@@ -12,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use policy::cluster::{ClusterFile, CoordinatorEntry};
-use proto::channel::config::Files;
+use proto::channel::config::{Files, read_leaf};
 use proto::channel::dial::{Target, connect};
 use proto::channel::identity::SpkiPin;
 use proto::limits;
@@ -233,15 +234,21 @@ impl Line {
     }
 
     async fn session(&self, target: Target) -> Result<(), Ended> {
-        let channel = connect(target).await?;
+        let recorder = self.engine.recorder();
+        let channel = connect(target).await;
+        let channel = channel.inspect_err(|error| recorder.note_dial(error))?;
+        if let Ok(leaf) = read_leaf(&self.config.tls.cert, &self.engine.cluster().cluster_id) {
+            recorder.note_certificate(&leaf);
+        }
         // Before the link, so that a node that is seen as connected can be asked.
         let reader = timeout(GREETING, self.offer_readings(channel.clone()));
         let reader = reader.await.map_err(|_| Ended::Silent)??;
         tokio::select! {
             // Where both end, the link has the reason.
             biased;
-            ended = self.link(channel) => ended,
+            ended = self.link(channel.clone()) => ended,
             ended = self.answer_readings(reader) => ended,
+            never = self.witness(channel) => match never {},
         }
     }
 

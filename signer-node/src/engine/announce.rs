@@ -1,5 +1,6 @@
 //! Announcements: the node remembers when it first saw an intent, durably, and signs that it did.
 
+use audit::Kind;
 use policy::document::{Document, Wallet};
 use policy::intent::{Intent, SignedIntent};
 use proto::convert::array;
@@ -138,6 +139,7 @@ impl Engine {
         let rows = vec![append(&record), names::bind(&seen, may_be_signed)];
         let pending = self.commit(state, rows);
         state.intents.record(record);
+        self.note_announced(signed);
         Ok((seen, pending))
     }
 
@@ -162,6 +164,7 @@ impl Engine {
             pending
         };
         pending.durable().await?;
+        self.note_request(Kind::REQUEST, "withdrawn", digest);
         Ok(())
     }
 

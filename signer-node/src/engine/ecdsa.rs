@@ -17,6 +17,7 @@ use super::Engine;
 use super::image::Asked;
 use super::keys::Key;
 use super::pools::Waiting;
+use super::record::Grounds;
 use super::sign::Evidence;
 use super::snapshot::spent_before;
 use crate::failure::Refusal;
@@ -28,6 +29,8 @@ struct Burnt {
     spend: Spend,
     pending: Pending,
     approved: Box<Approved>,
+    grounds: Grounds,
+    signers: Vec<NodeId>,
     key: Arc<Key>,
     pairs: BTreeMap<NodeId, PairId>,
     asked: Asked,
@@ -38,11 +41,19 @@ struct Burnt {
 impl Engine {
     pub(super) async fn ecdsa_open(&self, call: &EcdsaOpen) -> Result<EcdsaRound1, Refusal> {
         let name = SessionId::from_bytes(array("entry", &call.entry).map_err(Refusal::malformed)?);
+        self.check_log().await?;
         let burnt = self.burn(call, name)?;
-        let receipt = burnt.pending.durable().await;
+        let entry = self.attest_share(
+            "ecdsa",
+            (&burnt.approved, burnt.grounds),
+            (call.task, call.attempt),
+            &burnt.signers,
+        );
+        let (receipt, attested) = tokio::join!(burnt.pending.durable(), Self::attested(entry));
         self.announce_pools();
         let receipt = receipt?;
         self.state().spent.remove(name.as_bytes());
+        attested?;
         self.confirmed(burnt.asked).await?;
         self.still_allowed(&burnt.approved, &burnt.key, burnt.losses)?;
         let intent = *burnt.approved.digest();
@@ -118,8 +129,11 @@ impl Engine {
         let burn = vec![spend.burn()];
         let losses = state.image.losses();
         let asked = self.ask(&mut state, &[&digest])?;
+        let grounds = judged.grounds;
         let (approved, pending) = self.book(&mut state, judged, Some(digest), None, burn);
         Ok(Burnt {
+            grounds,
+            signers: signers.into_iter().collect(),
             asked,
             losses,
             spend,
@@ -189,6 +203,8 @@ impl Engine {
             return Err(Refusal::stale("a pair has changed; the entry is spent"));
         }
         tracing::warn!(entry = %name, "alert: a signature did not verify; this node has explained its part");
+        let reason = format!("the signature of entry {name} did not verify");
+        self.note_evidence("explained", None, &reason);
         let answer = EcdsaExplanation {
             entry: call.entry.clone(),
             envelope: envelope.into(),

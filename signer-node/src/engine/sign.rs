@@ -29,6 +29,7 @@ use super::keys::Key;
 use super::ledger::{Entry, Keeping, Role, Row, Vouched};
 use super::names;
 use super::open;
+use super::record::Grounds;
 use super::sharings::{Held, require};
 use super::{Engine, State};
 use crate::clock::Now;
@@ -45,6 +46,7 @@ pub(super) const UNAPPROVED: &str = "approvals are missing";
 /// A share that is decided, debited and on its way to the disk.
 struct Ready {
     approved: Box<Approved>,
+    grounds: Grounds,
     nonces: Nonces,
     key: Arc<Key>,
     package: Package,
@@ -73,6 +75,7 @@ pub(super) struct Evidence<'a> {
 pub(super) struct Judged {
     pub(super) approved: Box<Approved>,
     pub(super) now: Now,
+    pub(super) grounds: Grounds,
     unannounced: Option<Seen>,
     /// Of how many signers this node books the share of one; zero for none.
     threshold: u16,
@@ -84,8 +87,19 @@ pub(super) struct Judged {
 
 impl Engine {
     pub(super) async fn sign(&self, call: &Sign) -> Result<Share, Refusal> {
+        self.check_log().await?;
         let ready = self.decide(call)?;
-        let receipt = ready.pending.durable().await?;
+        let signers = ready.package.signers().keys();
+        let signers = signers.filter_map(|index| ready.key.share.public().node(*index));
+        let entry = self.attest_share(
+            "frost",
+            (&ready.approved, ready.grounds),
+            (call.task, call.attempt),
+            &signers.collect::<Vec<_>>(),
+        );
+        let (receipt, attested) = tokio::join!(ready.pending.durable(), Self::attested(entry));
+        let receipt = receipt?;
+        attested?;
         self.confirmed(ready.asked).await?;
         self.still_allowed(&ready.approved, &ready.key, ready.losses)?;
         let who = &self.0.who;
@@ -195,8 +209,10 @@ impl Engine {
             Refusal::stale("this node no longer has the nonces of its commitment")
         })?;
         let asked = self.ask(&mut state, &[&digest])?;
+        let grounds = judged.grounds;
         let (approved, pending) = self.book(&mut state, judged, Some(digest), None, Vec::new());
         Ok(Ready {
+            grounds,
             asked,
             losses,
             approved,
@@ -286,8 +302,14 @@ impl Engine {
         let version = keeping.version(approved.conflicts());
         let seen_ms = first_seen_ms.unwrap_or(now.wall_ms);
         let unannounced = self.unannounced(state, now, signed, seen_ms)?;
+        let grounds = Grounds {
+            policy_version: state.policies.active(&now)?.document().version(),
+            epoch: public.epoch().0,
+            is_first: !state.ledger.may_be_signed(&digest),
+        };
         Ok(Judged {
             approved,
+            grounds,
             now,
             unannounced,
             threshold,

@@ -8,6 +8,7 @@ use ::policy::intent::SignedIntent;
 use ::policy::meter::{Counted, Meter};
 use ::policy::part::Part;
 use ::policy::time::{Period, format_utc};
+use audit::Kind;
 use mpc_core::id::NodeId;
 use mpc_core::keys::PublicKeyPackage;
 use proto::convert::array;
@@ -42,7 +43,7 @@ impl Engine {
     pub(super) async fn vouch(&self, call: &Announce) -> Result<ReceiptFrame, Refusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
         let asked = read_parts(&call.parts)?;
-        let (seen, voucher, pending) = {
+        let (seen, voucher, pending, approved, grounds) = {
             let mut state = self.state();
             let public =
                 self.record_of(&state, &signed, call.sharing.as_ref(), call.key.as_ref())?;
@@ -69,15 +70,17 @@ impl Engine {
                 members: self.members_of(&state, &public),
             };
             let (place, now) = (vouched.place, self.now(&mut state)?);
+            let grounds = judged.grounds;
             let (approved, pending) =
                 self.book(&mut state, judged, None, Some(vouched), Vec::new());
             let seen = state.intents.get(approved.digest()).cloned();
             let seen = seen.ok_or_else(|| Refusal::internal("an intent was not noted"))?;
             // What is booked for the request later on may not be on disk when this is.
             let voucher = self.voucher(&state, now, &approved, place);
-            (seen, voucher, pending)
+            (seen, voucher, pending, approved, grounds)
         };
         pending.durable().await?;
+        self.note_vouched(&approved, grounds);
         Ok(ReceiptFrame {
             signed_receipt: self.receipt(&seen),
             voucher: voucher.encode().into(),
@@ -274,6 +277,7 @@ impl Engine {
                 Ok(_) | Err(StoreError::Conflict { .. }) => self.state().ledger.record(&row),
                 Err(error) => return Err(error.into()),
             }
+            self.note_request(Kind::REQUEST, "waived", digest);
         }
         let who = &self.0.who;
         let mut waiver = link::Waiver {
@@ -354,6 +358,7 @@ impl Engine {
         };
         pending.durable().await?;
         tracing::info!(request = %hex::encode(intent), "what was booked for a request is given back");
+        self.note_request(Kind::BOOKING, "given-back", intent);
         Ok(Kept::default())
     }
 

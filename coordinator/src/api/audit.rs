@@ -1,0 +1,27 @@
+//! Service `Audit`: the logs of the cluster, and what they say about a request.
+
+use proto::v1::{self, audit_server::Audit};
+use tonic::{Request, Response, Status};
+
+use super::{Api, quorate::request_id};
+
+#[tonic::async_trait]
+impl Audit for Api {
+    async fn list_logs(
+        &self,
+        request: Request<v1::LogsQuery>,
+    ) -> Result<Response<v1::LogList>, Status> {
+        self.admit_caller(request.extensions())?;
+        let logs = self.engine.logs();
+        Ok(Response::new(v1::LogList { logs }))
+    }
+
+    async fn prove_request(
+        &self,
+        request: Request<v1::RequestQuery>,
+    ) -> Result<Response<v1::RequestProof>, Status> {
+        self.admit_caller(request.extensions())?;
+        let id = request_id(&request.into_inner().request_id)?;
+        Ok(Response::new(self.engine.prove(id).await?))
+    }
+}

@@ -1,0 +1,28 @@
+//! What the audit log is told of sign-ins.
+
+use audit::{Entry, Kind};
+
+use super::{sessions::Holder, visit::Guest};
+use crate::http::Problem;
+
+fn from(guest: &Guest, entry: Entry) -> Entry {
+    entry.with("source_ip", guest.remote.map(|remote| remote.0.to_string()))
+}
+
+/// `event` is `signed-in` or `signed-out`.
+pub(super) fn session(guest: &Guest, event: &str, holder: &Holder) {
+    let recorder = &guest.engine().recorder;
+    let entry = recorder
+        .entry(Kind::SIGN_IN, event)
+        .actor(holder.person.as_str())
+        .with("credential", holder.credential.as_str())
+        .with("suspended", holder.suspended.then_some(true))
+        .with("maybe_copied", holder.maybe_copied.then_some(true));
+    recorder.note(from(guest, entry));
+}
+
+pub(super) fn refused(guest: &Guest, problem: &Problem) {
+    let recorder = &guest.engine().recorder;
+    let entry = recorder.refused(Kind::SIGN_IN, problem.detail());
+    recorder.note_folded(from(guest, entry));
+}

@@ -1,0 +1,157 @@
+//! The entry for a row of the trail: the row, and what the store knows beside it.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use audit::{Entry, Kind};
+use policy::{intent::SignedIntent, statement::SignedStatement};
+use prost::bytes::Bytes;
+use proto::v1::RequestStatus;
+use sha2::{Digest as _, Sha256};
+
+use super::{super::Engine, trail::short_hash};
+use crate::store::{EventRow, Record, RequestId, StoreError};
+
+/// What kind of entry the trail's word for a step makes.
+fn kind(word: &str) -> Kind {
+    match word {
+        "submit" | "receipt" | "sign" | "cancel" | "expire" | "fail" => Kind::REQUEST,
+        "vote" => Kind::APPROVAL,
+        "approve" | "deny" => Kind::VERDICT,
+        "reserve" | "give-back" | "keep" => Kind::BOOKING,
+        "release" => Kind::SIGNATURE,
+        "policy" => Kind::POLICY,
+        "freeze" | "unfreeze" | "suspend" => Kind::FREEZE,
+        "retire" | "key-order" | "node-drained" | "node-resumed" => Kind::ORDER,
+        "alert" | "reading-differs" | "sign-count-behind" => Kind::EVIDENCE,
+        _ if word.starts_with("key-") => Kind::CEREMONY,
+        _ => Kind::new("store"),
+    }
+}
+
+/// Reads what one batch of rows is about, each request once.
+pub(super) struct Sources<'e> {
+    engine: &'e Engine,
+    /// `None` for one that the store has archived or forgotten.
+    requests: BTreeMap<RequestId, Option<Arc<Record>>>,
+}
+
+impl<'e> Sources<'e> {
+    pub(super) const fn new(engine: &'e Engine) -> Self {
+        Self {
+            engine,
+            requests: BTreeMap::new(),
+        }
+    }
+
+    pub(super) async fn entry(&mut self, row: &EventRow) -> Result<Entry, StoreError> {
+        let word = row.kind.as_str();
+        let mut entry = Entry::new(kind(word), row.at_ms);
+        entry.details = serde_json::from_str(&row.detail).unwrap_or_default();
+        entry.request = row.request.map(|id| *id.as_bytes());
+        let actor = entry.text("person").or_else(|| entry.text("initiator"));
+        entry.actor = actor.map(str::to_owned);
+        let outcome = match word {
+            "deny" => Some("denied"),
+            "fail" | "key-aborted" => Some("failed"),
+            _ => None,
+        };
+        let reason = entry.text("why").or_else(|| entry.text("what"));
+        let reason = reason.map(str::to_owned);
+        let entry = entry
+            .with("event", word)
+            .with("reason", reason)
+            .with("outcome", outcome)
+            .with("trail", row.seq)
+            .with("trail_hash", short_hash(row));
+        let store = &self.engine.store;
+        Ok(match (word, row.request) {
+            ("submit" | "deny" | "release", Some(id)) => match self.request(id).await? {
+                Some(record) => about_request(entry, word, &record),
+                None => entry,
+            },
+            ("policy", _) => {
+                let rows = store.policies().await?;
+                let is_it = |hash: &Bytes| entry.text("hash") == Some(hex::encode(hash).as_str());
+                let policy = rows.iter().find(|policy| is_it(&policy.hash));
+                let people = policy.map(|policy| people(&policy.signatures));
+                entry.with("people", people)
+            }
+            ("freeze" | "unfreeze" | "suspend" | "retire", _) => {
+                let rows = store.orders().await?;
+                let mut orders = rows.iter().filter(|order| order.accepted_ms == row.at_ms);
+                // Of two in one millisecond it is not known which this is.
+                match (orders.next(), orders.next()) {
+                    (Some(order), None) => by(entry, people(&order.statements)),
+                    _ => entry,
+                }
+            }
+            _ => entry,
+        })
+    }
+
+    async fn request(&mut self, id: RequestId) -> Result<Option<Arc<Record>>, StoreError> {
+        if let Some(known) = self.requests.get(&id) {
+            return Ok(known.clone());
+        }
+        // From the store: what is in memory may be older than the row.
+        let record = match self.engine.store.request(id).await {
+            Ok(record) => Some(Arc::new(record)),
+            Err(error @ StoreError::Unavailable(_)) => return Err(error),
+            Err(_) => None,
+        };
+        self.requests.insert(id, record.clone());
+        Ok(record)
+    }
+}
+
+fn people(statements: &[Bytes]) -> Vec<String> {
+    let signed = statements
+        .iter()
+        .map(|bytes| SignedStatement::decode(bytes));
+    signed
+        .flatten()
+        .map(|one| one.person().to_owned())
+        .collect()
+}
+
+fn by(mut entry: Entry, people: Vec<String>) -> Entry {
+    entry.actor = people.first().cloned();
+    entry.with("people", people)
+}
+
+fn about_request(entry: Entry, word: &str, record: &Record) -> Entry {
+    let status = &record.status;
+    let entry = entry
+        .actor(record.initiator.as_str())
+        .with("wallet", status.wallet.as_str());
+    match word {
+        "submit" => {
+            let signed = SignedIntent::decode(&status.signed_intent).ok();
+            entry
+                .with("chain", signed.map(|signed| signed.intent().chain.clone()))
+                .with("policy", hex::encode(&status.policy_hash))
+                .with("lines", status.intent_lines.clone())
+        }
+        "deny" => {
+            let reasons = status.reasons.iter().map(|reason| reason.message.as_str());
+            let reason = reasons.collect::<Vec<_>>().join("; ");
+            // One that a freeze refused may have been submitted again since.
+            let is_denied = record.state == crate::state::State::Denied;
+            entry.with("reason", is_denied.then_some(reason))
+        }
+        _ => signatures(entry, status),
+    }
+}
+
+fn signatures(entry: Entry, status: &RequestStatus) -> Entry {
+    let all = status.signatures.iter();
+    let all = all.fold(Sha256::new(), Sha256::chain_update);
+    entry
+        .with("signature", hex::encode(&status.signature))
+        .with("signatures", status.signatures.len())
+        .with("signatures_sha256", hex::encode(all.finalize()))
+        .with(
+            "signed_tx_sha256",
+            hex::encode(Sha256::digest(&status.signed_tx)),
+        )
+}

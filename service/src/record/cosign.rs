@@ -1,0 +1,200 @@
+//! One party's side of a round of cosigning. Whoever relays the calls is not believed: all that is passed on is signed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use audit::{Checkpoint, Cosignature, Kind, Offer, Origin, Party, Refusal};
+use proto::v1::{WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
+
+use super::{Health, Open, Recorder, lock, prove};
+
+/// The largest call or answer, in bytes.
+pub const MESSAGE_BYTES: usize = 2 << 20;
+/// Of each list of a call so many items are looked at: more than there can be parties.
+const ITEMS: usize = 64;
+
+/// What has come to light about logs.
+pub(super) struct Seen {
+    /// The logs that have been cosigned here.
+    known: BTreeSet<Origin>,
+    forked: BTreeSet<Origin>,
+    new_logs: u64,
+    behind: bool,
+}
+
+impl Seen {
+    pub(super) fn new(known: impl Iterator<Item = Origin>) -> Self {
+        Self {
+            known: known.collect(),
+            forked: BTreeSet::new(),
+            new_logs: 0,
+            behind: false,
+        }
+    }
+
+    pub(super) fn health(&self, folded: u64) -> Health {
+        let forks: BTreeSet<Party> = self.forked.iter().map(Origin::party).collect();
+        Health {
+            forks: forks.into_iter().collect(),
+            new_logs: self.new_logs,
+            behind: self.behind,
+            folded,
+        }
+    }
+
+    fn cosigned(&mut self, origin: &Origin) {
+        if self.known.contains(origin) {
+            return;
+        }
+        let party = origin.party();
+        if self.known.iter().any(|known| known.party() == party) {
+            tracing::warn!(%party, %origin, "a new audit log: find out what became of the one before");
+            self.new_logs = self.new_logs.saturating_add(1);
+            // Setting the folder aside is the way out of a fork.
+            self.forked.retain(|forked| forked.party() != party);
+        }
+        self.known.insert(origin.clone());
+    }
+
+    fn forked(&mut self, origin: &Origin) {
+        if self.forked.insert(origin.clone()) {
+            tracing::error!(%origin, "alert: an audit log does not continue what was cosigned here");
+        }
+    }
+}
+
+impl Recorder {
+    /// Carries out a call; `None` without a log.
+    pub async fn answer(&self, call: WitnessCall) -> Option<WitnessAnswer> {
+        if call.publish {
+            // The log tells of its own failures. What is published can be cosigned and proved all the same.
+            let _failing = self.flush().await;
+        }
+        let recorder = self.clone();
+        let work = move || Some(recorder.work(recorder.0.open.as_ref()?, &call));
+        tokio::task::spawn_blocking(work).await.ok()?
+    }
+
+    fn work(&self, open: &Open, call: &WitnessCall) -> WitnessAnswer {
+        for text in call.cosignatures.iter().take(ITEMS) {
+            self.keep(open, text);
+        }
+        let offers = call.offers.iter().take(ITEMS);
+        let verdicts = offers.map(|text| self.cosign(open, text)).collect();
+        // Once, so that all witnesses cosign the same. They mostly hold the same, too.
+        let checkpoint = open.log.checkpoint();
+        let mut made: BTreeMap<&str, String> = BTreeMap::new();
+        let offers = call.held.iter().take(ITEMS).map(|held| {
+            let offer = || self.offer(open, &checkpoint, held).unwrap_or_default();
+            made.entry(held).or_insert_with(offer).clone()
+        });
+        let offers = offers.collect();
+        let id = <[u8; 32]>::try_from(call.request_id.as_ref()).ok();
+        let proofs = id.and_then(|id| {
+            let room = usize::try_from(call.proof_bytes).unwrap_or(usize::MAX);
+            prove::request(&open.log, &id, room.min(MESSAGE_BYTES / 2))
+                .inspect_err(|error| self.complain("no-proof", error))
+                .ok()
+        });
+        WitnessAnswer {
+            checkpoint: checkpoint.to_string(),
+            verdicts,
+            offers,
+            proofs,
+        }
+    }
+
+    fn keep(&self, open: &Open, text: &str) {
+        let kept = match text.parse::<Cosignature>() {
+            Ok(cosignature) => open.log.cosigned(&cosignature, &open.trust),
+            Err(invalid) => return self.complain("bad-cosignature", &invalid),
+        };
+        if let Err(error) = kept {
+            self.complain("bad-cosignature", &error);
+        }
+    }
+
+    fn cosign(&self, open: &Open, text: &str) -> WitnessVerdict {
+        let refused = |refusal: WitnessRefusal| WitnessVerdict {
+            refusal: refusal.into(),
+            ..WitnessVerdict::default()
+        };
+        let unusable = |why: &dyn core::fmt::Display| {
+            self.complain("not-cosigned", why);
+            refused(WitnessRefusal::Other)
+        };
+        let offer = match text.parse::<Offer>() {
+            Ok(offer) => offer,
+            Err(invalid) => return unusable(&invalid),
+        };
+        let origin = offer.checkpoint().origin();
+        if origin.party() == open.log.origin().party() {
+            return unusable(&"nobody is a witness of their own log");
+        }
+        let outcome = open.witness.cosign(&offer, &open.trust, (self.0.now)());
+        match outcome {
+            Ok(cosignature) => {
+                lock(&self.0.seen).cosigned(origin);
+                WitnessVerdict {
+                    cosignature: cosignature.to_string(),
+                    ..WitnessVerdict::default()
+                }
+            }
+            Err(Refusal::Stale { held }) => WitnessVerdict {
+                held: held.map(|held| held.to_string()).unwrap_or_default(),
+                ..refused(WitnessRefusal::Stale)
+            },
+            Err(Refusal::Fork { .. }) => {
+                lock(&self.0.seen).forked(origin);
+                refused(WitnessRefusal::Fork)
+            }
+            Err(Refusal::Shrink { .. }) => {
+                lock(&self.0.seen).forked(origin);
+                refused(WitnessRefusal::Shrunk)
+            }
+            Err(other) => unusable(&format_args!("{}: {other}", origin.party())),
+        }
+    }
+
+    /// An offer for a witness that holds this checkpoint, or none.
+    fn offer(&self, open: &Open, checkpoint: &Checkpoint, held: &str) -> Option<String> {
+        let held = (!held.is_empty()).then(|| held.parse::<Checkpoint>());
+        let held = held
+            .transpose()
+            .inspect_err(|invalid| self.complain("no-offer", invalid))
+            .ok()?;
+        let offer = open.log.offer(checkpoint, held.as_ref());
+        let offer = offer
+            .inspect_err(|error| self.complain("no-offer", error))
+            .ok()?;
+        // The offer has shown that this log's key signed it.
+        if let Some(held) = held
+            && open.log.reader().and_then(|log| log.continues(&held)) == Ok(false)
+        {
+            self.note_behind(checkpoint, &held);
+        }
+        Some(offer.to_string())
+    }
+
+    fn note_behind(&self, own: &Checkpoint, held: &Checkpoint) {
+        if core::mem::replace(&mut lock(&self.0.seen).behind, true) {
+            return;
+        }
+        tracing::error!(
+            size = own.size(),
+            held = held.size(),
+            "alert: a witness holds a checkpoint that this audit log does not continue: the folder was put back, copied or rewritten; \
+             stop the service, rename the folder and start again"
+        );
+        let entry = self
+            .entry(Kind::EVIDENCE, "own-log-behind")
+            .with("size", own.size())
+            .with("held", held.to_string());
+        self.note(entry);
+    }
+
+    fn complain(&self, code: &str, why: &dyn core::fmt::Display) {
+        if self.note_if_news(self.refused(Kind::WITNESS, why).with("code", code)) {
+            tracing::warn!(code, reason = ?why.to_string(), "a step of cosigning failed");
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Opening the log at a start, and the first entry of that start.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    os::unix::fs::OpenOptionsExt as _,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+    thread,
+    time::{Duration, Instant},
+};
+
+use audit::{Kind, Log, LogKey, Options, Party, Reader, Trust, Witness};
+use proto::{
+    settings::{check_secret_file, read_text, sync_folder_of},
+    versions::SOFTWARE,
+};
+use sha2::{Digest as _, Sha256};
+use zeroize::Zeroizing;
+
+use super::{
+    Inner, Now, Open, Recorder, Settings,
+    cosign::Seen,
+    fold::Folds,
+    settings::{own_folder, with_ending},
+};
+
+/// How long a folder that is locked is waited for: the last run may have let go of its store and still be writing its last entries.
+const CLOSING: Duration = Duration::from_secs(2);
+const LOOK: Duration = Duration::from_millis(20);
+
+/// Why a service does not start with its log.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum OpenError {
+    /// There is no key to sign the log with.
+    #[error("the key of the audit log: {0}")]
+    Key(String),
+    /// The folder cannot be used as it is.
+    #[error("the audit log does not open: {error}{}", next_step(folder, error))]
+    Log {
+        /// The folder.
+        folder: PathBuf,
+        /// What is wrong with it.
+        error: audit::Error,
+    },
+}
+
+fn next_step(folder: &Path, error: &audit::Error) -> String {
+    let folder = folder.display();
+    match error {
+        audit::Error::Locked(_) => {
+            "; stop it, or give each service a folder of its own with audit.folder".to_owned()
+        }
+        audit::Error::Io { .. } => {
+            format!("; see that this user can write to {folder} and that its disk has room")
+        }
+        audit::Error::OtherKey(_) => String::new(),
+        _ => format!(
+            "; keep {folder} as evidence: rename it and start again. The new log is made known to its witnesses"
+        ),
+    }
+}
+
+/// What a service knows of itself when it starts.
+pub struct Start<'a> {
+    /// Its `[audit]`.
+    pub settings: &'a Settings,
+    /// Its store.
+    pub store: &'a Path,
+    /// Signs its log.
+    pub key: Arc<LogKey>,
+    /// The nodes of its cluster file.
+    pub trust: Trust,
+    /// The cluster file, as this program writes it.
+    pub cluster_file: &'a str,
+    /// All of its settings as text; may hold passwords.
+    pub configuration: &'a str,
+    /// A secret of its own that lasts, so that nobody can try passwords against the hash of the configuration.
+    pub secret: &'a [u8; 32],
+}
+
+impl core::fmt::Debug for Start<'_> {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Start")
+            .field("settings", self.settings)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Start<'_> {
+    /// A node and a coordinator whose stores lie side by side would both take `audit`: it stays with the first.
+    fn folder(&self) -> PathBuf {
+        let folder = self.settings.folder(self.store);
+        let is_node = |party| matches!(party, Party::Node(_));
+        let is_taken = self.settings.folder.is_none()
+            && Reader::open(&folder).is_ok_and(|log| {
+                is_node(log.origin().party()) != is_node(self.key.public().party())
+            });
+        if is_taken {
+            own_folder(self.store)
+        } else {
+            folder
+        }
+    }
+
+    fn open(&self) -> Result<Open, OpenError> {
+        let folder = self.folder();
+        let begun = Instant::now();
+        let log = loop {
+            match Log::open(&folder, Arc::clone(&self.key), Options::default()) {
+                Err(audit::Error::Locked(_)) if begun.elapsed() < CLOSING => thread::sleep(LOOK),
+                log => break log,
+            }
+        };
+        let opened = log.and_then(|log| {
+            Ok(Open {
+                witness: Witness::open(&log)?,
+                trust: self.trust.clone(),
+                log,
+            })
+        });
+        opened.map_err(|error| OpenError::Log { folder, error })
+    }
+
+    fn configuration_hash(&self) -> String {
+        let hash = Sha256::new_with_prefix("quorate/configuration/v1\n")
+            .chain_update(self.secret)
+            .chain_update(Sha256::digest(self.configuration));
+        hex::encode(hash.finalize())
+    }
+}
+
+impl Recorder {
+    /// Opens the log, or begins one, and notes the start. Blocks.
+    ///
+    /// # Errors
+    /// [`OpenError`], with what to do.
+    pub fn open(start: &Start<'_>, now: Now) -> Result<Self, OpenError> {
+        let open = start.settings.enabled.then(|| start.open()).transpose()?;
+        let held = open.iter().flat_map(|open| open.witness.held());
+        let seen = Seen::new(held.map(|checkpoint| checkpoint.origin().clone()));
+        let recorder = Self(Arc::new(Inner {
+            open,
+            now,
+            folds: Mutex::new(Folds::new(Instant::now())),
+            seen: Mutex::new(seen),
+            serial: Mutex::default(),
+        }));
+        let Some(log) = recorder.log() else {
+            tracing::warn!(
+                "audit.enabled is false: nothing is recorded here, and no log of others is cosigned"
+            );
+            return Ok(recorder);
+        };
+        let is_new = log.statistics().entries == 0;
+        tracing::info!(origin = %log.origin(), folder = %log.dir().display(), is_new, "audit log open");
+        let entry = recorder
+            .entry(Kind::START, "started")
+            .with("software", SOFTWARE)
+            .with("configuration", start.configuration_hash())
+            .with(
+                "cluster_file",
+                hex::encode(Sha256::digest(start.cluster_file)),
+            )
+            .with("new_log", is_new);
+        recorder.note(entry);
+        Ok(recorder)
+    }
+}
+
+/// The secret behind a coordinator's log key: `STORE.log-key`, made if there is none. It lies outside the log's folder, which auditors get.
+///
+/// # Errors
+/// [`OpenError::Key`].
+pub fn coordinator_seed(
+    store: &Path,
+    fill: impl FnOnce(&mut [u8; 32]) -> io::Result<()>,
+) -> Result<Zeroizing<[u8; 32]>, OpenError> {
+    let path = with_ending(store, ".log-key");
+    let failed =
+        |why: &dyn core::fmt::Display| OpenError::Key(format!("{}: {why}", path.display()));
+    let mut seed = Zeroizing::new([0; 32]);
+    if path.try_exists().map_err(|error| failed(&error))? {
+        check_secret_file(&path).map_err(OpenError::Key)?;
+        let text = Zeroizing::new(read_text(&path).map_err(|problem| failed(&problem.message))?);
+        hex::decode_to_slice(text.trim(), &mut *seed).map_err(|_| {
+            failed(&"not 64 hexadecimal digits; put the file back as it was, or set it aside together with the log")
+        })?;
+    } else {
+        let written = fill(&mut seed).and_then(|()| write_seed(&path, &seed));
+        written.map_err(|error| failed(&error))?;
+    }
+    Ok(seed)
+}
+
+/// The file is whole or absent, also after a crash.
+fn write_seed(path: &Path, seed: &[u8; 32]) -> io::Result<()> {
+    let mut digits = Zeroizing::new([0; 64]);
+    hex::encode_to_slice(seed, &mut *digits).map_err(io::Error::other)?;
+    let draft = with_ending(path, ".part");
+    let mut options = fs::OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    let mut file = options.open(&draft)?;
+    file.write_all(&*digits)?;
+    file.sync_all()?;
+    fs::rename(&draft, path)?;
+    sync_folder_of(path)
+}

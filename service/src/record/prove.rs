@@ -1,0 +1,31 @@
+//! The entries about one request, each with its proof.
+
+use audit::{Kind, Log};
+use proto::v1::LogProofs;
+
+/// What the wire takes for a proof beside its text, and more.
+const FRAMING: usize = 8;
+
+/// As many as have room in so many bytes, oldest first. Blocks.
+pub(super) fn request(log: &Log, id: &[u8; 32], room: usize) -> Result<LogProofs, audit::Error> {
+    let reader = log.reader()?;
+    let mut records = reader.request(id)?;
+    let found = records.len();
+    // A receipt stands on these.
+    records.sort_by_key(|record| ![Kind::SHARE, Kind::SIGNATURE].contains(&record.entry.kind));
+    let (mut proofs, mut room) = (Vec::new(), room);
+    for record in records {
+        let proof = reader.prove(record.index)?.to_string();
+        let Some(left) = room.checked_sub(proof.len().saturating_add(FRAMING)) else {
+            break;
+        };
+        room = left;
+        proofs.push((record.index, proof));
+    }
+    proofs.sort_unstable();
+    Ok(LogProofs {
+        node: 0,
+        left_out: u32::try_from(found.saturating_sub(proofs.len())).unwrap_or(u32::MAX),
+        proofs: proofs.into_iter().map(|(_, proof)| proof).collect(),
+    })
+}

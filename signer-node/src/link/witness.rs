@@ -1,0 +1,51 @@
+//! The third stream of a connection, on which a coordinator has logs cosigned and entries proved.
+
+use core::convert::Infallible;
+use core::time::Duration;
+
+use proto::v1::node_witness_client::NodeWitnessClient;
+use service::record::MESSAGE_BYTES;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+
+use super::Line;
+
+/// Before a stream that has ended is opened again.
+const PAUSE: Duration = Duration::from_secs(5);
+/// The longest rest after a call.
+const REST: Duration = Duration::from_secs(1);
+
+impl Line {
+    /// Serves as a witness for as long as the link lasts. Whatever becomes of this stream, the link goes on.
+    pub(super) async fn witness(&self, channel: Channel) -> Infallible {
+        while self.engine.recorder().log().is_some() {
+            match self.answer_witness_calls(channel.clone()).await {
+                Err(status) if status.code() == Code::Unimplemented => break,
+                ended => tracing::debug!(coordinator = self.addr, ?ended, "cosigning has ended"),
+            }
+            sleep(PAUSE).await;
+        }
+        core::future::pending().await
+    }
+
+    async fn answer_witness_calls(&self, channel: Channel) -> Result<(), Status> {
+        let mut client = NodeWitnessClient::new(channel).max_decoding_message_size(MESSAGE_BYTES);
+        let (answers, outgoing) = mpsc::channel(1);
+        let calls = client.offer(ReceiverStream::new(outgoing)).await?;
+        let mut calls = calls.into_inner();
+        while let Some(call) = calls.message().await? {
+            let begun = Instant::now();
+            let answer = self.engine.recorder().answer(call).await;
+            let took = begun.elapsed();
+            if answers.send(answer.unwrap_or_default()).await.is_err() {
+                break;
+            }
+            // One call at a time, and a rest as long as the work: however much a coordinator asks, signatures keep their room.
+            sleep(took.min(REST)).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,304 @@
+//! A node's audit log: what goes into it, what waits for it, and what its witnesses notice.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use audit::{Entry, Kind, Party};
+use policy::document::PolicyHash;
+use proto::v1::{
+    self, FailureCode, WitnessAnswer, WitnessCall, WitnessRefusal, coordinator_frame::Body as Call,
+};
+use serde_json::json;
+
+use crate::cluster::*;
+
+impl Cluster {
+    fn log_folder(&self, node: usize) -> PathBuf {
+        self.home(node).join("audit")
+    }
+
+    /// All that a node has appended.
+    pub(crate) async fn recorded(&self, node: usize) -> Vec<Entry> {
+        self.engine(node).recorder().flush().await.unwrap();
+        let reader = audit::Reader::open(&self.log_folder(node)).unwrap();
+        let records = reader.entries(0).map(|record| record.unwrap().entry);
+        records.collect()
+    }
+
+    async fn events(&self, node: usize, kind: Kind) -> Vec<String> {
+        let entries = self.recorded(node).await;
+        let of_kind = entries.iter().filter(|entry| entry.kind == kind);
+        let events = of_kind.map(|entry| entry.text("event").unwrap_or_default().to_owned());
+        events.collect()
+    }
+
+    async fn ask(&self, node: usize, call: WitnessCall) -> WitnessAnswer {
+        self.engine(node).recorder().answer(call).await.unwrap()
+    }
+
+    /// Has the log of the first node cosigned by the second, as a coordinator that remembers nothing would.
+    async fn cosign(&self) -> WitnessRefusal {
+        let mut held = String::new();
+        for _ in 0..2 {
+            let call = WitnessCall {
+                publish: true,
+                held: vec![held],
+                ..WitnessCall::default()
+            };
+            let call = WitnessCall {
+                offers: self.ask(0, call).await.offers,
+                ..WitnessCall::default()
+            };
+            let verdict = self.ask(1, call).await.verdicts.remove(0);
+            if verdict.refusal() != WitnessRefusal::Stale {
+                return verdict.refusal();
+            }
+            held = verdict.held;
+        }
+        WitnessRefusal::Stale
+    }
+
+    /// Appends entries that no other history has.
+    fn grow(&self, count: usize, word: &str) {
+        let engine = self.engine(0);
+        let recorder = engine.recorder();
+        (0..count).for_each(|_| recorder.note(recorder.entry(Kind::INCIDENT, word)));
+    }
+}
+
+fn copy(from: &Path, to: &Path) {
+    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status();
+    assert!(copied.unwrap().success());
+}
+
+#[tokio::test]
+async fn a_share_is_attested_and_refusals_are_folded() {
+    let mut cluster = Cluster::ready().await;
+    let policy = cluster.document(&[WALLET_RULES]);
+    let signed = cluster.pay(SOL / 10, 1);
+    let request = cluster.request(&[0, 1], &signed, &[]).await;
+    for _ in 0..20 {
+        assert_eq!(code(cluster.share(0, &request).await), FailureCode::NotYet);
+    }
+    let approval = [cluster.approve(&signed, &policy, "alice")];
+    cluster.sign(&[0, 1], &signed, &approval).await.unwrap();
+    let config = cluster.config(0);
+    signer_node::backup::export(&config).unwrap();
+    let forged = Entry::new(Kind::SHARE, NOW).request(signed.digest());
+    signer_node::host::leave_entry(&config.store, &forged).unwrap();
+    cluster.engine(0).tick().await.unwrap();
+    cluster.engine(0).close().await;
+    cluster.restart(0).await;
+
+    let entries = cluster.recorded(0).await;
+    let of = |kind: Kind| Vec::from_iter(entries.iter().filter(move |entry| entry.kind == kind));
+    let [share] = of(Kind::SHARE)[..] else {
+        panic!("{entries:?}")
+    };
+    assert_eq!(share.request, Some(signed.digest()));
+    assert_eq!(share.actor.as_deref(), Some("svc:payout"));
+    let hash = PolicyHash::of(policy.as_bytes()).to_string();
+    for (key, value) in [
+        ("key", json!(hex::encode(cluster.key_id("hot")))),
+        ("policy", json!(hash)),
+        ("policy_version", json!(1)),
+        ("rules", json!(["pay"])),
+        ("approvers", json!(["alice"])),
+        ("signers", json!([1, 2])),
+    ] {
+        assert_eq!(share.details[key], value, "{key}");
+    }
+    let paid = json!({"asset": "native", "amount": "100000000", "to": place(9).to_string()});
+    assert_eq!(share.details["debits"][0], paid);
+
+    let is_waiting = |entry: &&Entry| {
+        entry.text("call") == Some("sign") && entry.details.contains_key("reasons")
+    };
+    let refusals = Vec::from_iter(of(Kind::VERDICT).into_iter().filter(is_waiting));
+    let [first, rest @ ..] = &refusals[..] else {
+        panic!("{entries:?}")
+    };
+    assert_eq!(first.request, Some(signed.digest()));
+    assert!(first.details["reasons"].to_string().contains("treasury"));
+    let times = |entry: &&Entry| {
+        entry
+            .details
+            .get("repeats")
+            .map_or(1, |n| n.as_u64().unwrap())
+    };
+    assert_eq!(rest.iter().map(times).sum::<u64>(), 19);
+    assert!(rest.len() <= 3, "a minute may end in between: {rest:?}");
+
+    assert_eq!(
+        of(Kind::POLICY)[0].details["people"],
+        json!(["erin", "frank"])
+    );
+    assert_eq!(of(Kind::BACKUP)[0].details["keys"], json!(["hot"]));
+    assert_eq!(of(Kind::STOP).len(), 1);
+    let [before, after] = of(Kind::START)[..] else {
+        panic!("{entries:?}")
+    };
+    assert_eq!(
+        before.details["configuration"],
+        after.details["configuration"]
+    );
+    assert_eq!(
+        [&before.details["new_log"], &after.details["new_log"]],
+        [true, false]
+    );
+    assert_eq!(
+        cluster.events(0, Kind::CEREMONY).await,
+        ["key-start", "key-active"]
+    );
+}
+
+#[tokio::test]
+async fn no_share_leaves_without_its_entry() {
+    let mut cluster = Cluster::new().await;
+    cluster.generate("hot", "ed25519").await;
+    cluster.generate("eth", "ecdsa").await;
+    let rules = crate::ecdsa::RULES.replace("\"pay\"", "\"withdraw\"");
+    let policy = cluster.document(&[WALLET_RULES, &rules]);
+    cluster.install(&policy, &["erin", "frank"]).await;
+    cluster.engine(0).recorder().close().await;
+
+    let signed = cluster.pay(SOL / 10, 1);
+    let approval = [cluster.approve(&signed, &policy, "alice")];
+    let request = cluster.request(&[0, 1], &signed, &approval).await;
+    let frost = cluster.share(0, &request).await.unwrap_err();
+    let entry = cluster.filled(&[0, 1], 1).await.remove(0);
+    let signed = cluster.withdrawal(1, FINNEY);
+    let approval = cluster.approve_ecdsa(&signed, &policy);
+    let call = cluster.open_call(&[0, 1], &signed, &approval, &entry);
+    let ecdsa = cluster.open_entry(0, &call).await.unwrap_err();
+    for refusal in [frost, ecdsa] {
+        assert_eq!(refusal.code(), FailureCode::Unavailable);
+        assert!(refusal.message.contains("audit log"), "{refusal:?}");
+    }
+    cluster.open_entry(1, &call).await.unwrap();
+    assert_eq!(cluster.events(1, Kind::SHARE).await, ["ecdsa"]);
+}
+
+/// A small file system, for as long as this lives.
+struct Mounted(tempfile::TempDir);
+
+impl Drop for Mounted {
+    fn drop(&mut self) {
+        let _gone = Command::new("umount").arg("-l").arg(self.0.path()).status();
+    }
+}
+
+#[tokio::test]
+async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
+    let place = tempfile::tempdir().unwrap();
+    let mount = ["-t", "tmpfs", "-o", "size=2m", "tmpfs"];
+    let mounted = Command::new("mount").args(mount).arg(place.path()).output();
+    if !mounted.is_ok_and(|output| output.status.success()) {
+        println!("skipped: a small file system cannot be mounted here (needs root)");
+        return;
+    }
+    let place = Mounted(place);
+    let mut cluster = Cluster::ready().await;
+    cluster.keep_apart();
+    let folder = place.0.path().join("audit");
+    let line = format!("audit = {{ folder = {folder:?} }}\n");
+    fs::write(cluster.home(0).join("more.toml"), line).unwrap();
+    cluster.restart(0).await;
+    let ballast = place.0.path().join("ballast");
+    let mut file = fs::File::create(&ballast).unwrap();
+    while std::io::Write::write_all(&mut file, &[0; 4_096]).is_ok() {}
+    drop(file);
+    // More than the last block of any file has room for.
+    cluster.grow(1_000, "ballast");
+    let engine = cluster.engine(0);
+    let failing = patiently(|| engine.recorder().is_failing().then_some(())).await;
+    assert!(failing.is_some());
+
+    let policy = cluster.document(&[WALLET_RULES]);
+    let signed = cluster.pay(SOL / 10, 1);
+    let approval = [cluster.approve(&signed, &policy, "alice")];
+    let refused = cluster.sign(&[0, 1], &signed, &approval).await;
+    assert_eq!(code(refused), FailureCode::Unavailable);
+    assert_eq!(engine.status().ledger_entries, 0, "nothing is booked");
+    let order = |order: v1::Order| cluster.call(0, Call::Order(order));
+    order(cluster.freeze("alice", 1)).await.unwrap();
+    assert!(engine.status().freeze.unwrap().frozen);
+
+    fs::remove_file(&ballast).unwrap();
+    let writable = patiently(|| (!engine.recorder().is_failing()).then_some(())).await;
+    assert!(writable.is_some());
+    cluster.advance(1_000);
+    order(cluster.unfreeze(&["erin", "frank"], 2))
+        .await
+        .unwrap();
+    cluster.sign(&[0, 1], &signed, &approval).await.unwrap();
+    engine.recorder().flush().await.unwrap();
+    let reader = audit::Reader::open(&folder).unwrap();
+    let mut entries = reader.entries(0).map(|record| record.unwrap().entry);
+    let freeze = entries.find(|entry| entry.kind == Kind::FREEZE).unwrap();
+    assert_eq!(freeze.text("event"), Some("freeze"), "it waited in memory");
+    assert_eq!(freeze.actor.as_deref(), Some("alice"));
+}
+
+#[tokio::test]
+async fn witnesses_notice_a_log_that_was_put_back_rewritten_or_begun_anew() {
+    let mut cluster = Cluster::new().await;
+    let (folder, aside) = (cluster.log_folder(0), cluster.home(0).join("aside"));
+    cluster.stop(0).await;
+    copy(&folder, &aside);
+    cluster.start(0).await.unwrap();
+    cluster.grow(10, "true");
+    assert_eq!(cluster.cosign().await, WitnessRefusal::Unspecified);
+    cluster.grow(1, "true");
+    assert_eq!(cluster.cosign().await, WitnessRefusal::Unspecified);
+    let health = |cluster: &Cluster, node| cluster.engine(node).recorder().health();
+    assert!(!health(&cluster, 0).behind && health(&cluster, 1).forks.is_empty());
+
+    for (more, refusal) in [(0, WitnessRefusal::Shrunk), (30, WitnessRefusal::Fork)] {
+        cluster.stop(0).await;
+        fs::remove_dir_all(&folder).unwrap();
+        copy(&aside, &folder);
+        cluster.start(0).await.unwrap();
+        cluster.grow(more, "false");
+        assert_eq!(cluster.cosign().await, refusal);
+        assert!(health(&cluster, 0).behind);
+        assert_eq!(cluster.events(0, Kind::EVIDENCE).await, ["own-log-behind"]);
+        assert_eq!(health(&cluster, 1).forks, [Party::Node(1)]);
+        assert!(!cluster.events(1, Kind::EVIDENCE).await.is_empty());
+    }
+
+    cluster.stop(0).await;
+    fs::rename(&folder, cluster.home(0).join("forked")).unwrap();
+    cluster.start(0).await.unwrap();
+    assert_eq!(cluster.cosign().await, WitnessRefusal::Unspecified);
+    let health = health(&cluster, 1);
+    assert_eq!((health.new_logs, health.forks), (1, Vec::new()));
+}
+
+#[tokio::test]
+async fn an_edited_or_cut_log_stops_the_start() {
+    let mut cluster = Cluster::new().await;
+    cluster.grow(3, "genuine");
+    cluster.engine(0).close().await;
+    cluster.stop(0).await;
+    let folder = cluster.log_folder(0);
+    let size = audit::Reader::open(&folder).unwrap().size();
+    let bundle = folder.join(format!("tile/entries/000.p/{size}"));
+    let bytes = fs::read(&bundle).unwrap();
+    let at = bytes
+        .windows(7)
+        .position(|word| word == b"genuine")
+        .unwrap();
+    let mut edited = bytes.clone();
+    edited[at] = b'G';
+    for spoilt in [&edited[..], &bytes[..at]] {
+        fs::write(&bundle, spoilt).unwrap();
+        let error = cluster.start(0).await.unwrap_err().to_string();
+        let hint = format!("keep {} as evidence: rename it", folder.display());
+        assert!(error.contains(&hint), "{error}");
+    }
+    fs::rename(&folder, cluster.home(0).join("evidence-1")).unwrap();
+    cluster.start(0).await.unwrap();
+    assert_eq!(cluster.recorded(0).await[0].details["new_log"], true);
+}
