@@ -60,6 +60,8 @@ mod people;
 mod quickstart;
 #[path = "end_to_end/readings.rs"]
 mod readings;
+#[path = "end_to_end/record.rs"]
+mod record;
 #[path = "end_to_end/replacements.rs"]
 mod replacements;
 #[path = "end_to_end/requests.rs"]

@@ -22,6 +22,7 @@ use crate::{
     intake::limit::{Account, CallLimit},
 };
 
+mod audit;
 mod calls;
 mod info;
 pub(crate) mod lists;
@@ -131,8 +132,10 @@ impl Api {
         call: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, Failure> {
         let ended = self.tasks.spawn(call).await;
+        let recorder = &self.engine.recorder;
         ended
             .map_err(|_| Failure::new(FailureCode::Internal, "the call ended badly; see the log"))?
+            .inspect_err(|failure| recorder.note_folded(recorder.refusal(failure)))
     }
 
     /// A place for somebody who waits for changes.

@@ -171,6 +171,8 @@ pub struct Config {
     pub links: Links,
     /// What the store keeps.
     pub retention: Retention,
+    /// The audit log.
+    pub audit: service::record::Settings,
     /// The HTTP API and the console, if they are served.
     pub http: Option<Http>,
     /// Where the figures go.
@@ -333,6 +335,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let signing = read_signing(reader);
     let links = read_links(reader);
     let retention = read_retention(reader, base);
+    let audit = service::record::Settings::read(reader, base);
     let http = http::read(reader, base);
     let metrics = service::metrics::Settings::read(reader, base);
     schema?;
@@ -356,6 +359,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
         signing: signing?,
         links: links?,
         retention: retention?,
+        audit: audit?,
         http,
         metrics,
     })

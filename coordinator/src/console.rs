@@ -31,6 +31,7 @@ mod lanes;
 mod pages;
 mod proposals;
 mod quorum;
+mod record;
 mod sessions;
 mod sign_in;
 mod statements;

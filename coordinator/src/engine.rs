@@ -39,6 +39,7 @@ use crate::{
 
 mod announce;
 mod approve;
+mod audit;
 mod drain;
 mod evidence;
 mod expiry;
@@ -90,6 +91,8 @@ pub(crate) struct Engine {
     pub(crate) links: Arc<Links>,
     pub(crate) readers: Readers,
     pub(crate) keys: Keys,
+    pub(crate) recorder: service::record::Recorder,
+    pub(crate) audit: audit::Audit,
     store: Arc<dyn Store>,
     signing: Arc<Signing>,
     policies: policy_book::Book,
@@ -136,6 +139,7 @@ impl Engine {
         tasks: TaskTracker,
         stopping: CancellationToken,
     ) -> Result<Arc<Self>, RunError> {
+        let recorder = audit::open(&config, &cluster)?;
         let start = store.begin(clock::now_ms()).await?;
         let signing = Arc::new(Signing::new(
             Arc::clone(&links),
@@ -173,6 +177,8 @@ impl Engine {
             links,
             readers: Readers::new(tasks.clone(), stopping.clone()),
             keys,
+            recorder,
+            audit: audit::Audit::new(tasks.clone(), stopping.clone()),
             store,
             signing,
             policies,

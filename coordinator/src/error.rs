@@ -46,6 +46,9 @@ pub enum RunError {
     /// Certificates or keys cannot be used.
     #[error("tls: {0}")]
     Tls(String),
+    /// The audit log was edited or cut, or cannot be written.
+    #[error(transparent)]
+    Record(#[from] service::record::OpenError),
 }
 
 /// What a failed step of the store means to a caller.

@@ -22,10 +22,12 @@ mod link;
 mod readers;
 mod relay;
 mod service;
+mod witnesses;
 
 pub(crate) use link::{CallError, Link};
 pub(crate) use readers::Readers;
 pub(crate) use service::LinkService;
+pub(crate) use witnesses::Witnesses;
 
 /// Reports that wait for the engine; a full queue slows the links down.
 const REPORTS: usize = 4_096;

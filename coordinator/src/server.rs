@@ -10,7 +10,8 @@ use proto::{
     convert::reshare::roster_of,
     limits,
     v1::{
-        node_link_server::NodeLinkServer, node_reader_server::NodeReaderServer,
+        audit_server::AuditServer, node_link_server::NodeLinkServer,
+        node_reader_server::NodeReaderServer, node_witness_server::NodeWitnessServer,
         operator_server::OperatorServer, quorate_server::QuorateServer,
         readings_server::ReadingsServer,
     },
@@ -106,10 +107,12 @@ async fn serve(
     .await?;
     let (incoming, monitor) =
         acceptor::accept(listener, options).map_err(|error| RunError::Tls(error.to_string()))?;
+    let channel_events = monitor.events();
     let http = http::Listener::bind(&config, monitor).await?;
     let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
     engine.start(reports);
     tasks.spawn(Arc::clone(&engine).export_metrics(exporter));
+    engine.start_audit(channel_events);
 
     let api = Api::new(
         Arc::clone(&engine),
@@ -146,6 +149,11 @@ async fn serve(
         }))
         .add_service(health_service)
         .add_service(reflection)
+        .add_service(AuditServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
+        .add_service(
+            NodeWitnessServer::new(engine.audit.witnesses.clone())
+                .max_decoding_message_size(service::record::MESSAGE_BYTES),
+        )
         .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
             NodeReaderServer::new(engine.readers.clone())
@@ -195,6 +203,7 @@ async fn serve(
     if tokio::time::timeout(CLOSING, tasks.wait()).await.is_err() {
         tracing::warn!("background work did not end in time");
     }
+    engine.close_audit().await;
     match served {
         Some(Ok(Err(error))) => Err(RunError::Server(error)),
         _ => Ok(()),

@@ -3,4 +3,5 @@
 
 pub mod metrics;
 pub mod outbound;
+pub mod record;
 pub mod systemd;

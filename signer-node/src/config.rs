@@ -136,6 +136,8 @@ pub struct Config {
     pub snapshots: Snapshots,
     /// Where the figures go.
     pub metrics: service::metrics::Settings,
+    /// The audit log.
+    pub audit: service::record::Settings,
 }
 
 impl Default for Snapshots {
@@ -272,6 +274,7 @@ impl Config {
         let link = Self::read_link(reader);
         let snapshots = Self::read_snapshots(reader, base);
         let metrics = service::metrics::Settings::read(reader, base);
+        let audit = service::record::Settings::read(reader, base);
         schema?;
         let secret = secret?;
         Some(Self {
@@ -297,6 +300,7 @@ impl Config {
             link: link?,
             snapshots: snapshots?,
             metrics,
+            audit: audit?,
         })
     }
 

@@ -33,6 +33,7 @@ mod policy;
 mod pools;
 mod prepare;
 mod reading;
+mod record;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod records;
 mod reshare;
@@ -129,6 +130,8 @@ struct Inner {
     import: String,
     /// Who lets a share out of this node.
     export: export::Consents,
+    /// Before the store, so that the log is free by the time the store is.
+    recorder: service::record::Recorder,
     store: Store,
     /// Where this node's own operator hands in records.
     orders: std::path::PathBuf,
@@ -216,6 +219,7 @@ impl Engine {
         let (call_id, asked) = (frame.call_id, frame.version);
         let spoken = Versions::OURS.include(asked);
         let begun = metrics::Call::begin(frame.body.as_ref());
+        let called = record::Called::of(frame.body.as_ref());
         let outcome = match frame.body {
             _ if !spoken => Err(Refusal::version(asked)),
             Some(body) => self.dispatch(link, body).await,
@@ -226,6 +230,7 @@ impl Engine {
             Ok(body) => body,
             Err(refusal) => {
                 tracing::info!(call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
+                self.note_refusal(&called, &refusal);
                 Some(node_frame::Body::Failure(refusal.into()))
             }
         };
@@ -306,6 +311,7 @@ impl Engine {
     /// # Errors
     /// [`Refusal`] with the reason the time is not believed or not stored.
     pub async fn tick(&self) -> Result<(), Refusal> {
+        self.tend_record();
         self.settle_clock().await;
         let pending = {
             let mut state = self.state();

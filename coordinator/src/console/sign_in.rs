@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use super::{
-    lanes, random, refuse,
+    lanes, random, record, refuse,
     sessions::{self, CHALLENGE_MS, Holder},
     text::Text,
     visit::{Guest, Nothing, Outcome, Visit, json},
@@ -170,7 +170,8 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
         let (guest, proof, assertion) = given;
         identify(&guest, &proof, &assertion)
     });
-    let mut holder = identified.await??;
+    let identified = identified.await?;
+    let mut holder = identified.inspect_err(|problem| record::refused(&guest, problem))?;
     if !console.sessions.redeem(&proof.ticket, CHALLENGE_MS, now_ms) {
         return Err(spent(
             FailureCode::Replayed,
@@ -193,6 +194,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
         suspended = holder.suspended,
         "signed in to the console"
     );
+    record::session(&guest, "signed-in", &holder);
     let token = Zeroizing::new(hex::encode(random()?));
     let session = sessions::name(&token);
     console.sessions.begin(session, holder, now_ms);
@@ -210,6 +212,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
 
 pub(super) async fn end(visit: Visit, _: Nothing) -> Outcome {
     visit.guest.console.sessions.end(&visit.session);
+    record::session(&visit.guest, "signed-out", &visit.me);
     let (name, attributes) = visit.guest.session_cookie();
     let cookie = [(
         header::SET_COOKIE,

@@ -49,7 +49,7 @@ impl Engine {
 
     /// Does a part of the work. Whether there may be more. While the time is not believed nothing is old.
     async fn retain_some(&self, archive: &Archive) -> Result<bool, StoreError> {
-        if clock::believed().is_err() || !self.store.leads() {
+        if clock::believed().is_err() || !self.store.leads() || !self.trail_is_copied().await {
             return Ok(false);
         }
         let (now_ms, keep) = (clock::now_ms(), &self.config.retention);

@@ -1,4 +1,4 @@
-//! The streams on which nodes are asked what they read in a request.
+//! Streams beside the links, such as those on which nodes are asked what they read in a request.
 //!
 //! A stream belongs to its connection and is found through the proved link of that connection. A node's certificate alone is asked
 //! nothing, and cannot take the place of the node's own stream.
@@ -23,20 +23,25 @@ use super::Link;
 /// Questions that wait for one node; to any more it is silent.
 const QUEUE: usize = 64;
 
-struct Question {
-    call: ReadingCall,
-    answer: oneshot::Sender<ReadingAnswer>,
+struct Question<C, A> {
+    call: C,
+    answer: oneshot::Sender<A>,
 }
 
-/// Serves `NodeReader`; at most one stream for each connection.
+type Table<C, A> = BTreeMap<SocketAddr, mpsc::Sender<Question<C, A>>>;
+
+/// Serves `NodeReader`.
+pub(crate) type Readers = Streams<ReadingCall, ReadingAnswer>;
+
+/// The streams of one service, with its calls and answers; at most one for each connection.
 #[derive(Clone, Debug)]
-pub(crate) struct Readers {
-    streams: Arc<Mutex<BTreeMap<SocketAddr, mpsc::Sender<Question>>>>,
+pub(crate) struct Streams<C, A> {
+    streams: Arc<Mutex<Table<C, A>>>,
     tasks: TaskTracker,
     stopping: CancellationToken,
 }
 
-impl Readers {
+impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
     pub(crate) fn new(tasks: TaskTracker, stopping: CancellationToken) -> Self {
         Self {
             streams: Arc::default(),
@@ -46,30 +51,30 @@ impl Readers {
     }
 
     /// Asks the node of a link; `None` at once for an older build. The caller puts a deadline around it.
-    pub(crate) async fn ask(&self, link: &Link, call: ReadingCall) -> Option<ReadingAnswer> {
+    pub(crate) async fn ask(&self, link: &Link, call: C) -> Option<A> {
         let (answer, answered) = oneshot::channel();
         let stream = self.streams().get(&link.connection())?.clone();
         stream.try_send(Question { call, answer }).ok()?;
         answered.await.ok()
     }
 
-    fn streams(&self) -> MutexGuard<'_, BTreeMap<SocketAddr, mpsc::Sender<Question>>> {
+    fn streams(&self) -> MutexGuard<'_, Table<C, A>> {
         self.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-#[tonic::async_trait]
-impl NodeReader for Readers {
-    type OfferStream = ReceiverStream<Result<ReadingCall, Status>>;
-
-    async fn offer(
+    /// Takes a node's stream on; `what` it gives there, for refusals.
+    pub(super) fn serve(
         &self,
-        request: Request<Streaming<ReadingAnswer>>,
-    ) -> Result<Response<Self::OfferStream>, Status> {
+        request: Request<Streaming<A>>,
+        what: &str,
+    ) -> Result<Response<ReceiverStream<Result<C, Status>>>, Status> {
         let peer = request.extensions().get::<Peer>();
         let node = peer.filter(|peer| peer.role.kind() == RoleKind::Node);
         let Some(connection) = node.map(|peer| peer.addr) else {
-            let failure = Failure::new(FailureCode::NotAuthorised, "only nodes give readings");
+            let failure = Failure::new(
+                FailureCode::NotAuthorised,
+                format!("only nodes give {what}"),
+            );
             return Err(failure.hint("use a node's certificate").into());
         };
         let (stream, questions) = mpsc::channel(QUEUE);
@@ -78,7 +83,7 @@ impl NodeReader for Readers {
         } else {
             let failure = Failure::new(
                 FailureCode::Conflict,
-                "this connection offers readings already",
+                format!("this connection offers {what} already"),
             );
             return Err(failure.hint("dial again").into());
         }
@@ -93,12 +98,24 @@ impl NodeReader for Readers {
     }
 }
 
+#[tonic::async_trait]
+impl NodeReader for Readers {
+    type OfferStream = ReceiverStream<Result<ReadingCall, Status>>;
+
+    async fn offer(
+        &self,
+        request: Request<Streaming<ReadingAnswer>>,
+    ) -> Result<Response<Self::OfferStream>, Status> {
+        self.serve(request, "readings")
+    }
+}
+
 /// Puts one question after the other, until the stream ends or says what it was not asked. Nothing waits unread in the connection, where
 /// it would hold up the link.
-async fn pass_on(
-    mut questions: mpsc::Receiver<Question>,
-    calls: mpsc::Sender<Result<ReadingCall, Status>>,
-    mut answers: Streaming<ReadingAnswer>,
+async fn pass_on<C, A>(
+    mut questions: mpsc::Receiver<Question<C, A>>,
+    calls: mpsc::Sender<Result<C, Status>>,
+    mut answers: Streaming<A>,
 ) -> Option<()> {
     loop {
         let Question { call, answer } = tokio::select! {

@@ -87,7 +87,7 @@ impl From<SealError> for RestoreError {
     }
 }
 
-/// Reads the secrets of a node from its sealed store. The node may be running; nothing is changed.
+/// Reads the secrets of a node from its sealed store. The node may be running; the store is not changed, and the node's audit log is told.
 ///
 /// # Errors
 /// [`OpenError`]: the cluster file, the secret that unlocks the store, or the store is not in order.
@@ -96,11 +96,13 @@ pub fn export(config: &Config) -> Result<Secrets, OpenError> {
     let secret = Secret::read(&config.unlock)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let (contents, vault) = Store::look(&config.store, &secret, owner)?;
-    Ok(Secrets {
+    let secrets = Secrets {
         identity: IdentityKey::from_seed(open_identity(&contents, &vault)?),
         exchange: open_exchange(&contents, &vault)?,
         keys: active(&contents, &vault)?,
-    })
+    };
+    super::record::leave_backup(&config.store, "read", &secrets);
+    Ok(secrets)
 }
 
 /// The active sharing of every key that this node has a share of.
@@ -195,6 +197,7 @@ pub fn restore_without(
         changes.extend(restored(&vault, &node, held, now_ms)?);
     }
     Store::create(&config.store, &vault, &wrapped, &changes)?;
+    super::record::leave_backup(&config.store, "restored", secrets);
     Ok(())
 }
 

@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use audit::Kind;
 use mpc_core::id::NodeId;
 use mpc_core::keys::PublicKeyPackage;
 use proto::convert::array;
@@ -256,6 +257,7 @@ impl Engine {
                     held.unconfirmed = false;
                 }
                 tracing::warn!(key = %hex::encode(key), "a restored share is confirmed by peers");
+                self.note_key(Kind::BACKUP, "confirmed", key, None);
             }
         }
         match refused {

@@ -47,8 +47,12 @@ impl Engine {
         match &now {
             Err(fault) if !waited => {
                 tracing::error!(%fault, "clock alarm: everything that depends on time is refused");
+                self.note_clock("fault", Some(fault.to_string()));
             }
-            Ok(_) if waited => tracing::warn!("the clock is believed again"),
+            Ok(_) if waited => {
+                tracing::warn!("the clock is believed again");
+                self.note_clock("believed", None);
+            }
             _ => {}
         }
         Ok(now?)
@@ -109,6 +113,7 @@ impl Engine {
             self.commit(&state, Vec::new())
         };
         pending.durable().await?;
+        self.note_clock("settled", None);
         Ok(())
     }
 }

@@ -171,6 +171,7 @@ impl Engine {
             }
         };
         tracing::info!(request = %hex::encode(order.request), name = %order.name, "key generation started");
+        self.note_generation(&order.request, &order.name, None);
         let answer = progress(&order, "round1");
         tokio::spawn(self.clone().drive(session, order, setups, inbox, effects));
         Ok(answer)

@@ -44,6 +44,7 @@ impl Engine {
         match files.keep(index.get(), bytes) {
             Ok(Kept::New) => {
                 tracing::error!(node = index.get(), %fault, folder = %files.folder().display(), "alert: a node broke the protocol");
+                self.note_evidence("convicted", Some(&node), &fault.to_string());
                 true
             }
             Ok(Kept::Known | Kept::Enough) => false,

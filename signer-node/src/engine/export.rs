@@ -62,6 +62,7 @@ impl Engine {
         if !self.state().sharings.contains_key(&key) {
             return Err(Refusal::unknown("the key"));
         }
+        self.check_log().await?;
         let turn = self.turn_of(&key);
         let _turn = turn.lock().await;
         let who = &self.0.who;
@@ -87,6 +88,7 @@ impl Engine {
                 .then(|| self.commit(&state, vec![sharings::append(&record)]));
             (std::sync::Arc::clone(&share.share), pending)
         };
+        let entry = self.attest_export(&order, &statements);
         if let Some(pending) = pending {
             pending.durable().await?;
             let mut state = self.state();
@@ -94,6 +96,7 @@ impl Engine {
                 held.stop(Stop::Exported);
             }
         }
+        Self::attested(entry).await?;
         let digest = order.digest(who.cluster.cluster_id.as_str());
         let rng = &mut UnwrapErr(getrandom::SysRng);
         let sealed = export::seal(&share, &order.recipient, &digest, rng);

@@ -116,6 +116,7 @@ impl Engine {
             if record.only_stops() {
                 // It holds from here on, even if the disk fails.
                 state.policies = after.clone();
+                self.note_decision(&record, false);
             }
             (after, now, pending)
         };
@@ -127,6 +128,9 @@ impl Engine {
                     state.policies.unwritten.push((record, now.into()));
                 }
                 return Err(error.into());
+            }
+            if !record.only_stops() {
+                self.note_decision(&record, false);
             }
             state.policies = after;
             state.policies.freeze_state(now)

@@ -199,6 +199,7 @@ impl Engine {
         let count = due.len();
         for (record, at) in &due {
             tracing::warn!(kind = ?record.kind(), record = %record.id(), at_ms = at.wall_ms, "learnt from other nodes what people had decided");
+            self.note_decision(record, true);
         }
         let mut kinds = due.iter().map(|(record, _)| record.kind());
         let retires = kinds.any(|kind| kind == StatementKind::Retire);

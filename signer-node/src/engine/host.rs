@@ -16,6 +16,7 @@ use proto::settings::check_secret_file;
 use proto::v1::{self, InstallPolicy, Order, Records};
 
 use super::Engine;
+pub use super::record::leave_entry;
 use crate::failure::Refusal;
 
 /// The ending of a file with records that are judged.

@@ -125,6 +125,7 @@ impl Engine {
         tracing::warn!(
             "{sign}: all nonces and pool entries are dropped, in case this memory is a copy"
         );
+        self.note_evidence("possible-copy", None, sign);
         state.image.losses = state.image.losses.saturating_add(1);
         state.keys.values().for_each(|key| key.forget_nonces());
         self.pools().forget_all();

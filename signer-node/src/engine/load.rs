@@ -45,6 +45,9 @@ pub enum OpenError {
     /// The store is damaged, locked, or belongs to somebody else.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// The audit log was edited or cut, or cannot be written.
+    #[error(transparent)]
+    Record(#[from] service::record::OpenError),
 }
 
 impl From<SealError> for OpenError {
@@ -137,6 +140,7 @@ impl Engine {
         stops.bring_back(&who.roster, &mut pairs);
         super::checks::repeat(&who, &contents, &vault, &mut pairs)?;
         let tunnels = Mutex::new(Tunnels::new(who.node, who.tunnel.clone(), &who.roster));
+        let recorder = super::record::open(config, &who, &time)?;
         Ok(Self(Arc::new(Inner {
             who,
             certificate: config.tls.cert.clone(),
@@ -146,6 +150,7 @@ impl Engine {
                 operators: config.export_operators.clone(),
                 folder: config.export_consents.clone(),
             },
+            recorder,
             store,
             orders: super::host::folder(&config.store),
             evidence: EvidenceFiles::beside(&config.store),

@@ -454,6 +454,7 @@ impl Engine {
     fn announce_poison(&self, poison: &Poison) {
         self.pairs_mut().stored(&poison.peer);
         tracing::error!(peer = %poison.peer, why = %poison.why, "alert: a pair is poisoned");
+        self.note_evidence("pair-poisoned", Some(&poison.peer), &poison.why);
         self.send(&node_frame::Body::PairAlarm(self.alarm(poison)));
     }
 

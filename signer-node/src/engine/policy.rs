@@ -82,7 +82,7 @@ impl Engine {
         let hash = PolicyHash::of(&signed.document);
         // Orders and policies follow one another: each is on disk before the next is judged.
         let _turn = self.0.governance.lock().await;
-        let (after, now, pending) = {
+        let (after, now, pending, record) = {
             let mut state = self.state();
             let now = self.now(&mut state)?;
             let book = state.policies.book();
@@ -96,9 +96,10 @@ impl Engine {
                 check_keepers(&signed.document, &self.0.who.cluster)?;
             }
             let row = authority::append(&record, now.into());
-            (after, now, self.commit(&state, vec![row]))
+            (after, now, self.commit(&state, vec![row]), record)
         };
         pending.durable().await?;
+        self.note_decision(&record, false);
         let answer = after.policy_state(now);
         let mut state = self.state();
         state.policies = after;

@@ -13,6 +13,7 @@ mod permit;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use audit::Kind;
 use mpc_core::dkg::PairStatus;
 use mpc_core::id::NodeId;
 use mpc_core::keys::PublicKeyPackage;
@@ -132,6 +133,7 @@ impl Engine {
         tracing::info!(
             key = %hex::encode(key), epoch = approved.place.0, attempt = approved.place.1, "reshare started"
         );
+        self.note_key(Kind::CEREMONY, "reshare-start", &key, Some(approved.place));
         let drive = self
             .clone()
             .drive(session, approved, setups, inbox, effects);

@@ -1,5 +1,6 @@
 //! The end of a key: it signs no more, on the order of a quorum. Its share stays, because only a certificate erases shares.
 
+use audit::Kind;
 use policy::governance::{self, MAX_STATEMENTS, Matter};
 use policy::records::{self as decided, Moment};
 use policy::statement::SignedStatement;
@@ -82,6 +83,7 @@ impl Engine {
                 held.stop(Stop::Retired);
             }
             tracing::warn!(key = %hex::encode(key), "a key that people had retired is retired here");
+            self.note_key(Kind::CEREMONY, "key-retired", &key, None);
         }
         Ok(())
     }
@@ -128,6 +130,7 @@ impl Engine {
             if let Some(held) = self.state().sharings.get_mut(&key) {
                 held.stop(Stop::Retired);
             }
+            self.note_retired(&key, &statements);
             if let Some(order) = decided::Record::order(statements) {
                 let _turn = self.0.governance.lock().await;
                 let mut state = self.state();

@@ -98,6 +98,7 @@ impl Engine {
 
     /// Writes what is under way and lets go of the store, which is one file then. The node does nothing more.
     pub async fn close(&self) {
+        self.recorder().close().await;
         self.0.store.close().await;
     }
 }

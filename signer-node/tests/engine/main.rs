@@ -16,6 +16,7 @@ mod life;
 mod limits;
 mod names;
 mod passkeys;
+mod record;
 mod reshare;
 mod restore;
 mod secrets;

@@ -86,7 +86,7 @@ async fn a80_the_most_talkative_log_tells_no_secret() {
         cluster.config(0),
         cluster.engine(0).status()
     );
-    let texts = vec![
+    let mut texts = vec![
         talk,
         String::from_utf8(log.0.lock().unwrap().clone()).unwrap(),
     ];
@@ -94,6 +94,11 @@ async fn a80_the_most_talkative_log_tells_no_secret() {
         texts[1].contains("share released"),
         "the log was not captured"
     );
+    for node in 0..3 {
+        let entries = cluster.recorded(node).await;
+        let lines = entries.iter().map(audit::Entry::to_bytes);
+        texts.extend(lines.map(|line| String::from_utf8(line).unwrap()));
+    }
     let ids: Vec<[u8; 32]> = cluster
         .roster
         .by_index()

@@ -77,6 +77,7 @@ impl Work for Order {
     fn report(&self, engine: &Engine, end: End) {
         let (failure, evidence) = engine.explain_end(end);
         tracing::error!(request = %hex::encode(self.request), reason = %failure, "key generation aborted");
+        engine.note_generation_failed(&self.request, &self.name, &failure);
         let mut update = progress(self, "aborted");
         update.evidence = evidence.into();
         update.failure = Some(failure.into());
@@ -223,6 +224,7 @@ impl Engine {
                 drop(known);
                 peers.iter().for_each(|peer| self.greet(peer));
                 tracing::info!(key = %hex::encode(key_id), name = %order.name, "key active");
+                self.note_generation(&order.request, &order.name, Some(&key_id));
                 Ok(answer)
             }
             // The session and the coordinator's certificate may finish the same key at the same time.

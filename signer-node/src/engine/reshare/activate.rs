@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use audit::Kind;
 use mpc_core::keys::{KeyShare, PublicKeyPackage};
 use mpc_core::known::Known;
 use mpc_core::lineage::{Activation, Learned, Lineage, Sharing};
@@ -265,6 +266,7 @@ impl Engine {
         match self.commit_now(vec![sharings::append(&record)]).await {
             Ok(()) => {
                 tracing::error!(key = %hex::encode(key), %refusal, "alert: two sharings of a key are certified for one place; this node signs with it no more and keeps both certificates");
+                self.note_key(Kind::EVIDENCE, "sharing-conflict", &key[..], None);
                 self.send(&node_frame::Body::Status(self.status()));
             }
             // It is on disk since an earlier time.
@@ -366,9 +368,12 @@ impl Engine {
         peers.iter().for_each(|peer| self.greet(peer));
         for old in &erase {
             tracing::info!(key = %hex::encode(key), epoch = old.epoch.0, attempt = old.attempt.0, "old share erased");
+            let place = Some((old.epoch.0, old.attempt.0));
+            self.note_key(Kind::CEREMONY, "share-erased", &key[..], place);
         }
         if lost {
             tracing::error!(key = %hex::encode(key), "alert: the share of the active sharing is lost; this node signs no more with that key until it is refreshed");
+            self.note_key(Kind::EVIDENCE, "share-lost", &key[..], Some(at));
         }
         self.announce_pools();
         self.send(&node_frame::Body::ReshareProgress(answer.clone()));
@@ -421,6 +426,7 @@ impl Engine {
             pools.forget_peer(&peer);
         }
         tracing::info!(key = %hex::encode(key), epoch = at.0, attempt = at.1, holds = answer.holds, "sharing active");
+        self.note_key(Kind::CEREMONY, "sharing-active", &key[..], Some(at));
         answer
     }
 }

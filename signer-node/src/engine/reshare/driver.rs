@@ -82,6 +82,7 @@ impl Work for Approved {
         tracing::error!(
             key = %hex::encode(self.key), epoch = self.place.0, attempt = self.place.1, reason = %failure, "reshare aborted"
         );
+        engine.note_reshare_failed(&self.key, self.place, &failure);
         let update = ReshareProgress {
             evidence: evidence.into(),
             failure: Some(failure.into()),

@@ -308,7 +308,9 @@ async fn a70_an_old_share_is_nowhere_on_the_disk_once_the_new_one_is_certified()
     let found = |cluster: &Cluster| {
         let files = std::fs::read_dir(cluster.home(0)).unwrap();
         files
-            .map(|file| std::fs::read(file.unwrap().path()).unwrap())
+            .map(|file| file.unwrap().path())
+            .filter(|path| path.is_file())
+            .map(|path| std::fs::read(path).unwrap())
             .any(|bytes| bytes.windows(needle.len()).any(|window| window == needle))
     };
     assert!(found(&cluster));
