@@ -4,4 +4,5 @@
 pub mod metrics;
 pub mod outbound;
 pub mod record;
+pub mod sinks;
 pub mod systemd;

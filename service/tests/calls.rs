@@ -2,7 +2,6 @@
 #![expect(
     clippy::unwrap_used,
     clippy::indexing_slicing,
-    clippy::arithmetic_side_effects,
     reason = "a test stops at what is wrong"
 )]
 
@@ -10,3 +9,5 @@
 mod outbound;
 #[path = "calls/server.rs"]
 mod server;
+#[path = "calls/sinks.rs"]
+mod sinks;

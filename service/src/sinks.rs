@@ -1,0 +1,163 @@
+//! Hands the entries of a log on to other systems: webhooks, syslog, files.
+//!
+//! A sink reads the log from the disk behind its writer, so however slow it is, it holds up nothing and loses nothing. It sends in the
+//! order of the log and goes on only when an entry was taken; after a crash some come twice.
+
+mod file;
+pub mod position;
+mod settings;
+mod syslog;
+pub mod webhook;
+mod worker;
+
+use std::{
+    path::Path,
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+
+use audit::{Log, Origin, Record};
+use tokio::task::JoinSet;
+
+pub use self::settings::Settings;
+use self::{
+    settings::{Destination, Sink},
+    worker::Worker,
+};
+
+/// Why a sink cannot start; the configuration or a file that it names has to change.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("[sink.{name}]: {problem}")]
+#[non_exhaustive]
+pub struct SinkError {
+    /// Its name in the configuration.
+    pub name: String,
+    /// What is wrong.
+    pub problem: String,
+}
+
+/// How a sink is doing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Health {
+    /// Its name in the configuration.
+    pub name: String,
+    /// Entries of the log that it has not passed yet.
+    pub lag: u64,
+    /// Attempts that failed since the start.
+    pub failures: u64,
+    /// It has given up, and waits for an operator.
+    pub paused: bool,
+}
+
+/// The sinks of one log at work; they end when this is dropped.
+#[derive(Debug)]
+pub struct Sinks {
+    published: tokio::sync::watch::Receiver<u64>,
+    progress: Vec<(String, Arc<worker::Shared>)>,
+    _workers: JoinSet<()>,
+}
+
+impl Sinks {
+    /// Reads their keys and certificates and starts them. They keep their positions in `folder`.
+    ///
+    /// # Errors
+    /// [`SinkError`]; a receiver that is away is none.
+    pub fn start(settings: &Settings, log: &Log, folder: &Path) -> Result<Self, SinkError> {
+        let (mut progress, mut workers) = (Vec::new(), JoinSet::new());
+        for sink in &settings.0 {
+            let worker = Worker::new(sink.clone(), Outlet::open(sink)?, log.clone(), folder);
+            progress.push((sink.name.clone(), worker.progress()));
+            workers.spawn(worker.run());
+        }
+        Ok(Self {
+            published: log.published(),
+            progress,
+            _workers: workers,
+        })
+    }
+
+    /// How each is doing, from memory.
+    #[must_use]
+    pub fn health(&self) -> Vec<Health> {
+        let size = *self.published.borrow();
+        let health = |(name, progress): &(String, Arc<worker::Shared>)| {
+            let progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+            Health {
+                name: name.clone(),
+                lag: size.saturating_sub(progress.next),
+                failures: progress.failures,
+                paused: progress.paused,
+            }
+        };
+        self.progress.iter().map(health).collect()
+    }
+}
+
+/// Why entries were not taken.
+#[derive(Debug)]
+struct Failure {
+    why: String,
+    /// The receiver asks for so long a pause.
+    retry_after: Option<Duration>,
+    /// The receiver wants nothing any more.
+    gone: bool,
+}
+
+impl Failure {
+    fn new(why: impl std::fmt::Display) -> Self {
+        Self {
+            why: why.to_string(),
+            retry_after: None,
+            gone: false,
+        }
+    }
+}
+
+/// A destination with its keys read.
+#[derive(Debug)]
+enum Outlet {
+    File(file::File),
+    Syslog(syslog::Syslog),
+    Webhook(webhook::Webhook),
+}
+
+impl Outlet {
+    fn open(sink: &Sink) -> Result<Self, SinkError> {
+        let opened = match &sink.destination {
+            Destination::File(path) => file::File::new(path, sink.format).map(Self::File),
+            Destination::Syslog { host, identity } => {
+                syslog::Syslog::new(sink, host, identity.as_ref()).map(Self::Syslog)
+            }
+            Destination::Webhook { target, keys } => {
+                webhook::Webhook::new(sink, target, keys).map(Self::Webhook)
+            }
+        };
+        opened.map_err(|problem| SinkError {
+            name: sink.name.clone(),
+            problem,
+        })
+    }
+
+    /// How many entries are taken, or not taken, together.
+    const fn together(&self) -> usize {
+        match self {
+            Self::File(_) | Self::Syslog(_) => usize::MAX,
+            Self::Webhook(_) => 1,
+        }
+    }
+
+    async fn send(&self, origin: &Origin, records: &[Record]) -> Result<(), Failure> {
+        match self {
+            Self::File(file) => file.append(origin, records).await,
+            Self::Syslog(syslog) => syslog.send(origin, records).await,
+            Self::Webhook(webhook) => webhook.post(origin, records).await,
+        }
+    }
+}
+
+/// The time of an entry in RFC 3339, in UTC and with milliseconds; none beyond the year 9999.
+fn time_of(record: &Record) -> Option<String> {
+    let time = jiff::Timestamp::from_millisecond(i64::try_from(record.entry.at_ms).ok()?).ok()?;
+    Some(format!("{time:.3}"))
+}

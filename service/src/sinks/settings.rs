@@ -1,0 +1,160 @@
+//! The tables `[sink.NAME]` of a node or coordinator.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use audit::{Kind, export::Format};
+use proto::settings::Reader;
+
+use super::{Outlet, SinkError};
+use crate::outbound::{Host, Identity, Target};
+
+/// Sinks of one service.
+const MAX_SINKS: usize = 16;
+/// The port of syslog over TLS (RFC 5425, 4.1).
+const SYSLOG_TLS: u16 = 6514;
+const DAY_MS: u64 = 86_400_000;
+
+/// All sinks that a configuration names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Settings(pub(super) Vec<Sink>);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Sink {
+    pub(super) name: String,
+    pub(super) destination: Destination,
+    pub(super) format: Format,
+    /// All, if it is empty.
+    pub(super) kinds: Vec<Kind>,
+    pub(super) timeout: Duration,
+    /// The first pause after a failure.
+    pub(super) retry: Duration,
+    pub(super) give_up: Duration,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Destination {
+    File(PathBuf),
+    Syslog {
+        host: Host,
+        identity: Option<Identity>,
+    },
+    Webhook {
+        target: Target,
+        keys: Vec<PathBuf>,
+    },
+}
+
+impl Settings {
+    /// Reads them without looking at the file system; `base` is where relative paths start.
+    pub fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
+        let names = reader.tables_below("sink", MAX_SINKS);
+        let sinks = names.into_iter().map(|name| Sink::read(reader, name, base));
+        // All are read before one that is wrong counts, so that all problems are told at once.
+        let sinks: Vec<Option<Sink>> = sinks.collect();
+        sinks.into_iter().collect::<Option<_>>().map(Self)
+    }
+
+    /// Their names, sorted.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|sink| sink.name.as_str())
+    }
+
+    /// What is wrong with the files that they name. Calls nobody.
+    #[must_use]
+    pub fn check_files(&self) -> Vec<SinkError> {
+        let opened = self.0.iter().map(Outlet::open);
+        opened.filter_map(Result::err).collect()
+    }
+}
+
+impl Sink {
+    fn read(reader: &mut Reader<'_>, name: String, base: &Path) -> Option<Self> {
+        let table = &format!("sink.{name}");
+        let kind = reader.choice(table, "kind", &["file", "syslog", "webhook"]);
+        let destination = match kind.as_deref() {
+            Some("file") => {
+                let path = reader.text(table, "path", None);
+                path.map(|path| Destination::File(base.join(path)))
+            }
+            Some("syslog") => read_syslog(reader, table, base),
+            Some(_) => read_webhook(reader, table, base),
+            None => None,
+        };
+        let format = read_format(reader, table, kind.as_deref() == Some("file"));
+        let kinds = read_kinds(reader, table);
+        let mut duration = |key, default, min, max| {
+            let ms = reader.duration(table, key, default, min, max);
+            ms.map(Duration::from_millis)
+        };
+        let timeout = duration("timeout", 15_000, 100, 300_000);
+        let retry = duration("retry", 1_000, 10, 60_000);
+        let give_up = duration("give_up", DAY_MS, 100, 365 * DAY_MS);
+        Some(Self {
+            name,
+            destination: destination?,
+            format: format?,
+            kinds: kinds?,
+            timeout: timeout?,
+            retry: retry?,
+            give_up: give_up?,
+        })
+    }
+}
+
+fn read_syslog(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Destination> {
+    let address = reader.text(table, "address", None);
+    let [ca, cert, key] = ["ca", "cert", "key"].map(|key| {
+        let text = reader.text(table, key, Some(""));
+        text.filter(|text| !text.is_empty())
+            .map(|text| base.join(text))
+    });
+    let identity = match (cert, key) {
+        (Some(cert), Some(key)) => Some(Identity { cert, key }),
+        (None, None) => None,
+        _ => {
+            let message = format!("{table}.cert and {table}.key go together");
+            reader.complain(table, "cert", message);
+            return None;
+        }
+    };
+    let host = Host::new(address?.trim(), SYSLOG_TLS, ca.as_deref())
+        .inspect_err(|error| reader.complain(table, "address", format!("{table}.address: {error}")))
+        .ok()?;
+    Some(Destination::Syslog { host, identity })
+}
+
+fn read_webhook(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Destination> {
+    let target = Target::read(reader, table, base);
+    let key = reader.text(table, "key", None);
+    let old = reader.text(table, "old_key", Some(""));
+    let keys = [key?, old?].into_iter().filter(|path| !path.is_empty());
+    Some(Destination::Webhook {
+        target: target?,
+        keys: keys.map(|path| base.join(path)).collect(),
+    })
+}
+
+fn read_format(reader: &mut Reader<'_>, table: &str, to_file: bool) -> Option<Format> {
+    let format = reader.text(table, "format", Some("jsonl"))?.parse().ok();
+    let format = format.filter(|format| to_file || *format != Format::Csv);
+    if format.is_none() {
+        let message = format!("{table}.format must be jsonl, ocsf or, for a file, csv");
+        reader.complain(table, "format", message);
+    }
+    format
+}
+
+/// A word that is no kind would silently match nothing.
+fn read_kinds(reader: &mut Reader<'_>, table: &str) -> Option<Vec<Kind>> {
+    let known = |word: &String| Kind::ALL.iter().find(|kind| kind.as_str() == word).cloned();
+    let kinds: Option<Vec<Kind>> = reader.texts(table, "kinds")?.iter().map(known).collect();
+    if kinds.is_none() {
+        let all: Vec<&str> = Kind::ALL.iter().map(Kind::as_str).collect();
+        let message = format!("{table}.kinds can hold: {}", all.join(", "));
+        reader.complain(table, "kinds", message);
+    }
+    kinds
+}

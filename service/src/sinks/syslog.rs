@@ -1,0 +1,113 @@
+//! Entries as syslog messages (RFC 5424) over TLS (RFC 5425).
+//!
+//! Syslog acknowledges nothing. So each batch has a connection of its own, and counts as taken when the receiver answers its end by
+//! closing too: one that breaks off with bytes unread resets the connection instead.
+
+use std::{io, time::Duration};
+
+use audit::{
+    Kind, Origin, Record,
+    export::{Format, is_failure},
+};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio_util::either::Either;
+
+use super::{Failure, Sink, time_of};
+use crate::outbound::{CallError, Dialer, Host, Identity, Stream};
+
+/// The facility "log audit" with three severities: eight times the one and the other (RFC 5424, 6.2.1).
+const ALERT: u8 = 13 * 8 + 1;
+const WARNING: u8 = 13 * 8 + 4;
+const INFORMATIONAL: u8 = 13 * 8 + 6;
+
+/// How often a connection that is closing is looked at.
+const CLOSING: Duration = Duration::from_millis(5);
+
+#[derive(Debug)]
+pub(super) struct Syslog {
+    dialer: Dialer,
+    format: Format,
+    timeout: Duration,
+    hostname: String,
+}
+
+impl Syslog {
+    pub(super) fn new(
+        sink: &Sink,
+        host: &Host,
+        identity: Option<&Identity>,
+    ) -> Result<Self, String> {
+        let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        Ok(Self {
+            dialer: Dialer::new(host.clone(), identity).map_err(|error| error.to_string())?,
+            format: sink.format,
+            timeout: sink.timeout,
+            hostname: field(&hostname, 255),
+        })
+    }
+
+    pub(super) async fn send(&self, origin: &Origin, records: &[Record]) -> Result<(), Failure> {
+        let frame = |record| self.frame(origin, record);
+        let frames: String = records.iter().map(frame).collect();
+        let sent = tokio::time::timeout(self.timeout, async {
+            let stream = self.dialer.dial().await.map_err(Failure::new)?;
+            hand_over(stream, &frames).await.map_err(Failure::new)
+        });
+        let late = |_| Failure::new(CallError::TimedOut(self.timeout));
+        sent.await.map_err(late)?
+    }
+
+    fn frame(&self, origin: &Origin, record: &Record) -> String {
+        let entry = &record.entry;
+        let priority = match entry {
+            _ if entry.kind == Kind::EVIDENCE => ALERT,
+            _ if is_failure(entry) => WARNING,
+            _ => INFORMATIONAL,
+        };
+        let time = time_of(record).unwrap_or_else(|| "-".to_owned());
+        let (host, party, kind) = (
+            &self.hostname,
+            origin.party(),
+            field(entry.kind.as_str(), 32),
+        );
+        // Without a byte-order mark, which the RFC allows and at which the JSON parsers of collectors stop.
+        let text = self.format.line(origin, record);
+        let message = format!("<{priority}>1 {time} {host} quorate {party} {kind} - {text}");
+        format!("{} {message}", message.len())
+    }
+}
+
+/// A field of the header: printable ASCII, or the value for none.
+fn field(text: &str, longest: usize) -> String {
+    let printable = text.chars().filter(char::is_ascii_graphic);
+    let text: String = printable.take(longest).collect();
+    if text.is_empty() {
+        "-".to_owned()
+    } else {
+        text
+    }
+}
+
+async fn hand_over(mut stream: Stream, frames: &str) -> io::Result<()> {
+    stream.write_all(frames.as_bytes()).await?;
+    stream.shutdown().await?;
+    match stream.read(&mut [0]).await {
+        Ok(0) => {}
+        // Not every receiver ends TLS before it closes.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
+        Err(error) => return Err(error),
+        Ok(_) => {
+            let why = "the receiver answers, which syslog never does; look at the port";
+            return Err(io::Error::other(why));
+        }
+    }
+    // A receiver that closed before the batch arrived looks the same so far; its reset comes later.
+    let socket = match &stream {
+        Either::Left(socket) => socket,
+        Either::Right(tls) => tls.get_ref().0,
+    };
+    while socket.peer_addr().is_ok() {
+        tokio::time::sleep(CLOSING).await;
+    }
+    socket.take_error()?.map_or(Ok(()), Err)
+}

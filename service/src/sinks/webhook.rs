@@ -1,0 +1,137 @@
+//! Entries as Standard Webhooks (version 1.0.0), signed with Ed25519.
+
+use core::fmt;
+use std::path::{Path, PathBuf};
+
+use audit::{Origin, Record, export::Format};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use ed25519_dalek::{Signer as _, SigningKey};
+use proto::settings::{check_secret_file, read_text};
+use zeroize::Zeroizing;
+
+use super::{Failure, Sink, time_of};
+use crate::outbound::{Caller, Target};
+
+const SECRET_PREFIX: &str = "whsk_";
+const GONE: u16 = 410;
+
+/// What signs webhooks; wiped when dropped.
+pub struct Key(Box<SigningKey>);
+
+impl fmt::Debug for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Key({})", self.public())
+    }
+}
+
+impl Key {
+    /// The key of 32 random bytes.
+    #[must_use]
+    pub fn from_seed(seed: &[u8; 32]) -> Self {
+        Self(Box::new(SigningKey::from_bytes(seed)))
+    }
+
+    /// Reads a file that only its owner can read, with `whsk_` and the seed in base64; the public key may follow the seed.
+    ///
+    /// # Errors
+    /// A sentence that names the file and what is wrong with it.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        check_secret_file(path)?;
+        let shown = path.display();
+        let text = read_text(path).map_err(|problem| format!("{shown}: {}", problem.message))?;
+        let text = Zeroizing::new(text);
+        let encoded = text.trim_start_matches('\u{feff}').trim();
+        let bytes = encoded.strip_prefix(SECRET_PREFIX);
+        let bytes = bytes.and_then(|text| STANDARD.decode(text).ok().map(Zeroizing::new));
+        let key = bytes.and_then(|bytes| {
+            let (seed, public) = bytes.split_first_chunk()?;
+            let key = Self::from_seed(seed);
+            (public.is_empty() || public == key.0.verifying_key().as_bytes()).then_some(key)
+        });
+        key.ok_or_else(|| {
+            format!("{shown} holds no Ed25519 key that begins with {SECRET_PREFIX}; `quorate sink keygen` makes one")
+        })
+    }
+
+    /// The text of the key's file.
+    #[must_use]
+    pub fn dangerous_to_text(&self) -> Zeroizing<String> {
+        let mut text = Zeroizing::new(String::with_capacity(64));
+        text.push_str(SECRET_PREFIX);
+        STANDARD.encode_string(self.0.as_bytes(), &mut text);
+        text.push('\n');
+        text
+    }
+
+    /// What receivers verify with: `whpk_` and the public key in base64.
+    #[must_use]
+    pub fn public(&self) -> String {
+        format!("whpk_{}", STANDARD.encode(self.0.verifying_key()))
+    }
+
+    fn sign(&self, content: &str) -> String {
+        let signature = self.0.sign(content.as_bytes());
+        format!("v1a,{}", STANDARD.encode(signature.to_bytes()))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Webhook {
+    caller: Caller,
+    keys: Vec<Key>,
+    format: Format,
+}
+
+impl Webhook {
+    pub(super) fn new(sink: &Sink, target: &Target, keys: &[PathBuf]) -> Result<Self, String> {
+        let keys = keys.iter().map(|path| Key::read(path));
+        Ok(Self {
+            keys: keys.collect::<Result<_, _>>()?,
+            caller: Caller::new(target.clone(), sink.timeout).map_err(|error| error.to_string())?,
+            format: sink.format,
+        })
+    }
+
+    pub(super) async fn post(&self, origin: &Origin, records: &[Record]) -> Result<(), Failure> {
+        for record in records {
+            self.post_one(origin, record).await?;
+        }
+        Ok(())
+    }
+
+    async fn post_one(&self, origin: &Origin, record: &Record) -> Result<(), Failure> {
+        let id = format!("msg_{}_{}", hex::encode(origin.id()), record.index);
+        let now = jiff::Timestamp::now().as_second().to_string();
+        let body = self.payload(origin, record);
+        let content = format!("{id}.{now}.{body}");
+        let signatures: Vec<String> = self.keys.iter().map(|key| key.sign(&content)).collect();
+        let signatures = signatures.join(" ");
+        let headers = [
+            ("webhook-id", id.as_str()),
+            ("webhook-timestamp", &now),
+            ("webhook-signature", &signatures),
+        ];
+        let answer = self.caller.post(&headers, body.into_bytes()).await;
+        let answer = answer.map_err(Failure::new)?;
+        let why = match answer.status {
+            200..300 => return Ok(()),
+            status @ 300..400 => {
+                format!("the receiver redirects ({status}), which is never followed; correct `url`")
+            }
+            status => format!("the receiver answers with status {status}"),
+        };
+        Err(Failure {
+            why,
+            retry_after: answer.retry_after,
+            gone: answer.status == GONE,
+        })
+    }
+
+    fn payload(&self, origin: &Origin, record: &Record) -> String {
+        let kind = record.entry.kind.as_str().replace('-', "_");
+        let kind = serde_json::Value::from(format!("quorate.{kind}"));
+        let time = serde_json::Value::from(time_of(record));
+        let data = self.format.line(origin, record);
+        format!(r#"{{"type":{kind},"timestamp":{time},"data":{data}}}"#)
+    }
+}
