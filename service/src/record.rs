@@ -24,6 +24,7 @@ pub use self::{
     open::{OpenError, Start, coordinator_seed},
     settings::Settings,
 };
+use crate::sinks::Sinks;
 
 /// Of a sentence that a peer may have chosen, so many characters are kept.
 const SENTENCE: usize = 240;
@@ -48,6 +49,7 @@ struct Inner {
 }
 
 struct Open {
+    sinks: Sinks,
     log: Log,
     witness: Witness,
     trust: Trust,
@@ -98,6 +100,12 @@ impl Recorder {
     #[must_use]
     pub fn log(&self) -> Option<&Log> {
         self.0.open.as_ref().map(|open| &open.log)
+    }
+
+    /// What hands the log on, unless it is switched off.
+    #[must_use]
+    pub fn sinks(&self) -> Option<&Sinks> {
+        self.0.open.as_ref().map(|open| &open.sinks)
     }
 
     /// An entry of this moment. `event` is one word for what happened.

@@ -24,6 +24,17 @@ use self::{
     settings::{Destination, Sink},
     worker::Worker,
 };
+use crate::metrics::{Figure, Scrape};
+
+const LAG: Figure = Figure::gauge(
+    "audit_sink_lag_entries",
+    "Entries that a sink has not passed yet",
+);
+const FAILURES: Figure = Figure::counter("audit_sink_failures", "Attempts of a sink that failed");
+const PAUSED: Figure = Figure::gauge(
+    "audit_sink_paused",
+    "1 while a sink has given up and waits for an operator",
+);
 
 /// Why a sink cannot start; the configuration or a file that it names has to change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -63,6 +74,9 @@ impl Sinks {
     ///
     /// # Errors
     /// [`SinkError`]; a receiver that is away is none.
+    ///
+    /// # Panics
+    /// If there is a sink, outside of a Tokio runtime.
     pub fn start(settings: &Settings, log: &Log, folder: &Path) -> Result<Self, SinkError> {
         let (mut progress, mut workers) = (Vec::new(), JoinSet::new());
         for sink in &settings.0 {
@@ -91,6 +105,16 @@ impl Sinks {
             }
         };
         self.progress.iter().map(health).collect()
+    }
+
+    /// The same as figures.
+    pub fn report(&self, scrape: &mut Scrape) {
+        for health in self.health() {
+            let labels = [("sink", health.name.as_str())];
+            scrape.put(&LAG, &labels, health.lag);
+            scrape.put(&FAILURES, &labels, health.failures);
+            scrape.put(&PAUSED, &labels, health.paused);
+        }
     }
 }
 

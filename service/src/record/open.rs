@@ -24,6 +24,7 @@ use super::{
     fold::Folds,
     settings::{own_folder, with_ending},
 };
+use crate::sinks::{SinkError, Sinks, position};
 
 /// How long a folder that is locked is waited for: the last run may have let go of its store and still be writing its last entries.
 const CLOSING: Duration = Duration::from_secs(2);
@@ -44,6 +45,9 @@ pub enum OpenError {
         /// What is wrong with it.
         error: audit::Error,
     },
+    /// A sink lacks a key or a certificate.
+    #[error(transparent)]
+    Sink(#[from] SinkError),
 }
 
 fn next_step(folder: &Path, error: &audit::Error) -> String {
@@ -113,14 +117,14 @@ impl Start<'_> {
                 log => break log,
             }
         };
-        let opened = log.and_then(|log| {
-            Ok(Open {
-                witness: Witness::open(&log)?,
-                trust: self.trust.clone(),
-                log,
-            })
-        });
-        opened.map_err(|error| OpenError::Log { folder, error })
+        let opened = log.and_then(|log| Ok((Witness::open(&log)?, log)));
+        let (witness, log) = opened.map_err(|error| OpenError::Log { folder, error })?;
+        Ok(Open {
+            sinks: Sinks::start(&self.settings.sinks, &log, &position::folder(self.store))?,
+            witness,
+            trust: self.trust.clone(),
+            log,
+        })
     }
 
     fn configuration_hash(&self) -> String {

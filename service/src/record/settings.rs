@@ -1,4 +1,4 @@
-//! `[audit]`, the same in both configurations.
+//! `[audit]` and `[sink.NAME]`, the same in both configurations.
 
 use std::{
     ffi::OsString,
@@ -6,6 +6,8 @@ use std::{
 };
 
 use proto::settings::Reader;
+
+use crate::sinks;
 
 /// What stores are called unless their operator says otherwise.
 const USUAL_STORES: [&str; 2] = ["node.db", "coordinator.db"];
@@ -18,16 +20,24 @@ pub struct Settings {
     pub enabled: bool,
     /// The folder, if the operator has named one.
     pub folder: Option<PathBuf>,
+    /// Who is handed the entries.
+    pub sinks: sinks::Settings,
 }
 
 impl Settings {
-    /// Reads the table; `base` is where a relative path starts.
+    /// Reads the tables; `base` is where a relative path starts.
     pub fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
         let enabled = reader.flag("audit", "enabled", true);
+        let sinks = sinks::Settings::read(reader, base);
+        if enabled == Some(false) && sinks != Some(sinks::Settings::default()) {
+            let message = "with audit.enabled = false a sink would get nothing";
+            reader.complain("audit", "enabled", message);
+        }
         let folder = reader.text("audit", "folder", Some(""))?;
         Some(Self {
             enabled: enabled?,
             folder: (!folder.is_empty()).then(|| base.join(folder)),
+            sinks: sinks?,
         })
     }
 

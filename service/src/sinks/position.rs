@@ -43,7 +43,7 @@ pub struct Files {
 /// Where the sinks of the service with this store keep their positions.
 #[must_use]
 pub fn folder(store: &Path) -> PathBuf {
-    store.with_file_name("sinks")
+    store.with_added_extension("sinks")
 }
 
 impl Files {

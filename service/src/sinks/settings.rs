@@ -6,9 +6,9 @@ use std::{
 };
 
 use audit::{Kind, export::Format};
-use proto::settings::Reader;
+use proto::settings::{Problem, Reader};
 
-use super::{Outlet, SinkError};
+use super::Outlet;
 use crate::outbound::{Host, Identity, Target};
 
 /// Sinks of one service.
@@ -62,11 +62,22 @@ impl Settings {
         self.0.iter().map(|sink| sink.name.as_str())
     }
 
+    /// The files that they write, each with the key of the configuration that names it.
+    pub fn written(&self) -> impl Iterator<Item = (String, PathBuf)> {
+        self.0.iter().filter_map(|sink| match &sink.destination {
+            Destination::File(path) => Some((format!("sink.{}.path", sink.name), path.clone())),
+            _ => None,
+        })
+    }
+
     /// What is wrong with the files that they name. Calls nobody.
     #[must_use]
-    pub fn check_files(&self) -> Vec<SinkError> {
+    pub fn check_files(&self) -> Vec<Problem> {
         let opened = self.0.iter().map(Outlet::open);
-        opened.filter_map(Result::err).collect()
+        let errors = opened.filter_map(Result::err);
+        errors
+            .map(|error| Problem::of_file(error.to_string()))
+            .collect()
     }
 }
 
