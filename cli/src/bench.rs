@@ -5,6 +5,7 @@ mod refresh;
 
 use std::{
     collections::BTreeMap,
+    net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -22,7 +23,7 @@ use crate::{
     args::{BenchArgs, bench::BenchFlags},
     context::Context,
     fail::{Exit, Fail},
-    local::{LocalCluster, MetricsPorts, scrape},
+    local::{LocalCluster, scrape},
     output::Reply,
     people,
     sample::{self, SampleWallet},
@@ -41,6 +42,8 @@ const SINK: [u8; 32] = [0xbe; 32];
 /// Lifts the coordinator's limits per client out of the way of the measurement.
 const OPEN: &str =
     "[limits]\nrequests_per_second = 100000\nburst = 100000\nlive_requests = 1000000\n";
+
+const NO_LOG: &str = "[audit]\nenabled = false\n";
 
 /// What every worker sends.
 #[derive(Debug)]
@@ -100,10 +103,7 @@ pub(crate) async fn run_with(
     let progress = context.output.spinner("starting a cluster");
     let mut cluster = LocalCluster::create(&executable, &dir.path().join("cluster"), false)?;
     cluster.configure_coordinator(OPEN)?;
-    let ports = cluster.serve_metrics()?;
-    if let Some(file) = &flags.targets {
-        ports.write_targets(file)?;
-    }
+    let ports = surround(&cluster, flags)?;
     if args.refresh {
         drop(progress);
         let end = refresh::measure(context, &mut cluster, args).await;
@@ -120,18 +120,32 @@ pub(crate) async fn run_with(
     drop(progress);
     let end = tokio::select! {
         end = measure(context, args, load) => end,
-        fail = keep_scraping(&ports) => Err(fail),
+        fail = keep_scraping(&ports), if !ports.is_empty() => Err(fail),
     };
     cluster.check()?;
     drop(cluster);
     end
 }
 
+/// Switches metrics on, or logs off. Returns where figures are served.
+fn surround(cluster: &LocalCluster, flags: &BenchFlags) -> Result<Vec<SocketAddr>, Fail> {
+    if flags.bare {
+        cluster.configure_coordinator(NO_LOG)?;
+        cluster.configure_nodes(NO_LOG)?;
+        return Ok(Vec::new());
+    }
+    let ports = cluster.serve_metrics()?;
+    if let Some(file) = &flags.targets {
+        ports.write_targets(file)?;
+    }
+    Ok(ports.all().collect())
+}
+
 /// Reads the figures of every service, as a monitoring system would, until one does not give them.
-async fn keep_scraping(ports: &MetricsPorts) -> Fail {
+async fn keep_scraping(ports: &[SocketAddr]) -> Fail {
     loop {
-        for address in ports.all() {
-            if let Err(fail) = scrape(address).await {
+        for address in ports {
+            if let Err(fail) = scrape(*address).await {
                 return fail;
             }
         }

@@ -200,3 +200,50 @@ tests:
     promql_expr_test:
       - {eval_time: 1740m, expr: 'count(ALERTS{alertname="QuorateStoreGrowing"})', exp_samples: []}
       - {eval_time: 2400m, expr: 'count(ALERTS{alertname="QuorateStoreGrowing",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_rewritten{job="quorate",instance="a",party="node-2"}', values: 0+0x29 1+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogRewritten"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLogRewritten",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_new_logs_total{job="quorate",instance="a"}', values: 0+0x54 1+0x5}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogReplaced"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLogReplaced",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_writable{job="quorate",instance="a"}', values: 1+0x29 0+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogNotWritable"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLogNotWritable",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_lost_entries_total{job="quorate",instance="a"}', values: 0+0x54 1+0x5}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogLostEntries"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLogLostEntries",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_enabled{job="quorate",instance="a"}', values: 1+0x29 0+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogOff"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLogOff",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_entries{job="quorate",instance="a"}', values: 100+10x60}
+      - {series: 'quorate_audit_cosigned_entries{job="quorate",instance="a",node="2"}', values: 95+10x29 385+0x30}
+      - {series: 'quorate_audit_cosigned_entries{job="quorate",instance="a",node="3"}', values: 0+0x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogNotCosigned"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLogNotCosigned",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_entries{job="quorate",instance="a"}', values: 100+10x60}
+      - {series: 'quorate_audit_cosigned_entries{job="quorate",instance="a",node="2"}', values: 95+10x29 385+0x30}
+      - {series: 'quorate_audit_cosigned_entries{job="quorate",instance="a",node="3"}', values: 0+0x60}
+      - {series: 'quorate_node_connected{job="quorate",instance="a",node="3"}', values: 0+0x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateWitnessBehind"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateWitnessBehind",alertstate="firing"})', exp_samples: [{value: 1}]}

@@ -222,3 +222,54 @@ groups:
         annotations:
           summary: "The store of {{ $labels.instance }} has doubled in a day"
           runbook: docs/runbooks/alerts.md#quoratestoregrowing
+  - name: quorate-the-log
+    rules:
+      - alert: QuorateLogRewritten
+        expr: max by (job, party) (quorate_audit_rewritten) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The log of {{ $labels.party }} does not continue what was cosigned"
+          runbook: docs/runbooks/alerts.md#quoratelogrewritten
+      - alert: QuorateLogReplaced
+        expr: increase(quorate_audit_new_logs_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has seen a known party come with a new log"
+          runbook: docs/runbooks/alerts.md#quoratelogreplaced
+      - alert: QuorateLogNotWritable
+        expr: quorate_audit_writable == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its log"
+          runbook: docs/runbooks/alerts.md#quoratelognotwritable
+      - alert: QuorateLogLostEntries
+        expr: increase(quorate_audit_lost_entries_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The log of {{ $labels.instance }} lacks entries"
+          runbook: docs/runbooks/alerts.md#quorateloglostentries
+      - alert: QuorateLogOff
+        expr: quorate_audit_enabled == 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps no log"
+          runbook: docs/runbooks/alerts.md#quoratelogoff
+      # A log that does not grow gets no new cosignatures, so their age says nothing.
+      - alert: QuorateLogNotCosigned
+        expr: |-
+          max by (job, instance) (quorate_audit_cosigned_entries)
+            < on (job, instance) (min_over_time(quorate_audit_entries[10m]) and quorate_audit_entries offset 10m)
+        labels: {severity: warning}
+        annotations:
+          summary: "No node has cosigned what {{ $labels.instance }} recorded ten minutes ago"
+          runbook: docs/runbooks/alerts.md#quoratelognotcosigned
+      - alert: QuorateWitnessBehind
+        expr: |-
+          count by (job, node) (quorate_audit_cosigned_entries
+            < on (job, instance) group_left () (min_over_time(quorate_audit_entries[10m]) and quorate_audit_entries offset 10m))
+          unless on (job, node) quorate_node_connected == 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} does not cosign the logs of others"
+          runbook: docs/runbooks/alerts.md#quoratewitnessbehind

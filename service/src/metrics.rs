@@ -9,6 +9,7 @@ mod endpoint;
 mod exporter;
 pub mod host;
 mod otlp;
+pub mod record;
 mod scrape;
 mod settings;
 #[cfg(test)]

@@ -19,7 +19,7 @@ use cli::{
 use mpc_core::identity::ExchangeKey;
 use policy::statement::{Freeze, Statement};
 
-use self::replay::{Moment, assert_alerts, promtool};
+use self::replay::{COSIGNING, Moment, assert_alerts, assert_all_alerts, promtool};
 use crate::{
     hostile::take_over,
     world::{PATIENCE, QUORATE, World},
@@ -115,6 +115,26 @@ impl Watched {
     }
 }
 
+/// For each witness of a service's log, how many entries it has not cosigned.
+fn uncosigned(now: &Moment, instance: &str) -> Vec<f64> {
+    let own = format!("instance=\"{instance}\"");
+    let entries = now.sum("quorate_audit_entries", &[&own]);
+    let witnesses = ["1", "2", "3"].into_iter().filter(|node| *node != instance);
+    let by = |node| {
+        now.sum(
+            "quorate_audit_cosigned_entries",
+            &[&own, &format!("node=\"{node}\"")],
+        )
+    };
+    witnesses.map(|node| entries - by(node)).collect()
+}
+
+fn is_cosigned(now: &Moment) -> bool {
+    let services = ["coordinator", "1", "2", "3"].into_iter();
+    let mut all = services.flat_map(|instance| uncosigned(now, instance));
+    all.all(|entries| entries == 0.0)
+}
+
 /// Whether all nodes are there and know what the coordinator knows.
 fn is_settled(now: &Moment) -> bool {
     now.sum("quorate_spare_nodes", &[]) == 1.0
@@ -131,6 +151,13 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
         return;
     }
     let mut watched = Watched::start().await;
+    let config = watched.world.cluster.layout().node_config(1);
+    let checked = Command::new(QUORATE)
+        .arg("check-config")
+        .arg(config)
+        .output();
+    let said = checked.expect("it runs").stdout;
+    assert!(String::from_utf8_lossy(&said).contains("a good node configuration"));
     let fresh = watched.when(is_settled).await;
     watched.pay("first", 1_000).await;
     let released = |now: &Moment| now.sum("quorate_requests_ended_total", &["released"]);
@@ -147,9 +174,9 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
     assert_alerts(&paid, &paid.hours_later(2), &["QuorateBackupMissing"]);
     watched.back_up();
     let saved = watched
-        .when(|now| now.sum("quorate_shares_without_backup", &[]) == 0.0)
+        .when(|now| now.sum("quorate_shares_without_backup", &[]) == 0.0 && is_cosigned(now))
         .await;
-    assert_alerts(&saved, &saved.hours_later(2), &[]);
+    assert_all_alerts(&saved, &saved.hours_later(2), &[]);
     // Its certificates are for a week.
     assert_alerts(
         &saved,
@@ -186,11 +213,14 @@ async fn a_coordinator_asks_without_approvals(watched: &mut Watched, before: &Mo
     );
     let refused = |now: &Moment| {
         now.sum("quorate_sign_calls_total", &["unapproved"]) == 2.0
+            && uncosigned(now, "1").iter().all(|entries| *entries > 0.0)
             && now.sum("quorate_coordinators_connected", &[]) == 3.0
     };
     let after = watched.when(refused).await;
     rogue.stop().await;
-    assert_alerts(before, &after, &["QuorateHostDown", "QuorateNodeRefused"]);
+    // It carries no cosignatures either.
+    let alerts = [["QuorateHostDown", "QuorateNodeRefused"], COSIGNING].concat();
+    assert_all_alerts(before, &after, &alerts);
     watched
         .world
         .cluster
@@ -236,6 +266,29 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
         SPENT,
     ];
     assert_alerts(&frozen, &short, &alerts);
+
+    // It comes back without its log, and asks for more room than any disk has.
+    let cluster = &mut watched.world.cluster;
+    std::fs::remove_dir_all(cluster.layout().node(3).join("audit")).expect("removed");
+    cluster
+        .configure_nodes("[limits]\nfree_space = \"1000000GiB\"\n")
+        .expect("written");
+    cluster.start_node(3).expect("it starts");
+    cluster.connected(3).await.expect("all are back");
+    let is_known = |now: &Moment| {
+        now.sum("quorate_coordinators_connected", &[]) == 3.0
+            && now.sum("quorate_node_round_trip_seconds", &["node=\"3\""]) > 0.0
+            && now.sum("quorate_audit_new_logs_total", &[]) >= 1.0
+    };
+    let full = watched.when(is_known).await;
+    let alerts = [
+        "QuorateDiskFull",
+        "QuorateFrozen",
+        "QuorateLogReplaced",
+        "QuorateNoNodeToSpare",
+        SPENT,
+    ];
+    assert_alerts(&frozen, &full, &alerts);
 
     std::fs::remove_file(watched.world.cluster.layout().cluster()).expect("removed");
     assert_eq!(watched.status(&["--nagios"]).0, Some(3));

@@ -7,7 +7,7 @@ use std::{
 };
 
 use mpc_core::id::Purpose;
-use service::metrics::{Exporter, Figure, Milliseconds, Scrape, Tally, Timings, host};
+use service::metrics::{Exporter, Figure, Milliseconds, Scrape, Tally, Timings, host, record};
 
 use super::Engine;
 use crate::{clock, signing::Outcome, state::State, store::Record};
@@ -189,6 +189,7 @@ impl Engine {
 
     fn report_nodes(&self, scrape: &mut Scrape) {
         let nodes: Vec<u16> = self.cluster.nodes.iter().map(|node| node.index).collect();
+        record::report(scrape, &self.recorder, &nodes);
         let convicts = self.signing.convicts();
         for &node in &nodes {
             let (number, link) = (node.to_string(), self.links.get(node));

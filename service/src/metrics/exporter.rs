@@ -86,12 +86,9 @@ impl Exporter {
     /// # Errors
     /// [`StartError`].
     pub async fn bind(settings: &Settings) -> Result<Self, StartError> {
-        let receiver = settings.otlp_url.as_ref().map(|push| {
-            Caller::new(push.target.clone(), otlp::PATIENCE).map(|caller| (caller, push.interval))
-        });
         let mut exporter = Self {
             listener: None,
-            receiver: receiver.transpose().map_err(StartError::Receiver)?,
+            receiver: settings.receiver()?,
         };
         if let Some(address) = settings.listen {
             let listener = TcpListener::bind(address).await;

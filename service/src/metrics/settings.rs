@@ -2,9 +2,10 @@
 
 use std::{net::SocketAddr, path::Path, time::Duration};
 
-use proto::settings::Reader;
+use proto::settings::{Problem, Reader};
 
-use crate::outbound::Target;
+use super::{StartError, otlp};
+use crate::outbound::{Caller, Target};
 
 const TABLE: &str = "metrics";
 
@@ -65,5 +66,20 @@ impl Settings {
             listen,
             otlp_url: target.zip(interval).map(push),
         }
+    }
+
+    /// What is wrong with the files that the table names. Nobody is called.
+    #[must_use]
+    pub fn check_files(&self) -> Option<Problem> {
+        let refused = self.receiver().err()?;
+        Some(Problem::of_file(refused.to_string()))
+    }
+
+    /// Who is pushed to, and how often.
+    pub(super) fn receiver(&self) -> Result<Option<(Caller, Duration)>, StartError> {
+        let receiver = self.otlp_url.as_ref().map(|push| {
+            Caller::new(push.target.clone(), otlp::PATIENCE).map(|caller| (caller, push.interval))
+        });
+        receiver.transpose().map_err(StartError::Receiver)
     }
 }

@@ -93,6 +93,16 @@ fn the_table_is_optional_and_what_is_wrong_has_its_line() {
     }
 }
 
+#[test]
+fn an_authority_that_is_not_there_is_found_before_the_start() {
+    let settings = read("otlp_url = 'https://localhost/v1/metrics'\notlp_ca = 'no-such-ca.pem'");
+    let said = settings.unwrap().check_files().unwrap().message;
+    assert!(
+        said.starts_with("metrics.otlp_ca: ") && said.contains("no-such-ca.pem"),
+        "{said}"
+    );
+}
+
 #[tokio::test]
 async fn a_port_that_is_taken_is_named() {
     let address = start("", fill).await;

@@ -14,7 +14,9 @@ use policy::ledger::window_start;
 use policy::meter::{Counted, Meter, standing};
 use policy::part::Part;
 use proto::v1::{FailureCode, coordinator_frame};
-use service::metrics::{Exporter, Figure, Milliseconds, Number as _, Scrape, Tally, Timings, host};
+use service::metrics::{
+    Exporter, Figure, Milliseconds, Number as _, Scrape, Tally, Timings, host, record,
+};
 
 use self::backups::Backups;
 use super::Engine;
@@ -221,6 +223,7 @@ impl Engine {
         for node in &nodes {
             host::conviction(scrape, *node, self.0.evidence.against(*node) > 0);
         }
+        record::report(scrape, self.recorder(), &nodes);
         let pairs = self.pairs().states(who);
         host::disputes(scrape, who.index.get(), &nodes, &pairs);
         let pools = self.pool_states();

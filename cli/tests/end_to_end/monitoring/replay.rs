@@ -13,6 +13,8 @@ use super::repository;
 
 const CLOCK: &str = "quorate_clock_timestamp_seconds";
 
+pub(super) const COSIGNING: [&str; 2] = ["QuorateLogNotCosigned", "QuorateWitnessBehind"];
+
 /// Scrapes of the state before, and of the state after, one each minute.
 const MINUTES: (u32, u32) = (5, 20);
 
@@ -98,8 +100,19 @@ pub(super) fn promtool(arguments: &[&str], input: &str) {
     );
 }
 
-/// Asserts that exactly these alerts fire at some time when one state follows the other.
+/// Asserts that exactly these alerts fire at some time when one state follows the other. Those about cosigning are not looked at: a moment that is
+/// held still may lie between two of its rounds.
 pub(super) fn assert_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
+    replay(before, after, alerts, &COSIGNING.join("|"));
+}
+
+/// The same with those about cosigning.
+pub(super) fn assert_all_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
+    replay(before, after, alerts, "");
+}
+
+fn replay(before: &Moment, after: &Moment, alerts: &[&str], ignored: &str) {
+    let firing = format!("ALERTS{{alertstate=\"firing\",alertname!~\"{ignored}\"}}");
     let all: BTreeSet<&String> = before.series.keys().chain(after.series.keys()).collect();
     let one = |series: &String| {
         let held = |moment: &Moment, minutes: u32| match moment.series.get(series) {
@@ -121,7 +134,7 @@ pub(super) fn assert_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
             "interval": "1m",
             "input_series": all.into_iter().map(one).collect::<Vec<_>>(),
             "promql_expr_test": [{
-                "expr": "group by (alertname) (max_over_time(ALERTS{alertstate=\"firing\"}[1h]))",
+                "expr": format!("group by (alertname) (max_over_time({firing}[1h]))"),
                 "eval_time": format!("{}m", MINUTES.0 + MINUTES.1 - 1),
                 "exp_samples": alerts.iter().map(expected).collect::<Vec<_>>(),
             }],

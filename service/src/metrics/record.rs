@@ -1,0 +1,60 @@
+//! The figures of a service's own log, and of what it has seen of the others' as their witness.
+
+use audit::Party;
+
+use super::{Figure, Scrape};
+use crate::record::Recorder;
+
+const ENABLED: Figure = Figure::gauge("audit_enabled", "0 if the service keeps no log");
+const ENTRIES: Figure = Figure::gauge("audit_entries", "Entries of the log that are on disk");
+const WAITING: Figure = Figure::gauge("audit_waiting_entries", "Entries that wait for the disk");
+const WRITABLE: Figure = Figure::gauge("audit_writable", "0 while the log cannot be written");
+const LOST: Figure = Figure::counter("audit_lost_entries", "Entries for which there was no room");
+const COMMITS: Figure = Figure::counter("audit_commits", "Groups of entries that were put on disk");
+const COMMIT_TIME: Figure = Figure::counter(
+    "audit_commit_seconds",
+    "Time that these groups took together",
+);
+const COSIGNED: Figure = Figure::gauge(
+    "audit_cosigned_entries",
+    "Entries of this log that the node has cosigned",
+);
+const REWRITTEN: Figure = Figure::gauge(
+    "audit_rewritten",
+    "1 if the party's log does not continue what was cosigned of it",
+);
+const NEW_LOGS: Figure = Figure::counter(
+    "audit_new_logs",
+    "How often a known party has come with a new log",
+);
+
+/// Says them. `nodes` are those of the cluster file.
+pub fn report(scrape: &mut Scrape, recorder: &Recorder, nodes: &[u16]) {
+    scrape.put(&ENABLED, &[], recorder.log().is_some());
+    let Some(log) = recorder.log() else { return };
+    let (own, figures, health) = (log.origin().party(), log.statistics(), recorder.health());
+    scrape.put(&ENTRIES, &[], figures.durable);
+    scrape.put(
+        &WAITING,
+        &[],
+        figures.entries.saturating_sub(figures.durable),
+    );
+    scrape.put(&WRITABLE, &[], figures.failing.is_none());
+    scrape.put(&LOST, &[], figures.lost);
+    scrape.put(&COMMITS, &[], figures.commits);
+    scrape.put(&COMMIT_TIME, &[], figures.commit_time);
+    scrape.put(&NEW_LOGS, &[], health.new_logs);
+    for &node in nodes.iter().filter(|node| Party::Node(**node) != own) {
+        let last = figures
+            .witnesses
+            .iter()
+            .find(|witness| witness.node == node);
+        let size = last.map_or(0, |witness| witness.size);
+        scrape.put(&COSIGNED, &[("node", &node.to_string())], size);
+    }
+    let parties = nodes.iter().copied().map(Party::Node);
+    for party in parties.chain([Party::Coordinator]) {
+        let is_rewritten = health.forks.contains(&party) || (party == own && health.behind);
+        scrape.put(&REWRITTEN, &[("party", &party.to_string())], is_rewritten);
+    }
+}
