@@ -247,3 +247,16 @@ tests:
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateWitnessBehind"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateWitnessBehind",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_entries{job="quorate",instance="a"}', values: 100+10x60}
+      - {series: 'quorate_audit_sink_lag_entries{job="quorate",instance="a",sink="siem"}', values: 90+0x29 100+10x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateSinkBehind"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateSinkBehind",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_sink_paused{job="quorate",instance="a",sink="siem"}', values: 0+0x29 1+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateSinkPaused"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateSinkPaused",alertstate="firing"})', exp_samples: [{value: 1}]}

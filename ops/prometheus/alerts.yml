@@ -273,3 +273,18 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} does not cosign the logs of others"
           runbook: docs/runbooks/alerts.md#quoratewitnessbehind
+      # More entries wait than were written in the last ten minutes.
+      - alert: QuorateSinkBehind
+        expr: |-
+          quorate_audit_sink_lag_entries
+            > on (job, instance) group_left () clamp_min(quorate_audit_entries - quorate_audit_entries offset 10m, 0)
+        labels: {severity: warning}
+        annotations:
+          summary: "Sink {{ $labels.sink }} of {{ $labels.instance }} is more than ten minutes behind"
+          runbook: docs/runbooks/alerts.md#quoratesinkbehind
+      - alert: QuorateSinkPaused
+        expr: quorate_audit_sink_paused == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Sink {{ $labels.sink }} of {{ $labels.instance }} has given up"
+          runbook: docs/runbooks/alerts.md#quoratesinkpaused

@@ -19,7 +19,7 @@ use cli::{
 use mpc_core::identity::ExchangeKey;
 use policy::statement::{Freeze, Statement};
 
-use self::replay::{COSIGNING, Moment, assert_alerts, assert_all_alerts, promtool};
+use self::replay::{COSIGNING, Moment, SINK, assert_alerts, assert_all_alerts, promtool};
 use crate::{
     hostile::take_over,
     world::{PATIENCE, QUORATE, World},
@@ -53,6 +53,8 @@ impl Watched {
         let receiver = free_address().expect("a port");
         let push = format!("otlp_url = \"http://{receiver}/v1/metrics\"\notlp_interval = \"1h\"\n");
         cluster.configure_coordinator(&push).expect("written");
+        let sink = "[sink.copy]\nkind = \"file\"\npath = \"copy.jsonl\"\n";
+        cluster.configure_coordinator(sink).expect("written");
         cluster.start().await.expect("all services come up");
         let world = World::of(cluster, dir, (LIMIT, LARGE)).await;
         Self { world, ports }
@@ -129,10 +131,11 @@ fn uncosigned(now: &Moment, instance: &str) -> Vec<f64> {
     witnesses.map(|node| entries - by(node)).collect()
 }
 
-fn is_cosigned(now: &Moment) -> bool {
+/// Whether all entries are cosigned, and have gone to the sink that works.
+fn is_passed_on(now: &Moment) -> bool {
     let services = ["coordinator", "1", "2", "3"].into_iter();
     let mut all = services.flat_map(|instance| uncosigned(now, instance));
-    all.all(|entries| entries == 0.0)
+    all.all(|entries| entries == 0.0) && now.sum("quorate_audit_sink_lag_entries", &["copy"]) == 0.0
 }
 
 /// Whether all nodes are there and know what the coordinator knows.
@@ -174,7 +177,7 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
     assert_alerts(&paid, &paid.hours_later(2), &["QuorateBackupMissing"]);
     watched.back_up();
     let saved = watched
-        .when(|now| now.sum("quorate_shares_without_backup", &[]) == 0.0 && is_cosigned(now))
+        .when(|now| now.sum("quorate_shares_without_backup", &[]) == 0.0 && is_passed_on(now))
         .await;
     assert_all_alerts(&saved, &saved.hours_later(2), &[]);
     // Its certificates are for a week.
@@ -267,18 +270,26 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
     ];
     assert_alerts(&frozen, &short, &alerts);
 
-    // It comes back without its log, and asks for more room than any disk has.
+    // It comes back without its log, with a sink that nobody takes from, and asks for more room than any disk has.
     let cluster = &mut watched.world.cluster;
     std::fs::remove_dir_all(cluster.layout().node(3).join("audit")).expect("removed");
     cluster
         .configure_nodes("[limits]\nfree_space = \"1000000GiB\"\n")
         .expect("written");
+    let nobody = free_address().expect("a port");
+    let authority = cluster.layout().root().join("ca/ca.pem");
+    let sink =
+        format!("[sink.central]\nkind = \"syslog\"\naddress = \"{nobody}\"\nca = {authority:?}\n");
+    cluster.configure_nodes(&sink).expect("written");
     cluster.start_node(3).expect("it starts");
     cluster.connected(3).await.expect("all are back");
     let is_known = |now: &Moment| {
         now.sum("quorate_coordinators_connected", &[]) == 3.0
             && now.sum("quorate_node_round_trip_seconds", &["node=\"3\""]) > 0.0
             && now.sum("quorate_audit_new_logs_total", &[]) >= 1.0
+            && now.sum("quorate_audit_sink_failures_total", &["central"]) >= 1.0
+            && is_passed_on(now)
+            && now.sum("quorate_audit_sink_lag_entries", &["central"]) >= 1.0
     };
     let full = watched.when(is_known).await;
     let alerts = [
@@ -288,7 +299,7 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
         "QuorateNoNodeToSpare",
         SPENT,
     ];
-    assert_alerts(&frozen, &full, &alerts);
+    assert_all_alerts(&frozen, &full, &[&alerts[..], &[SINK]].concat());
 
     std::fs::remove_file(watched.world.cluster.layout().cluster()).expect("removed");
     assert_eq!(watched.status(&["--nagios"]).0, Some(3));

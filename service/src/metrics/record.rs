@@ -1,4 +1,4 @@
-//! The figures of a service's own log, and of what it has seen of the others' as their witness.
+//! The figures of a service's own log and its sinks, and of what it has seen of the others' as their witness.
 
 use audit::Party;
 
@@ -44,6 +44,9 @@ pub fn report(scrape: &mut Scrape, recorder: &Recorder, nodes: &[u16]) {
     scrape.put(&COMMITS, &[], figures.commits);
     scrape.put(&COMMIT_TIME, &[], figures.commit_time);
     scrape.put(&NEW_LOGS, &[], health.new_logs);
+    if let Some(sinks) = recorder.sinks() {
+        sinks.report(scrape);
+    }
     for &node in nodes.iter().filter(|node| Party::Node(**node) != own) {
         let last = figures
             .witnesses

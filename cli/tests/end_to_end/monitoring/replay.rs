@@ -15,6 +15,8 @@ const CLOCK: &str = "quorate_clock_timestamp_seconds";
 
 pub(super) const COSIGNING: [&str; 2] = ["QuorateLogNotCosigned", "QuorateWitnessBehind"];
 
+pub(super) const SINK: &str = "QuorateSinkBehind";
+
 /// Scrapes of the state before, and of the state after, one each minute.
 const MINUTES: (u32, u32) = (5, 20);
 
@@ -100,13 +102,18 @@ pub(super) fn promtool(arguments: &[&str], input: &str) {
     );
 }
 
-/// Asserts that exactly these alerts fire at some time when one state follows the other. Those about cosigning are not looked at: a moment that is
-/// held still may lie between two of its rounds.
+/// Asserts that exactly these alerts fire at some time when one state follows the other. Those about cosigning and sinks are not looked at: a moment that is
+/// held still may lie between two of their rounds.
 pub(super) fn assert_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
-    replay(before, after, alerts, &COSIGNING.join("|"));
+    replay(
+        before,
+        after,
+        alerts,
+        &format!("{}|{SINK}", COSIGNING.join("|")),
+    );
 }
 
-/// The same with those about cosigning.
+/// The same with those too.
 pub(super) fn assert_all_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
     replay(before, after, alerts, "");
 }
