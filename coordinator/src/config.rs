@@ -301,6 +301,7 @@ impl Config {
 
     fn check_files(&self, problems: &mut Vec<Problem>) {
         problems.extend(self.audit.sinks.check_files());
+        problems.extend(self.metrics.check_files());
         if let Some(files) = self.http_files()
             && let Err(error) = WebAcceptor::load(files, None)
         {

@@ -407,6 +407,7 @@ impl Config {
 
     fn check_files(&self, problems: &mut Vec<Problem>) {
         problems.extend(self.audit.sinks.check_files());
+        problems.extend(self.metrics.check_files());
         for path in [self.unlock.path(), &self.tls.key] {
             if let Err(message) = check_secret_file(path) {
                 problems.push(Problem::of_file(message));

@@ -19,6 +19,9 @@ pub(crate) struct BenchFlags {
     /// Write the metrics ports of the throw-away cluster into this file, as Prometheus's file_sd_configs reads them
     #[arg(long, value_name = "FILE", conflicts_with_all = REMOTE)]
     pub(crate) targets: Option<PathBuf>,
+    /// Run the throw-away cluster without audit logs and metrics, to see what they cost
+    #[arg(long, conflicts_with_all = REMOTE, conflicts_with = "targets")]
+    pub(crate) bare: bool,
 }
 
 impl BenchFlags {

@@ -177,10 +177,11 @@ fn kind(text: &str) -> Option<Kind> {
         Some(Kind::Cluster)
     } else if has("policy_id") {
         Some(Kind::Policy)
+    } else if has("index") || text.contains("[unlock]") {
+        // First, because a node listens too: for its metrics.
+        Some(Kind::Node)
     } else if has("listen") {
         Some(Kind::Coordinator)
-    } else if has("index") || text.contains("[unlock]") {
-        Some(Kind::Node)
     } else {
         None
     }
