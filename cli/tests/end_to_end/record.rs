@@ -200,7 +200,7 @@ async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
 fn no_log_has_a_secret(world: &World) {
     let layout = world.cluster.layout();
     let keys = (1..=3).map(|node| layout.node(node).join("store.key"));
-    for key in keys.chain([layout.coordinator().join("coordinator.db.log-key")]) {
+    for key in keys.chain([layout.coordinator().join("coordinator.log-key")]) {
         let secret = fs::read_to_string(key).expect("a key");
         for folder in folders(world) {
             let reader = Reader::open(&folder).expect("a log");
@@ -217,6 +217,21 @@ fn folders(world: &World) -> Vec<PathBuf> {
     let homes = (1..=3).map(|node| layout.node(node));
     let homes = homes.chain([layout.coordinator()]);
     homes.map(|home| home.join("audit")).collect()
+}
+
+/// Waits until the log of the service in this folder has an entry of this kind for each event.
+pub(crate) async fn until_recorded(home: &Path, kind: Kind, events: &[&str]) {
+    let end = Instant::now() + PATIENCE;
+    loop {
+        let mut entries = entries(&home.join("audit"));
+        entries.retain(|entry| entry.kind == kind);
+        let has = |event: &&str| entries.iter().any(|it| it.text("event") == Some(event));
+        if events.iter().all(has) {
+            return;
+        }
+        assert!(Instant::now() < end, "not all of {events:?}: {entries:?}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 fn entries(folder: &Path) -> Vec<Entry> {

@@ -173,7 +173,7 @@ impl Recorder {
     }
 }
 
-/// The secret behind a coordinator's log key: `STORE.log-key`, made if there is none. It lies outside the log's folder, which auditors get.
+/// The secret behind a coordinator's log key: `coordinator.log-key` beside `coordinator.db`, made if there is none. It lies outside the log's folder, which auditors get.
 ///
 /// # Errors
 /// [`OpenError::Key`].
@@ -181,7 +181,8 @@ pub fn coordinator_seed(
     store: &Path,
     fill: impl FnOnce(&mut [u8; 32]) -> io::Result<()>,
 ) -> Result<Zeroizing<[u8; 32]>, OpenError> {
-    let path = with_ending(store, ".log-key");
+    // Who removes `coordinator.db*` must not take it along.
+    let path = store.with_extension("log-key");
     let failed =
         |why: &dyn core::fmt::Display| OpenError::Key(format!("{}: {why}", path.display()));
     let mut seed = Zeroizing::new([0; 32]);

@@ -13,8 +13,8 @@ use proto::v1::coordinator_frame::Body;
 use service::record::{OpenError, Recorder, Start};
 use tonic::codegen::Bytes;
 
-pub(super) use self::left::leave_backup;
 pub use self::left::leave_entry;
+pub(super) use self::left::{folder as left_entries, leave_backup};
 pub(super) use self::shares::Grounds;
 use super::{Engine, TimeSource, Who};
 use crate::config::Config;

@@ -1,11 +1,11 @@
-//! Entries that commands leave for the node, which alone writes its log: they wait as files among those of the [`host`].
+//! Entries that commands leave for the node, which alone writes its log: they wait as files in a folder beside the store.
 
 use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::{
     DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown, lchown,
 };
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use audit::{Entry, Kind};
 use proto::settings::sync_folder_of;
@@ -20,6 +20,12 @@ const ENDING: &str = "entry";
 /// What commands do. No file makes the node attest to a share.
 const KINDS: [Kind; 3] = [Kind::BACKUP, Kind::SEAL, Kind::INCIDENT];
 
+/// `node-db.entries` for `node.db`: the store's own, and not among the `node.db*` that an operator removes before a restore.
+pub(in crate::engine) fn folder(store: &Path) -> PathBuf {
+    let name = store.file_name().unwrap_or_default().to_string_lossy();
+    store.with_file_name(format!("{}.entries", name.replace('.', "-")))
+}
+
 /// Leaves an entry about a backup, a seal or an incident for the node with this store, which takes it into its audit log within seconds or
 /// at its next start.
 ///
@@ -30,7 +36,7 @@ pub fn leave_entry(store: &Path, entry: &Entry) -> io::Result<()> {
     let owner = fs::metadata(store)?;
     let is_other = rustix::process::geteuid().as_raw() != owner.uid();
     let (user, group) = (Some(owner.uid()), Some(owner.gid()));
-    let folder = host::folder(store);
+    let folder = folder(store);
     match fs::DirBuilder::new().mode(0o700).create(&folder) {
         Ok(()) if is_other => lchown(&folder, user, group)?,
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
@@ -79,7 +85,7 @@ impl Engine {
         if self.recorder().is_failing() {
             return;
         }
-        let mut files = host::files(&self.0.orders, ENDING);
+        let mut files = host::files(&self.0.left_entries, ENDING);
         files.sort();
         for path in files {
             let entry = read(&path);
