@@ -16,6 +16,8 @@ use crate::{
 
 /// How long fresh cosignatures are waited for. After that, entries are proved against the checkpoints that there are.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a party may search its log.
+const SEARCH: Duration = Duration::from_secs(10);
 
 impl Engine {
     /// Has the logs cosigned, and asks each party for its proofs.
@@ -50,7 +52,7 @@ impl Engine {
             ..WitnessCall::default()
         };
         let calls = self.parties().map(|number| (number, call.clone()));
-        let mut answers = self.ask_parties(calls.collect()).await;
+        let mut answers = self.ask_parties(calls.collect(), SEARCH).await;
         for number in self.parties() {
             let proofs = answers.remove(&number).and_then(|answer| answer.proofs);
             let node = number.into();

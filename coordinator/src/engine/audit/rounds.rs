@@ -19,6 +19,8 @@ pub(super) const COORDINATOR: u16 = 0;
 
 /// Between two rounds that nobody has asked for.
 const PAUSE: Duration = Duration::from_secs(5);
+/// Between the beginnings of two rounds that callers have asked for: a receipt for every payment must not make a round for each.
+const SPACING: Duration = Duration::from_millis(250);
 /// A party that takes longer over one call is left out of the round.
 const CALL: Duration = Duration::from_secs(3);
 /// How often a round is gone through while witnesses hold other checkpoints than was thought: other coordinators have rounds too.
@@ -181,6 +183,8 @@ impl Engine {
         let asked = Instant::now();
         let mut fresh = self.audit.rounds.fresh.lock().await;
         if fresh.is_none_or(|begun| begun <= asked) {
+            let since = fresh.map_or(SPACING, |begun| begun.elapsed());
+            tokio::time::sleep(SPACING.saturating_sub(since)).await;
             let begun = Instant::now();
             self.round(true).await;
             *fresh = Some(begun);
@@ -197,10 +201,11 @@ impl Engine {
     pub(super) async fn ask_parties(
         &self,
         calls: Vec<(u16, WitnessCall)>,
+        patience: Duration,
     ) -> BTreeMap<u16, WitnessAnswer> {
         let mut asked = Vec::new();
         for (number, call) in calls {
-            asked.push(tokio::time::timeout(CALL, self.ask_party(number, call)));
+            asked.push(tokio::time::timeout(patience, self.ask_party(number, call)));
         }
         let answers = join_all(asked).await.into_iter();
         answers.flatten().flatten().collect()
@@ -222,7 +227,7 @@ impl Engine {
             ..WitnessCall::default()
         };
         let calls = self.parties().map(|number| (number, look.clone()));
-        let answers = self.ask_parties(calls.collect()).await;
+        let answers = self.ask_parties(calls.collect(), CALL).await;
         let mut present: Vec<u16> = answers
             .iter()
             .filter_map(|(number, answer)| {
@@ -249,7 +254,7 @@ impl Engine {
             .filter(|(number, _)| present.contains(number))
             .collect();
         let asked: Vec<u16> = calls.iter().map(|(number, _)| *number).collect();
-        let answers = self.ask_parties(calls).await;
+        let answers = self.ask_parties(calls, CALL).await;
         present.retain(|number| !asked.contains(number) || answers.contains_key(number));
         answers
     }
