@@ -135,6 +135,8 @@ struct Inner {
     store: Store,
     /// Where this node's own operator hands in records.
     orders: std::path::PathBuf,
+    /// Where commands leave entries for the audit log.
+    left_entries: std::path::PathBuf,
     /// What convicts other nodes.
     evidence: EvidenceFiles,
     vault: Arc<Vault>,

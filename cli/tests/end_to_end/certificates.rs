@@ -136,6 +136,12 @@ async fn certificates_rotate_while_the_cluster_signs() {
         .await
         .expect("the new key alone is enough");
     again.cluster_info().await.expect("an answer");
+    for (who, events) in [
+        ("coordinator", &["reloaded", "trust-reloaded", "closed"][..]),
+        ("node-2", &["loaded", "reloaded"]),
+    ] {
+        crate::record::until_recorded(&dir.join(who), audit::Kind::CERTIFICATE, events).await;
+    }
 
     stop.store(true, Ordering::Relaxed);
     payer

@@ -179,4 +179,7 @@ async fn the_console_offers_only_what_would_count() {
         "You have rejected it."
     );
     faulty.shutdown().await;
+    let home = cluster.layout().coordinator();
+    crate::record::until_recorded(&home, audit::Kind::SIGN_IN, &["signed-in"]).await;
+    crate::record::until_recorded(&home, audit::Kind::EVIDENCE, &["reading-differs"]).await;
 }

@@ -107,6 +107,19 @@ async fn what_one_coordinator_is_told_both_know() {
         )
         .await;
     }
+    // Each copies the whole trail into a log of its own.
+    for name in ["one", "two"] {
+        let folder = cluster.folder().join(format!("{name}.db.audit"));
+        let is_recorded = || {
+            let log = audit::Reader::open(&folder).expect("a log");
+            let mut entries = log.entries(0).map(|it| it.expect("an entry").entry);
+            entries.any(|entry| entry.kind == audit::Kind::SIGNATURE)
+        };
+        for _ in (0..LOOKS).take_while(|_| !is_recorded()) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        assert!(is_recorded(), "{name}");
+    }
     let again = at_two.submit(submission(intent)).await.expect("known");
     assert_eq!(again.into_inner().request_id, announced.request_id);
 

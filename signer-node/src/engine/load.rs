@@ -153,6 +153,7 @@ impl Engine {
             recorder,
             store,
             orders: super::host::folder(&config.store),
+            left_entries: super::record::left_entries(&config.store),
             evidence: EvidenceFiles::beside(&config.store),
             vault,
             stops,

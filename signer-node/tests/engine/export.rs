@@ -158,6 +158,16 @@ async fn nobody_without_all_consents_gets_a_share() {
     assert_eq!(cluster.engine(0).status().keys[0].state, "active");
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
     cluster.give(0, &order, &BOTH).await.unwrap();
+    let recorded = cluster.recorded(0).await;
+    assert!(
+        recorded
+            .iter()
+            .any(|it| it.text("event") == Some("exported"))
+    );
+    // Not without an entry in the audit log.
+    cluster.engine(0).recorder().close().await;
+    let refused = cluster.give(0, &order, &BOTH).await;
+    assert_eq!(code(refused), FailureCode::Unavailable);
 }
 
 #[tokio::test]
