@@ -37,8 +37,8 @@ impl Format {
     #[must_use]
     pub fn line(self, origin: &Origin, record: &Record) -> String {
         match self {
-            Self::Json => json(origin, record).to_string(),
-            Self::Ocsf => ocsf(origin, record).to_string(),
+            Self::Json => printable(&json(origin, record)),
+            Self::Ocsf => printable(&ocsf(origin, record)),
             Self::Csv => csv(origin, record),
         }
     }
@@ -55,6 +55,31 @@ impl FromStr for Format {
             _ => Err(Invalid::Malformed("one of jsonl, ocsf and csv")),
         }
     }
+}
+
+/// JSON in which every character that steers a terminal or the order of a line, or that nobody sees, is an escape.
+#[must_use]
+pub fn printable(value: &Value) -> String {
+    let text = value.to_string();
+    if !text.contains(is_hidden) {
+        return text;
+    }
+    let mut escaped = String::with_capacity(text.len());
+    // Such a character can only stand within a string.
+    for c in text.chars() {
+        if is_hidden(c) {
+            let mut units = [0; 2];
+            let units = c.encode_utf16(&mut units).iter();
+            escaped.extend(units.map(|unit| format!("\\u{unit:04x}")));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
+}
+
+fn is_hidden(c: char) -> bool {
+    c.is_control() || (!c.is_ascii() && c.escape_debug().len() > 1)
 }
 
 /// The time of an entry as RFC 3339 writes it, in UTC; beyond the year 9999 the bare milliseconds.
@@ -94,7 +119,7 @@ fn csv(origin: &Origin, record: &Record) -> String {
         let text = match all.get(column).or_else(|| record.entry.details.get(column)) {
             None | Some(Value::Null) => String::new(),
             Some(Value::String(text)) => text.clone(),
-            Some(other) => other.to_string(),
+            Some(other) => printable(other),
         };
         let cell = inert(&text.replace(char::is_control, " "));
         if cell.contains([',', '"']) {

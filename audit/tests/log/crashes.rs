@@ -1,5 +1,8 @@
 //! Crashes, edits, and disks that refuse.
 
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
+
 use audit::{Error, Reader};
 
 use super::*;
@@ -225,4 +228,59 @@ async fn many_append_while_one_reads() {
     written.sort_by_key(|(index, _)| *index);
     assert_eq!(read, written);
     assert_eq!(seen.load(std::sync::atomic::Ordering::SeqCst), 900);
+}
+
+/// The test starts itself again as the writer, and kills that wherever it stands.
+#[tokio::test]
+async fn a_writer_that_is_killed_has_lost_nothing_that_it_called_durable() {
+    const FOLDER: &str = "AUDIT_TEST_FOLDER";
+    if let Some(dir) = std::env::var_os(FOLDER) {
+        let mut options = options();
+        options.interval = Duration::from_millis(1);
+        let log = Log::open(dir.as_ref(), key(1), options).unwrap();
+        for n in log
+            .mark()
+            .map_or(0, |mark| u64::try_from(mark + 1).unwrap())..u64::MAX
+        {
+            let ticket = log.append_marked(entry(n), n.into()).unwrap();
+            if n % 40 == 0 {
+                ticket.durable().await.unwrap();
+                println!("\ndurable {n}");
+            }
+        }
+    }
+    let (dir, log) = fresh(1);
+    drop(log);
+    let mut reader = Reader::open(dir.path()).unwrap();
+    for round in 0..10 {
+        let mut writer = Command::new(std::env::current_exe().unwrap())
+            .args(["a_writer_that_is_killed", "--nocapture"])
+            .env(FOLDER, dir.path())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let lines = BufReader::new(writer.stdout.take().unwrap())
+            .lines()
+            .map_while(Result::ok);
+        let mut durable =
+            lines.filter_map(|line| line.strip_prefix("durable ")?.parse::<u64>().ok());
+        let told = durable.nth(round).unwrap();
+        writer.kill().unwrap();
+        writer.wait().unwrap();
+        let told = durable.last().unwrap_or(told);
+
+        reader.refresh().unwrap();
+        reader.verify().unwrap();
+        let mark = open(dir.path(), 1).mark().unwrap();
+        reader.refresh().unwrap();
+        let entries = reader.entries(0).map(|record| record.unwrap().entry);
+        let entries: Vec<_> = entries.filter(|entry| entry.kind != Kind::LOSS).collect();
+        assert!(mark >= told.into());
+        assert_eq!(
+            entries,
+            (0..=mark.try_into().unwrap())
+                .map(entry)
+                .collect::<Vec<_>>()
+        );
+    }
 }

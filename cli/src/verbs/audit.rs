@@ -1,0 +1,120 @@
+//! `quorate audit`. Its verbs only read files, so they work on a copy, and while the service is down.
+
+mod export;
+mod show;
+mod source;
+mod verify;
+
+use std::time::Duration;
+
+use audit::{Error, Kind, Query, Reader, Record};
+use serde_json::json;
+
+use self::source::{Source, fail};
+use super::request::{list::moment, parse_id};
+use crate::{
+    args::audit::{AuditCommand, AuditProveArgs, FilterArgs},
+    clock::now_ms,
+    context::Context,
+    disk,
+    fail::Fail,
+    output::{Output, Reply},
+};
+
+/// How often a log that is followed is asked for a new checkpoint.
+const POLL: Duration = Duration::from_millis(200);
+
+/// Runs the verb on a thread that nobody waits for after a signal: a large log takes minutes.
+pub(super) async fn run(context: Context, command: AuditCommand) -> Result<Reply, Fail> {
+    let (tell, end) = tokio::sync::oneshot::channel();
+    let verb = move || {
+        let _interrupted = tell.send(match &command {
+            AuditCommand::Tail(args) => show::tail(args, context.output),
+            AuditCommand::Search(args) => show::search(args, context.output),
+            AuditCommand::Export(args) => export::run(args, context.output),
+            AuditCommand::Verify(args) => verify::run(&context, args),
+            AuditCommand::Prove(args) => prove(args),
+        });
+    };
+    let started = std::thread::Builder::new().spawn(verb);
+    started.map_err(|e| Fail::failed(format_args!("cannot start a thread: {e}")))?;
+    end.await.map_err(Fail::failed)?
+}
+
+fn query(filter: &FilterArgs, output: Output) -> Result<Query, Fail> {
+    let now_ms = now_ms()?;
+    let time = |name, text: &Option<String>| {
+        let time = text.as_ref().map(|text| moment(name, text, now_ms));
+        time.transpose()
+    };
+    let request = filter.request.as_deref().map(parse_id).transpose()?;
+    let mut query = Query::default();
+    query.request = request.map(|id| *id.as_bytes());
+    query.since_ms = time("--since", &filter.since)?;
+    query.until_ms = time("--until", &filter.until)?;
+    query.kinds = filter.kind.iter().map(|word| Kind::new(word)).collect();
+    query.actor.clone_from(&filter.actor);
+    query.text.clone_from(&filter.text);
+    // No error: a later version may have written it.
+    if let Some(kind) = query.kinds.iter().find(|kind| !Kind::ALL.contains(kind)) {
+        let known: Vec<_> = Kind::ALL.iter().map(Kind::as_str).collect();
+        output.note(&format!(
+            "this version knows no kind {kind}, only {}",
+            known.join(", ")
+        ));
+    }
+    Ok(query)
+}
+
+fn found<'a>(
+    reader: &'a Reader,
+    query: &Query,
+) -> impl Iterator<Item = Result<Record, Fail>> + use<'a> {
+    reader
+        .search(query.clone())
+        .map(|record| record.map_err(fail))
+}
+
+/// Waits until the log has more entries, and sets `query` to the first of them.
+fn wait_for_more(reader: &mut Reader, query: &mut Query) -> Result<(), Fail> {
+    query.from = reader.size();
+    while reader.size() == query.from {
+        std::thread::sleep(POLL);
+        reader.refresh().map_err(|error| match error {
+            Error::OtherLog => {
+                source::broken("the log was replaced, cut or rewritten while it was read")
+            }
+            other => fail(other),
+        })?;
+    }
+    Ok(())
+}
+
+fn prove(args: &AuditProveArgs) -> Result<Reply, Fail> {
+    let reader = Source::find(&args.log)?.open()?;
+    let proof = reader.prove(args.index).map_err(fail)?;
+    let (text, size) = (proof.to_string(), proof.checkpoint().size());
+    let human = match &args.out {
+        None => text.clone(),
+        Some(path) => {
+            disk::write_new(path, text.as_bytes())?;
+            format!(
+                "{} proves entry {} of {}\ncheckpoint    {size} entries\ncosignatures  {}",
+                path.display(),
+                args.index,
+                reader.origin(),
+                proof.cosignatures()
+            )
+        }
+    };
+    let json = json!({
+        "log": reader.origin().to_string(), "index": args.index, "size": size,
+        "cosignatures": proof.cosignatures(), "file": shown_path(args.out.as_deref()), "proof": text,
+    });
+    Ok(Reply::new(human, json))
+}
+
+/// JSON has no place for a name that is not UTF-8.
+fn shown_path(path: Option<&std::path::Path>) -> Option<String> {
+    path.map(|path| path.display().to_string())
+}

@@ -1,0 +1,158 @@
+//! `quorate audit export`.
+
+use std::{
+    fs::File,
+    io::{self, BufWriter, ErrorKind, Write},
+    os::fd::AsFd as _,
+    path::Path,
+};
+
+use audit::{Cursor, Query, Reader, export::Format};
+use proto::settings::sync_folder_of;
+use serde_json::{Value, json};
+
+use super::{
+    found, query, shown_path,
+    source::{Source, fail, read_saved},
+    wait_for_more,
+};
+use crate::{
+    args::audit::AuditExportArgs,
+    disk,
+    fail::{Exit, Fail},
+    output::{Output, Reply},
+};
+
+/// Why an export has stopped.
+enum Stop {
+    Write(io::Error),
+    Other(Fail),
+}
+
+pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail> {
+    if output.is_json() && args.out.is_none() {
+        return Err(
+            Fail::new(Exit::Usage, "with --json the entries need a file").hint(
+                "add --out FILE, or leave --json out: --format says what the entries look like",
+            ),
+        );
+    }
+    let (mut query, reader) = (
+        query(&args.filter, output)?,
+        Source::find(&args.log)?.open()?,
+    );
+    let after = match &args.cursor_file {
+        Some(path) => read_cursor(path)?,
+        None => args.after.clone(),
+    };
+    if let Some(cursor) = &after {
+        query.from = reader.resume(cursor).map_err(fail)?;
+    }
+    let name = args
+        .out
+        .as_deref()
+        .unwrap_or_else(|| Path::new("standard output"));
+    let file = match &args.out {
+        Some(path) => File::create_new(path).and_then(|file| sync_folder_of(path).map(|()| file)),
+        None => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+    };
+    let mut export = Export {
+        args,
+        to: BufWriter::new(file.map_err(|e| Fail::write(name, &e))?),
+        reader,
+        query,
+        count: 0,
+    };
+    // On standard output a resumed export is added to one that has its header.
+    let header = args.out.is_some() || after.is_none();
+    let cursor = match export.all(header) {
+        Ok(cursor) => cursor.map(|cursor| cursor.to_string()),
+        Err(Stop::Write(e)) if e.kind() == ErrorKind::BrokenPipe && args.cursor_file.is_none() => {
+            None
+        }
+        Err(Stop::Write(e)) => return Err(Fail::write(name, &e)),
+        Err(Stop::Other(fail)) => return Err(fail),
+    };
+    if args.out.is_none() {
+        return Ok(Reply::new("", Value::Null));
+    }
+    let (log, count) = (export.reader.origin().to_string(), export.count);
+    let mut reply = Reply::new(
+        format!("{} has {count} entries of {log}", name.display()),
+        json!({"log": log, "file": shown_path(args.out.as_deref()), "entries": count, "cursor": cursor}),
+    );
+    if let (Some(cursor), None) = (&cursor, &args.cursor_file) {
+        reply = reply.line(&format!("the next export goes on with --after {cursor}"));
+    }
+    Ok(reply)
+}
+
+/// `None` before the first export.
+fn read_cursor(path: &Path) -> Result<Option<Cursor>, Fail> {
+    if !path.try_exists().map_err(|e| Fail::read(path, &e))? {
+        return Ok(None);
+    }
+    let cursor = read_saved(path)?.trim_end().parse().map_err(|e| {
+        Fail::invalid(format_args!("{}: {e}", path.display()))
+            .hint("for a first export name a file that does not exist yet")
+    })?;
+    Ok(Some(cursor))
+}
+
+struct Export<'a> {
+    args: &'a AuditExportArgs,
+    to: BufWriter<File>,
+    reader: Reader,
+    query: Query,
+    count: u64,
+}
+
+impl Export<'_> {
+    fn all(&mut self, header: bool) -> Result<Option<Cursor>, Stop> {
+        let format = self.args.format;
+        let end = if format == Format::Csv { "\r\n" } else { "\n" };
+        if let Some(header) = format.header().filter(|_| header) {
+            write!(self.to, "{header}{end}").map_err(Stop::Write)?;
+        }
+        loop {
+            for record in found(&self.reader, &self.query) {
+                let line = format.line(self.reader.origin(), &record.map_err(Stop::Other)?);
+                self.to
+                    .write_all((line + end).as_bytes())
+                    .map_err(Stop::Write)?;
+                self.count = self.count.saturating_add(1);
+            }
+            self.sync().map_err(Stop::Write)?;
+            let cursor = self.note_cursor().map_err(Stop::Other)?;
+            if !self.args.follow {
+                return Ok(cursor);
+            }
+            wait_for_more(&mut self.reader, &mut self.query).map_err(Stop::Other)?;
+        }
+    }
+
+    /// The lines are on disk before the cursor passes them: a crash may repeat some, and loses none.
+    fn sync(&mut self) -> io::Result<()> {
+        self.to.flush()?;
+        let file = self.to.get_ref();
+        if file.metadata()?.is_file() {
+            file.sync_data()
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Behind the last entry that was looked at, whether it fitted or not.
+    fn note_cursor(&self) -> Result<Option<Cursor>, Fail> {
+        let last = self
+            .reader
+            .entries(self.reader.size().saturating_sub(1))
+            .next();
+        let last = last.transpose().map_err(fail)?;
+        let cursor = last.map(|last| Cursor::after(self.reader.origin(), &last));
+        if let (Some(cursor), Some(path)) = (&cursor, &self.args.cursor_file) {
+            disk::replace(path, format!("{cursor}\n").as_bytes())?;
+        }
+        Ok(cursor)
+    }
+}

@@ -1,0 +1,123 @@
+//! `quorate audit tail` and `search`.
+
+use std::io::{self, Write as _};
+
+use audit::{Cursor, Reader, Record, export};
+use serde_json::{Value, json};
+
+use super::{
+    found, query,
+    source::{Source, fail},
+    wait_for_more,
+};
+use crate::{
+    args::audit::{AuditSearchArgs, AuditTailArgs},
+    fail::{Exit, Fail},
+    output::{Output, Reply},
+};
+
+pub(super) fn tail(args: &AuditTailArgs, output: Output) -> Result<Reply, Fail> {
+    if args.follow && output.is_json() {
+        return Err(Fail::new(
+            Exit::Usage,
+            "--json prints one object, and --follow never ends",
+        )
+        .hint("`quorate audit export --follow` prints a line of JSON for each entry"));
+    }
+    let (mut query, mut reader) = (
+        query(&args.filter, output)?,
+        Source::find(&args.log)?.open()?,
+    );
+    query.from = reader
+        .start_of_last(&query, args.lines.into())
+        .map_err(fail)?;
+    if !args.follow {
+        let records: Vec<_> = found(&reader, &query).collect::<Result<_, _>>()?;
+        return Ok(listed(&reader, &records, output));
+    }
+    loop {
+        for record in found(&reader, &query) {
+            if writeln!(io::stdout(), "{}", line(&record?)).is_err() {
+                return Ok(Reply::new("", Value::Null));
+            }
+        }
+        wait_for_more(&mut reader, &mut query)?;
+    }
+}
+
+pub(super) fn search(args: &AuditSearchArgs, output: Output) -> Result<Reply, Fail> {
+    let (mut query, reader) = (
+        query(&args.filter, output)?,
+        Source::find(&args.log)?.open()?,
+    );
+    if let Some(cursor) = &args.after {
+        query.from = reader.resume(cursor).map_err(fail)?;
+    }
+    let mut all = found(&reader, &query);
+    let records: Vec<_> = all
+        .by_ref()
+        .take(args.limit.into())
+        .collect::<Result<_, _>>()?;
+    let last = records.last().filter(|_| all.next().is_some());
+    let next = last.map(|last| Cursor::after(reader.origin(), last).to_string());
+    if let Some(next) = &next {
+        output.note(&format!("there are more: --after {next}"));
+    }
+    Ok(listed(&reader, &records, output).field("next", next.into()))
+}
+
+fn listed(reader: &Reader, records: &[Record], output: Output) -> Reply {
+    if records.is_empty() {
+        output.note(&format!("none of the log's {} entries fits", reader.size()));
+    }
+    let lines: Vec<_> = records.iter().map(line).collect();
+    let entries = records
+        .iter()
+        .map(|record| export::json(reader.origin(), record));
+    let json = json!({
+        "log": reader.origin().to_string(), "size": reader.size(), "entries": entries.collect::<Value>(),
+    });
+    Reply::new(lines.join("\n"), json)
+}
+
+/// An entry for people. No text in it can steer a terminal, or pass for another field or entry.
+pub(super) fn line(record: &Record) -> String {
+    let entry = &record.entry;
+    let (index, time, kind) = (record.index, export::time(entry), word(entry.kind.as_str()));
+    let mut words = vec![format!("{index:>6}  {time}  {kind}")];
+    words.extend(entry.text("event").map(word));
+    words.extend(
+        entry
+            .actor
+            .as_deref()
+            .map(|actor| format!("actor={}", word(actor))),
+    );
+    words.extend(
+        entry
+            .request
+            .map(|id| format!("request={}", hex::encode(id))),
+    );
+    for (key, value) in &entry.details {
+        let value = match value {
+            Value::String(_) if key == "event" => continue,
+            Value::String(text) => word(text),
+            other => export::printable(other),
+        };
+        words.push(format!("{}={value}", word(key)));
+    }
+    if !entry.cut.is_empty() {
+        let parts: Value = entry.cut.keys().cloned().collect();
+        words.push(format!("cut={}", export::printable(&parts)));
+    }
+    words.join(" ")
+}
+
+/// Bare if it is plainly one word, otherwise as a string of JSON.
+fn word(text: &str) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "._:/@+-".contains(c);
+    if !text.is_empty() && text.chars().all(plain) {
+        text.to_owned()
+    } else {
+        export::printable(&text.into())
+    }
+}

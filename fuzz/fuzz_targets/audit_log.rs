@@ -1,0 +1,123 @@
+//! The texts of the audit log, and bytes in the place of a log's files: one spelling, and no entry that nobody signed.
+#![no_main]
+
+use std::fmt::{Debug, Display};
+use std::fs;
+use std::str::FromStr;
+use std::sync::LazyLock;
+
+use audit::export::Format;
+use audit::{
+    Checkpoint, Cosignature, Cursor, Entry, MAX_ENTRY, Offer, Proof, PublicKey, Reader, Record,
+    Trust,
+};
+use libfuzzer_sys::fuzz_target;
+use mpc_core::identity::IdentityKey;
+use tempfile::TempDir;
+
+macro_rules! files {
+    ($($name:literal),*) => { [$(($name, include_bytes!(concat!("../seeds/log/", $name)))),*] };
+}
+
+/// The log of node 1 with three entries, cosigned by node 2. The seed of node N is 32 times the byte N.
+const FILES: [(&str, &[u8]); 6] = files![
+    "checkpoint",
+    "key.pub",
+    "cosigned",
+    "index",
+    "tile/0/000.p/3",
+    "tile/entries/000.p/3"
+];
+
+struct Genuine {
+    dir: TempDir,
+    records: Vec<Record>,
+    trust: Trust,
+}
+
+static GENUINE: LazyLock<Genuine> = LazyLock::new(|| {
+    let dir = TempDir::new().expect("a folder");
+    for (name, bytes) in FILES {
+        let path = dir.path().join(name);
+        fs::create_dir_all(path.parent().expect("a folder")).expect("made");
+        fs::write(path, bytes).expect("written");
+    }
+    let reader = Reader::open(dir.path()).expect("a log");
+    let records = reader.entries(0).collect::<Result<_, _>>().expect("intact");
+    let identity = |node: u8| {
+        *IdentityKey::from_seed([node; 32].into())
+            .public()
+            .as_bytes()
+    };
+    let trust = Trust::new("c-01", [1, 2].map(|node| (node.into(), identity(node))));
+    Genuine {
+        dir,
+        records,
+        trust,
+    }
+});
+
+// The first byte says which file the others replace, or that they are a text.
+fuzz_target!(|bytes: &[u8]| {
+    let Some((which, bytes)) = bytes.split_first() else {
+        return;
+    };
+    match FILES.get(usize::from(which % 8)) {
+        Some((name, genuine)) => {
+            let path = GENUINE.dir.path().join(name);
+            fs::write(&path, bytes).expect("written");
+            folder(name.starts_with("tile") && bytes != *genuine);
+            fs::write(&path, genuine).expect("written");
+        }
+        None => text(&String::from_utf8_lossy(bytes)),
+    }
+});
+
+fn folder(is_edited: bool) {
+    let Ok(reader) = Reader::open(GENUINE.dir.path()) else {
+        return;
+    };
+    assert!(!(is_edited && reader.verify().is_ok()));
+    for record in reader.entries(0).flatten() {
+        assert!(GENUINE.records.contains(&record));
+        for format in [Format::Json, Format::Ocsf, Format::Csv] {
+            assert!(
+                !format
+                    .line(reader.origin(), &record)
+                    .contains(char::is_control)
+            );
+        }
+    }
+    reader.prove(1).iter().for_each(proves_nothing_new);
+}
+
+fn proves_nothing_new(proof: &Proof) {
+    if let Ok(proven) = proof.verify(&GENUINE.trust) {
+        assert!(GENUINE.records.contains(&proven.record));
+        assert!(proven.cosigners.iter().all(|cosigner| cosigner.node == 2));
+    }
+}
+
+fn text(text: &str) {
+    if let Some(checkpoint) = read::<Checkpoint>(text) {
+        assert_eq!(checkpoint.to_string(), text);
+    }
+    if let Some(cursor) = read::<Cursor>(text) {
+        assert_eq!(cursor.to_string(), text);
+    }
+    read::<PublicKey>(text);
+    read::<Offer>(text);
+    read::<Cosignature>(text);
+    read::<Proof>(text).iter().for_each(proves_nothing_new);
+    if let Ok(entry) = Entry::parse(text.as_bytes()) {
+        let bytes = entry.to_bytes();
+        assert!(bytes.len() <= MAX_ENTRY && Entry::parse(&bytes).is_ok());
+    }
+}
+
+/// What is read is written as a text that reads the same.
+fn read<T: FromStr + Display + PartialEq + Debug>(text: &str) -> Option<T> {
+    let value: T = text.parse().ok()?;
+    assert_eq!(value.to_string().parse().ok().as_ref(), Some(&value));
+    Some(value)
+}
