@@ -67,6 +67,8 @@ kinds! {
     SEAL = "seal";
     /// The clock was found to be wrong, or right again.
     CLOCK = "clock";
+    /// A store was opened or archived.
+    STORE = "store";
     /// A backup was made or restored.
     BACKUP = "backup";
     /// A party has shown itself to be faulty.

@@ -156,6 +156,7 @@ async fn entries_are_found_followed_and_shown_as_text() {
         .args(["audit", "tail", "--log", "log", "-f", "-n", "1"])
         .current_dir(&place.dir)
         .stdout(Stdio::piped())
+        .stderr(Stdio::null())
         .spawn()
         .expect("it runs");
     let mut lines = BufReader::new(tail.stdout.take().expect("a pipe")).lines();

@@ -39,12 +39,8 @@ impl Source {
         let base = path.parent().unwrap_or_else(|| Path::new(""));
         let node = signer_node::Config::parse(&text, base);
         let (dir, cluster) = match (node, coordinator::Config::parse(&text, base)) {
-            ((Some(config), _), _) => {
-                (config.store.with_file_name("audit"), config.cluster.clone())
-            }
-            (_, (Some(config), _)) => {
-                (config.store.with_file_name("audit"), config.cluster.clone())
-            }
+            ((Some(config), _), _) => (config.audit.folder(&config.store), config.cluster.clone()),
+            (_, (Some(config), _)) => (config.audit.folder(&config.store), config.cluster.clone()),
             ((_, as_node), (_, as_coordinator)) => {
                 let fewer = std::cmp::min_by_key(as_node, as_coordinator, Vec::len);
                 return Err(
