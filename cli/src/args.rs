@@ -1,5 +1,6 @@
 //! The argument tree: every verb, its options and its examples, and nothing that acts.
 
+pub(crate) mod audit;
 mod backup;
 pub(crate) mod bench;
 mod cert;

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use audit::export;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
@@ -81,7 +82,7 @@ impl Output {
         match end {
             Ok(reply) => {
                 if self.json {
-                    line(&mut io::stdout().lock(), &reply.json.to_string());
+                    line(&mut io::stdout().lock(), &export::printable(&reply.json));
                 } else if !reply.human.is_empty() {
                     line(&mut io::stdout().lock(), reply.human.trim_end());
                 }
@@ -92,7 +93,7 @@ impl Output {
                     let error = json!({"error": {
                         "code": fail.exit.word(), "message": fail.message, "hint": fail.hint,
                     }});
-                    line(&mut io::stdout().lock(), &error.to_string());
+                    line(&mut io::stdout().lock(), &export::printable(&error));
                 }
                 let mut stderr = io::stderr().lock();
                 line(&mut stderr, &format!("quorate: error: {}", fail.message));

@@ -1,5 +1,6 @@
 //! The verbs, one module per noun.
 
+mod audit;
 pub mod backup;
 pub mod cert;
 pub mod check;
@@ -48,6 +49,7 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
             let (common, command) = (context.common, *command);
             Box::pin(run(Cli { common, command }, output))
         }
+        Verb::Audit(command) => Box::pin(audit::run(context, command)),
         Verb::Bench(args, flags) => {
             Box::pin(async move { bench::run_with(&context, &args, &flags).await })
         }

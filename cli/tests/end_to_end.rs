@@ -10,6 +10,8 @@
 
 #[path = "end_to_end/admission.rs"]
 mod admission;
+#[path = "end_to_end/audit.rs"]
+mod audit;
 #[path = "end_to_end/backup.rs"]
 mod backup;
 #[path = "end_to_end/certificates.rs"]

@@ -7,6 +7,7 @@ use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches, Subcommand as 
 
 use super::{
     BenchArgs, Cli, Command, Common, DemoArgs, NodeEnrollArgs, PolicySignArgs,
+    audit::{AuditCommand, AuditVerb},
     bench::BenchFlags,
     install::{HostVerbs, InstallArgs, ManualArgs, NodeEnrollFlags, NodeHostVerbs, NodeInitArgs},
     people::{
@@ -22,6 +23,7 @@ type Graft = fn(clap::Command) -> clap::Command;
 const GRAFTS: &[(&[&str], Graft)] = &[
     (&[], TopVerbs::augment_subcommands),
     (&[], HostVerbs::augment_subcommands),
+    (&[], AuditVerb::augment_subcommands),
     (&["bench"], BenchFlags::graft),
     (&["cert"], CertVerbs::augment_subcommands),
     (&["cluster", "status"], StatusFlags::augment_args),
@@ -51,6 +53,7 @@ struct StatusFlags {
 pub(crate) enum Verb {
     /// One that has no graft.
     Plain(Box<Command>),
+    Audit(AuditCommand),
     Bench(BenchArgs, BenchFlags),
     CertIssue(CertIssueArgs),
     ClusterNagios,
@@ -82,6 +85,7 @@ impl Line {
             last = below;
         }
         let verb = match words.as_slice() {
+            ["audit", _] => Verb::Audit(read(all.subcommand_matches("audit").unwrap_or(last))?),
             ["bench"] => Verb::Bench(read(last)?, read(last)?),
             ["cert", "issue"] => Verb::CertIssue(read(last)?),
             ["cluster", "status"] if read::<StatusFlags>(last)?.nagios => Verb::ClusterNagios,

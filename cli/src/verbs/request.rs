@@ -1,7 +1,7 @@
 //! `quorate request`.
 
 mod blockhash;
-mod list;
+pub(super) mod list;
 mod message;
 
 use std::{io::Read as _, path::Path, time::Duration};

@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
+use audit::export::inert;
 use axum::body::Body;
 use futures_util::{StreamExt as _, stream};
 use policy::{
@@ -230,16 +231,6 @@ fn csv_rows(rows: &[Row], _first: bool) -> io::Result<Vec<u8>> {
         writer.write_record(row.iter().map(|cell| inert(cell)))?;
     }
     writer.into_inner().map_err(csv::IntoInnerError::into_error)
-}
-
-/// Puts an apostrophe before what a spreadsheet would run. In many countries it also begins a cell at each semicolon.
-fn inert(cell: &str) -> String {
-    let pieces = cell.split_inclusive(';').flat_map(|piece| {
-        let start = piece.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
-        let runs = start.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
-        [if runs { "'" } else { "" }, piece]
-    });
-    pieces.collect()
 }
 
 fn json_rows(rows: &[Row], mut first: bool) -> io::Result<Vec<u8>> {

@@ -74,7 +74,7 @@ fn query(args: &RequestListArgs, now_ms: u64) -> Result<Query, Fail> {
 }
 
 /// A time as people write it: a day, an instant, or how long ago it was.
-fn moment(name: &str, text: &str, now_ms: u64) -> Result<u64, Fail> {
+pub(crate) fn moment(name: &str, text: &str, now_ms: u64) -> Result<u64, Fail> {
     if let Ok(ago) = Period::parse(text) {
         return Ok(now_ms.saturating_sub(ago.as_ms()));
     }
