@@ -32,6 +32,7 @@ pub mod local;
 pub mod output;
 pub mod people;
 pub mod sample;
+mod service_files;
 mod terminal;
 pub mod transactions;
 pub mod verbs;

@@ -19,6 +19,7 @@ mod person;
 pub mod policy;
 pub mod request;
 pub mod services;
+mod sink;
 pub mod suspend;
 
 use std::pin::Pin;
@@ -70,6 +71,7 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         Verb::PolicySign(args, flags) => {
             Box::pin(async move { policy::sign::run(&context, &args, &flags).await })
         }
+        Verb::Sink(verb) => Box::pin(async move { sink::run(&verb) }),
     }
 }
 

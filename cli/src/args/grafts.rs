@@ -14,6 +14,7 @@ use super::{
         CertIssueArgs, CertVerbs, PersonCodeArgs, PersonKeygenArgs, PolicyEditArgs,
         PolicySignFlags, PolicyVerbs, TopVerbs,
     },
+    sink::{SinkVerb, SinkVerbs},
 };
 
 /// Adds verbs or flags to a verb.
@@ -21,6 +22,7 @@ type Graft = fn(clap::Command) -> clap::Command;
 
 /// The words of a verb, and what it gets.
 const GRAFTS: &[(&[&str], Graft)] = &[
+    (&[], SinkVerb::augment_subcommands),
     (&[], TopVerbs::augment_subcommands),
     (&[], HostVerbs::augment_subcommands),
     (&[], AuditVerb::augment_subcommands),
@@ -66,6 +68,7 @@ pub(crate) enum Verb {
     PersonKeygen(PersonKeygenArgs),
     PolicyEdit(PolicyEditArgs),
     PolicySign(PolicySignArgs, PolicySignFlags),
+    Sink(SinkVerbs),
 }
 
 /// A whole command line.
@@ -98,6 +101,7 @@ impl Line {
             ["person", "keygen"] => Verb::PersonKeygen(read(last)?),
             ["policy", "edit"] => Verb::PolicyEdit(read(last)?),
             ["policy", "sign"] => Verb::PolicySign(read(last)?, read(last)?),
+            ["sink", _] => Verb::Sink(read(all.subcommand_matches("sink").unwrap_or(last))?),
             _ => Verb::Plain(read(&all)?),
         };
         Ok(Self {

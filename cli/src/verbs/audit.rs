@@ -2,7 +2,7 @@
 
 mod export;
 mod show;
-mod source;
+pub(super) mod source;
 mod verify;
 
 use std::time::Duration;

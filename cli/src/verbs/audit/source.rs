@@ -8,11 +8,11 @@ use std::{
 };
 
 use audit::{Error, MAX_PROOF, Reader};
-use proto::settings::{ConfigError, public_file, read_text};
 
 use crate::{
     args::audit::LogArgs,
     fail::{Exit, Fail},
+    service_files::ServiceFiles,
 };
 
 pub(super) struct Source {
@@ -32,24 +32,14 @@ impl Source {
         }
     }
 
-    /// Looks at no other file that the configuration names: an auditor may not read the service's keys.
     fn configured(path: &Path) -> Result<Self, Fail> {
-        let wrong = |problems| Fail::invalid(ConfigError::new(path, problems));
-        let text = read_text(path).map_err(|problem| wrong(vec![problem]))?;
-        let base = path.parent().unwrap_or_else(|| Path::new(""));
-        let node = signer_node::Config::parse(&text, base);
-        let (dir, cluster) = match (node, coordinator::Config::parse(&text, base)) {
-            ((Some(config), _), _) => (config.audit.folder(&config.store), config.cluster.clone()),
-            (_, (Some(config), _)) => (config.audit.folder(&config.store), config.cluster.clone()),
-            ((_, as_node), (_, as_coordinator)) => {
-                let fewer = std::cmp::min_by_key(as_node, as_coordinator, Vec::len);
-                return Err(
-                    wrong(fewer).hint("--log DIR names the log's folder without a configuration")
-                );
-            }
-        };
-        let cluster = Some(public_file(path, cluster));
-        Ok(Self { dir, cluster })
+        let service = ServiceFiles::read(path).map_err(|fail| {
+            fail.hint("--log DIR names the log's folder without a configuration")
+        })?;
+        Ok(Self {
+            dir: service.log(),
+            cluster: Some(service.cluster),
+        })
     }
 
     pub(super) fn open(&self) -> Result<Reader, Fail> {
@@ -77,7 +67,7 @@ pub(super) fn broken(what: impl Display) -> Fail {
         .hint("keep the folder as it is; unless it is a copy that was made badly, treat this as an incident")
 }
 
-pub(super) fn fail(error: Error) -> Fail {
+pub(crate) fn fail(error: Error) -> Fail {
     match error {
         Error::Damaged { .. } => broken(error),
         Error::NoLog(_) => Fail::invalid(error)

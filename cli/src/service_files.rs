@@ -1,0 +1,45 @@
+//! What the configuration of a node and that of a coordinator both say of their files.
+
+use std::path::{Path, PathBuf};
+
+use proto::settings::{ConfigError, public_file, read_text};
+use service::record;
+
+use crate::fail::Fail;
+
+pub(crate) struct ServiceFiles {
+    pub(crate) store: PathBuf,
+    pub(crate) cluster: PathBuf,
+    pub(crate) audit: record::Settings,
+}
+
+impl ServiceFiles {
+    /// Looks at no other file that the configuration names: an auditor may not read the service's keys.
+    pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
+        let wrong = |problems| Fail::invalid(ConfigError::new(path, problems));
+        let text = read_text(path).map_err(|problem| wrong(vec![problem]))?;
+        let base = path.parent().unwrap_or_else(|| Path::new(""));
+        let node = signer_node::Config::parse(&text, base);
+        let (store, cluster, audit) = match (node, coordinator::Config::parse(&text, base)) {
+            ((Some(config), _), _) => (config.store, config.cluster, config.audit),
+            (_, (Some(config), _)) => (config.store, config.cluster, config.audit),
+            ((_, as_node), (_, as_coordinator)) => {
+                return Err(wrong(std::cmp::min_by_key(
+                    as_node,
+                    as_coordinator,
+                    Vec::len,
+                )));
+            }
+        };
+        Ok(Self {
+            store,
+            cluster: public_file(path, cluster),
+            audit,
+        })
+    }
+
+    /// The folder of its log.
+    pub(crate) fn log(&self) -> PathBuf {
+        self.audit.folder(&self.store)
+    }
+}

@@ -1,0 +1,108 @@
+//! `quorate sink`.
+
+use std::{io::ErrorKind, path::Path};
+
+use audit::{Cursor, Reader};
+use serde_json::{Value, json};
+use service::sinks::{
+    position::{self, Files},
+    webhook::Key,
+};
+
+use super::audit::source::fail;
+use crate::{
+    args::sink::{ResumeArgs, SinkVerbs},
+    fail::Fail,
+    output::Reply,
+    people,
+    service_files::ServiceFiles,
+};
+
+pub(super) fn run(verb: &SinkVerbs) -> Result<Reply, Fail> {
+    match verb {
+        SinkVerbs::Keygen { out } => keygen(out),
+        SinkVerbs::List { config } => list(config),
+        SinkVerbs::Resume(args) => resume(args),
+    }
+}
+
+fn keygen(out: &Path) -> Result<Reply, Fail> {
+    let key = Key::from_seed(people::generate_key()?.as_bytes());
+    people::write_secret(out, key.dangerous_to_text().as_bytes())?;
+    let (file, public) = (out.display(), key.public());
+    Ok(Reply::new(
+        format!(
+            "wrote {file}; it is secret, and the sink's `key` names it\nthe receiver verifies with {public}"
+        ),
+        json!({"file": out.to_string_lossy(), "public_key": public}),
+    ))
+}
+
+fn list(config: &Path) -> Result<Reply, Fail> {
+    let service = ServiceFiles::read(config)?;
+    let (log, folder) = (
+        Reader::open(&service.log()).map_err(fail)?,
+        position::folder(&service.store),
+    );
+    let mut lines = vec![format!("{} has {} entries", log.origin(), log.size())];
+    let mut sinks: Vec<Value> = Vec::new();
+    for name in service.audit.sinks.names() {
+        let position = Files::new(&folder, name).position();
+        let position = position
+            .map_err(|e| Fail::read(&folder, &e))?
+            .unwrap_or_default();
+        // As the sink takes it: a cursor of another log stands for the beginning.
+        let cursor = position.cursor.and_then(|text| text.parse::<Cursor>().ok());
+        let next = cursor
+            .and_then(|cursor| log.resume(&cursor).ok())
+            .unwrap_or(0);
+        let lag = log.size().saturating_sub(next);
+        let how = match (&position.failure, position.paused) {
+            (None, _) => String::new(),
+            (Some(why), false) => format!("; it tries again: {why}"),
+            (Some(why), true) => format!("; it waits for `quorate sink resume`: {why}"),
+        };
+        lines.push(format!("{name}: next is entry {next}, {lag} behind{how}"));
+        sinks.push(json!({
+            "name": name, "next": next, "lag": lag, "paused": position.paused, "failure": position.failure,
+        }));
+    }
+    if sinks.is_empty() {
+        lines.push("the configuration has no table [sink.NAME]".to_owned());
+    }
+    let json = json!({"log": log.origin().to_string(), "size": log.size(), "sinks": sinks});
+    Ok(Reply::new(lines.join("\n"), json))
+}
+
+fn resume(args: &ResumeArgs) -> Result<Reply, Fail> {
+    let (service, name) = (ServiceFiles::read(&args.config)?, &args.name);
+    if !service.audit.sinks.names().any(|known| known == name) {
+        let config = args.config.display();
+        return Err(
+            Fail::invalid(format_args!("{config} has no table [sink.{name}]"))
+                .hint("`quorate sink list` shows those that it has"),
+        );
+    }
+    let size = Reader::open(&service.log()).map_err(fail)?.size();
+    let from = args.from.or_else(|| args.from_end.then_some(size));
+    if from.is_some_and(|from| from > size) {
+        return Err(Fail::invalid(format_args!("the log has {size} entries"))
+            .hint("--from-end leaves out all of them"));
+    }
+    let folder = position::folder(&service.store);
+    Files::new(&folder, name)
+        .resume(from)
+        .map_err(|error| match error.kind() {
+            ErrorKind::NotFound => Fail::invalid("no sink of this service has run yet")
+                .hint("start the service with this configuration first"),
+            _ => Fail::write(&folder, &error),
+        })?;
+    let place = from.map_or_else(
+        || "where it stands".to_owned(),
+        |from| format!("with entry {from}"),
+    );
+    Ok(Reply::new(
+        format!("{name} goes on {place}, now if the service runs and otherwise at its next start"),
+        json!({"name": name, "from": from}),
+    ))
+}
