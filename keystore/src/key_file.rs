@@ -1,0 +1,230 @@
+//! A file that stands in the place of a private key, and says which device keeps it.
+//!
+//! It is the `[device]` table that an operator wrote, and a table `[key]`: the public half and, unless a token signs by itself, the
+//! secret wrapped under a key of the device. It names a module to load, so it is guarded like the key that it stands for.
+
+use std::path::Path;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use chacha20poly1305::{
+    XChaCha20Poly1305, XNonce,
+    aead::{Aead as _, KeyInit as _, Payload},
+};
+use ed25519_dalek::SigningKey;
+use proto::settings::Reader;
+use zeroize::Zeroizing;
+
+use crate::{
+    Cause, Curve, Device, DeviceError, Key, Places, PublicKey, Signer,
+    device::{key_of, random},
+    files,
+    signing::Secret,
+};
+
+const DEVICE: &str = "device";
+const KEY: &str = "key";
+
+/// Reads a whole file; `more` reads what it has beside its device.
+fn parse<T>(
+    bytes: &[u8],
+    more: impl FnOnce(&mut Reader<'_>, Option<&Device>) -> Option<T>,
+) -> Result<(Device, T), DeviceError> {
+    let text = core::str::from_utf8(bytes)
+        .map_err(|_| Cause::File.error("it is not UTF-8, perhaps UTF-16; save it as UTF-8"))?;
+    let mut reader = Reader::new(text);
+    let kind = reader.choice(DEVICE, "kind", &Device::KINDS);
+    let device = kind.and_then(|kind| Device::read(&mut reader, DEVICE, &kind, Places::default()));
+    let more = more(&mut reader, device.as_ref());
+    let problems = reader.finish().into_iter();
+    let problems: Vec<String> = problems
+        .map(|problem| match problem.line {
+            0 => problem.message,
+            line => format!("line {line}: {}", problem.message),
+        })
+        .collect();
+    let read = device.zip(more).filter(|_| problems.is_empty());
+    read.ok_or_else(|| Cause::File.error(problems.join("; ")))
+}
+
+fn named(path: &Path, error: &DeviceError) -> DeviceError {
+    let message = format_args!("{}: {error}", path.display());
+    error.cause.error(message)
+}
+
+fn cipher(key: &Key) -> XChaCha20Poly1305 {
+    XChaCha20Poly1305::new((&**key).into())
+}
+
+/// A file with a `[device]` table, of which key files are made.
+#[derive(Debug)]
+pub struct DeviceFile {
+    text: String,
+    device: Device,
+}
+
+impl DeviceFile {
+    /// Reads it.
+    ///
+    /// # Errors
+    /// [`Cause::File`] with every problem.
+    pub fn read(path: &Path) -> Result<Self, DeviceError> {
+        let bytes = files::read(path)?;
+        let (device, ()) = parse(&bytes, |_, _| Some(())).map_err(|error| named(path, &error))?;
+        let text = String::from_utf8_lossy(&bytes);
+        let text = text.trim_start_matches('\u{feff}').trim_end().to_owned();
+        Ok(Self { text, device })
+    }
+
+    /// The device.
+    #[must_use]
+    pub const fn device(&self) -> &Device {
+        &self.device
+    }
+
+    /// The text of a key file for a new key. A token makes it, unless it has a pair with this label: then that is taken.
+    ///
+    /// # Errors
+    /// What is wrong with the device; only tokens have P-256.
+    pub fn generate(&self, curve: Curve) -> Result<String, DeviceError> {
+        match (self.device.token(), curve) {
+            (Some(token), _) => self.finish(&token.pair(curve)?, ""),
+            (None, Curve::Ed25519) => self.import(&SigningKey::from_bytes(&*random()?)),
+            (None, Curve::P256) => {
+                Err(Cause::File.error("p256 is for PKCS#11 tokens; other devices wrap ed25519"))
+            }
+        }
+    }
+
+    /// The text of a key file for a key that exists: it is put into a token, and wrapped by any other device.
+    ///
+    /// # Errors
+    /// What is wrong with the device.
+    pub fn import(&self, key: &SigningKey) -> Result<String, DeviceError> {
+        let public = PublicKey::of(key);
+        if let Some(token) = self.device.token() {
+            token.import(key_of(key.as_bytes())?, &public)?;
+            return self.finish(&public, "");
+        }
+        let (issued, nonce) = (self.device.issue()?, *random::<24>()?);
+        let payload = Payload {
+            msg: key.as_bytes(),
+            aad: public.as_bytes(),
+        };
+        let sealed = cipher(&issued.key).encrypt(&XNonce::from(nonce), payload);
+        let sealed = sealed.map_err(|_| Cause::Failed.error("the key could not be wrapped"))?;
+        let ticket = STANDARD.encode(&issued.ticket);
+        let wrapped = STANDARD.encode([&nonce[..], &sealed].concat());
+        let lines = format!("ticket = \"{ticket}\"\nwrapped = \"{wrapped}\"\n");
+        self.finish(&public, &lines)
+    }
+
+    /// The text, once it has been seen to sign.
+    fn finish(&self, public: &PublicKey, lines: &str) -> Result<String, DeviceError> {
+        let (curve, point) = (public.curve(), hex::encode(public.as_bytes()));
+        let text = format!(
+            "{}\n\n[{KEY}]\ncurve = \"{curve}\"\npublic = \"{point}\"\n{lines}",
+            self.text
+        );
+        KeyFile::parse_text(text.as_bytes())?.open()?;
+        Ok(text)
+    }
+}
+
+/// A file that stands for a key in a device.
+#[derive(Debug)]
+pub struct KeyFile {
+    device: Device,
+    public: PublicKey,
+    /// Both empty with a token.
+    ticket: Vec<u8>,
+    wrapped: Vec<u8>,
+}
+
+impl KeyFile {
+    /// Reads the bytes of a key file; none if they are of another kind, such as PEM or a seed. Asks no device.
+    ///
+    /// # Errors
+    /// [`Cause::File`] with every problem.
+    pub fn parse(bytes: &[u8]) -> Result<Option<Self>, DeviceError> {
+        let header = format!("[{DEVICE}]");
+        let mut places = bytes.windows(header.len());
+        let is_one = places.any(|place| place == header.as_bytes());
+        is_one.then(|| Self::parse_text(bytes)).transpose()
+    }
+
+    /// The same from a file, which must be private to its owner if it is one.
+    ///
+    /// # Errors
+    /// [`Cause::File`].
+    pub fn read(path: &Path) -> Result<Option<Self>, DeviceError> {
+        let file = Self::parse(&files::read(path)?).map_err(|error| named(path, &error))?;
+        if file.is_some() {
+            files::check_secret(path)?;
+        }
+        Ok(file)
+    }
+
+    fn parse_text(bytes: &[u8]) -> Result<Self, DeviceError> {
+        let (device, (public, ticket, wrapped)) = parse(bytes, |reader, device| {
+            let [curve, public, ticket, wrapped] = ["curve", "public", "ticket", "wrapped"]
+                .map(|key| reader.text(KEY, key, Some("")).unwrap_or_default());
+            let read = || {
+                let public = PublicKey::new(Curve::parse(&curve)?, &hex::decode(&public).ok()?)?;
+                let [ticket, wrapped] = [&ticket, &wrapped].map(|text| STANDARD.decode(text).ok());
+                Some((public, ticket?, wrapped?))
+            };
+            let read = read();
+            if read.is_none() && device.is_some() {
+                let message = "[key] is not as `quorate device keygen` or `import` writes it";
+                reader.complain(KEY, "public", message);
+            }
+            read
+        })?;
+        Ok(Self {
+            device,
+            public,
+            ticket,
+            wrapped,
+        })
+    }
+
+    /// The device.
+    #[must_use]
+    pub const fn device(&self) -> &Device {
+        &self.device
+    }
+
+    /// The public half, as the file says it.
+    #[must_use]
+    pub const fn public(&self) -> &PublicKey {
+        &self.public
+    }
+
+    /// Asks the device for the key, and has it sign once.
+    ///
+    /// # Errors
+    /// What is wrong with the device.
+    pub fn open(&self) -> Result<Signer, DeviceError> {
+        let secret = match self.device.token() {
+            Some(token) => Secret::InToken(Box::new(token.clone())),
+            None => Secret::InMemory(Box::new(SigningKey::from_bytes(&*self.unwrapped()?))),
+        };
+        Signer::new(self.public.clone(), secret)
+    }
+
+    fn unwrapped(&self) -> Result<Key, DeviceError> {
+        let key = self.device.recover(&self.ticket)?;
+        let parts = self.wrapped.split_first_chunk::<24>();
+        let seed = parts.and_then(|(nonce, sealed)| {
+            let payload = Payload {
+                msg: sealed,
+                aad: self.public.as_bytes(),
+            };
+            cipher(&key).decrypt(&XNonce::from(*nonce), payload).ok()
+        });
+        let message = "the device's key does not open the key file: one of the two was changed";
+        key_of(&Zeroizing::new(
+            seed.ok_or_else(|| Cause::WrongKey.error(message))?,
+        ))
+    }
+}

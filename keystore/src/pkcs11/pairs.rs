@@ -1,0 +1,130 @@
+//! Signing keys in a token.
+
+use cryptoki::{
+    mechanism::{
+        Mechanism,
+        eddsa::{EddsaParams, EddsaSignatureScheme},
+    },
+    object::{Attribute, AttributeType, KeyType, ObjectClass},
+    session::Session,
+};
+use sha2::{Digest as _, Sha256};
+use zeroize::Zeroize as _;
+
+use super::{Token, module};
+use crate::{Cause, Curve, DeviceError, Key, PublicKey};
+
+/// The tag of an OCTET STRING in DER.
+const OCTET_STRING: u8 = 4;
+
+impl Token {
+    /// The templates of the public and the private half.
+    fn halves(&self, curve: Curve) -> (Vec<Attribute>, Vec<Attribute>) {
+        let kind = match curve {
+            Curve::Ed25519 => KeyType::EC_EDWARDS,
+            Curve::P256 => KeyType::EC,
+        };
+        // Other tools find the two halves by it.
+        let id = || Attribute::Id(self.key.as_bytes().to_vec());
+        let public = vec![
+            Attribute::Class(ObjectClass::PUBLIC_KEY),
+            Attribute::KeyType(kind),
+            self.named(),
+            id(),
+            Attribute::Token(true),
+            Attribute::Private(false),
+            Attribute::Verify(true),
+            Attribute::EcParams(curve.oid()),
+        ];
+        let mut private = self.kept(ObjectClass::PRIVATE_KEY, kind);
+        private.extend([id(), Attribute::Sign(true)]);
+        (public, private)
+    }
+
+    /// The public half of the pair with this label, which is made if there is none.
+    pub(crate) fn pair(&self, curve: Curve) -> Result<PublicKey, DeviceError> {
+        module::call(self, move |token, open| {
+            if token
+                .find(open.session, ObjectClass::PRIVATE_KEY)?
+                .is_none()
+            {
+                let (public, private) = token.halves(curve);
+                let mechanism = match curve {
+                    Curve::Ed25519 => Mechanism::EccEdwardsKeyPairGen,
+                    Curve::P256 => Mechanism::EccKeyPairGen,
+                };
+                let made = open
+                    .writing()
+                    .and_then(|session| session.generate_key_pair(&mechanism, &public, &private));
+                made.map_err(|error| token.unmade(&error))?;
+            }
+            token.public(open.session, curve)
+        })
+    }
+
+    fn public(&self, session: &Session, curve: Curve) -> Result<PublicKey, DeviceError> {
+        let handle = self.require(session, ObjectClass::PUBLIC_KEY)?;
+        let found = session.get_attributes(handle, &[AttributeType::EcPoint]);
+        let found = found.map_err(|error| self.failed(&error))?;
+        let public = match found.as_slice() {
+            // Modules differ in whether they give the point itself or its DER.
+            [Attribute::EcPoint(point)] => {
+                PublicKey::new(curve, point).or_else(|| match point.as_slice() {
+                    [OCTET_STRING, _length, point @ ..] => PublicKey::new(curve, point),
+                    _ => None,
+                })
+            }
+            _ => None,
+        };
+        public.ok_or_else(|| {
+            Cause::WrongKey.error(format_args!(
+                "key {:?} of token {:?} is not one of {curve}; name its curve, or choose another label",
+                self.key, self.label
+            ))
+        })
+    }
+
+    /// Puts an Ed25519 key under the label, unless one is there: a signature shows whether that is this one.
+    pub(crate) fn import(&self, seed: Key, public: &PublicKey) -> Result<(), DeviceError> {
+        let point = [&[OCTET_STRING, 32][..], public.as_bytes()].concat();
+        module::call(self, move |token, open| {
+            if token
+                .find(open.session, ObjectClass::PRIVATE_KEY)?
+                .is_some()
+            {
+                return Ok(());
+            }
+            let (mut public, mut private) = token.halves(Curve::Ed25519);
+            public.push(Attribute::EcPoint(point.clone()));
+            private.push(Attribute::EcParams(Curve::Ed25519.oid()));
+            private.push(Attribute::Value(seed.to_vec()));
+            let made = open.writing().and_then(|session| {
+                session.create_object(&private)?;
+                session.create_object(&public)
+            });
+            if let Some(Attribute::Value(secret)) = private.last_mut() {
+                secret.zeroize();
+            }
+            made.map(drop).map_err(|error| token.unmade(&error))
+        })
+    }
+
+    /// A signature as the token gives it: for ECDSA, r and s side by side.
+    pub(crate) fn sign(&self, curve: Curve, message: &[u8]) -> Result<Vec<u8>, DeviceError> {
+        let message = message.to_vec();
+        module::call(self, move |token, open| {
+            let key = token.require(open.session, ObjectClass::PRIVATE_KEY)?;
+            let signature = match curve {
+                Curve::Ed25519 => {
+                    let pure = EddsaParams::new(EddsaSignatureScheme::Pure);
+                    open.session.sign(&Mechanism::Eddsa(pure), key, &message)
+                }
+                Curve::P256 => {
+                    let digest = Sha256::digest(&message);
+                    open.session.sign(&Mechanism::Ecdsa, key, &digest)
+                }
+            };
+            signature.map_err(|error| token.failed(&error))
+        })
+    }
+}

@@ -1,0 +1,70 @@
+//! A key in a device as the key of a TLS certificate.
+
+use std::sync::Arc;
+
+use rustls::{
+    SignatureAlgorithm, SignatureScheme,
+    pki_types::SubjectPublicKeyInfoDer,
+    sign::{self, SigningKey},
+};
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+use crate::{Curve, KeyFile, Signer};
+
+/// From now on the key file of a channel of this process may be a [`KeyFile`].
+///
+/// Such a file names a module to load, or a secret to send to an address. So this is not for a process that is handed its key file by
+/// somebody whom it trusts less than its own configuration, as nodes and approvers are.
+pub fn use_for_tls() {
+    proto::channel::config::set_key_loader(|bytes| {
+        let opened = KeyFile::parse(bytes).transpose()?;
+        let opened = opened.and_then(|file| waiting(|| file.open()));
+        Some(match opened {
+            Ok(signer) => Ok(Arc::new(TlsKey(Arc::new(signer)))),
+            Err(error) => Err(error.to_string()),
+        })
+    });
+}
+
+/// rustls asks for a signature in the middle of a task. Other tasks move to another thread meanwhile, so that connections that are up do
+/// not wait for a slow device.
+fn waiting<T>(call: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(call),
+        _ => call(),
+    }
+}
+
+#[derive(Debug)]
+struct TlsKey(Arc<Signer>);
+
+impl SigningKey for TlsKey {
+    fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn sign::Signer>> {
+        if !offered.contains(&self.0.public().curve().scheme()) {
+            return None;
+        }
+        Some(Box::new(Self(Arc::clone(&self.0))))
+    }
+
+    fn public_key(&self) -> Option<SubjectPublicKeyInfoDer<'_>> {
+        Some(self.0.public().spki())
+    }
+
+    fn algorithm(&self) -> SignatureAlgorithm {
+        match self.0.public().curve() {
+            Curve::Ed25519 => SignatureAlgorithm::ED25519,
+            Curve::P256 => SignatureAlgorithm::ECDSA,
+        }
+    }
+}
+
+impl sign::Signer for TlsKey {
+    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rustls::Error> {
+        let signature = waiting(|| self.0.sign(message));
+        signature.map_err(|error| rustls::Error::General(format!("own key: {error}")))
+    }
+
+    fn scheme(&self) -> SignatureScheme {
+        self.0.public().curve().scheme()
+    }
+}

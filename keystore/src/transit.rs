@@ -1,0 +1,174 @@
+//! A key from the transit engine of OpenBao or Vault. The engine makes it, so that no request holds a key.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use proto::settings::{Reader, check_readable};
+use serde_json::{Value, json};
+use service::outbound::{Answer, CallError, Caller, Target};
+use zeroize::Zeroizing;
+
+use crate::{
+    Cause, DeviceError, Issued, Key, Places,
+    device::{foreign_ticket, key_of, wait_for},
+    error::quoted,
+    files,
+};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Transit {
+    url: String,
+    ca: Option<PathBuf>,
+    datakey: Target,
+    decrypt: Target,
+    namespace: String,
+    token_file: PathBuf,
+    timeout: Duration,
+}
+
+/// A key that stands in an address or a header: names with slashes between them.
+fn read_names(
+    reader: &mut Reader<'_>,
+    table: &str,
+    key: &str,
+    default: Option<&str>,
+) -> Option<String> {
+    let text = reader.text(table, key, default)?;
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
+    let name = |name: &str| !name.is_empty() && !name.starts_with('.') && name.bytes().all(plain);
+    if text.is_empty() || text.split('/').all(name) {
+        return Some(text);
+    }
+    let message = format!("{table}.{key} has names of letters, digits, -, _ and . only");
+    reader.complain(table, key, message);
+    None
+}
+
+impl Transit {
+    pub(crate) fn read(
+        reader: &mut Reader<'_>,
+        table: &str,
+        places: Places<'_>,
+        timeout: Duration,
+    ) -> Option<Self> {
+        let url = reader.text(table, "url", None);
+        let ca = places.optional(reader, table, "ca");
+        let mount = read_names(reader, table, "mount", Some("transit"));
+        let key = read_names(reader, table, "key", None);
+        let namespace = read_names(reader, table, "namespace", Some(""));
+        let token_file = places.path(reader, table, "token_file");
+        let (url, ca, mount, key) = (url?, ca?, mount?, key?);
+        let targets = Target::new(&url, ca.as_deref()).and_then(|server| {
+            let below = |call: &str| server.below(&format!("v1/{mount}/{call}/{key}"));
+            Ok((below("datakey/plaintext")?, below("decrypt")?))
+        });
+        let (datakey, decrypt) = targets
+            .map_err(|error| reader.complain(table, "url", format!("{table}.url: {error}")))
+            .ok()?;
+        Some(Self {
+            url,
+            ca,
+            datakey,
+            decrypt,
+            namespace: namespace?,
+            token_file: token_file?,
+            timeout,
+        })
+    }
+
+    pub(crate) fn files(&self) -> Vec<&Path> {
+        let files = [Some(self.token_file.as_path()), self.ca.as_deref()];
+        files.into_iter().flatten().collect()
+    }
+
+    pub(crate) fn check(&self) -> Result<(), DeviceError> {
+        files::read_line(&self.token_file)?;
+        let ca = self.ca.as_deref().map_or(Ok(()), check_readable);
+        ca.map_err(|message| Cause::File.error(message))
+    }
+
+    pub(crate) fn issue(&self) -> Result<Issued, DeviceError> {
+        let (key, answer) = self.call(&self.datakey, &json!({"bits": 256}))?;
+        let ticket = answer.pointer("/data/ciphertext").and_then(Value::as_str);
+        let ticket = ticket.ok_or_else(|| self.garbage())?.as_bytes().to_vec();
+        Ok(Issued { key, ticket })
+    }
+
+    pub(crate) fn recover(&self, ticket: &[u8]) -> Result<Key, DeviceError> {
+        let ciphertext = core::str::from_utf8(ticket).map_err(|_| foreign_ticket())?;
+        let (key, _) = self.call(&self.decrypt, &json!({"ciphertext": ciphertext}))?;
+        Ok(key)
+    }
+
+    /// The key in the answer, and the rest of it. The token is read for every call: an agent may have renewed it.
+    fn call(&self, target: &Target, body: &Value) -> Result<(Key, Value), DeviceError> {
+        let token = files::read_line(&self.token_file)?;
+        let mut headers = vec![("x-vault-token", token.as_str())];
+        if !self.namespace.is_empty() {
+            headers.push(("x-vault-namespace", &self.namespace));
+        }
+        let answer = wait_for(async {
+            let caller = Caller::new(target.clone(), self.timeout);
+            let caller = caller.map_err(|error| Cause::File.error(error))?;
+            let answer = caller.post(&headers, body.to_string().into_bytes()).await;
+            answer.map_err(|error| {
+                let cause = match error {
+                    CallError::TimedOut(_) => Cause::Timeout,
+                    CallError::Header(_) => Cause::File,
+                    CallError::TooLarge => Cause::Failed,
+                    _ => Cause::Unreachable,
+                };
+                cause.error(format_args!("{}: {error}", self.url))
+            })
+        })?;
+        if answer.status != 200 {
+            return Err(self.refusal(&answer));
+        }
+        let mut answer: Value = serde_json::from_slice(&answer.body).map_err(|_| self.garbage())?;
+        let Some(Value::String(text)) = answer.pointer_mut("/data/plaintext").map(Value::take)
+        else {
+            return Err(self.garbage());
+        };
+        let bytes = STANDARD.decode(Zeroizing::new(text).as_bytes());
+        let bytes = Zeroizing::new(bytes.map_err(|_| self.garbage())?);
+        Ok((key_of(&bytes)?, answer))
+    }
+
+    fn garbage(&self) -> DeviceError {
+        Cause::Failed.error(format_args!(
+            "{} does not answer as a transit engine does; check `url` and `mount`",
+            self.url
+        ))
+    }
+
+    fn refusal(&self, answer: &Answer) -> DeviceError {
+        let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let said = body.pointer("/errors/0").and_then(Value::as_str);
+        let said = quoted(said.unwrap_or("no reason"));
+        let (cause, next) = match answer.status {
+            300..=399 => (
+                Cause::Unreachable,
+                "no redirect is followed: name the active server, or one that forwards to it",
+            ),
+            400 if said.contains("not found") => (Cause::NoKey, "make the key, or check `key`"),
+            400 => (
+                Cause::WrongKey,
+                "check `key`, and the oldest version of it that may decrypt",
+            ),
+            401 | 403 => (
+                Cause::Denied,
+                "the token in `token_file` has ended, or its policy lacks `update` on this path",
+            ),
+            404 => (Cause::NoKey, "check `mount` and `namespace`"),
+            503 => (Cause::Locked, "unseal the server"),
+            _ => (Cause::Failed, "look at the server's log"),
+        };
+        cause.error(format_args!(
+            "{} answers {} ({said}); {next}",
+            self.url, answer.status
+        ))
+    }
+}
