@@ -4,6 +4,7 @@
 //! [`Credential`] (own certificate and key). Both are checked in full before rustls sees them, because rustls itself
 //! takes an empty list of revocation lists as "do not check", and ignores their expiry unless told otherwise.
 mod files;
+mod key;
 mod time;
 mod trust;
 mod verifier;
@@ -15,17 +16,18 @@ use rustls::{
     ClientConfig, ServerConfig,
     client::{Resumption, danger::ServerCertVerifier},
     crypto::{CryptoProvider, aws_lc_rs},
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+    pki_types::{CertificateDer, ServerName, UnixTime},
     server::{NoServerSessionStorage, danger::ClientCertVerifier},
+    sign::{CertifiedKey, SingleCertAndKey},
     version::TLS13,
 };
 use thiserror::Error;
 use x509_parser::{certificate::X509Certificate, prelude::FromDer};
-use zeroize::Zeroize;
 
 pub(super) use self::{files::certificates, time::HostClock};
 pub use self::{
     files::{Contents, FileKind, Files, MAX_FILE},
+    key::{KeyLoader, set_key_loader},
     time::now,
     trust::Trust,
     verifier::identity_error,
@@ -133,8 +135,7 @@ pub enum ConfigError {
 
 /// Own certificate and key.
 pub struct Credential {
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
+    certified: Arc<CertifiedKey>,
     leaf: Leaf,
 }
 
@@ -146,17 +147,11 @@ impl fmt::Debug for Credential {
     }
 }
 
-impl Drop for Credential {
-    fn drop(&mut self) {
-        self.key.zeroize();
-    }
-}
-
 impl Credential {
     /// Checks the certificate and key files against each other and against `now`.
     ///
     /// # Errors
-    /// `CertificateNotValidNow`, `Identity`, `KeyMismatch`, and `Empty` or `Malformed` for either file.
+    /// `CertificateNotValidNow`, `Identity`, `KeyMismatch`, `Refused` for a device that fails, and `Empty` or `Malformed` for either file.
     pub fn parse(
         cert_pem: &[u8],
         key_pem: &[u8],
@@ -164,8 +159,6 @@ impl Credential {
         now: UnixTime,
     ) -> Result<Self, ConfigError> {
         let chain = certificates(FileKind::Certificate, cert_pem)?;
-        let key = PrivateKeyDer::from_pem_slice(key_pem)
-            .map_err(|_| ConfigError::Malformed(FileKind::Key))?;
         let first = chain
             .first()
             .ok_or(ConfigError::Empty(FileKind::Certificate))?;
@@ -177,17 +170,15 @@ impl Credential {
                 not_after: leaf.not_after,
             });
         }
-        let signer = provider()
-            .key_provider
-            .load_private_key(key.clone_key())
-            .map_err(|_| ConfigError::Malformed(FileKind::Key))?;
+        let signer = key::load(key_pem)?;
         let spki = signer
             .public_key()
             .ok_or(ConfigError::Malformed(FileKind::Key))?;
         if SpkiPin::of_spki(&spki) != leaf.pin {
             return Err(ConfigError::KeyMismatch);
         }
-        Ok(Self { chain, key, leaf })
+        let certified = Arc::new(CertifiedKey::new(chain, signer));
+        Ok(Self { certified, leaf })
     }
 
     /// Checks that the certificate is for one of the roles that the own end of a channel can have.
@@ -201,6 +192,10 @@ impl Credential {
         } else {
             Err(IdentityError::Role { found }.into())
         }
+    }
+
+    fn resolver(&self) -> Arc<SingleCertAndKey> {
+        Arc::new(Arc::clone(&self.certified).into())
     }
 
     /// What the certificate says.
@@ -221,7 +216,8 @@ impl Credential {
     ) -> Result<(), ConfigError> {
         let refused = |e: rustls::Error| ConfigError::CertificateRefused(e.to_string());
         let (first, rest) = self
-            .chain
+            .certified
+            .cert
             .split_first()
             .ok_or(ConfigError::Empty(FileKind::Certificate))?;
         match self.leaf.role.kind() {
@@ -294,8 +290,7 @@ pub fn server_config(
         .with_protocol_versions(&[&TLS13])
         .map_err(refused)?
         .with_client_cert_verifier(verifier)
-        .with_single_cert(credential.chain.clone(), credential.key.clone_key())
-        .map_err(refused)?;
+        .with_cert_resolver(credential.resolver());
     config.alpn_protocols = vec![ALPN.to_vec()];
     config.time_provider = Arc::new(HostClock);
     config.max_early_data_size = 0;
@@ -318,8 +313,7 @@ pub fn client_config(
         .map_err(refused)?
         .dangerous()
         .with_custom_certificate_verifier(verifier)
-        .with_client_auth_cert(credential.chain.clone(), credential.key.clone_key())
-        .map_err(refused)?;
+        .with_client_cert_resolver(credential.resolver());
     config.alpn_protocols = vec![ALPN.to_vec()];
     config.time_provider = Arc::new(HostClock);
     config.resumption = Resumption::disabled();

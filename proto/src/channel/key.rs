@@ -1,4 +1,5 @@
 //! Ed25519 keys as DER (RFC 8410), for the certificates of both kinds of channel.
+use rustls::pki_types::{PrivatePkcs8KeyDer, pem::PemObject as _};
 use zeroize::Zeroizing;
 
 /// A PKCS#8 version 1 private key up to the seed. Version 2, which also holds the public key, is what aws-lc-rs writes
@@ -20,6 +21,18 @@ pub(crate) fn pkcs8(seed: &Zeroizing<[u8; 32]>) -> Zeroizing<[u8; 48]> {
     prefix.copy_from_slice(&PKCS8_PREFIX);
     rest.copy_from_slice(&**seed);
     der
+}
+
+/// The seed of a key file that [`pki`](super::pki) has written, to put it into a device.
+#[must_use]
+pub fn seed_of_pem(pem: &[u8]) -> Option<Zeroizing<[u8; 32]>> {
+    let der = Zeroizing::new(PrivatePkcs8KeyDer::from_pem_slice(pem).ok()?);
+    let bytes = der.secret_pkcs8_der().strip_prefix(&PKCS8_PREFIX)?;
+    let mut seed = Zeroizing::new([0; 32]);
+    (bytes.len() == seed.len()).then(|| {
+        seed.copy_from_slice(bytes);
+        seed
+    })
 }
 
 /// The `SubjectPublicKeyInfo`, 44 bytes, of a 32-byte public key.
