@@ -1,14 +1,21 @@
 //! The only module that sees the bytes of a share: what leaves it is encrypted, what enters it was authenticated.
 //!
-//! A random data key of 32 bytes is wrapped under a key file or a passphrase (Argon2id). From the data key, HKDF derives
+//! A random data key of 32 bytes is wrapped under each of the store's seals: a key file, a passphrase (Argon2id), a device, printed parts.
+//! From the data key, HKDF derives
 //! one key per kind of record, and XChaCha20-Poly1305 seals each record with the cluster, node, key, epoch, kind and
 //! attempt as associated data, so a record put in another one's place does not open.
 
+pub mod change;
+mod kept;
+mod settings;
+mod unlock;
+mod watch;
 mod wrap;
 
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hkdf::Hkdf;
+use keystore::{Cause, DeviceError};
 use mpc_core::dkg::Pending;
 use mpc_core::keys::KeyShare;
 use mpc_core::known::Known;
@@ -19,6 +26,9 @@ use zeroize::Zeroizing;
 
 use crate::codec::{Malformed, Reader, Writer};
 
+pub use settings::{Seal, Seals, UNLOCK};
+pub(crate) use unlock::{create, look, start};
+pub use watch::{Health, Watch, Withdrawn};
 pub use wrap::{Effort, Secret};
 
 const MAGIC: &[u8; 8] = b"QSEAL/2\n";
@@ -186,6 +196,36 @@ pub enum SealError {
     /// The passphrase or key file is not the one the store was made with.
     #[error("the {0} does not unlock this store; check which one this node was set up with")]
     WrongSecret(&'static str),
+    /// A device gave no key.
+    #[error(transparent)]
+    Device(DeviceError),
+    /// One of several seals could not be used.
+    #[error("seal {0}: {1}")]
+    Seal(String, Box<Self>),
+    /// Every seal that was tried has failed; each is a [`Self::Seal`].
+    #[error("no seal opens this store{}", .0.iter().map(|one| format!("\n  {one}")).collect::<String>())]
+    Closed(Vec<Self>),
+}
+
+impl SealError {
+    /// What kind of failure it is; of several, the first.
+    #[must_use]
+    pub fn cause(&self) -> Cause {
+        match self {
+            Self::Device(error) => error.cause,
+            Self::File(_) => Cause::File,
+            Self::WrongSecret(_) => Cause::WrongKey,
+            Self::Seal(_, error) => error.cause(),
+            Self::Closed(all) => all.first().map_or(Cause::Failed, Self::cause),
+            Self::Damaged(_) | Self::Malformed(_) | Self::Randomness | Self::Swapped { .. } => {
+                Cause::Failed
+            }
+        }
+    }
+
+    fn of_seal(self, name: &str) -> Self {
+        Self::Seal(name.to_owned(), Box::new(self))
+    }
 }
 
 /// Seals and opens; holds the data key.
@@ -212,10 +252,19 @@ impl Vault {
         owner: Owner,
         effort: Effort,
     ) -> Result<(Self, Vec<u8>), SealError> {
+        let vault = Self::fresh(owner)?;
+        let wrapped = vault.wrap(secret, effort)?;
+        Ok((vault, wrapped))
+    }
+
+    fn fresh(owner: Owner) -> Result<Self, SealError> {
         let mut data_key = Box::new(Zeroizing::new([0; 32]));
         random(data_key.as_mut_slice())?;
-        let wrapped = wrap::wrap(secret, &owner, effort, &data_key)?;
-        Ok((Self { data_key, owner }, wrapped))
+        Ok(Self { data_key, owner })
+    }
+
+    fn wrap(&self, secret: &Secret, effort: Effort) -> Result<Vec<u8>, SealError> {
+        wrap::wrap(secret, &self.owner, effort, &self.data_key)
     }
 
     /// Unwraps the data key.

@@ -16,6 +16,8 @@ const MAGIC: &[u8; 8] = b"QWRAP/1\n";
 /// Bounds on the stored cost: a changed record must not make the node allocate without limit.
 const MAX_MEMORY_KIB: u32 = 2 << 20;
 const MAX_PASSES: u32 = 64;
+/// The kind of a wrap under a passphrase.
+const PASSPHRASE: u8 = 2;
 
 /// What unlocks a store; wiped when dropped.
 pub enum Secret {
@@ -37,7 +39,10 @@ impl Secret {
     /// # Errors
     /// [`SealError::File`].
     pub fn read(unlock: &Unlock) -> Result<Self, SealError> {
-        let path = unlock.path();
+        let (Unlock::KeyFile(path) | Unlock::Passphrase(path)) = unlock else {
+            let message = "the configuration has no [unlock]: only its seals open the store";
+            return Err(SealError::File(message.to_owned()));
+        };
         check_secret_file(path).map_err(SealError::File)?;
         let read = std::fs::read(path)
             .map_err(|error| SealError::File(format!("{}: {error}", path.display())))?;
@@ -54,15 +59,15 @@ impl Secret {
                 })?;
                 Ok(Self::KeyFile(key))
             }
-            Unlock::Passphrase(_) if trimmed.is_empty() => Err(SealError::File(format!(
+            _ if trimmed.is_empty() => Err(SealError::File(format!(
                 "{} holds no passphrase",
                 path.display()
             ))),
-            Unlock::Passphrase(_) => Ok(Self::Passphrase(Zeroizing::new(trimmed.to_vec()))),
+            _ => Ok(Self::Passphrase(Zeroizing::new(trimmed.to_vec()))),
         }
     }
 
-    const fn name(&self) -> &'static str {
+    pub(crate) const fn name(&self) -> &'static str {
         match self {
             Self::KeyFile(_) => "key file",
             Self::Passphrase(_) => "passphrase",
@@ -72,7 +77,7 @@ impl Secret {
     const fn byte(&self) -> u8 {
         match self {
             Self::KeyFile(_) => 1,
-            Self::Passphrase(_) => 2,
+            Self::Passphrase(_) => PASSPHRASE,
         }
     }
 }
@@ -213,6 +218,11 @@ fn parse(bytes: &[u8]) -> Result<Wrapped<'_>, Malformed> {
         nonce,
         sealed,
     })
+}
+
+/// Whether a wrap says that it is under a passphrase.
+pub(super) fn is_passphrase(bytes: &[u8]) -> Result<bool, Malformed> {
+    parse(bytes).map(|wrapped| wrapped.kind == PASSPHRASE)
 }
 
 pub(super) fn unwrap(

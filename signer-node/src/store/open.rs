@@ -11,9 +11,9 @@ use super::keyed::Tags;
 use super::lock::Lock;
 use super::migrate::{LAYOUT, make_table, make_tags, migrate};
 use super::reader::Reader;
-use super::{Change, Store, StoreError, Table, log, parent, writer};
+use super::{Change, Store, StoreError, Table, Wraps, log, parent, wraps, writer};
 use crate::clock::Mark;
-use crate::seal::{Label, Owner, Secret, Vault};
+use crate::seal::{Label, Owner, SealError, Secret, UNLOCK, Vault};
 
 /// How many prepared statements a connection keeps: all that the store has.
 const STATEMENTS: usize = 128;
@@ -85,6 +85,17 @@ impl Store {
         wrapped: &[u8],
         first: &[Change],
     ) -> Result<(), StoreError> {
+        let wraps = Wraps::from([(UNLOCK.to_owned(), wrapped.to_vec())]);
+        Self::create_with(path, vault, &wraps, first)
+    }
+
+    /// The same with the data key under any seals.
+    pub(crate) fn create_with(
+        path: &Path,
+        vault: &Vault,
+        wrapped: &Wraps,
+        first: &[Change],
+    ) -> Result<(), StoreError> {
         let lock = Lock::create(path)?;
         let mut connection = connect(path)?;
         let transaction = connection.transaction().map_err(|error| failed(&error))?;
@@ -98,8 +109,9 @@ impl Store {
         for table in Table::STORED {
             make_table(&transaction, table)?;
         }
-        let sql = "INSERT INTO meta (name, body) VALUES ('data_key', ?1)";
-        run(&transaction, sql, (wrapped,))?;
+        for (name, wrap) in wrapped {
+            wraps::insert(&transaction, name, wrap)?;
+        }
         let tags = Mutex::default();
         let mut draft = Draft::new(&transaction, vault, &tags, Head::empty());
         for change in first {
@@ -126,12 +138,20 @@ impl Store {
         secret: &Secret,
         owner: Owner,
     ) -> Result<(Self, Contents, Arc<Vault>), StoreError> {
+        Self::open_by(path, |wraps| by_secret(wraps, secret, owner))
+    }
+
+    /// The same with whatever gets the data key out of its wraps.
+    pub(crate) fn open_by(
+        path: &Path,
+        unlock: impl FnOnce(&Wraps) -> Result<Vault, SealError>,
+    ) -> Result<(Self, Contents, Arc<Vault>), StoreError> {
         let lock = Lock::take(path)?;
         let mut connection = connect(path)?;
         let transaction = connection
             .transaction()
             .map_err(|error| unreadable("meta", 0, &error))?;
-        let opened = checked(&transaction, path, secret, owner)?;
+        let opened = checked(&transaction, path, unlock)?;
         transaction.commit().map_err(|error| failed(&error))?;
         let Opened {
             head,
@@ -161,16 +181,20 @@ impl Store {
         secret: &Secret,
         owner: Owner,
     ) -> Result<(Contents, Arc<Vault>), StoreError> {
-        proto::settings::check_secret_file(path).map_err(|reason| StoreError::Missing {
-            path: path.to_path_buf(),
-            reason,
-        })?;
-        let mut connection = connect(path)?;
+        Self::look_by(path, |wraps| by_secret(wraps, secret, owner))
+    }
+
+    /// The same with whatever gets the data key out of its wraps.
+    pub(crate) fn look_by(
+        path: &Path,
+        unlock: impl FnOnce(&Wraps) -> Result<Vault, SealError>,
+    ) -> Result<(Contents, Arc<Vault>), StoreError> {
+        let mut connection = connect_beside(path)?;
         // Dropped without a commit.
         let moment = connection
             .transaction()
             .map_err(|error| unreadable("meta", 0, &error))?;
-        let opened = checked(&moment, path, secret, owner)?;
+        let opened = checked(&moment, path, unlock)?;
         Ok((opened.contents, opened.vault))
     }
 }
@@ -183,12 +207,23 @@ struct Opened {
     vault: Arc<Vault>,
 }
 
-fn checked(
-    connection: &Connection,
-    path: &Path,
-    secret: &Secret,
-    owner: Owner,
-) -> Result<Opened, StoreError> {
+fn by_secret(wraps: &Wraps, secret: &Secret, owner: Owner) -> Result<Vault, SealError> {
+    let wrapped = wraps.get(UNLOCK);
+    let wrapped = wrapped.ok_or_else(|| SealError::WrongSecret(secret.name()))?;
+    Vault::unlock(secret, owner, wrapped)
+}
+
+/// Connects to a store without its process lock.
+pub(super) fn connect_beside(path: &Path) -> Result<Connection, StoreError> {
+    proto::settings::check_secret_file(path).map_err(|reason| StoreError::Missing {
+        path: path.to_path_buf(),
+        reason,
+    })?;
+    connect(path)
+}
+
+/// The layout of a store that this build can read.
+pub(super) fn layout(connection: &Connection, path: &Path) -> Result<i64, StoreError> {
     let found = connection.query_row("PRAGMA user_version", [], |row| row.get::<_, i64>(0));
     let found = found.map_err(|error| unreadable("meta", 0, &error))?;
     if found > LAYOUT {
@@ -198,6 +233,15 @@ fn checked(
             known: LAYOUT,
         });
     }
+    Ok(found)
+}
+
+fn checked(
+    connection: &Connection,
+    path: &Path,
+    unlock: impl FnOnce(&Wraps) -> Result<Vault, SealError>,
+) -> Result<Opened, StoreError> {
+    let found = layout(connection, path)?;
     // The pages of tables that are not read whole are looked at by whoever reads them.
     let mut whole = vec!["meta", "sealed"];
     whole.extend(
@@ -215,8 +259,7 @@ fn checked(
             return Err(damaged(table, 0, check));
         }
     }
-    let wrapped = meta(connection, "data_key")?;
-    let vault = Arc::new(Vault::unlock(secret, owner, &wrapped)?);
+    let vault = Arc::new(unlock(&wraps::read(connection)?)?);
     migrate(connection, &vault, found)?;
     let head = Head::decode(&meta(connection, "head")?, &vault, Table::STORED.len())?;
     let tags = Tags::read(connection, &head, &vault)?;

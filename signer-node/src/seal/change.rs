@@ -1,0 +1,278 @@
+//! Listing, testing, adding and removing the seals of a store.
+//!
+//! A seal counts as one that opens only if the whole store has passed its checks with the key that it gave.
+
+use std::sync::Arc;
+
+use keystore::write_private;
+use mpc_core::identity::ExchangeKey;
+use zeroize::Zeroizing;
+
+use super::kept::{self, Kept, PARTS};
+use super::settings::Source;
+use super::{Owner, Seal, SealError, UNLOCK, Vault, random, unlock};
+use crate::config::{Config, Unlock};
+use crate::engine::{OpenError, backup::place};
+use crate::store::{Editor, MAX_WRAPS, Store, StoreError, Wraps};
+
+/// Why the seals are as they were.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ChangeError {
+    /// The store has a seal of this name.
+    #[error("the store has a seal {0} already")]
+    Exists(String),
+    /// The store has as many seals as it can.
+    #[error("a store has {MAX_WRAPS} seals at most")]
+    Full,
+    /// No other seal would start the node; with why each that was tried has failed.
+    #[error("without seal {0} the node would not start{others}", others = .1.iter().map(|one| format!("\n  {one}")).collect::<String>())]
+    Needed(String, Vec<SealError>),
+    /// Printed parts cannot have this name.
+    #[error(
+        "{0:?} cannot be the name of printed parts: it has 1 to 32 small letters, digits, - and _, and is no seal of the configuration"
+    )]
+    Name(String),
+    /// The configuration has no such seal.
+    #[error("the configuration has no seal {0}")]
+    NotConfigured(String),
+    /// The store has no such seal.
+    #[error("the store has no seal {0}")]
+    NotKept(String),
+    /// The store does not open, or a device fails.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+}
+
+impl From<StoreError> for ChangeError {
+    fn from(error: StoreError) -> Self {
+        Self::Open(error.into())
+    }
+}
+
+impl From<SealError> for ChangeError {
+    fn from(error: SealError) -> Self {
+        Self::Open(error.into())
+    }
+}
+
+/// A seal that the store has, or the configuration, or both.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listed {
+    /// Its name. Only a test shows that the store is right about it.
+    pub name: String,
+    /// Its kind: one of the configuration, `parts`, or `unknown`.
+    pub kind: &'static str,
+    /// Whether the configuration names it.
+    pub is_configured: bool,
+    /// Whether the store has its wrap.
+    pub is_kept: bool,
+    /// Whether the node would try it at a start.
+    pub starts: bool,
+}
+
+/// What was done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Changed {
+    /// The kind of the seal.
+    pub kind: &'static str,
+    /// The seal that opened the store for it.
+    pub opened_by: String,
+    /// Whether bytes of a removed wrap stay in the store's files until the node's next start.
+    pub has_remains: bool,
+}
+
+fn owner(config: &Config) -> Result<Owner, OpenError> {
+    let (cluster, node) = place(config)?;
+    Ok(Owner::new(cluster.cluster_id.as_str(), *node.as_bytes()))
+}
+
+fn kind(name: &str, wrap: &[u8]) -> &'static str {
+    Kept::decode(name, wrap).map_or("unknown", |kept| kept.kind)
+}
+
+/// The data key, once the store has passed its checks with it.
+fn proved(config: &Config, vault: Vault) -> Result<Arc<Vault>, StoreError> {
+    Store::look_by(&config.store, |_| Ok(vault)).map(|(_, vault)| vault)
+}
+
+/// The seal of this name in the configuration.
+///
+/// # Errors
+/// [`ChangeError::NotConfigured`].
+pub fn configured(config: &Config, name: &str) -> Result<Seal, ChangeError> {
+    let found = Seal::all(config).into_iter().find(|seal| seal.name == name);
+    found.ok_or_else(|| ChangeError::NotConfigured(name.to_owned()))
+}
+
+/// The seals of the configuration in the order in which they are tried, then those that only the store has. Asks no device; the node may
+/// run.
+///
+/// # Errors
+/// The store cannot be read.
+pub fn list(config: &Config) -> Result<Vec<Listed>, ChangeError> {
+    let mut wraps = Store::wraps(&config.store)?;
+    let mut listed = Vec::new();
+    for seal in Seal::all(config) {
+        let is_kept = wraps.remove(&seal.name).is_some();
+        listed.push(Listed {
+            kind: seal.kind(),
+            is_configured: true,
+            is_kept,
+            starts: is_kept && config.seals.starts_with(&seal),
+            name: seal.name,
+        });
+    }
+    listed.extend(wraps.into_iter().map(|(name, wrap)| Listed {
+        kind: kind(&name, &wrap),
+        name,
+        is_configured: false,
+        is_kept: true,
+        starts: false,
+    }));
+    Ok(listed)
+}
+
+/// Opens the store with one seal, and says why that fails. The node may run.
+///
+/// # Errors
+/// The store cannot be read, or is damaged.
+pub fn test(config: &Config, seal: &Seal) -> Result<Result<(), SealError>, ChangeError> {
+    match seal.open(&Store::wraps(&config.store)?, &owner(config)?) {
+        Ok(vault) => {
+            proved(config, vault)?;
+            Ok(Ok(()))
+        }
+        Err(error) => Ok(Err(error)),
+    }
+}
+
+/// Opens the store with the key of printed parts, and says which seal they are. The node may run.
+///
+/// # Errors
+/// They are of no seal of this store, or the store is not in order.
+pub fn test_parts(config: &Config, parts: &ExchangeKey) -> Result<String, ChangeError> {
+    let (name, _) = open(config, &Store::wraps(&config.store)?, Some(parts))?;
+    Ok(name)
+}
+
+fn open(
+    config: &Config,
+    wraps: &Wraps,
+    parts: Option<&ExchangeKey>,
+) -> Result<(String, Arc<Vault>), ChangeError> {
+    let owner = owner(config)?;
+    let (name, vault) = match parts {
+        Some(parts) => kept::open_with_parts(parts, wraps, &owner)?,
+        None => {
+            let seals = Seal::all(config);
+            let (seal, vault) = unlock::first(&seals, wraps, &owner, |_, _| ())?;
+            (seal.name.clone(), vault)
+        }
+    };
+    Ok((name, proved(config, vault)?))
+}
+
+/// Wraps the data key under a seal of the configuration. A key file that is not there is made. The store is opened with `parts`, or else
+/// with another seal; its node must not run.
+///
+/// # Errors
+/// [`ChangeError`].
+pub fn add(
+    config: &Config,
+    name: &str,
+    parts: Option<&ExchangeKey>,
+) -> Result<Changed, ChangeError> {
+    let seal = configured(config, name)?;
+    add_wrap(config, (name, seal.kind()), parts, |vault| {
+        let wrapped = make_key_file(&seal).and_then(|()| seal.wrap(vault));
+        wrapped.map_err(|error| error.of_seal(name))
+    })
+}
+
+/// As [`add`], under the key `new`, whose parts have been printed.
+///
+/// # Errors
+/// [`ChangeError`].
+pub fn add_parts(
+    config: &Config,
+    name: &str,
+    new: &ExchangeKey,
+    parts: Option<&ExchangeKey>,
+) -> Result<Changed, ChangeError> {
+    let plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
+    let is_name = (1..=32).contains(&name.len()) && name.bytes().all(plain);
+    if !is_name || name == UNLOCK || configured(config, name).is_ok() {
+        return Err(ChangeError::Name(name.to_owned()));
+    }
+    add_wrap(config, (name, PARTS), parts, |vault| {
+        kept::wrap_for_parts(new, vault)
+    })
+}
+
+fn add_wrap(
+    config: &Config,
+    (name, kind): (&str, &'static str),
+    parts: Option<&ExchangeKey>,
+    wrap: impl FnOnce(&Vault) -> Result<Vec<u8>, SealError>,
+) -> Result<Changed, ChangeError> {
+    let editor = Editor::take(&config.store)?;
+    let wraps = Store::wraps(&config.store)?;
+    if wraps.contains_key(name) {
+        return Err(ChangeError::Exists(name.to_owned()));
+    }
+    if wraps.len() >= MAX_WRAPS {
+        return Err(ChangeError::Full);
+    }
+    let (opened_by, vault) = open(config, &wraps, parts)?;
+    editor.add(name, &wrap(&vault)?)?;
+    Ok(Changed {
+        kind,
+        opened_by,
+        has_remains: false,
+    })
+}
+
+fn make_key_file(seal: &Seal) -> Result<(), SealError> {
+    if let Source::File(Unlock::KeyFile(path)) = &seal.source
+        && matches!(path.try_exists(), Ok(false))
+    {
+        let (mut key, mut digits) = (Zeroizing::new([0; 32]), Zeroizing::new([0; 64]));
+        random(key.as_mut_slice())?;
+        hex::encode_to_slice(key.as_slice(), digits.as_mut_slice())
+            .map_err(|_| SealError::Malformed("key file".to_owned()))?;
+        write_private(path, digits.as_slice()).map_err(SealError::Device)?;
+    }
+    Ok(())
+}
+
+/// Erases the wrap of a seal, once another that the node starts with has opened the store. The node must not run.
+///
+/// The data key stays the same: a copy of the store from before opens with the removed seal, and its data key opens later copies.
+///
+/// # Errors
+/// [`ChangeError`].
+pub fn remove(config: &Config, name: &str) -> Result<Changed, ChangeError> {
+    let editor = Editor::take(&config.store)?;
+    let wraps = Store::wraps(&config.store)?;
+    let wrap = wraps.get(name);
+    let wrap = wrap.ok_or_else(|| ChangeError::NotKept(name.to_owned()))?;
+    let mut others = Seal::all(config);
+    others.retain(|seal| seal.name != name && config.seals.starts_with(seal));
+    let (other, vault) =
+        unlock::first(&others, &wraps, &owner(config)?, |_, _| ()).map_err(|error| {
+            let failures = match error {
+                SealError::Closed(all) => all,
+                only => vec![only.of_seal(UNLOCK)],
+            };
+            ChangeError::Needed(name.to_owned(), failures)
+        })?;
+    proved(config, vault)?;
+    Ok(Changed {
+        kind: kind(name, wrap),
+        opened_by: other.name.clone(),
+        has_remains: !editor.remove(name)?,
+    })
+}

@@ -1,0 +1,189 @@
+//! The seals that a configuration names: `[unlock]`, and tables `[seal.NAME]`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use keystore::{Device, Places};
+use proto::settings::Reader;
+
+use super::{SealError, Secret};
+use crate::config::{Config, Unlock};
+
+/// The name of the seal in `[unlock]`.
+pub const UNLOCK: &str = "unlock";
+
+pub(super) const KEY_FILE: &str = "key-file";
+pub(super) const PASSPHRASE: &str = "passphrase";
+
+const TABLE: &str = "seal";
+const MOST: usize = 8;
+
+/// One way to open a store without people.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seal {
+    pub(super) name: String,
+    pub(super) source: Source,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    Device(Box<Device>),
+    File(Unlock),
+}
+
+/// The tables `[seal]` and `[seal.NAME]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seals {
+    named: Vec<Seal>,
+    pub(super) probe_interval: Duration,
+    pub(super) stop_after: Option<Duration>,
+}
+
+fn read_file(
+    reader: &mut Reader<'_>,
+    table: &str,
+    kind: Option<&str>,
+    base: &Path,
+) -> Option<Unlock> {
+    let path = base.join(reader.text(table, "path", None)?);
+    Some(match kind? {
+        KEY_FILE => Unlock::KeyFile(path),
+        _ => Unlock::Passphrase(path),
+    })
+}
+
+impl Seals {
+    /// Reads these tables and `[unlock]`.
+    pub(crate) fn read(
+        reader: &mut Reader<'_>,
+        base: &Path,
+        store: Option<&Path>,
+    ) -> Option<(Unlock, Self)> {
+        let places = Places::new(base, store.and_then(Path::parent).unwrap_or(base));
+        let names = reader.tables_below(TABLE, MOST).into_iter();
+        let named: Vec<_> = names
+            .map(|name| Seal::read(reader, name, base, places))
+            .collect();
+        let unlock = if named.is_empty() || reader.has_table(UNLOCK) {
+            let kind = reader.choice(UNLOCK, "kind", &[KEY_FILE, PASSPHRASE]);
+            read_file(reader, UNLOCK, kind.as_deref(), base)
+        } else {
+            Some(Unlock::Seals)
+        };
+        let interval = reader.duration(TABLE, "probe_interval", 30_000, 100, 3_600_000);
+        let stop_after = reader.duration(TABLE, "stop_after", 0, 0, 2_592_000_000);
+        let seals = Self {
+            named: named.into_iter().collect::<Option<_>>()?,
+            probe_interval: Duration::from_millis(interval?),
+            stop_after: Some(Duration::from_millis(stop_after?)).filter(|time| !time.is_zero()),
+        };
+        if seals.stop_after.is_some() && !seals.named.iter().any(Seal::is_watched) {
+            let message = "seal.stop_after needs a seal of kind pkcs11 or transit";
+            reader.complain(TABLE, "stop_after", message);
+        }
+        Some((unlock?, seals))
+    }
+
+    /// Whether `[unlock]` is the only seal.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.named.is_empty()
+    }
+
+    /// Whether a node starts with this seal. One that stops without its devices would otherwise be started again from a file.
+    pub(super) fn starts_with(&self, seal: &Seal) -> bool {
+        self.stop_after.is_none() || seal.is_watched()
+    }
+}
+
+impl Seal {
+    fn read(
+        reader: &mut Reader<'_>,
+        name: String,
+        base: &Path,
+        places: Places<'_>,
+    ) -> Option<Self> {
+        let table = format!("{TABLE}.{name}");
+        if name == UNLOCK {
+            let message = "the name `unlock` is that of the seal in [unlock]; choose another";
+            reader.complain(TABLE, &name, message);
+        }
+        let kinds = [&Device::KINDS[..], &[KEY_FILE, PASSPHRASE]].concat();
+        let source = match reader.choice(&table, "kind", &kinds)?.as_str() {
+            kind @ (KEY_FILE | PASSPHRASE) => {
+                Source::File(read_file(reader, &table, Some(kind), base)?)
+            }
+            kind => Source::Device(Box::new(Device::read(reader, &table, kind, places)?)),
+        };
+        Some(Self { name, source })
+    }
+
+    /// All seals of a configuration in the order in which they are tried: tokens and transit engines, credentials, key files,
+    /// passphrases; among equals by name.
+    #[must_use]
+    pub fn all(config: &Config) -> Vec<Self> {
+        let mut all = config.seals.named.clone();
+        if config.unlock != Unlock::Seals {
+            all.push(Self {
+                name: UNLOCK.to_owned(),
+                source: Source::File(config.unlock.clone()),
+            });
+        }
+        let rank = |seal: &Self| {
+            let is_file = seal.device().is_none();
+            (!seal.is_watched(), is_file, seal.kind() == PASSPHRASE)
+        };
+        all.sort_by(|a, b| (rank(a), &a.name).cmp(&(rank(b), &b.name)));
+        all
+    }
+
+    /// Its name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Its kind, as the configuration says it.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        match &self.source {
+            Source::Device(device) => device.kind(),
+            Source::File(Unlock::KeyFile(_)) => KEY_FILE,
+            Source::File(_) => PASSPHRASE,
+        }
+    }
+
+    /// Its device, unless it is a file.
+    #[must_use]
+    pub fn device(&self) -> Option<&Device> {
+        match &self.source {
+            Source::Device(device) => Some(device),
+            Source::File(_) => None,
+        }
+    }
+
+    pub(super) fn is_watched(&self) -> bool {
+        self.device().is_some_and(Device::can_be_withdrawn)
+    }
+
+    /// The files that the node must be able to read for it.
+    #[must_use]
+    pub fn files(&self) -> Vec<&Path> {
+        match &self.source {
+            Source::Device(device) => device.files(),
+            Source::File(unlock) => vec![unlock.path()],
+        }
+    }
+
+    /// Looks at its files, and asks no device.
+    ///
+    /// # Errors
+    /// [`SealError::Seal`].
+    pub fn check(&self) -> Result<(), SealError> {
+        let checked = match &self.source {
+            Source::Device(device) => device.check().map_err(SealError::Device),
+            Source::File(unlock) => Secret::read(unlock).map(drop),
+        };
+        checked.map_err(|error| error.of_seal(&self.name))
+    }
+}

@@ -1,0 +1,71 @@
+//! Opening and making a store with the seals of a configuration.
+
+use std::sync::Arc;
+
+use super::{Owner, Seal, SealError, UNLOCK, Vault, Watch};
+use crate::config::Config;
+use crate::store::{Contents, Store, StoreError, Wraps};
+
+/// The first seal that gives a data key, with that key. `tried` hears of every seal that is asked.
+pub(super) fn first<'s>(
+    seals: &'s [Seal],
+    wraps: &Wraps,
+    owner: &Owner,
+    mut tried: impl FnMut(&Seal, Result<(), &SealError>),
+) -> Result<(&'s Seal, Vault), SealError> {
+    let mut failures = Vec::new();
+    for seal in seals {
+        let opened = seal.open(wraps, owner);
+        tried(seal, opened.as_ref().map(drop));
+        match opened {
+            Ok(vault) => return Ok((seal, vault)),
+            Err(error) if is_plain(seals) => return Err(error),
+            Err(error) => failures.push(error.of_seal(&seal.name)),
+        }
+    }
+    Err(SealError::Closed(failures))
+}
+
+/// Whoever has only `[unlock]` is told nothing of seals.
+fn is_plain(seals: &[Seal]) -> bool {
+    matches!(seals, [only] if only.name == UNLOCK)
+}
+
+/// What [`Store::open`] gives.
+type Opened = (Store, Contents, Arc<Vault>);
+
+/// Opens the store for its node.
+pub(crate) fn start(config: &Config, owner: &Owner) -> Result<(Opened, Watch), StoreError> {
+    let mut seals = Seal::all(config);
+    seals.retain(|seal| config.seals.starts_with(seal));
+    let mut watch = Watch::new(config, owner.clone());
+    let opened = Store::open_by(&config.store, |wraps| {
+        let tried = |seal: &Seal, end: Result<(), &SealError>| {
+            watch.note(seal, end);
+        };
+        let (seal, vault) = first(&seals, wraps, owner, tried)?;
+        watch.begin(seal, wraps);
+        Ok(vault)
+    })?;
+    Ok((opened, watch))
+}
+
+/// [`Store::look`] with any seal of the configuration.
+pub(crate) fn look(config: &Config, owner: &Owner) -> Result<(Contents, Arc<Vault>), StoreError> {
+    let seals = Seal::all(config);
+    Store::look_by(&config.store, |wraps| {
+        first(&seals, wraps, owner, |_, _| ()).map(|(_, vault)| vault)
+    })
+}
+
+/// A fresh data key under every seal of the configuration: one that is left out would be missed only when it is needed.
+pub(crate) fn create(config: &Config, owner: Owner) -> Result<(Vault, Wraps), SealError> {
+    let (seals, vault) = (Seal::all(config), Vault::fresh(owner)?);
+    let wraps = seals.iter().map(|seal| match seal.wrap(&vault) {
+        Ok(wrap) => Ok((seal.name.clone(), wrap)),
+        Err(error) if is_plain(&seals) => Err(error),
+        Err(error) => Err(error.of_seal(&seal.name)),
+    });
+    let wraps = wraps.collect::<Result<_, _>>()?;
+    Ok((vault, wraps))
+}

@@ -1,0 +1,160 @@
+//! Whether the devices of a running node would still open its store.
+//!
+//! The node needs none of them after its start. They are asked all the same, so that a loss is known before the next start, and so that an
+//! operator can stop a node by taking its devices away.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use policy::time::Period;
+use tokio::task::JoinSet;
+
+use super::{Owner, Seal, SealError};
+use crate::config::Config;
+use crate::store::Wraps;
+
+/// How one seal of the configuration is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Health {
+    /// Its name.
+    pub name: String,
+    /// Its kind.
+    pub kind: &'static str,
+    /// Whether it is asked again and again; the others are tried at the start at most.
+    pub is_watched: bool,
+    /// Whether it gave the data key when it was last asked; none if it never was.
+    pub is_up: Option<bool>,
+    /// When it last did, in Unix milliseconds.
+    pub answered_ms: Option<u64>,
+    /// Why it is not up, as [`keystore::Cause::word`] says it.
+    pub cause: Option<&'static str>,
+    /// Failures since the start, by cause.
+    pub failures: BTreeMap<&'static str, u64>,
+    /// Whether the node started with it.
+    pub opened: bool,
+}
+
+/// No device has answered for as long as the configuration allows.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "no device has opened the store for {0}, so the node has stopped as seal.stop_after says; bring one back, then start it"
+)]
+pub struct Withdrawn(String);
+
+/// The seals of a running node. It holds no secret.
+#[derive(Debug)]
+pub struct Watch {
+    owner: Owner,
+    watched: Vec<Seal>,
+    wraps: Arc<Wraps>,
+    interval: Duration,
+    stop_after: Option<Duration>,
+    health: Mutex<Vec<Health>>,
+}
+
+impl Watch {
+    pub(super) fn new(config: &Config, owner: Owner) -> Self {
+        let all = Seal::all(config);
+        let health = all.iter().map(|seal| Health {
+            name: seal.name.clone(),
+            kind: seal.kind(),
+            is_watched: seal.is_watched(),
+            is_up: None,
+            answered_ms: None,
+            cause: None,
+            failures: BTreeMap::new(),
+            opened: false,
+        });
+        Self {
+            owner,
+            health: Mutex::new(health.collect()),
+            watched: all.into_iter().filter(Seal::is_watched).collect(),
+            wraps: Arc::default(),
+            interval: config.seals.probe_interval,
+            stop_after: config.seals.stop_after,
+        }
+    }
+
+    /// The store was opened with this seal. Its wraps do not change while the node holds it.
+    pub(super) fn begin(&mut self, opener: &Seal, wraps: &Wraps) {
+        self.wraps = Arc::new(wraps.clone());
+        for one in self.lock().iter_mut() {
+            one.opened = one.name == opener.name;
+        }
+        tracing::info!(seal = opener.name, kind = opener.kind(), "store unlocked");
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Health>> {
+        self.health.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Every seal of the configuration. Touches neither disk nor device.
+    #[must_use]
+    pub fn health(&self) -> Vec<Health> {
+        self.lock().clone()
+    }
+
+    /// Counts an answer or a failure; only a change is logged.
+    pub(super) fn note(&self, seal: &Seal, end: Result<(), &SealError>) {
+        let mut all = self.lock();
+        let Some(health) = all.iter_mut().find(|one| one.name == seal.name) else {
+            return;
+        };
+        let cause = end.err().map(|error| error.cause().word());
+        let is_news = core::mem::replace(&mut health.cause, cause) != cause;
+        health.is_up = Some(end.is_ok());
+        match cause {
+            None => health.answered_ms = proto::clock::wall_ms().ok(),
+            Some(cause) => {
+                let count = health.failures.entry(cause).or_default();
+                *count = count.saturating_add(1);
+            }
+        }
+        drop(all);
+        match end {
+            Ok(()) if is_news => tracing::info!(seal = seal.name, "seal is back"),
+            Err(error) if is_news => {
+                tracing::warn!(seal = seal.name, cause, %error, "seal is lost");
+            }
+            _ => {}
+        }
+    }
+
+    /// Asks the devices for ever, or until the node has to stop. That is decided only when all have just failed: a node that was paused
+    /// itself asks first.
+    pub(crate) async fn keep(&self) -> Withdrawn {
+        if self.watched.is_empty() {
+            return core::future::pending().await;
+        }
+        let mut answered = Instant::now();
+        loop {
+            if self.probe().await {
+                answered = Instant::now();
+            } else if let Some(limit) = self.stop_after.filter(|limit| answered.elapsed() >= *limit)
+            {
+                let limit = Period::from_ms(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX));
+                return Withdrawn(limit.to_string());
+            }
+            tokio::time::sleep(self.interval).await;
+        }
+    }
+
+    /// Whether any device gives the data key. One that hangs delays no other.
+    async fn probe(&self) -> bool {
+        let mut probes = JoinSet::new();
+        for seal in self.watched.iter().cloned() {
+            let (wraps, owner) = (Arc::clone(&self.wraps), self.owner.clone());
+            probes.spawn_blocking(move || (seal.open(&wraps, &owner).map(drop), seal));
+        }
+        let mut any = false;
+        while let Some(probe) = probes.join_next().await {
+            if let Ok((end, seal)) = probe {
+                any |= end.is_ok();
+                self.note(&seal, end.as_ref().copied());
+            }
+        }
+        any
+    }
+}
