@@ -1,0 +1,245 @@
+//! `quorate node seal`.
+
+use std::path::{Path, PathBuf};
+
+use mpc_core::{id::Params, identity::ExchangeKey};
+use rand_core::UnwrapErr;
+use serde_json::{Value, json};
+use signer_node::{
+    Config, OpenError,
+    seal::{
+        Seal, UNLOCK,
+        change::{self, ChangeError, Changed, Listed},
+    },
+    store::StoreError,
+};
+
+use crate::{
+    args::seal::{NodeConfig, SealAddArgs, SealRemoveArgs, SealTestArgs, SealVerb},
+    backup::{recovery, words},
+    context::Context,
+    device_key,
+    fail::{Exit, Fail},
+    output::{Reply, printable},
+    people::write_secret,
+    verbs::{backup::opened, order::ask, services::config_error},
+};
+
+pub(super) fn run(context: &Context, verb: &SealVerb) -> Result<Reply, Fail> {
+    match verb {
+        SealVerb::Add(args) => add(&load(&args.node)?, args),
+        SealVerb::Remove(args) => remove(context, &load(&args.node)?, args),
+        SealVerb::List(node) => list(&load(node)?),
+        SealVerb::Test(args) => test(&load(&args.node)?, args),
+    }
+}
+
+/// Whatever is wrong with the files that it names: these verbs are how a node gets a seal whose file is there.
+fn load(node: &NodeConfig) -> Result<Config, Fail> {
+    let (config, problems) = Config::examine(&node.config);
+    config.ok_or_else(|| config_error(signer_node::ConfigError::new(&node.config, problems)))
+}
+
+impl From<ChangeError> for Fail {
+    fn from(error: ChangeError) -> Self {
+        let (exit, hint) = match error {
+            ChangeError::Open(OpenError::Store(StoreError::Busy(_))) => (
+                Exit::Conflict,
+                "stop the node while its seals are changed; the others sign meanwhile",
+            ),
+            ChangeError::Open(OpenError::Store(StoreError::Seal(error))) => {
+                return Self::new(device_key::exit(error.cause()), error);
+            }
+            ChangeError::Open(error) => return opened(error),
+            ChangeError::Exists(_) => (
+                Exit::Conflict,
+                "add the new seal under another name, then remove this one",
+            ),
+            ChangeError::Full => (Exit::Conflict, "remove one first"),
+            ChangeError::Needed(..) => (
+                Exit::Denied,
+                "first add a seal that the node opens by itself; printed parts are none, and with seal.stop_after only a token or a transit engine is",
+            ),
+            ChangeError::NotConfigured(_) => (
+                Exit::Invalid,
+                "write its table [seal.NAME] first; printed parts are made with --parts and tested with --part",
+            ),
+            _ => (Exit::Invalid, "`quorate node seal list` shows the seals"),
+        };
+        Self::new(exit, error).hint(hint)
+    }
+}
+
+fn joined(files: &[PathBuf]) -> Result<Option<ExchangeKey>, Fail> {
+    (!files.is_empty())
+        .then(|| recovery::join(files))
+        .transpose()
+}
+
+fn add(config: &Config, args: &SealAddArgs) -> Result<Reply, Fail> {
+    let (name, opener) = (&args.name, joined(&args.part)?);
+    let (Some(parts), Some(needed), Some(out)) = (args.parts, args.needed, &args.out) else {
+        let done = change::add(config, name, opener.as_ref())?;
+        return Ok(changed("added", name, &done));
+    };
+    let params = Params::new(needed, parts).map_err(|e| {
+        Fail::new(Exit::Usage, e).hint("--needed is between 2 and --parts, which is at most 32")
+    })?;
+    crate::init::new_dir(out)?;
+    let files: Vec<PathBuf> = (1..=parts).map(|number| page(out, number)).collect();
+    // The pages come first, and the seal is made of what they say: a seal without its pages would look like a way in.
+    let done = print(config, name, params, out)
+        .and_then(|()| recovery::join(&files))
+        .and_then(|key| Ok(change::add_parts(config, name, &key, opener.as_ref())?));
+    let done = done.inspect_err(|_| {
+        for file in &files {
+            // It opens nothing.
+            let _stays = std::fs::remove_file(file);
+        }
+    })?;
+    let names: Vec<_> = files.iter().map(|file| file.to_string_lossy()).collect();
+    let reply = changed("added", name, &done).line(&format!(
+        "{parts} parts are in {}; any {needed} open the store\n\
+         Print each, try what was printed with `quorate node seal test --part`, then destroy the files.",
+        out.display()
+    ));
+    Ok(reply
+        .field("files", json!(names))
+        .field("needed", json!(needed)))
+}
+
+fn page(folder: &Path, number: u16) -> PathBuf {
+    folder.join(format!("part-{number}.txt"))
+}
+
+fn print(config: &Config, name: &str, params: Params, folder: &Path) -> Result<(), Fail> {
+    let mut rng = UnwrapErr(getrandom::SysRng);
+    let key = ExchangeKey::generate(&mut rng);
+    for part in mpc_core::backup::split(&key, params, &mut rng) {
+        let number = part.index().get();
+        let heading = format!(
+            "Quorate seal \"{name}\" of node {}, part {number} of {}. Any {} parts open the store of that node; fewer say nothing.\n\
+             Print it, put it where no other part is, and destroy this file.\n\
+             Use it with: quorate node seal add NAME --config node.toml --part FILE --part FILE …",
+            config.index,
+            params.parties(),
+            params.threshold()
+        );
+        write_secret(
+            &page(folder, number),
+            words::page(&heading, &part).as_bytes(),
+        )?;
+    }
+    Ok(())
+}
+
+fn changed(done: &str, name: &str, change: &Changed) -> Reply {
+    let human = format!(
+        "{done} seal {name} ({}); seal {} has opened the store",
+        change.kind,
+        printable(&change.opened_by)
+    );
+    let json = json!({"seal": name, "kind": change.kind, "opened_by": change.opened_by});
+    Reply::new(human, json)
+}
+
+fn remove(context: &Context, config: &Config, args: &SealRemoveArgs) -> Result<Reply, Fail> {
+    let name = &args.name;
+    if !args.yes {
+        context.output.must_see(&format!(
+            "Seal {name} is erased from the store of node {}, if another seal opens that now.",
+            config.index
+        ));
+    }
+    ask(args.yes, "remove")?;
+    let done = change::remove(config, name)?;
+    let mut reply = changed("removed", name, &done).field("remains", json!(done.has_remains));
+    if done.has_remains {
+        reply = reply.line("somebody reads the store, so the bytes of the seal stay in its files until the node has run again");
+    }
+    if change::configured(config, name).is_ok() {
+        reply = reply.line(&match name.as_str() {
+            UNLOCK => "take [unlock] out of the configuration".to_owned(),
+            _ => format!("take [seal.{name}] out of the configuration"),
+        });
+    }
+    Ok(reply.line(
+        "destroy its secret: with it an older copy of the store still opens, and gives the key of every later copy",
+    ))
+}
+
+fn described(one: &Listed) -> Value {
+    json!({
+        "seal": one.name, "kind": one.kind, "configured": one.is_configured, "stored": one.is_kept, "starts": one.starts,
+    })
+}
+
+fn line(one: &Listed, state: &str) -> String {
+    format!("{:<16} {:<14} {state}\n", printable(&one.name), one.kind)
+}
+
+fn state(one: &Listed) -> &'static str {
+    match one {
+        Listed { starts: true, .. } => "starts the node",
+        Listed { is_kept: false, .. } => "NOT in the store: add it, or take its table out",
+        Listed {
+            is_configured: true,
+            ..
+        } => "for commands only, because of seal.stop_after",
+        Listed { kind: "parts", .. } => "on paper",
+        Listed { .. } => "NOT in the configuration: its secret still opens the store",
+    }
+}
+
+fn list(config: &Config) -> Result<Reply, Fail> {
+    let all = change::list(config)?;
+    let human: String = all.iter().map(|one| line(one, state(one))).collect();
+    let seals: Vec<Value> = all.iter().map(described).collect();
+    Ok(Reply::new(human, json!({"seals": seals})))
+}
+
+fn test(config: &Config, args: &SealTestArgs) -> Result<Reply, Fail> {
+    let mut all = change::list(config)?;
+    let mut by_parts = None;
+    if let Some(key) = joined(&args.part)? {
+        by_parts = Some(change::test_parts(config, &key)?);
+    } else if let Some(name) = &args.name {
+        let seal = change::configured(config, name)?;
+        if let Some(device) = seal.device().filter(|_| args.retry_pin) {
+            device.allow_pin()?;
+        }
+    }
+    if let Some(only) = by_parts.as_ref().or(args.name.as_ref()) {
+        all.retain(|one| one.name == *only);
+    }
+    let configured = Seal::all(config);
+    let (mut human, mut seals, mut good) = (String::new(), Vec::new(), true);
+    for one in &all {
+        let end = match configured.iter().find(|seal| seal.name() == one.name) {
+            _ if by_parts.is_some() => Some(Ok(())),
+            Some(seal) => Some(change::test(config, seal)?),
+            None => None,
+        };
+        let error = end.as_ref().and_then(|end| end.as_ref().err());
+        good &= error.is_none();
+        human.push_str(&match &end {
+            Some(Ok(())) => line(one, "opens"),
+            Some(Err(error)) => line(one, &format!("FAILS: {error}")),
+            None => line(one, &format!("not tested; {}", state(one))),
+        });
+        let mut row = described(one);
+        if let Some(row) = row.as_object_mut() {
+            row.extend([
+                ("opens".to_owned(), json!(end.as_ref().map(Result::is_ok))),
+                (
+                    "cause".to_owned(),
+                    json!(error.map(|error| error.cause().word())),
+                ),
+                ("error".to_owned(), json!(error.map(ToString::to_string))),
+            ]);
+        }
+        seals.push(row);
+    }
+    let reply = Reply::new(human, json!({"seals": seals, "good": good}));
+    Ok(reply.exit(if good { Exit::Done } else { Exit::CheckFailed }))
+}
