@@ -189,7 +189,8 @@ impl Rig {
         let output = self.command(line).output().expect("it runs");
         let answer = serde_json::from_slice(&output.stdout).ok();
         let end = output.status.code().zip(answer);
-        end.unwrap_or_else(|| panic!("{line}: {output:?}"))
+        assert!(end.is_some(), "{line}: {output:?}");
+        end.expect("an end")
     }
 
     #[track_caller]
