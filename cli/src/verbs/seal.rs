@@ -139,8 +139,12 @@ fn changed(done: &str, name: &str, change: &Changed) -> Reply {
         change.kind,
         printable(&change.opened_by)
     );
-    let json = json!({"seal": name, "kind": change.kind, "opened_by": change.opened_by});
-    Reply::new(human, json)
+    let json = json!({"seal": name, "kind": change.kind, "opened_by": change.opened_by, "unrecorded": change.unrecorded});
+    let reply = Reply::new(human, json);
+    match &change.unrecorded {
+        Some(why) => reply.line(&format!("the node's audit log is not told of it: {why}")),
+        None => reply,
+    }
 }
 
 fn remove(context: &Context, config: &Config, args: &SealRemoveArgs) -> Result<Reply, Fail> {

@@ -100,6 +100,11 @@ fn a_node_is_never_left_without_a_seal_and_parts_bring_it_back() {
     );
     assert_eq!(rig.ok(&remove("spare"))["opened_by"], "words");
     assert_eq!(stored(&rig), ["words", "paper"]);
+    rig.ok(&format!("node run --stop-on-eof {NODE}"));
+    let mut events = rig.events(1);
+    events.sort();
+    let all = "added paper, added spare, added words, lost spare, removed spare, removed unlock, unlocked words";
+    assert_eq!(events.join(", "), all);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use audit::{Entry, Kind};
 use keystore::write_private;
 use mpc_core::identity::ExchangeKey;
 use zeroize::Zeroizing;
@@ -12,7 +13,7 @@ use super::kept::{self, Kept, PARTS};
 use super::settings::Source;
 use super::{Owner, Seal, SealError, UNLOCK, Vault, random, unlock};
 use crate::config::{Config, Unlock};
-use crate::engine::{OpenError, backup::place};
+use crate::engine::{OpenError, backup::place, host::leave_entry};
 use crate::store::{Editor, MAX_WRAPS, Store, StoreError, Wraps};
 
 /// Why the seals are as they were.
@@ -82,6 +83,31 @@ pub struct Changed {
     pub opened_by: String,
     /// Whether bytes of a removed wrap stay in the store's files until the node's next start.
     pub has_remains: bool,
+    /// Why the node's audit log will not hear of it, if it will not.
+    pub unrecorded: Option<String>,
+}
+
+impl Changed {
+    /// Leaves an entry for the node's audit log. One that a crash prevents shows there as a difference between two starts.
+    fn record(
+        config: &Config,
+        event: &str,
+        (name, kind): (&str, &'static str),
+        opened_by: String,
+    ) -> Self {
+        let entry = Entry::new(Kind::SEAL, proto::clock::wall_ms().unwrap_or_default())
+            .with("event", event)
+            .with("seal", name)
+            .with("seal_kind", kind)
+            .with("opened_by", opened_by.as_str());
+        let left = leave_entry(&config.store, &entry);
+        Self {
+            kind,
+            opened_by,
+            has_remains: false,
+            unrecorded: left.err().map(|error| error.to_string()),
+        }
+    }
 }
 
 fn owner(config: &Config) -> Result<Owner, OpenError> {
@@ -228,11 +254,7 @@ fn add_wrap(
     }
     let (opened_by, vault) = open(config, &wraps, parts)?;
     editor.add(name, &wrap(&vault)?)?;
-    Ok(Changed {
-        kind,
-        opened_by,
-        has_remains: false,
-    })
+    Ok(Changed::record(config, "added", (name, kind), opened_by))
 }
 
 fn make_key_file(seal: &Seal) -> Result<(), SealError> {
@@ -270,9 +292,10 @@ pub fn remove(config: &Config, name: &str) -> Result<Changed, ChangeError> {
             ChangeError::Needed(name.to_owned(), failures)
         })?;
     proved(config, vault)?;
+    let has_remains = !editor.remove(name)?;
+    let seal = (name, kind(name, wrap));
     Ok(Changed {
-        kind: kind(name, wrap),
-        opened_by: other.name.clone(),
-        has_remains: !editor.remove(name)?,
+        has_remains,
+        ..Changed::record(config, "removed", seal, other.name.clone())
     })
 }

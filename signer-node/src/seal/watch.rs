@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use audit::{Entry, Kind};
 use policy::time::Period;
+use service::record::Recorder;
 use tokio::task::JoinSet;
 
 use super::{Owner, Seal, SealError};
@@ -34,6 +36,23 @@ pub struct Health {
     pub failures: BTreeMap<&'static str, u64>,
     /// Whether the node started with it.
     pub opened: bool,
+}
+
+impl Health {
+    /// An entry of the audit log about this seal.
+    fn entry(&self, recorder: &Recorder, event: &str) -> Entry {
+        recorder
+            .entry(Kind::SEAL, event)
+            .with("seal", self.name.as_str())
+            .with("seal_kind", self.kind)
+            .with("outcome", self.cause.map(|_| "failed"))
+            .with("reason", self.cause)
+    }
+
+    /// The entry that it is as it is now.
+    fn change(&self, recorder: &Recorder) -> Entry {
+        self.entry(recorder, self.cause.map_or("back", |_| "lost"))
+    }
 }
 
 /// No device has answered for as long as the configuration allows.
@@ -96,12 +115,22 @@ impl Watch {
         self.lock().clone()
     }
 
-    /// Counts an answer or a failure; only a change is logged.
-    pub(super) fn note(&self, seal: &Seal, end: Result<(), &SealError>) {
+    /// Enters how the store was opened, which was before the log was, and which seals it has.
+    pub(crate) fn record_start(&self, recorder: &Recorder) {
+        for one in self.health() {
+            if one.opened {
+                let stored: Vec<&str> = self.wraps.keys().map(String::as_str).collect();
+                recorder.note(one.entry(recorder, "unlocked").with("stored", stored));
+            } else if one.cause.is_some() {
+                recorder.note(one.change(recorder));
+            }
+        }
+    }
+
+    /// Counts an answer or a failure. Only a change is logged, and given back.
+    pub(super) fn note(&self, seal: &Seal, end: Result<(), &SealError>) -> Option<Health> {
         let mut all = self.lock();
-        let Some(health) = all.iter_mut().find(|one| one.name == seal.name) else {
-            return;
-        };
+        let health = all.iter_mut().find(|one| one.name == seal.name)?;
         let cause = end.err().map(|error| error.cause().word());
         let is_news = core::mem::replace(&mut health.cause, cause) != cause;
         health.is_up = Some(end.is_ok());
@@ -112,29 +141,32 @@ impl Watch {
                 *count = count.saturating_add(1);
             }
         }
+        let changed = is_news.then(|| health.clone())?;
         drop(all);
         match end {
-            Ok(()) if is_news => tracing::info!(seal = seal.name, "seal is back"),
-            Err(error) if is_news => {
-                tracing::warn!(seal = seal.name, cause, %error, "seal is lost");
-            }
-            _ => {}
+            Ok(()) => tracing::info!(seal = seal.name, "seal is back"),
+            Err(error) => tracing::warn!(seal = seal.name, cause, %error, "seal is lost"),
         }
+        Some(changed)
     }
 
     /// Asks the devices for ever, or until the node has to stop. That is decided only when all have just failed: a node that was paused
     /// itself asks first.
-    pub(crate) async fn keep(&self) -> Withdrawn {
+    pub(crate) async fn keep(&self, recorder: &Recorder) -> Withdrawn {
         if self.watched.is_empty() {
             return core::future::pending().await;
         }
         let mut answered = Instant::now();
         loop {
-            if self.probe().await {
+            if self.probe(recorder).await {
                 answered = Instant::now();
             } else if let Some(limit) = self.stop_after.filter(|limit| answered.elapsed() >= *limit)
             {
                 let limit = Period::from_ms(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX));
+                let entry = recorder
+                    .entry(Kind::SEAL, "withdrawn")
+                    .with("outcome", "failed");
+                recorder.note(entry.with("stop_after", limit.to_string()));
                 return Withdrawn(limit.to_string());
             }
             tokio::time::sleep(self.interval).await;
@@ -142,7 +174,7 @@ impl Watch {
     }
 
     /// Whether any device gives the data key. One that hangs delays no other.
-    async fn probe(&self) -> bool {
+    async fn probe(&self, recorder: &Recorder) -> bool {
         let mut probes = JoinSet::new();
         for seal in self.watched.iter().cloned() {
             let (wraps, owner) = (Arc::clone(&self.wraps), self.owner.clone());
@@ -152,7 +184,9 @@ impl Watch {
         while let Some(probe) = probes.join_next().await {
             if let Ok((end, seal)) = probe {
                 any |= end.is_ok();
-                self.note(&seal, end.as_ref().copied());
+                if let Some(changed) = self.note(&seal, end.as_ref().copied()) {
+                    recorder.note(changed.change(recorder));
+                }
             }
         }
         any

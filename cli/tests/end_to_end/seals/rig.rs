@@ -210,6 +210,21 @@ impl Rig {
         );
     }
 
+    /// Event and seal of the entries about seals in the audit log of a node that has stopped.
+    pub(super) fn events(&self, node: u16) -> Vec<String> {
+        let log = audit::Reader::open(&self.path(&format!("c/node-{node}/audit")));
+        let log = log.expect("a log");
+        let entries = log.entries(0).map(|record| record.expect("an entry").entry);
+        let of_seals = entries.filter(|entry| entry.kind == audit::Kind::SEAL);
+        of_seals
+            .map(|entry| {
+                ["event", "seal"]
+                    .map(|key| entry.text(key).unwrap_or_default())
+                    .join(" ")
+            })
+            .collect()
+    }
+
     /// Why a seal of node 1 does not open.
     #[track_caller]
     pub(super) fn cause(&self, seal: &str) -> Value {

@@ -243,6 +243,10 @@ async fn softhsm_is_killed_and_restarted_under_load() {
         !rig.path("c/node-3/node.db-wal").exists(),
         "the store was closed"
     );
+    let events = rig.events(3);
+    let first = ["added hsm", "unlocked hsm", "lost hsm", "back hsm"];
+    assert_eq!(events[..4], first, "{events:?}");
+    assert_eq!(events[events.len() - 2..], ["lost hsm", "withdrawn "]);
     drop(server);
     rig.fails("node run --config node-3/node.toml", 1, "is in no slot");
     pay(&mut world, "by-the-others").await;
