@@ -14,6 +14,7 @@ mod order;
 mod pair;
 pub(crate) mod people;
 mod request;
+pub(crate) mod seal;
 pub(crate) mod sink;
 
 use std::path::PathBuf;

@@ -23,6 +23,7 @@ mod clock;
 mod committee;
 mod context;
 pub mod demo;
+mod device_key;
 mod disk;
 pub mod drill;
 pub mod fail;

@@ -130,8 +130,7 @@ pub fn sign(
 ) -> Result<Signing, Fail> {
     match (&args.key, &args.ssh_body, &args.ssh_signature) {
         (Some(key), None, None) => {
-            let key = read_key(key)?;
-            let signed = SignedStatement::sign(&fresh()?, &key).map_err(Fail::invalid)?;
+            let signed = crate::device_key::sign(key, fresh)?;
             Ok(Signing::Done(Box::new(signed)))
         }
         (None, Some(body), None) => {

@@ -6,6 +6,7 @@ pub mod cert;
 pub mod check;
 pub mod cluster;
 pub mod decide;
+mod device;
 pub mod evidence;
 pub mod freeze;
 pub mod help;
@@ -18,6 +19,7 @@ pub mod pair;
 mod person;
 pub mod policy;
 pub mod request;
+mod seal;
 pub mod services;
 mod sink;
 pub mod suspend;
@@ -65,6 +67,8 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
             Box::pin(async move { node::enroll(&context, &args, &flags) })
         }
         Verb::NodeInit(args) => Box::pin(async move { crate::init::host::run(&context, &args) }),
+        Verb::Device(verb) => Box::pin(async move { device::run(&verb) }),
+        Verb::NodeSeal(verb) => Box::pin(async move { seal::run(&context, &verb) }),
         Verb::PersonCode(args) => Box::pin(async move { person::code(&args) }),
         Verb::PersonKeygen(args) => Box::pin(async move { person::keygen(&args) }),
         Verb::PolicyEdit(args) => Box::pin(async move { policy::edit::run(&context, &args).await }),

@@ -35,7 +35,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ),
         (
             "quorate-keystore",
-            BTreeSet::from(["quorate-proto", "quorate-service"]),
+            BTreeSet::from(["quorate-policy", "quorate-proto", "quorate-service"]),
         ),
         ("quorate-signer-node", BTreeSet::from(base)),
         ("quorate-coordinator", BTreeSet::from(base)),

@@ -70,6 +70,8 @@ mod replacements;
 mod requests;
 #[path = "end_to_end/runbooks.rs"]
 mod runbooks;
+#[path = "end_to_end/seals.rs"]
+mod seals;
 #[path = "end_to_end/sinks.rs"]
 mod sinks;
 #[path = "end_to_end/tour.rs"]

@@ -23,6 +23,9 @@ pub enum RunError {
         /// Everything wrong with it.
         message: String,
     },
+    /// The device with the TLS key does not sign; it may later.
+    #[error("{0}")]
+    Device(String),
     /// The address cannot be listened on.
     #[error("cannot listen on {address}: {source}")]
     Listen {

@@ -6,7 +6,10 @@ use mpc_core::roster::Roster;
 use policy::cluster::ClusterFile;
 use proto::{
     FILE_DESCRIPTOR_SET,
-    channel::{acceptor, config::Files},
+    channel::{
+        acceptor,
+        config::{ConfigError, Files},
+    },
     convert::reshare::roster_of,
     limits,
     v1::{
@@ -61,6 +64,7 @@ pub async fn run_with_ready(
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), RunError> {
     mpc_core::verify::remember_valid_signatures();
+    keystore::use_for_tls();
     start(config, ready, Box::pin(shutdown)).await
 }
 
@@ -106,7 +110,7 @@ async fn serve(
     )
     .await?;
     let (incoming, monitor) =
-        acceptor::accept(listener, options).map_err(|error| RunError::Tls(error.to_string()))?;
+        acceptor::accept(listener, options).map_err(|error| tls_failed(&config, error))?;
     let channel_events = monitor.events();
     let http = http::Listener::bind(&config, monitor).await?;
     let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
@@ -235,6 +239,13 @@ fn read_roster(cluster: &ClusterFile) -> Result<Roster, RunError> {
         path: "nodes".into(),
         message: error.to_string(),
     })
+}
+
+fn tls_failed(config: &Config, error: ConfigError) -> RunError {
+    match (error, keystore::KeyFile::read(&config.tls.key)) {
+        (ConfigError::Refused(why), Ok(Some(_))) => RunError::Device(why),
+        (error, _) => RunError::Tls(error.to_string()),
+    }
 }
 
 fn files(config: &Config) -> Files {

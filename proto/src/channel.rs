@@ -18,7 +18,7 @@ pub mod dial;
 pub mod event;
 pub mod identity;
 #[cfg(feature = "pki")]
-mod key;
+pub mod key;
 #[cfg(feature = "server")]
 pub mod nested;
 #[cfg(feature = "pki")]

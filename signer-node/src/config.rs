@@ -10,6 +10,8 @@ use proto::settings::{
     Reader, check_public_file, check_readable, check_secret_file, public_file, read_text,
 };
 
+use crate::seal::Seals;
+
 pub use proto::clock::ClockLimits;
 pub use proto::settings::{ConfigError, Problem};
 
@@ -24,14 +26,17 @@ pub enum Unlock {
     KeyFile(PathBuf),
     /// A file that holds a passphrase, for instance a credential handed over by systemd.
     Passphrase(PathBuf),
+    /// There is no `[unlock]`: only [`Config::seals`] open the store.
+    Seals,
 }
 
 impl Unlock {
-    /// The file that holds the secret.
+    /// The file that holds the secret; empty if there is none.
     #[must_use]
     pub fn path(&self) -> &Path {
         match self {
             Self::KeyFile(path) | Self::Passphrase(path) => path,
+            Self::Seals => Path::new(""),
         }
     }
 }
@@ -124,6 +129,8 @@ pub struct Config {
     pub export_consents: PathBuf,
     /// How the store is unlocked.
     pub unlock: Unlock,
+    /// What else unlocks it.
+    pub seals: Seals,
     /// Certificates of the outer channel.
     pub tls: Tls,
     /// Bounds.
@@ -263,8 +270,7 @@ impl Config {
         let consents = reader
             .text("", "export_consents", Some("consents"))
             .map(path);
-        let kind = reader.choice("unlock", "kind", &["key-file", "passphrase"]);
-        let secret = reader.text("unlock", "path", None).map(path);
+        let seals = Seals::read(reader, base, store.as_deref());
         let ca = reader.text("tls", "ca", None).map(path);
         let crl = reader.text("tls", "crl", None).map(path);
         let cert = reader.text("tls", "cert", None).map(path);
@@ -276,7 +282,7 @@ impl Config {
         let metrics = service::metrics::Settings::read(reader, base);
         let audit = service::record::Settings::read(reader, base);
         schema?;
-        let secret = secret?;
+        let (unlock, seals) = seals?;
         Some(Self {
             index: u16::try_from(index?).ok()?,
             cluster: cluster?,
@@ -285,10 +291,8 @@ impl Config {
             import: import?,
             export_operators: operators?,
             export_consents: consents?,
-            unlock: match kind?.as_str() {
-                "key-file" => Unlock::KeyFile(secret),
-                _ => Unlock::Passphrase(secret),
-            },
+            unlock,
+            seals,
             tls: Tls {
                 ca: ca?,
                 crl: crl?,
@@ -408,7 +412,9 @@ impl Config {
     fn check_files(&self, problems: &mut Vec<Problem>) {
         problems.extend(self.audit.sinks.check_files());
         problems.extend(self.metrics.check_files());
-        for path in [self.unlock.path(), &self.tls.key] {
+        // Of several seals one is enough to start with.
+        let unlock = self.seals.is_empty().then(|| self.unlock.path());
+        for path in unlock.into_iter().chain([self.tls.key.as_path()]) {
             if let Err(message) = check_secret_file(path) {
                 problems.push(Problem::of_file(message));
             }

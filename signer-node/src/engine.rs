@@ -140,6 +140,7 @@ struct Inner {
     /// What convicts other nodes.
     evidence: EvidenceFiles,
     vault: Arc<Vault>,
+    seals: crate::seal::Watch,
     /// Where a failed check is noted if the store takes nothing.
     stops: pairs::Stops,
     time: TimeSource,

@@ -52,6 +52,9 @@ pub enum RunError {
     /// The figures cannot be given out.
     #[error(transparent)]
     Metrics(#[from] service::metrics::StartError),
+    /// No device has answered for too long.
+    #[error(transparent)]
+    Withdrawn(#[from] seal::Withdrawn),
 }
 
 /// Runs a node until `shutdown` resolves.
@@ -89,12 +92,16 @@ fn serve(
         let engine = Engine::open(&config, Arc::new(move || Reading::take(boot)))?;
         tracing::info!(node = %engine.node(), index = config.index, software = engine::SOFTWARE, "node started");
         let engine = running.get_or_init(|| engine);
+        // Seals that were changed while it was down come first.
+        engine.tend_record();
+        engine.seals().record_start(engine.recorder());
         let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
         let watched = engine.clone();
         service::systemd::ready(move || watched.clone().answers());
         tokio::select! {
             held = link::hold(engine, &config) => Ok(held?),
             never = engine.export_metrics(exporter, &config) => match never {},
+            withdrawn = engine.seals().keep(engine.recorder()) => Err(withdrawn.into()),
         }
     })
 }

@@ -32,6 +32,7 @@ mod migrate;
 mod open;
 mod reader;
 mod wal;
+mod wraps;
 mod writer;
 
 use core::fmt;
@@ -45,6 +46,7 @@ use crate::clock::Mark;
 use crate::seal::{Label, SealError};
 
 pub use open::{Contents, Row};
+pub(crate) use wraps::{Editor, MAX_WRAPS, Wraps};
 
 /// Decodes and encodes the body of the head record, for [`crate::fuzzing`].
 #[cfg(any(test, feature = "fuzzing"))]

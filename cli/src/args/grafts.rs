@@ -14,6 +14,7 @@ use super::{
         CertIssueArgs, CertVerbs, PersonCodeArgs, PersonKeygenArgs, PolicyEditArgs,
         PolicySignFlags, PolicyVerbs, TopVerbs,
     },
+    seal::{DeviceVerb, DeviceVerbs, NodeVerbs, SealVerb},
     sink::{SinkVerb, SinkVerbs},
 };
 
@@ -32,6 +33,8 @@ const GRAFTS: &[(&[&str], Graft)] = &[
     (&["demo"], DemoFlags::augment_args),
     (&["node"], NodeHostVerbs::augment_subcommands),
     (&["node", "enroll"], NodeEnrollFlags::augment_args),
+    (&[], DeviceVerbs::augment_subcommands),
+    (&["node"], NodeVerbs::augment_subcommands),
     (&["policy"], PolicyVerbs::augment_subcommands),
     (&["policy", "sign"], PolicySignFlags::augment_args),
 ];
@@ -64,6 +67,8 @@ pub(crate) enum Verb {
     Manual(ManualArgs),
     NodeEnroll(NodeEnrollArgs, NodeEnrollFlags),
     NodeInit(NodeInitArgs),
+    Device(DeviceVerb),
+    NodeSeal(SealVerb),
     PersonCode(PersonCodeArgs),
     PersonKeygen(PersonKeygenArgs),
     PolicyEdit(PolicyEditArgs),
@@ -97,6 +102,8 @@ impl Line {
             ["manual"] => Verb::Manual(read(last)?),
             ["node", "enroll"] => Verb::NodeEnroll(read(last)?, read(last)?),
             ["node", "init"] => Verb::NodeInit(read(last)?),
+            ["device", _] => Verb::Device(DeviceVerb::of(&all)?),
+            ["node", "seal", _] => Verb::NodeSeal(SealVerb::of(&all)?),
             ["person", "code"] => Verb::PersonCode(read(last)?),
             ["person", "keygen"] => Verb::PersonKeygen(read(last)?),
             ["policy", "edit"] => Verb::PolicyEdit(read(last)?),

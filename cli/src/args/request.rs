@@ -105,7 +105,7 @@ pub struct InitiatorArgs {
     /// The initiator's id in the policy
     #[arg(long, value_name = "ID")]
     pub initiator: Option<String>,
-    /// The initiator's Ed25519 seed file
+    /// The initiator's Ed25519 seed file, or a file of `quorate device keygen`
     #[arg(long, value_name = "FILE")]
     pub initiator_key: Option<PathBuf>,
 }

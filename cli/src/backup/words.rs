@@ -70,6 +70,16 @@ pub fn print(part: &RecoveryPart) -> Zeroizing<Vec<String>> {
     )
 }
 
+/// A page to print, which [`read`] takes as it is. Secret.
+pub(crate) fn page(heading: &str, part: &RecoveryPart) -> Zeroizing<String> {
+    let mut page = Zeroizing::new(format!("{heading}\n\nwords:\n"));
+    for (at, word) in (1_usize..).zip(print(part).iter()) {
+        let end = if at % 6 == 0 { "\n" } else { "  " };
+        page.push_str(&format!("{at:>2} {word:<8}{end}"));
+    }
+    page
+}
+
 /// The part's bytes and its check, 11 bits at a time.
 fn numbers(bytes: &[u8]) -> Zeroizing<Vec<u16>> {
     let check = check(bytes);

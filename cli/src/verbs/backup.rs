@@ -16,7 +16,6 @@ use signer_node::{
     seal::SealError,
     store::StoreError,
 };
-use zeroize::Zeroizing;
 
 use crate::{
     args::{
@@ -90,18 +89,14 @@ fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
     for part in mpc_core::backup::split(&key, params, &mut UnwrapErr(getrandom::SysRng)) {
         let number = part.index().get();
         let path = args.out.join(format!("part-{number}.txt"));
-        let mut page = Zeroizing::new(format!(
+        let heading = format!(
             "Quorate recovery key, part {number} of {}. Any {} parts give the key back; fewer say nothing.\n\
              Public key {public}\n\
              Print it, put it where no other part is, and destroy this file.\n\
-             Read it back with: quorate backup join FILE FILE … --out recovery.key\n\nwords:\n",
+             Read it back with: quorate backup join FILE FILE … --out recovery.key",
             args.parts, args.needed
-        ));
-        for (at, word) in (1_usize..).zip(words::print(&part).iter()) {
-            let end = if at % 6 == 0 { "\n" } else { "  " };
-            page.push_str(&format!("{at:>2} {word:<8}{end}"));
-        }
-        write_secret(&path, page.as_bytes())?;
+        );
+        write_secret(&path, words::page(&heading, &part).as_bytes())?;
         files.push(path);
     }
     let human = format!(
@@ -238,6 +233,9 @@ pub(crate) fn opened(error: OpenError) -> Fail {
         OpenError::Store(StoreError::Seal(SealError::WrongSecret(_))) => {
             Fail::new(Exit::NotAuthorised, error)
                 .hint("the [unlock] of node.toml must name what the store was made with")
+        }
+        OpenError::Store(StoreError::Seal(seal @ (SealError::Closed(_) | SealError::Seal(..)))) => {
+            Fail::new(crate::device_key::exit(seal.cause()), seal)
         }
         _ => Fail::invalid(error).hint("`quorate check-config FILE` checks the configuration"),
     }

@@ -15,6 +15,7 @@ use crate::{
     args::{CertCommand, CertCrlArgs, CertRevokeArgs, CertRotateArgs, CertStatusArgs, NewKey},
     clock::now_ms,
     context::Context,
+    device_key,
     fail::{Exit, Fail},
     output::Reply,
 };
@@ -220,12 +221,12 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
         let old = place.leaf(who, *role)?;
         let issued = match role {
             // Everybody has pinned this key; a new one goes another way.
-            Role::Coordinator => authority.renew(
-                *role,
-                &[&place.cluster.coordinator.server_name],
-                validity,
-                &place.key(who)?,
-            ),
+            Role::Coordinator => {
+                let names = [place.cluster.coordinator.server_name.as_str()];
+                let key = place.key(who)?;
+                let kept = device_key::certify(&authority, &names, validity, &key)?;
+                kept.map_or_else(|| authority.renew(*role, &names, validity, &key), Ok)
+            }
             _ => authority.issue(*role, &[], validity),
         };
         let issued = issued.map_err(Fail::failed)?;
@@ -387,9 +388,9 @@ fn new_key(place: &Place, args: &CertRotateArgs, step: NewKey) -> Result<Reply, 
             let authority = place.authority()?;
             let names = [cluster.coordinator.server_name.as_str()];
             let validity = Validity::days(now()?, u32::from(args.days));
-            let issued: Issued = authority
-                .issue(Role::Coordinator, &names, validity)
-                .map_err(Fail::failed)?;
+            let kept = device_key::certify(&authority, &names, validity, &place.next_key(who)?)?;
+            let fresh = || authority.issue(Role::Coordinator, &names, validity);
+            let issued: Issued = kept.map_or_else(fresh, Ok).map_err(Fail::failed)?;
             new_pins.push(*issued.leaf.pin.as_bytes());
             cluster.coordinator.pins = new_pins;
             place.install_next(who, &issued)?;

@@ -113,6 +113,13 @@ fn coordinator(path: &Path, user: &User) -> Vec<String> {
         files.extend(http.iter().flat_map(|http| [&http.cert, &http.key]));
         problems.extend(log(path, &config.log).err());
         problems.extend(user.uses(&files, &config.store));
+        match crate::device_key::read(&tls.key) {
+            Ok(Some(key)) => {
+                problems.extend(said(key.device().check()));
+                problems.extend(user.reads(key.device().files()));
+            }
+            other => problems.extend(said(other)),
+        }
     }
     problems
 }
@@ -125,7 +132,12 @@ fn node(path: &Path, user: &User) -> Vec<String> {
         let files = [&config.cluster, &tls.ca, &tls.crl, &tls.cert, &tls.key];
         problems.extend(log(path, &config.log).err());
         problems.extend(member(path, &config).err());
-        problems.extend(user.may(config.unlock.path(), user::READ).err());
+        for seal in signer_node::seal::Seal::all(&config) {
+            if !config.seals.is_empty() {
+                problems.extend(said(seal.check()));
+            }
+            problems.extend(user.reads(seal.files()));
+        }
         problems.extend(user.uses(&files, &config.store));
     }
     problems

@@ -126,7 +126,9 @@ async fn prepared(context: &Context, client: &Client, args: &SubmitArgs) -> Resu
         .initiator_key
         .as_deref()
         .ok_or_else(|| missing("--initiator-key"))?;
-    Ok(client.prepare(&order, &people::read_key(seed)?).await?)
+    Ok(client
+        .prepare_with(&order, &*crate::device_key::initiator(seed)?)
+        .await?)
 }
 
 /// The address of a Solana wallet.

@@ -24,7 +24,7 @@ const COORDINATORS_STEPS: usize = 3;
 const MOST_TIME: Duration = Duration::from_secs(600);
 
 /// Whether processes can be traced here; says why not.
-fn can_trace() -> bool {
+pub(crate) fn can_trace() -> bool {
     let works = Command::new("strace")
         .args(["-qq", "-e", "trace=none", "true"])
         .stderr(Stdio::null())

@@ -163,7 +163,9 @@ impl SpkiPin {
         Ok(Self::of_spki(parse(certificate)?.public_key().raw))
     }
 
-    pub(crate) fn of_spki(spki: &[u8]) -> Self {
+    /// The pin of a `SubjectPublicKeyInfo` in DER.
+    #[must_use]
+    pub fn of_spki(spki: &[u8]) -> Self {
         Self(Sha256::digest(spki).into())
     }
 

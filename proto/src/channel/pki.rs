@@ -185,7 +185,11 @@ impl fmt::Debug for Authority {
     }
 }
 
-fn params(name: &str, validity: Validity, key: &Signer) -> Result<CertificateParams, PkiError> {
+fn params(
+    name: &str,
+    validity: Validity,
+    key: &impl PublicKeyData,
+) -> Result<CertificateParams, PkiError> {
     let (from, until) = validity.times()?;
     let mut params = CertificateParams::default();
     params.not_before = from.into();
@@ -197,7 +201,7 @@ fn params(name: &str, validity: Validity, key: &Signer) -> Result<CertificatePar
 }
 
 /// 16 bytes derived from the fresh key, so unique per issue; the top bits make it positive and of fixed length.
-fn serial(key: &Signer, validity: Validity) -> SerialNumber {
+fn serial(key: &impl PublicKeyData, validity: Validity) -> SerialNumber {
     let mut hash = Sha256::new();
     hash.update(b"quorate/pki/serial/v1");
     hash.update(validity.from.to_be_bytes());
@@ -312,9 +316,36 @@ impl Authority {
         )
     }
 
+    /// Issues a certificate for a key that a device keeps, by its `SubjectPublicKeyInfo`. `key_file` is what stands in the key's place.
+    ///
+    /// # Errors
+    /// As [`Self::renew`].
+    pub fn issue_for(
+        &self,
+        role: Role,
+        server_names: &[&str],
+        validity: Validity,
+        (spki, key_file): (&[u8], &str),
+    ) -> Result<Issued, PkiError> {
+        let key = rcgen::SubjectPublicKeyInfo::from_der(spki)?;
+        let file = Zeroizing::new(key_file.to_owned());
+        self.certify_public((&key, file), role, None, server_names, validity)
+    }
+
     fn certify(
         &self,
         key: &Signer,
+        role: Role,
+        holder: Option<&str>,
+        server_names: &[&str],
+        validity: Validity,
+    ) -> Result<Issued, PkiError> {
+        self.certify_public((key, key.pem()), role, holder, server_names, validity)
+    }
+
+    fn certify_public(
+        &self,
+        (key, key_pem): (&impl PublicKeyData, Zeroizing<String>),
         role: Role,
         holder: Option<&str>,
         server_names: &[&str],
@@ -347,7 +378,7 @@ impl Authority {
         let leaf = Leaf::read(cert.der(), &self.cluster)?;
         Ok(Issued {
             cert_pem: cert.pem(),
-            key_pem: key.pem(),
+            key_pem,
             leaf,
         })
     }

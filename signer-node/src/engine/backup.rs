@@ -20,7 +20,7 @@ use crate::clock::Reading;
 use crate::codec::Malformed;
 use crate::config::Config;
 use crate::init::{open_exchange, open_identity, seal_node};
-use crate::seal::{Effort, Owner, SealError, Secret, Vault};
+use crate::seal::{self, Owner, SealError, Vault};
 use crate::store::{Change, Contents, Store, StoreError};
 
 /// A share, with what else a node keeps about its key.
@@ -93,9 +93,8 @@ impl From<SealError> for RestoreError {
 /// [`OpenError`]: the cluster file, the secret that unlocks the store, or the store is not in order.
 pub fn export(config: &Config) -> Result<Secrets, OpenError> {
     let (cluster, node) = place(config)?;
-    let secret = Secret::read(&config.unlock)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
-    let (contents, vault) = Store::look(&config.store, &secret, owner)?;
+    let (contents, vault) = seal::look(config, &owner)?;
     let secrets = Secrets {
         identity: IdentityKey::from_seed(open_identity(&contents, &vault)?),
         exchange: open_exchange(&contents, &vault)?,
@@ -122,7 +121,7 @@ fn active(contents: &Contents, vault: &Vault) -> Result<Vec<Held>, StoreError> {
 }
 
 /// The cluster, and which node of it the configuration is for.
-pub(super) fn place(config: &Config) -> Result<(ClusterFile, NodeId), OpenError> {
+pub(crate) fn place(config: &Config) -> Result<(ClusterFile, NodeId), OpenError> {
     let (cluster, roster) = read_cluster(&config.cluster)?;
     let index = PartyIndex::new(config.index).ok();
     let node = index.and_then(|index| roster.node_id(index));
@@ -181,9 +180,8 @@ pub fn restore_without(
     if !is_node(secrets.identity.public()) {
         return Err(RestoreError::OtherNode(config.index));
     }
-    let secret = Secret::read(&config.unlock)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
-    let (vault, wrapped) = Vault::create(&secret, owner, Effort::default())?;
+    let (vault, wraps) = seal::create(config, owner)?;
     let mut changes = seal_node(&vault, &secrets.identity, &secrets.exchange)?;
     if !lost.is_empty() {
         let nodes = lost.iter().copied().collect();
@@ -196,7 +194,7 @@ pub fn restore_without(
         }
         changes.extend(restored(&vault, &node, held, now_ms)?);
     }
-    Store::create(&config.store, &vault, &wrapped, &changes)?;
+    Store::create_with(&config.store, &vault, &wraps, &changes)?;
     super::record::leave_backup(&config.store, "restored", secrets);
     Ok(())
 }

@@ -10,8 +10,7 @@ use super::{Engine, OpenError, State, backup, host};
 use crate::clock::{Clock, Now, Reading, SettleFault, Settlement, Witnesses};
 use crate::config::Config;
 use crate::failure::Refusal;
-use crate::seal::{Owner, Secret};
-use crate::store::Store;
+use crate::seal::{self, Owner};
 
 impl From<SettleFault> for Refusal {
     fn from(fault: SettleFault) -> Self {
@@ -26,9 +25,8 @@ impl From<SettleFault> for Refusal {
 /// [`OpenError`]: the cluster file, the secret that unlocks the store, or the store is not in order.
 pub fn look(config: &Config, reading: Reading) -> Result<(NodeId, Clock), OpenError> {
     let (cluster, node) = backup::place(config)?;
-    let secret = Secret::read(&config.unlock)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
-    let (contents, _) = Store::look(&config.store, &secret, owner)?;
+    let (contents, _) = seal::look(config, &owner)?;
     let mut clock = Clock::resume(config.clock, contents.mark, reading);
     // The clock keeps what is wrong.
     let _ = clock.now(reading);

@@ -24,7 +24,7 @@ use crate::clock::{Clock, ClockFault, Mark};
 use crate::codec::Malformed;
 use crate::config::Config;
 use crate::init::open_identity;
-use crate::seal::{Label, Owner, SealError, Secret, Vault, random};
+use crate::seal::{self, Label, Owner, SealError, Vault, random};
 use crate::store::{Change, Contents, Row, Store, StoreError, Table};
 
 /// Why a node did not start.
@@ -57,6 +57,12 @@ impl From<SealError> for OpenError {
 }
 
 impl Engine {
+    /// The seals of the store, and how they are.
+    #[must_use]
+    pub fn seals(&self) -> &seal::Watch {
+        &self.0.seals
+    }
+
     /// Opens the store and takes up where the node stopped. Nonces and sessions of an earlier start are gone.
     ///
     /// # Errors
@@ -72,9 +78,8 @@ impl Engine {
             .node_id(index)
             .ok_or_else(|| refuse(format!("there is no node {index}")))?;
         super::image::check_confirmations(&config.snapshots, &cluster).map_err(refuse)?;
-        let secret = Secret::read(&config.unlock)?;
         let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
-        let (store, contents, vault) = Store::open(&config.store, &secret, owner)?;
+        let ((store, contents, vault), seals) = seal::start(config, &owner)?;
         let seed = open_identity(&contents, &vault)?;
         let tunnel = TunnelIdentity::from_seed(&seed).map_err(|error| refuse(error.to_string()))?;
         let identity = IdentityKey::from_seed(seed);
@@ -156,6 +161,7 @@ impl Engine {
             left_entries: super::record::left_entries(&config.store),
             evidence: EvidenceFiles::beside(&config.store),
             vault,
+            seals,
             stops,
             time,
             state: Mutex::new(state),

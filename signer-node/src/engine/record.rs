@@ -151,7 +151,7 @@ impl Engine {
     }
 
     /// Writes counts that are due, and what commands have left.
-    pub(super) fn tend_record(&self) {
+    pub(crate) fn tend_record(&self) {
         self.recorder().tick();
         self.take_left_entries();
     }

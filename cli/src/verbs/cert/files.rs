@@ -9,8 +9,8 @@ use std::{
 
 use policy::cluster::ClusterFile;
 use proto::channel::{
-    config::{Credential, now},
-    identity::{Leaf, Role},
+    config::{ConfigError, Credential, now},
+    identity::{Leaf, Role, SpkiPin},
     pki::{Authority, Issued, Revocations},
 };
 use proto::settings::sync_folder_of;
@@ -20,6 +20,7 @@ use zeroize::Zeroizing;
 use crate::{
     args,
     context::Context,
+    device_key,
     fail::Fail,
     layout::{Layout, coordinator_name},
 };
@@ -180,6 +181,23 @@ impl Place {
         text(&self.file(who, "tls.key"))
     }
 
+    /// What stands for a next key that was made in a device; empty if there is none. A key in a device is not followed by one in a file
+    /// unawares.
+    pub(super) fn next_key(&self, who: &str) -> Result<Zeroizing<String>, Fail> {
+        let next = self.file(who, "tls.next.key");
+        if device_key::read(&next)?.is_some() {
+            return text(&next);
+        }
+        if device_key::read(&self.file(who, "tls.key"))?.is_some() {
+            let message = format_args!("the key of the {who} is in a device, and no next one is");
+            return Err(Fail::invalid(message).hint(format_args!(
+                "make {} with `quorate device keygen`; for a key in a file, move tls.key away here first",
+                next.display()
+            )));
+        }
+        Ok(Zeroizing::default())
+    }
+
     pub(super) fn install(&self, who: &str, issued: &Issued) -> Result<(), Fail> {
         install_in(&self.layout.identity(who), issued)
     }
@@ -246,13 +264,20 @@ impl Place {
                 .hint("begin again with --new-key prepare"));
         }
         let (cert_text, key_text) = (text(&cert)?, text(&key)?);
-        Credential::parse(
-            cert_text.as_bytes(),
-            key_text.as_bytes(),
-            &self.cluster.cluster_id,
-            now(),
-        )
-        .map_err(Fail::invalid)?;
+        let (cert_pem, key_pem) = (cert_text.as_bytes(), key_text.as_bytes());
+        match device_key::read(&key)? {
+            Some(_) if !leaf.is_valid_at(now()) => {
+                return Err(Fail::invalid("the next certificate is not valid now")
+                    .hint("begin again with --new-key prepare"));
+            }
+            // The device is on the coordinator's host.
+            Some(kept) if SpkiPin::of_spki(&kept.public().spki()) == leaf.pin => {}
+            Some(_) => return Err(Fail::invalid(ConfigError::KeyMismatch)),
+            None => {
+                Credential::parse(cert_pem, key_pem, &self.cluster.cluster_id, now())
+                    .map_err(Fail::invalid)?;
+            }
+        }
         // Says which pin is to go when everybody has connected anew.
         let present = text(&self.file(who, "tls.pem"))?;
         replace(&self.file(who, "tls.old.pem"), present.as_bytes(), false)?;

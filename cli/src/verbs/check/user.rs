@@ -79,6 +79,12 @@ impl User {
             .collect()
     }
 
+    /// What stands in the way of reading these files.
+    pub(super) fn reads(&self, files: Vec<&Path>) -> Vec<String> {
+        let rights = files.into_iter().map(|file| self.may(file, READ));
+        rights.filter_map(Result::err).collect()
+    }
+
     /// Whether the user has these rights to a file and finds it. A file that is not there is somebody else's matter.
     ///
     /// # Errors

@@ -3,15 +3,15 @@
 use std::{path::Path, process::Stdio, time::Duration};
 
 use client::{Client, RequestId, Status, late::Completion};
-use ed25519_dalek::SigningKey;
+use policy::initiator::InitiatorKey;
 use tokio::{process::Command, time::timeout};
 
 use super::{Reply, address, parse_id, released};
 use crate::{
     args::{BlockhashArgs, InitiatorArgs},
     context::Context,
+    device_key,
     fail::{Exit, Fail},
-    people,
 };
 
 /// How long the program may take that prints a blockhash.
@@ -27,7 +27,9 @@ pub(super) async fn put(context: &Context, args: &BlockhashArgs) -> Result<Reply
     let id = parse_id(&args.request.id)?;
     let blockhash = address("blockhash", &args.blockhash)?;
     let (initiator, key) = initiator(&args.initiator)?;
-    client.put_blockhash(id, blockhash, initiator, &key).await?;
+    client
+        .put_blockhash(id, blockhash, initiator, &*key)
+        .await?;
     // It was the last thing that was missing.
     super::wait(context, &client, id, SIGNING_SECONDS, None).await
 }
@@ -45,7 +47,7 @@ pub(super) async fn wait(
     let told = |status: &Status| progress.message(&super::told(status));
     let completion = Completion {
         initiator,
-        key: &key,
+        key: &*key,
         recent: || recent(program),
     };
     let patience = Duration::from_secs(seconds);
@@ -56,13 +58,13 @@ pub(super) async fn wait(
     Ok(released(&end))
 }
 
-fn initiator(args: &InitiatorArgs) -> Result<(&str, SigningKey), Fail> {
+fn initiator(args: &InitiatorArgs) -> Result<(&str, Box<dyn InitiatorKey>), Fail> {
     let missing = |what: &str| Fail::new(Exit::Usage, format_args!("{what} is missing"));
     let name = args.initiator.as_deref();
     let name = name.ok_or_else(|| missing("--initiator"))?;
     let seed = args.initiator_key.as_deref();
     let seed = seed.ok_or_else(|| missing("--initiator-key"))?;
-    Ok((name, people::read_key(seed)?))
+    Ok((name, device_key::initiator(seed)?))
 }
 
 /// Runs the program and reads one blockhash from what it prints.
