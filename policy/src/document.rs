@@ -20,23 +20,27 @@ mod asset;
 mod authority;
 mod check;
 pub mod compare;
+mod defence;
 pub mod draft;
 mod group;
 mod ledger;
 mod people;
 pub(crate) mod problem;
 pub(crate) mod reader;
+pub mod restriction;
 mod rule;
 mod typed;
 mod wallet;
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use toml::de::DeTable;
 
 pub use self::asset::AssetEntry;
 pub use self::authority::{Authority, Clause};
+pub use self::defence::{Gate, Guardian, MAX_GUARDIANS};
 pub use self::group::GroupOptions;
 pub use self::people::{Machine, Person};
 pub use self::problem::{DocumentError, MAX_PROBLEMS, Problem};
@@ -45,9 +49,11 @@ pub use self::typed::Allowed;
 pub use self::wallet::{AddressEntry, Wallet};
 
 use self::check::{Parts, Placed};
+use self::defence::Defence;
 use self::ledger::Ledger;
 use self::problem::Problems;
 use self::reader::{Table, Value};
+use self::restriction::InForce;
 use self::wallet::parse_hex32;
 use crate::credential::CredentialKey;
 use crate::digest::{self, Tag};
@@ -119,6 +125,11 @@ pub struct Document {
     rules: Vec<Rule>,
     ledger: Ledger,
     reinstates: BTreeSet<RecordId>,
+    lifts: BTreeSet<RecordId>,
+    guardians: BTreeMap<MachineId, Guardian>,
+    gate: Option<Gate>,
+    /// What holds beside the rules, whatever this document says.
+    restrictions: Arc<InForce>,
     /// The keys whose word does not count, whatever this document says of them; see [`CredentialKey::material`].
     suspended: BTreeSet<String>,
 }
@@ -164,42 +175,7 @@ impl Document {
     /// # Errors
     /// Every fault with its line and path; see the module documentation for what is one.
     pub fn parse(bytes: &[u8]) -> Result<Self, DocumentError> {
-        let whole = |message: String| DocumentError {
-            problems: vec![Problem {
-                line: 1,
-                column: 1,
-                path: String::new(),
-                message,
-            }],
-        };
-        if bytes.len() > MAX_DOCUMENT {
-            return Err(whole(format!(
-                "document has {} bytes; at most {MAX_DOCUMENT} are allowed",
-                bytes.len()
-            )));
-        }
-        let text = core::str::from_utf8(bytes).map_err(|error| {
-            whole(format!(
-                "document is not UTF-8 from byte {} on",
-                error.valid_up_to()
-            ))
-        })?;
-        let mut problems = Problems::new(text);
-        problems.add_deceptive();
-        let (root, errors) = DeTable::parse_recoverable(text);
-        for error in errors {
-            let offset = error.span().map_or(0, |span| span.start);
-            problems.add(offset, "", format!("not valid TOML: {}", error.message()));
-        }
-        if !problems.is_empty() {
-            // What could be recovered from broken text would only raise faults that are not there.
-            return Err(problems.into_error());
-        }
-        let document = read(Table::root(root.get_ref()), &mut problems);
-        match document {
-            Some(document) if problems.is_empty() => Ok(document),
-            _ => Err(problems.into_error()),
-        }
+        parse_toml(bytes, MAX_DOCUMENT, read)
     }
 
     /// The chain of documents this one belongs to.
@@ -306,6 +282,12 @@ impl Document {
     #[must_use]
     pub const fn reinstates(&self) -> &BTreeSet<RecordId> {
         &self.reinstates
+    }
+
+    /// The records of the restrictions that this document ends.
+    #[must_use]
+    pub const fn lifts(&self) -> &BTreeSet<RecordId> {
+        &self.lifts
     }
 
     /// From here on these keys do not count, and all others do; see [`CredentialKey::material`].
@@ -434,6 +416,50 @@ impl Document {
     }
 }
 
+/// Reads a TOML text of at most `max` bytes strictly.
+fn parse_toml<T>(
+    bytes: &[u8],
+    max: usize,
+    read: impl FnOnce(Table<'_, '_>, &mut Problems<'_>) -> Option<T>,
+) -> Result<T, DocumentError> {
+    let whole = |message: String| DocumentError {
+        problems: vec![Problem {
+            line: 1,
+            column: 1,
+            path: String::new(),
+            message,
+        }],
+    };
+    if bytes.len() > max {
+        return Err(whole(format!(
+            "document has {} bytes; at most {max} are allowed",
+            bytes.len()
+        )));
+    }
+    let text = core::str::from_utf8(bytes).map_err(|error| {
+        whole(format!(
+            "document is not UTF-8 from byte {} on",
+            error.valid_up_to()
+        ))
+    })?;
+    let mut problems = Problems::new(text);
+    problems.add_deceptive();
+    let (root, errors) = DeTable::parse_recoverable(text);
+    for error in errors {
+        let offset = error.span().map_or(0, |span| span.start);
+        problems.add(offset, "", format!("not valid TOML: {}", error.message()));
+    }
+    if !problems.is_empty() {
+        // What could be recovered from broken text would only raise faults that are not there.
+        return Err(problems.into_error());
+    }
+    let document = read(Table::root(root.get_ref()), &mut problems);
+    match document {
+        Some(document) if problems.is_empty() => Ok(document),
+        _ => Err(problems.into_error()),
+    }
+}
+
 fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
     let schema = table.required("schema", problems, |v, p| match v.number(p)? {
         1 => Some(()),
@@ -474,11 +500,8 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
             path: v.path.clone(),
         })
     });
-    let reinstates = table.optional("reinstate", problems, |v, p| {
-        v.set(p, |item, p| {
-            item.parsed(p, |text| parse_hex32(text).map(RecordId::from_bytes))
-        })
-    });
+    let reinstates = table.optional("reinstate", problems, read_records);
+    let lifts = table.optional("lift", problems, read_records);
     let ledger = table.optional("ledger", problems, ledger::read_ledger);
     let parts = Parts {
         authority,
@@ -489,6 +512,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         addresses: read_all(&mut table, "address", problems, wallet::read_address),
         assets: read_all(&mut table, "asset", problems, asset::read_asset),
         rules: read_all(&mut table, "rule", problems, rule::read_rule),
+        defence: Defence::read(&mut table, problems),
     };
     if parts.rules.len() > MAX_RULES {
         let message = format!(
@@ -531,7 +555,17 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         rules: parts.rules.into_iter().map(|placed| placed.value).collect(),
         ledger: ledger?.unwrap_or_default(),
         reinstates: reinstates?.unwrap_or_default(),
+        lifts: lifts?.unwrap_or_default(),
+        guardians: by_name(parts.defence.guardians, |guardian| guardian.id.clone()),
+        gate: parts.defence.gate.map(|placed| placed.value),
+        restrictions: Arc::default(),
         suspended: BTreeSet::new(),
+    })
+}
+
+fn read_records(list: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<BTreeSet<RecordId>> {
+    list.set(problems, |item, p| {
+        item.parsed(p, |text| parse_hex32(text).map(RecordId::from_bytes))
     })
 }
 

@@ -5,9 +5,9 @@
 //!
 //! 1. holds the request against the policy: cluster, wallet, key, chain, times, the initiator's signature;
 //! 2. decodes the raw transaction itself and holds it against the wallet: kinds, fee;
-//! 3. finds the rules that match each transfer: a deny rule ends it, no allow rule ends it;
+//! 3. finds the rules that match each transfer: a deny rule ends it, no allow rule ends it, an address on a block list ends it;
 //! 4. adds up what leaves and holds it against every limit of every matching rule;
-//! 5. verifies each approval and counts distinct people, the initiator left out; one no ends it;
+//! 5. takes the answer of the risk gate, or waits for it; verifies each approval and counts distinct people, the initiator left out; one no ends it;
 //! 6. applies the longest delay and the shortest expiry.
 //!
 //! Where a request replaces an earlier one and differs from it in its fee, the earlier one's approvals and its first sight count for it up
@@ -15,7 +15,9 @@
 //!
 //! A refusal lists every reason found, with the smallest change that would pass.
 
+mod blocked;
 mod earlier;
+mod gate;
 mod late;
 mod limits;
 mod messages;
@@ -41,6 +43,7 @@ use crate::statement::{SignedStatement, Statement};
 use crate::time::{Period, format_utc};
 use crate::transaction::{self, AssembleError, Task, Transaction, WalletKeys};
 
+use self::gate::Gated;
 use self::late::Bytes;
 pub use self::late::late_blockhash;
 pub use self::reason::{Code, Reason};
@@ -461,9 +464,22 @@ fn decide(
     }
     request.check_wallet_bounds(&mut denials);
     let reached_ms = facts.ledger.reached(facts.now_ms);
-    let matched = Matched::find(document, &request, reached_ms);
+    let mut matched = Matched::find(document, &request, reached_ms);
     matched.check(&request, &mut denials);
+    blocked::check(document, &request, &mut denials);
+    // Only now: whatever is added from here on asks for more, and allows nothing.
+    for bound in document.bounds() {
+        matched.add(bound, &request);
+    }
     let metered = limits::check(&matched, &request, facts, &mut denials);
+    let gated = gate::check(
+        document,
+        (intent, &request),
+        approvals,
+        facts,
+        &mut matched,
+        &mut denials,
+    );
 
     // A payment on which nobody has voted does not pay for looking up names.
     let is_vote = |it: &SignedStatement| matches!(it.statement(), Statement::Approval(_));
@@ -539,6 +555,17 @@ fn decide(
     if facts.now_ms < not_before_ms {
         reasons.push(matched.delay_reason(not_before_ms));
     }
+    let not_before_ms = match gated {
+        Gated::Until(until_ms, reason) => {
+            reasons.push(reason);
+            not_before_ms.max(until_ms)
+        }
+        Gated::Asks(reason) if !groups.is_empty() => {
+            reasons.push(reason);
+            not_before_ms
+        }
+        Gated::Asks(_) | Gated::No => not_before_ms,
+    };
     if reasons.is_empty() && bytes == Bytes::Open {
         reasons.push(late::missing());
     }

@@ -18,12 +18,13 @@ pub(crate) use self::classify::rule_contains;
 pub use self::classify::{Change, Classification, classify};
 pub use self::error::{FreezeError, GovernanceError};
 pub use self::freeze::{FreezeState, Phase};
-pub(crate) use self::freeze::{check_stopper, resuming_quorum};
-pub(crate) use self::install::Succession;
+pub(crate) use self::freeze::{check_freezer, check_stopper, resuming_quorum};
 pub use self::install::{
     Installed, MAX_SIGNATURES, Policies, SignedDocument, check_keepers, install,
 };
+pub(crate) use self::install::{Succession, check_tighteners};
 pub use self::order::{
     MAX_STATEMENTS, Matter, NotDue, OrderError, REFRESH_SLACK_MS, STANDING_ATTEMPTS, authorise,
     refresh_every, standing_refresh,
 };
+pub(crate) use self::quorum::check as check_statement;

@@ -22,6 +22,7 @@
 //! | [`document`] | the policy as a text, read strictly |
 //! | [`ethereum`] | the decoder of Ethereum transactions |
 //! | [`evaluate`] | the decision |
+//! | [`gate`] | what a risk gate is asked, and what it answers |
 //! | [`governance`] | changes of the policy, freeze and unfreeze |
 //! | [`id`] | short names of people, machines, wallets, rules, groups |
 //! | [`intent`] | what an initiator asks for |
@@ -71,6 +72,7 @@ mod ed25519;
 #[cfg_attr(not(feature = "ethereum"), path = "ethereum/absent.rs")]
 pub mod ethereum;
 pub mod evaluate;
+pub mod gate;
 pub mod governance;
 pub mod id;
 pub mod initiator;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 pub use self::credentials::{Advice, credentials};
 use crate::chain::{Asset, Family, Kind};
-use crate::document::{Destinations, Document, Effect, Match, Rule, Scope, Wallet};
+use crate::document::{Destinations, Document, Effect, Gate, Match, Rule, Scope, Wallet};
 use crate::governance::rule_contains;
 use crate::id::{GroupId, PrincipalId, RuleId};
 
@@ -423,6 +423,7 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
             .rules()
             .iter()
             .flat_map(|rule| &rule.require)
+            .chain(document.gate().into_iter().flat_map(Gate::ask))
             .map(|one| &one.group),
     );
     let people = document.people().values().flat_map(|person| &person.groups);

@@ -1,6 +1,6 @@
 //! What people have decided, as every party keeps it and hands it on.
 //!
-//! A [`Record`] is a policy document with its consents, or one order: a freeze, an unfreeze, a suspension of a credential, a retirement of a
+//! A [`Record`] is a policy document or a restriction with its consents, or one order: a freeze, an unfreeze, a suspension of a credential, a retirement of a
 //! key. Records are a set without an order of their own. A party judges one when it first sees it, by its own clock, and then keeps it for
 //! ever with that [`Moment`]; what is in force follows from the set alone ([`Book`]).
 //!
@@ -9,16 +9,19 @@
 
 mod book;
 mod freezes;
+mod restrictions;
 mod testimony;
 
 use core::fmt;
 
 pub use self::book::{Book, Learnt, RecordError, Suspension, Version};
 pub use self::freezes::Standing;
+pub use self::restrictions::{ROOM, Restricted, RestrictionError, Room};
 pub use self::testimony::{MAX_ENTRIES, Testimony, moment_of};
 
 use crate::digest::{self, Tag};
 use crate::document::PolicyHash;
+use crate::document::restriction::Restriction;
 use crate::governance::{MAX_SIGNATURES, Matter, SignedDocument};
 use crate::statement::{SignedStatement, Statement, StatementKind, signed_hash};
 
@@ -31,6 +34,12 @@ impl RecordId {
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
+    }
+
+    /// The name of a policy document or a restriction with these bytes.
+    #[must_use]
+    pub fn of_text(text: &[u8]) -> Self {
+        Self(*PolicyHash::of(text).as_bytes())
     }
 
     /// The 32 bytes.
@@ -87,7 +96,7 @@ impl Moment {
 /// Something that people have decided. What it says is well-formed; whether enough people signed is judged by a [`Book`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// A policy document.
+    /// A policy document, or a [restriction](crate::document::restriction) of the policy.
     Policy(SignedDocument),
     /// The statements of one order; see [`Record::order`].
     Order(Vec<SignedStatement>),
@@ -130,7 +139,7 @@ impl Record {
     #[must_use]
     pub fn id(&self) -> RecordId {
         match self {
-            Self::Policy(signed) => RecordId(*PolicyHash::of(&signed.document).as_bytes()),
+            Self::Policy(signed) => RecordId::of_text(&signed.document),
             Self::Order(statements) => {
                 let bodies = statements.iter().map(|one| signed_hash(one.body()));
                 let mut bodies: Vec<[u8; 32]> = bodies.collect();
@@ -148,6 +157,15 @@ impl Record {
             Self::Order(statements) => statements
                 .first()
                 .map_or(StatementKind::Unfreeze, |first| first.statement().kind()),
+        }
+    }
+
+    /// The text and its consents, if it is a restriction.
+    #[must_use]
+    pub fn restriction(&self) -> Option<&SignedDocument> {
+        match self {
+            Self::Policy(signed) if Restriction::is_one(&signed.document) => Some(signed),
+            Self::Policy(_) | Self::Order(_) => None,
         }
     }
 

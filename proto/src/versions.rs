@@ -16,8 +16,11 @@ pub const RECORDS: u32 = 2;
 /// From this version on a node reads policies with passkeys, options of groups and names of assets. The frames stay as they are.
 pub const PASSKEYS: u32 = 3;
 
+/// From this version on a node reads policies with guardians, a risk gate and `lift`, and takes restrictions in the frames of policies.
+pub const DEFENCE: u32 = 4;
+
 /// Name and version of this software, as services say it, with the highest version of frames that it speaks.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.3");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.4");
 
 /// What each version adds, in words.
 const ADDED: &[(u32, &str)] = &[
@@ -28,6 +31,10 @@ const ADDED: &[(u32, &str)] = &[
     (
         PASSKEYS,
         "passkeys, options of groups and names of assets in policies",
+    ),
+    (
+        DEFENCE,
+        "guardians, restrictions, block lists and the risk gate",
     ),
 ];
 
@@ -48,7 +55,7 @@ impl Versions {
     /// What this build speaks.
     pub const OURS: Self = Self {
         lowest: GREETING,
-        highest: PASSKEYS,
+        highest: DEFENCE,
     };
 
     /// What somebody has said. Zero stands for [`GREETING`], and a highest below the lowest for the lowest.
@@ -169,7 +176,7 @@ mod tests {
     #[test]
     fn nothing_is_off_between_two_of_this_build() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 2);
+        assert_eq!(off_at(GREETING).count(), 3);
     }
 
     #[test]

@@ -77,7 +77,10 @@ pub(super) fn read_authority(
     })
 }
 
-fn read_quorum(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Vec<Requirement>> {
+pub(super) fn read_quorum(
+    value: &Value<'_, '_>,
+    problems: &mut Problems<'_>,
+) -> Option<Vec<Requirement>> {
     let quorum = read_requirements(value, problems)?;
     if quorum.is_empty() {
         value.fault("a quorum needs at least one group", problems)

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::asset::AssetEntry;
 use super::authority::Authority;
+use super::defence::{Defence, check_gate};
 use super::group::GroupOptions;
 use super::people::{Machine, Person};
 use super::problem::Problems;
@@ -33,6 +34,7 @@ pub(super) struct Parts {
     pub(super) addresses: Vec<Placed<AddressEntry>>,
     pub(super) assets: Vec<Placed<AssetEntry>>,
     pub(super) rules: Vec<Placed<Rule>>,
+    pub(super) defence: Defence,
 }
 
 /// Notes a fault wherever a key comes a second time.
@@ -58,6 +60,7 @@ pub(super) fn check(parts: &Parts, problems: &mut Problems<'_>) {
     check_addresses(parts, problems);
     check_assets(parts, problems);
     check_rules(parts, problems);
+    check_gate(parts, problems);
     check_groups(parts, problems);
     check_group_options(parts, problems);
     if let Some(authority) = &parts.authority {
@@ -97,26 +100,29 @@ fn check_principals(parts: &Parts, problems: &mut Problems<'_>) {
             );
         }
     }
-    for machine in &parts.machines {
-        let Placed {
-            value,
-            offset,
-            path,
-        } = machine;
+    let machines = parts.machines.iter().map(|it| {
+        let machine = &it.value;
+        (
+            machine.id.as_str(),
+            machine.key,
+            it.offset,
+            it.path.as_str(),
+        )
+    });
+    for (id, key, offset, path) in machines.chain(parts.defence.keys()) {
         unique(
             problems,
             &mut names,
-            value.id.to_string(),
-            *offset,
+            id.to_owned(),
+            offset,
             &format!("{path}.id"),
-            |first| format!("the name {} is already taken by {first}", value.id),
+            |first| format!("the name {id} is already taken by {first}"),
         );
-        let material = CredentialKey::Ed25519(value.key).material();
         unique(
             problems,
             &mut keys,
-            material,
-            *offset,
+            CredentialKey::Ed25519(key).material(),
+            offset,
             &format!("{path}.key"),
             |first| format!("the key is already that of {first}: one key cannot speak for two"),
         );
@@ -283,7 +289,7 @@ fn check_rules(parts: &Parts, problems: &mut Problems<'_>) {
     }
 }
 
-fn named_groups(parts: &Parts) -> BTreeSet<&GroupId> {
+pub(super) fn named_groups(parts: &Parts) -> BTreeSet<&GroupId> {
     let people = parts.people.iter().flat_map(|person| &person.value.groups);
     let machines = parts
         .machines

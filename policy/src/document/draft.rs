@@ -1,12 +1,14 @@
 //! The text of a next version. Whatever is not changed stays byte for byte, comments included.
 
 use core::ops::Range;
+use std::collections::BTreeSet;
 
 use toml::de::DeTable;
 
 use super::{Document, DocumentError, PolicyHash};
 use crate::credential::CredentialKey;
 use crate::id::{CredentialId, PersonId};
+use crate::records::RecordId;
 
 /// Why there is no draft.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -57,6 +59,21 @@ pub fn with_credential(
     let mut pairs = key.toml_pairs();
     pairs.insert(0, format!("id = \"{credential}\""));
     checked(add_credential(text, person, pairs))
+}
+
+/// The same text with these restrictions under `lift` as well.
+///
+/// # Errors
+/// [`DraftError`].
+pub fn with_lifts(text: &str, records: &BTreeSet<RecordId>) -> Result<String, DraftError> {
+    let document = Document::parse(text.as_bytes())?;
+    let all = document.lifts().union(records);
+    let all: Vec<String> = all.map(|record| format!("\"{record}\"")).collect();
+    let list = format!("[{}]", all.join(", "));
+    checked(set(text, "lift", &list).or_else(|| {
+        let place = span_of(text, "not_before")?;
+        add_lines(text, place, &[format!("lift = {list}")])
+    }))
 }
 
 fn checked(text: Option<String>) -> Result<String, DraftError> {

@@ -192,7 +192,7 @@ pub(super) fn read_rule(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> O
     Some(rule)
 }
 
-fn read_match(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Match> {
+pub(super) fn read_match(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Match> {
     let mut table = value.table(problems)?;
     let wallets = table.optional("wallet", problems, |v, p| v.one_or_more(p, WalletId::parse));
     let kinds = table.optional("kind", problems, |v, p| v.one_or_more(p, Kind::parse));
@@ -314,7 +314,7 @@ matches!(contract, Address::Ethereum(at) if ethereum::is_understood(*at, selecto
     }
 }
 
-fn read_limit(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Limit> {
+pub(super) fn read_limit(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Limit> {
     let mut table = value.table(problems)?;
     let scope = table.required("scope", problems, |v, p| v.parsed(p, Scope::parse));
     let window = table.optional("window", problems, |v, p| {

@@ -51,7 +51,8 @@ impl<'d> Matched<'d> {
             near: Vec::new(),
         };
         let reach = Reach::default();
-        for rule in document.rules() {
+        let denies = document.restrictions().denies();
+        for rule in document.rules().iter().chain(denies) {
             let mut transfers = BTreeSet::new();
             for (index, transfer) in request.transaction.transfers.iter().enumerate() {
                 match fit(rule, document, request, transfer, &reach, now_ms) {
@@ -73,6 +74,15 @@ impl<'d> Matched<'d> {
             }
         }
         matched
+    }
+
+    /// Has what a rule asks apply to the whole request, if it is about its wallet. This comes after [`Self::check`], or the rule would
+    /// allow the request.
+    pub(super) fn add(&mut self, rule: &'d Rule, request: &Request<'_>) {
+        if in_set(rule.matches.wallets.as_ref(), &request.wallet.id) {
+            let transfers = (0..request.transaction.transfers.len()).collect();
+            self.allow.push(RuleMatch { rule, transfers });
+        }
     }
 
     /// The allow rules that apply with the transfers they match.

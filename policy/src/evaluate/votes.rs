@@ -57,7 +57,9 @@ impl Votes {
             ignored: Vec::new(),
         };
         let given = asked.ground.map_or(&[][..], |ground| &ground.approvals);
-        for signed in statements.iter().chain(given) {
+        let gate = document.gate().map(|gate| gate.id().as_str());
+        let is_vote = |signed: &&SignedStatement| Some(signed.person()) != gate;
+        for signed in statements.iter().chain(given).filter(is_vote) {
             let about = match signed.statement() {
                 Statement::LateBlockhash(_) => continue,
                 Statement::Approval(approval) => Some(approval.request),

@@ -10,17 +10,20 @@
 //! * A group may ask more of credentials, unless governance counts it.
 //! * Wallets may go, lose kinds, pay less. Allow-list entries may go, lose assets, wait longer.
 //! * Labels, and the names and decimals of assets, are the same: people approve by them.
+//! * Guardians are the same, and no restriction is lifted. A risk gate may come, and hold more back.
 //! * Each new allow rule matches within an old one: nothing new is let through.
 //! * Each old deny rule is contained in a new one.
 //! * What an old allow rule asks is asked by new rules wherever it matched, or nothing is let through there any more.
 
+mod defence;
 mod matches;
 
 use core::fmt;
 use std::collections::BTreeSet;
 
+use self::defence::compare_defence;
 use self::matches::{Side, contains, covers, disjoint};
-use crate::document::{Clause, Document, Effect, Limit, Match, Requirement, Rule};
+use crate::document::{Clause, Document, Effect, Gate, Limit, Match, Requirement, Rule};
 use crate::id::MachineId;
 use crate::ledger::bucket_ms;
 
@@ -65,6 +68,7 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     compare_addresses(old, new, &mut loosened);
     compare_assets(old, new, &mut loosened);
     compare_rules(old, new, &mut loosened);
+    compare_defence(old, new, &mut loosened);
     let change = if loosened.is_empty() {
         Change::Tighten
     } else {
@@ -210,6 +214,7 @@ fn requirements(document: &Document) -> impl Iterator<Item = &crate::id::GroupId
         .rules()
         .iter()
         .flat_map(|rule| &rule.require)
+        .chain(document.gate().into_iter().flat_map(Gate::ask))
         .map(|one| &one.group)
 }
 

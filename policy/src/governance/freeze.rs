@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use super::error::FreezeError;
 use super::quorum::Consent;
 use crate::codec::{CodecError, Reader, Writer};
+use crate::credential::CredentialKey;
 use crate::document::Document;
 use crate::evaluate::MAX_SKEW_MS;
-use crate::statement::{SignedStatement, Statement, signed_hash};
+use crate::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement, signed_hash};
 use crate::time::format_utc;
 
 /// The version byte of the encoding.
@@ -49,12 +50,15 @@ pub(crate) fn check_stopper(
     if common.cluster != document.cluster_id().as_str() {
         return Err(FreezeError::WrongCluster);
     }
+    // Whoever may suspend may suspend every governor, and a stolen guardian must not be able to.
+    if document.guardian(signed.person()).is_some() {
+        return Err(FreezeError::NotEntitled {
+            name: signed.person().to_owned(),
+        });
+    }
     let (voter, key) = document
         .credential(signed.person(), signed.credential())
-        .ok_or_else(|| FreezeError::UnknownSigner {
-            name: signed.person().to_owned(),
-            credential: signed.credential().to_owned(),
-        })?;
+        .ok_or_else(|| unknown_signer(signed))?;
     signed.verify(&key)?;
     if voter.groups().is_disjoint(&document.authority().freeze) {
         return Err(FreezeError::NotEntitled {
@@ -63,6 +67,36 @@ pub(crate) fn check_stopper(
     }
     common.check_time(now_ms, MAX_SKEW_MS)?;
     Ok(())
+}
+
+/// The same for a freeze, which a guardian may order too.
+///
+/// # Errors
+/// [`FreezeError`].
+pub(crate) fn check_freezer(
+    document: &Document,
+    signed: &SignedStatement,
+    now_ms: u64,
+) -> Result<(), FreezeError> {
+    if document.guardian(signed.person()).is_none() {
+        return check_stopper(document, signed, now_ms);
+    }
+    let common = signed.statement().common();
+    if common.cluster != document.cluster_id().as_str() {
+        return Err(FreezeError::WrongCluster);
+    }
+    let key = document.guardian_key(signed.person());
+    let key = key.filter(|_| signed.credential() == MACHINE_CREDENTIAL);
+    let key = key.ok_or_else(|| unknown_signer(signed))?;
+    signed.verify(&CredentialKey::Ed25519(key))?;
+    Ok(common.check_time(now_ms, MAX_SKEW_MS)?)
+}
+
+fn unknown_signer(signed: &SignedStatement) -> FreezeError {
+    FreezeError::UnknownSigner {
+        name: signed.person().to_owned(),
+        credential: signed.credential().to_owned(),
+    }
 }
 
 /// Of the statements of an order to resume: the latest moment from which on a quorum has signed. What was ordered before it is known to
@@ -167,7 +201,7 @@ impl FreezeState {
         let Statement::Freeze(freeze) = signed.statement() else {
             return Err(FreezeError::WrongKind { expected: "freeze" });
         };
-        check_stopper(document, signed, now_ms)?;
+        check_freezer(document, signed, now_ms)?;
         let id = signed_hash(signed.body());
         if self.followed.contains_key(&id) {
             return Err(FreezeError::Replayed);

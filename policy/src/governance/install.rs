@@ -1,12 +1,14 @@
 //! Installing documents, one after the other.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::classify::{Change, classify};
 use super::error::GovernanceError;
 use super::quorum::{self, Consent};
 use crate::cluster::ClusterFile;
 use crate::codec::{CodecError, Reader, Writer};
+use crate::document::restriction::InForce;
 use crate::document::{Document, DocumentError, MAX_DOCUMENT, PolicyHash, Problem};
 use crate::id::PersonId;
 use crate::records::RecordId;
@@ -91,6 +93,8 @@ pub struct Installed {
     effective_ms: u64,
     /// The suspensions that this document or one before it has ended.
     reinstated: BTreeSet<RecordId>,
+    /// The restrictions that it or one before it has ended.
+    lifted: BTreeSet<RecordId>,
 }
 
 impl Installed {
@@ -115,6 +119,11 @@ impl Installed {
     /// Whether this document, or one before it, has ended a suspension.
     pub(crate) fn has_reinstated(&self, suspension: &RecordId) -> bool {
         self.reinstated.contains(suspension)
+    }
+
+    /// Whether this document, or one before it, has ended a restriction.
+    pub(crate) fn has_lifted(&self, restriction: &RecordId) -> bool {
+        self.lifted.contains(restriction)
     }
 
     /// It is in force from this instant on, Unix milliseconds.
@@ -209,8 +218,11 @@ fn install_after(
     let effective_ms = ready_ms.max(document.not_before_ms());
     let mut reinstated = document.reinstates().clone();
     reinstated.extend(current.iter().flat_map(|current| &current.reinstated));
+    let mut lifted = document.lifts().clone();
+    lifted.extend(current.iter().flat_map(|current| &current.lifted));
     Ok(Installed {
         reinstated,
+        lifted,
         document,
         hash,
         change,
@@ -402,6 +414,21 @@ fn check_any_governor(before: &Document, consent: &Consent) -> Result<(), Govern
     }
 }
 
+/// Whether the people of `tighten` have signed statements that `about` accepts.
+///
+/// # Errors
+/// [`GovernanceError::Unsigned`], [`GovernanceError::Quorum`].
+pub(crate) fn check_tighteners(
+    document: &Document,
+    signatures: &[SignedStatement],
+    now_ms: u64,
+    about: impl Fn(&Statement) -> Result<(), String>,
+) -> Result<(), GovernanceError> {
+    let consent = Consent::count(document, signatures, now_ms, about);
+    check_any_governor(document, &consent)?;
+    check_quorum(document, Change::Tighten, consent, now_ms).map(drop)
+}
+
 /// The end of the delay, if the clause for this sort of change is fulfilled by people of the document in force.
 fn check_quorum(
     before: &Document,
@@ -543,6 +570,14 @@ impl Policies {
                 .filter(|(record, _)| !installed.reinstated.contains(record));
             let keys = keys.map(|(_, key)| key.clone()).collect();
             installed.document.suspend(keys);
+        }
+    }
+
+    /// Gives each document the restrictions that hold under it.
+    pub(crate) fn restrict(&mut self, mut under: impl FnMut(&Installed) -> Arc<InForce>) {
+        for installed in core::iter::once(&mut self.active).chain(&mut self.pending) {
+            let restrictions = under(installed);
+            installed.document.restrict(restrictions);
         }
     }
 

@@ -61,6 +61,9 @@ impl Consent {
                         Some((Voter::Machine(_), _)) => {
                             Err("a machine does not count here".to_owned())
                         }
+                        None if document.guardian(signed.person()).is_some() => {
+                            Err("a guardian does not count here".to_owned())
+                        }
                         None => Err(format!(
                             "the policy has no credential {} of that name",
                             signed.credential()
@@ -208,7 +211,7 @@ fn counts_in(document: &Document, group: &GroupId, signers: &Signers, id: &Perso
 }
 
 /// Whether a statement is for this cluster, in force now, and about the matter.
-pub(super) fn check(
+pub(crate) fn check(
     signed: &SignedStatement,
     cluster: &str,
     now_ms: u64,

@@ -1,21 +1,28 @@
 //! All records of one party, and what follows from them: the policy in force, whether signing is stopped, whose word does not count.
 
+mod restricting;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::freezes::{Freeze, Freezes, Lift, Lifted};
-use super::{Moment, Record, RecordId, Standing, judged};
+use super::{Moment, Record, RecordId, Restricted, Standing, judged};
 use crate::cluster::ClusterFile;
 use crate::digest::{self, Tag};
-use crate::document::{Document, PolicyHash};
+use crate::document::restriction::InForce;
+use crate::document::{Document, MAX_GUARDIANS, PolicyHash};
 use crate::governance::{
     self, FreezeError, GovernanceError, Installed, OrderError, Phase, Policies, SignedDocument,
-    Succession, check_stopper, resuming_quorum,
+    Succession, check_freezer, check_stopper, resuming_quorum,
 };
-use crate::statement::{SignedStatement, Statement};
+use crate::statement::{MAX_LIFTED, SignedStatement, Statement};
 use crate::time::format_utc;
 
 /// The most freezes that nothing has lifted: signing is stopped by the first.
 const MAX_STANDING: usize = 256;
+
+/// Of them so many of one guardian: one order to resume can name those of all guardians.
+const MAX_OF_GUARDIAN: usize = MAX_LIFTED / MAX_GUARDIANS;
 
 /// Why a record is not followed. What was in force stays in force.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,7 +65,7 @@ pub enum RecordError {
     #[error("a quorum has resumed signing since this freeze was signed; it stops nothing")]
     Lifted,
     /// More freezes than may be in force at a time.
-    #[error("{MAX_STANDING} freezes are in force already; nothing is changed by one more")]
+    #[error("signing is stopped, by so many freezes that nothing is changed by one more")]
     Full,
 }
 
@@ -98,7 +105,8 @@ pub struct Suspension {
 
 #[derive(Clone, Debug)]
 struct Entry {
-    record: Record,
+    /// Shared, because a book is copied for every look at it and a block list is large.
+    record: Arc<Record>,
     at: Moment,
     /// The how manieth that was taken in here.
     number: usize,
@@ -117,6 +125,8 @@ struct Outcome {
     versions: Vec<Version>,
     freezes: Freezes,
     suspended: Vec<Suspension>,
+    /// Those that are lifted too.
+    restricted: BTreeMap<RecordId, Restricted>,
     /// What could not be followed, and why.
     left_out: BTreeMap<RecordId, RecordError>,
 }
@@ -136,6 +146,8 @@ pub struct Book {
     cluster: ClusterFile,
     entries: BTreeMap<RecordId, Entry>,
     outcome: Outcome,
+    /// The restrictions under the document in force and under the one that waits; kept, because they take long to put together.
+    indexed: Vec<Arc<InForce>>,
 }
 
 impl Book {
@@ -146,6 +158,7 @@ impl Book {
             cluster,
             entries: BTreeMap::new(),
             outcome: Outcome::default(),
+            indexed: Vec::new(),
         }
     }
 
@@ -164,7 +177,7 @@ impl Book {
     /// All records, each with the moment from which it counts here.
     pub fn records(&self) -> impl Iterator<Item = (&RecordId, &Record, &Moment)> {
         let entries = self.entries.iter();
-        entries.map(|(id, entry)| (id, &entry.record, &entry.at))
+        entries.map(|(id, entry)| (id, &*entry.record, &entry.at))
     }
 
     /// One hash over the names of all records: whoever has the same has the same records.
@@ -180,6 +193,9 @@ impl Book {
     /// # Errors
     /// [`RecordError`]; an order that is known already is no error and changes nothing.
     pub fn with(&self, record: Record, now: Moment) -> Result<Self, RecordError> {
+        if let Some(signed) = record.restriction() {
+            return Ok(self.with_restriction(signed, now)?);
+        }
         let id = record.id();
         let mut after = self.clone();
         if let Some(error) = self.outcome.left_out.get(&id) {
@@ -192,6 +208,7 @@ impl Book {
             .outcome
             .follow(&self.cluster, id, &record, now, Way::FirstHand)?;
         after.insert(id, record, now);
+        after.index();
         Ok(after)
     }
 
@@ -226,7 +243,13 @@ impl Book {
         }
         let mut due: Vec<(&RecordId, &Entry)> = self.entries.iter().collect();
         due.sort_unstable_by_key(|(_, entry)| (entry.judged().wall_ms, entry.number));
-        let mut outcome = Outcome::default();
+        // A restriction that was found good stays, whatever is learnt later: to lose one would loosen the policy.
+        let restricted = core::mem::take(&mut self.outcome.restricted);
+        due.retain(|(id, _)| !restricted.contains_key(id));
+        let mut outcome = Outcome {
+            restricted,
+            ..Outcome::default()
+        };
         let mut missing: BTreeSet<RecordId> = self.entries.keys().copied().collect();
         // A document waits for the one that it continues, whose time may be later: by a clock that was put back since.
         let mut in_turn = true;
@@ -250,10 +273,12 @@ impl Book {
             in_turn = due.len() != before;
         }
         self.outcome = outcome;
+        self.index();
     }
 
     fn insert(&mut self, id: RecordId, record: Record, at: Moment) {
         let number = self.entries.len();
+        let record = Arc::new(record);
         self.entries.insert(id, Entry { record, at, number });
     }
 
@@ -327,7 +352,7 @@ impl Book {
 
 /// The document that a policy continues.
 fn continued(record: &Record) -> Option<RecordId> {
-    let Record::Policy(signed) = record else {
+    let (Record::Policy(signed), None) = (record, record.restriction()) else {
         return None;
     };
     let document = Document::parse(&signed.document).ok()?;
@@ -368,6 +393,9 @@ impl Outcome {
         at: Moment,
         way: Way,
     ) -> Result<(), RecordError> {
+        if let Some(signed) = record.restriction() {
+            return self.hand_on(signed, at);
+        }
         match record {
             Record::Policy(signed) => self.install(cluster, signed, at, way),
             Record::Order(statements) => self.order(cluster, id, statements, at, way),
@@ -439,7 +467,8 @@ impl Outcome {
         let judged = judged(first, at);
         match first.statement() {
             Statement::Freeze(freeze) => {
-                check_stopper(self.document(&judged)?, first, judged.wall_ms)?;
+                let document = self.document(&judged)?;
+                check_freezer(document, first, judged.wall_ms)?;
                 let freeze = Freeze {
                     record: id,
                     by: first.person().to_owned(),
@@ -449,7 +478,12 @@ impl Outcome {
                 if way == Way::FirstHand && self.freezes.is_lifted(&freeze) {
                     return Err(RecordError::Lifted);
                 }
-                if self.freezes.lasting() >= MAX_STANDING {
+                let is_own = |one: &&Freeze| one.by == freeze.by;
+                let own = self.freezes.lasting().filter(is_own).count();
+                let is_bounded = way == Way::FirstHand && document.guardian(&freeze.by).is_some();
+                if self.freezes.lasting().count() >= MAX_STANDING
+                    || is_bounded && own >= MAX_OF_GUARDIAN
+                {
                     return Err(RecordError::Full);
                 }
                 self.freezes.freeze(freeze);
@@ -459,8 +493,8 @@ impl Outcome {
                 let document = self.document(&judged)?;
                 check_stopper(document, first, judged.wall_ms)?;
                 let (holder, credential) = (suspend.holder.clone(), suspend.suspended.clone());
-                let found = document.enrolled(&holder, &credential);
-                let key = found.map(|(_, key)| key.material());
+                let found = document.suspendable(&holder, &credential);
+                let key = found.map(|key| key.material());
                 let Some(key) = key else {
                     return Err(RecordError::UnknownCredential { holder, credential });
                 };

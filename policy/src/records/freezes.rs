@@ -75,10 +75,9 @@ impl Freezes {
         self.lifts.iter().any(|lift| lift.covers(freeze))
     }
 
-    /// How many there are that nothing lifts.
-    pub(super) fn lasting(&self) -> usize {
-        let lasting = self.freezes.iter().filter(|one| !self.is_lifted(one));
-        lasting.count()
+    /// Those that nothing lifts.
+    pub(super) fn lasting(&self) -> impl Iterator<Item = &Freeze> {
+        self.freezes.iter().filter(|one| !self.is_lifted(one))
     }
 
     /// Those that no order to resume has lifted yet.

@@ -11,9 +11,11 @@
 )]
 
 mod approvals;
+mod block_lists;
 mod blockhash;
 mod chains;
 mod comparison;
+mod gate;
 mod governance;
 mod headlines;
 #[path = "../chains/keys.rs"]
@@ -30,6 +32,7 @@ mod psbt;
 mod readings;
 mod records;
 mod replacements;
+mod restrictions;
 mod rules;
 mod security_key;
 mod solana;

@@ -23,7 +23,7 @@ const MAIL: &str = "0xCcCCccccCCCCcCCCCCCcCcCccCcCCCcCcccccccC";
 const SAFE: &str = "0x41675C099F32341bf84BFc5382aF534df5C7461a";
 const FEE: u64 = 1_000_000;
 
-fn keys() -> RootKey {
+pub(crate) fn keys() -> RootKey {
     // The point of the secret key 1.
     let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
     RootKey {
@@ -32,7 +32,7 @@ fn keys() -> RootKey {
     }
 }
 
-fn text_with(kinds: &str, rules: &str) -> String {
+pub(crate) fn text_with(kinds: &str, rules: &str) -> String {
     let wallet = format!(
         "[[wallet]]\nid = \"eth\"\nkey_id = \"{}\"\nchain = \"ethereum:1\"\nkinds = [{kinds}]\nmax_fee = \"{FEE}\"\n",
         "22".repeat(32)
@@ -44,7 +44,7 @@ fn text_with(kinds: &str, rules: &str) -> String {
     document_of(1, None, &[GOVERNANCE, &people(), &wallet, &list, rules])
 }
 
-const KINDS: &str = "\"transfer\", \"erc20_transfer\", \"erc20_approve\", \"contract_call\", \"message\", \"typed_data\"";
+pub(crate) const KINDS: &str = "\"transfer\", \"erc20_transfer\", \"erc20_approve\", \"contract_call\", \"message\", \"typed_data\"";
 
 fn allow(matches: &str) -> String {
     format!("[[rule]]\nid = \"r\"\neffect = \"allow\"\nmatch = {{ {matches} }}\n")
@@ -54,7 +54,7 @@ fn with(rules: &str) -> Installed {
     installed(&text_with(KINDS, rules))
 }
 
-fn ask(raw: Vec<u8>, name: &str) -> SignedIntent {
+pub(crate) fn ask(raw: Vec<u8>, name: &str) -> SignedIntent {
     submit(Intent {
         wallet: "eth".to_owned(),
         chain: "ethereum:1".to_owned(),
@@ -69,7 +69,7 @@ fn text(text: &str) -> SignedIntent {
 }
 
 /// Typed data that other libraries wrote, with a change.
-fn typed(name: &str, change: impl Fn(&mut Value)) -> SignedIntent {
+pub(crate) fn typed(name: &str, change: impl Fn(&mut Value)) -> SignedIntent {
     let vectors: Value = serde_json::from_str(include_str!("../data/messages.json")).unwrap();
     let mut data = vectors["typed"][name]["data"].clone();
     data["domain"]["chainId"] = json!(1);

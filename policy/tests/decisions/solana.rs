@@ -17,11 +17,11 @@ fn me() -> Address {
     Address::from_bytes(wallet_key())
 }
 
-fn account(owner: Address, program: TokenProgram) -> Address {
+pub(crate) fn account(owner: Address, program: TokenProgram) -> Address {
     associated_token_account(&owner, &place(MINT), program).unwrap()
 }
 
-fn tokens(to: Address) -> Instruction {
+pub(crate) fn tokens(to: Address) -> Instruction {
     let token = TokenTransfer {
         from: place(70),
         mint: place(MINT),
@@ -32,13 +32,13 @@ fn tokens(to: Address) -> Instruction {
     Instruction::token_transfer(&token, 5)
 }
 
-fn ask(instructions: &[Instruction]) -> SignedIntent {
+pub(crate) fn ask(instructions: &[Instruction]) -> SignedIntent {
     let message = build::message(me(), instructions, [4; 32], Version::V0).unwrap();
     submit(intent_of(message, "svc:payout"))
 }
 
 /// The usual document, whose wallet may also move tokens.
-fn with_tokens(rules: &str) -> String {
+pub(crate) fn with_tokens(rules: &str) -> String {
     document(rules).replace(
         "kinds = [\"transfer\"]",
         "kinds = [\"transfer\", \"spl_transfer\"]",

@@ -24,7 +24,7 @@ pub struct Cautions {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NewKey {
-    /// `person/credential`, or the name of a machine.
+    /// `person/credential`, or the name of a machine, a guardian or the gate.
     pub name: String,
     /// See [`CredentialKey::check_code`].
     pub check_code: String,
@@ -59,6 +59,11 @@ fn new_keys(old: Option<&Document>, new: &Document) -> Vec<NewKey> {
         let before = old.and_then(|old| old.machines().get(name));
         if before.is_none_or(|before| before.key != machine.key) {
             note(name.to_string(), &CredentialKey::Ed25519(machine.key));
+        }
+    }
+    for (name, key) in new.defenders() {
+        if old.is_none_or(|old| old.defenders().all(|before| before != (name, key))) {
+            note(name.to_owned(), &CredentialKey::Ed25519(key));
         }
     }
     found

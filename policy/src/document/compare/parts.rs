@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{FieldChange, Value};
 use crate::credential::CredentialKey;
 use crate::document::{
-    AddressEntry, Allowed, AssetEntry, Destinations, Document, Effect, GroupOptions, Machine,
-    Person, Requirement, Rule, Wallet,
+    AddressEntry, Allowed, AssetEntry, Destinations, Document, Effect, Gate, GroupOptions,
+    Guardian, Machine, Person, Requirement, Rule, Wallet,
 };
 use crate::id::{CredentialId, GroupId};
 use crate::time::{Period, format_utc};
@@ -53,6 +53,8 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.part(&PERSON);
     visitor.part(&CREDENTIAL);
     visitor.part(&MACHINE);
+    visitor.part(&GUARDIAN);
+    visitor.part(&GATE);
     visitor.part(&WALLET);
     visitor.part(&TOKEN);
     visitor.part(&ADDRESS);
@@ -95,6 +97,7 @@ const DOCUMENT: Part<Document> = single(
         "cluster_id": cluster_id => text,
         "not_before": not_before_ms => instant,
         "reinstate": reinstates => texts,
+        "lift": lifts => texts,
     ],
 );
 
@@ -172,6 +175,29 @@ const MACHINE: Part<Machine> = Part {
         "groups": groups => texts,
         "key": key => |key| text(&hex::encode(key)),
         "may_count_as_human": may_count_as_human => flag,
+    ],
+};
+
+const GUARDIAN: Part<Guardian> = Part {
+    name: "guardian",
+    entries: |document| by_id(&document.guardians),
+    put: |document, name, entry| put_by_id(&mut document.guardians, name.parse(), entry),
+    keys: keys!["key": key => |key| text(&hex::encode(key)),],
+};
+
+const GATE: Part<Gate> = Part {
+    name: "gate",
+    entries: |document| by_name(document.gate.as_slice(), |gate| gate.id().to_string()),
+    put: |document, name, entry| {
+        let other = document.gate.take().filter(|it| it.id().as_str() != name);
+        document.gate = entry.or(other);
+    },
+    keys: keys![
+        "key": key => |key| text(&hex::encode(key)),
+        "match.wallet": rule.matches.wallets => named_or_any,
+        "ask": rule.require => quorum,
+        "timeout": timeout => period,
+        "silence": silence => text,
     ],
 };
 

@@ -1,0 +1,261 @@
+//! The machines that defend a policy: guardians, which may only stop things, and the risk gate, which is asked about requests.
+//!
+//! Neither is a [`Voter`](super::Voter), so nothing that asks for a person or a machine finds one.
+
+use std::collections::BTreeSet;
+
+use super::authority::read_quorum;
+use super::check::{Parts, Placed, named_groups};
+use super::problem::Problems;
+use super::reader::{Table, Value};
+use super::rule::{Effect, Match, Requirement, Rule};
+use super::{Document, read_all};
+use crate::credential::CredentialKey;
+use crate::gate::Answer;
+use crate::id::{MachineId, RuleId, WalletId};
+use crate::statement::MACHINE_CREDENTIAL;
+use crate::time::Period;
+
+/// The most guardians of a document.
+pub const MAX_GUARDIANS: usize = 8;
+
+/// The longest time that a gate may have to answer.
+const MAX_TIMEOUT: Period = Period::from_ms(5 * 60 * 1000);
+
+/// A machine that may freeze and sign [restrictions](super::restriction), and nothing else.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Guardian {
+    /// The name.
+    pub id: MachineId,
+    /// Its Ed25519 public key, 32 bytes.
+    pub key: [u8; 32],
+}
+
+/// A service that is asked about every request of some wallets; see [`crate::gate`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Gate {
+    pub(super) key: [u8; 32],
+    pub(super) timeout: Period,
+    pub(super) silence: Answer,
+    /// Its name, its wallets, and who must approve where it asks for people.
+    pub(super) rule: Rule,
+}
+
+impl Gate {
+    /// The name, which reasons give as their rule.
+    #[must_use]
+    pub const fn id(&self) -> &RuleId {
+        &self.rule.id
+    }
+
+    /// Its Ed25519 public key, 32 bytes.
+    #[must_use]
+    pub const fn key(&self) -> &[u8; 32] {
+        &self.key
+    }
+
+    /// How long it has to answer, from when a request was first seen.
+    #[must_use]
+    pub const fn timeout(&self) -> Period {
+        self.timeout
+    }
+
+    /// What no answer within that time counts as.
+    #[must_use]
+    pub const fn silence(&self) -> Answer {
+        self.silence
+    }
+
+    /// Who must approve where it asks for people.
+    #[must_use]
+    pub fn ask(&self) -> &[Requirement] {
+        &self.rule.require
+    }
+
+    /// Whether it is asked about the requests of a wallet.
+    #[must_use]
+    pub fn covers(&self, wallet: &WalletId) -> bool {
+        let wallets = self.rule.matches.wallets.as_ref();
+        wallets.is_none_or(|wallets| wallets.contains(wallet))
+    }
+
+    pub(crate) const fn rule(&self) -> &Rule {
+        &self.rule
+    }
+}
+
+impl Document {
+    /// The guardians, in the order of their names.
+    pub fn guardians(&self) -> impl Iterator<Item = &Guardian> {
+        self.guardians.values()
+    }
+
+    /// The guardian of that name, suspended or not.
+    #[must_use]
+    pub fn guardian(&self, name: &str) -> Option<&Guardian> {
+        self.guardians.get(&MachineId::parse(name).ok()?)
+    }
+
+    /// The key of the guardian of that name, if it is not suspended.
+    #[must_use]
+    pub fn guardian_key(&self, name: &str) -> Option<[u8; 32]> {
+        let key = self.guardian(name)?.key;
+        (!self.is_suspended(&CredentialKey::Ed25519(key))).then_some(key)
+    }
+
+    /// The risk gate.
+    #[must_use]
+    pub const fn gate(&self) -> Option<&Gate> {
+        self.gate.as_ref()
+    }
+
+    /// Name and key of each guardian and of the gate.
+    pub(crate) fn defenders(&self) -> impl Iterator<Item = (&str, [u8; 32])> {
+        let guardians = self.guardians().map(|one| (one.id.as_str(), one.key));
+        guardians.chain(self.gate().map(|gate| (gate.id().as_str(), gate.key)))
+    }
+
+    /// The names of the guardians and of the gate, but those whose key is suspended.
+    pub fn active_defenders(&self) -> impl Iterator<Item = &str> {
+        self.defenders()
+            .filter(|(_, key)| !self.is_suspended(&CredentialKey::Ed25519(*key)))
+            .map(|(name, _)| name)
+    }
+
+    /// The key that a suspension of this credential is about: that of a person, a machine, a guardian or the gate.
+    #[must_use]
+    pub fn suspendable(&self, holder: &str, credential: &str) -> Option<CredentialKey> {
+        let of_voter = self.enrolled(holder, credential).map(|(_, key)| key);
+        of_voter.or_else(|| {
+            self.defenders()
+                .find(|(name, _)| *name == holder && credential == MACHINE_CREDENTIAL)
+                .map(|(_, key)| CredentialKey::Ed25519(key))
+        })
+    }
+
+    /// Whether it has a guardian, a gate or `lift`, for which a build from before them refuses it.
+    #[must_use]
+    pub fn needs_defence_support(&self) -> bool {
+        self.defenders().next().is_some() || !self.lifts.is_empty()
+    }
+}
+
+/// The tables `[[guardian]]` and `[gate]`, before they are part of a document.
+#[derive(Debug)]
+pub(super) struct Defence {
+    pub(super) guardians: Vec<Placed<Guardian>>,
+    pub(super) gate: Option<Placed<Gate>>,
+}
+
+impl Defence {
+    pub(super) fn read(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> Self {
+        let guardians = read_all(table, "guardian", problems, read_guardian);
+        if let Some(beyond) = guardians.get(MAX_GUARDIANS) {
+            let message = format!("at most {MAX_GUARDIANS} guardians are allowed");
+            problems.add(beyond.offset, &beyond.path, message);
+        }
+        let gate = table.optional("gate", problems, |v, p| {
+            Some(Placed {
+                value: read_gate(v, p)?,
+                offset: v.offset,
+                path: v.path.clone(),
+            })
+        });
+        Self {
+            guardians,
+            gate: gate.flatten(),
+        }
+    }
+
+    /// Name and key of each, with its place.
+    pub(super) fn keys(&self) -> impl Iterator<Item = (&str, [u8; 32], usize, &str)> {
+        let guardians = self.guardians.iter().map(|it| {
+            let Guardian { id, key } = &it.value;
+            (id.as_str(), *key, it.offset, it.path.as_str())
+        });
+        let gate = self.gate.iter().map(|it| {
+            let gate = &it.value;
+            (gate.id().as_str(), gate.key, it.offset, it.path.as_str())
+        });
+        guardians.chain(gate)
+    }
+}
+
+/// What the gate names must be there.
+pub(super) fn check_gate(parts: &Parts, problems: &mut Problems<'_>) {
+    let Some(Placed { value, offset, .. }) = &parts.defence.gate else {
+        return;
+    };
+    let wallets: BTreeSet<&WalletId> = parts.wallets.iter().map(|it| &it.value.id).collect();
+    let named = value.rule.matches.wallets.iter().flatten();
+    for wallet in named.filter(|id| !wallets.contains(id)) {
+        let message = format!("there is no wallet {wallet}");
+        problems.add(*offset, "gate.wallet", message);
+    }
+    let groups = named_groups(parts);
+    for one in value.ask().iter().filter(|it| !groups.contains(&it.group)) {
+        let message = format!("nobody is in group {}", one.group);
+        problems.add(*offset, "gate.ask", message);
+    }
+    if let Some(rule) = parts.rules.iter().find(|it| it.value.id == *value.id()) {
+        let message = format!("the name {} is already taken by {}", value.id(), rule.path);
+        problems.add(*offset, "gate.id", message);
+    }
+}
+
+fn read_key(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> Option<[u8; 32]> {
+    let key = table.required("key", problems, |v, p| {
+        v.parsed(p, |text| CredentialKey::parse("ed25519", text))
+    });
+    match key? {
+        CredentialKey::Ed25519(bytes) => Some(bytes),
+        CredentialKey::Ssh(_) => None,
+    }
+}
+
+fn read_guardian(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Guardian> {
+    let mut table = value.table(problems)?;
+    let id = table.required("id", problems, |v, p| v.parsed(p, MachineId::parse));
+    let key = read_key(&mut table, problems);
+    table.finish(problems);
+    Some(Guardian { id: id?, key: key? })
+}
+
+fn read_gate(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Gate> {
+    let mut table = value.table(problems)?;
+    let id = table.required("id", problems, |v, p| v.parsed(p, RuleId::parse));
+    let key = read_key(&mut table, problems);
+    let wallets = table.optional("wallet", problems, |v, p| v.one_or_more(p, WalletId::parse));
+    let ask = table.required("ask", problems, read_quorum);
+    let timeout = table.required("timeout", problems, |v, p| {
+        let timeout = v.parsed(p, Period::parse)?;
+        if timeout == Period::ZERO || timeout > MAX_TIMEOUT {
+            return v.fault(format!("timeout must be from 1s to {MAX_TIMEOUT}"), p);
+        }
+        Some(timeout)
+    });
+    let silence = table.required("silence", problems, |v, p| {
+        v.parsed(p, |text| {
+            Answer::parse(text).ok_or("silence must be \"go\", \"ask\" or \"refuse\"")
+        })
+    });
+    table.finish(problems);
+    Some(Gate {
+        key: key?,
+        timeout: timeout?,
+        silence: silence?,
+        rule: Rule {
+            id: id?,
+            effect: Effect::Allow,
+            matches: Match {
+                wallets: wallets?,
+                ..Match::default()
+            },
+            limits: Vec::new(),
+            require: ask?,
+            delay: Period::ZERO,
+            expires: None,
+        },
+    })
+}

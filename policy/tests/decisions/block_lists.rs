@@ -1,0 +1,140 @@
+//! Block lists: every address that a request names, on every chain.
+
+use alloy_consensus::{SignableTransaction as _, TxEip1559};
+use alloy_primitives::{TxKind, keccak256};
+use quorate_policy::chain::Address;
+use quorate_policy::document::restriction::{MAX_ADDRESSES, Restriction};
+use quorate_policy::evaluate::{Code, Verdict};
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::records::RestrictionError;
+use quorate_policy::solana::TokenProgram;
+use serde_json::json;
+
+use crate::restrictions::{SIEM, at, book, guardian, policy, restrict, restriction};
+use crate::support::*;
+use crate::{messages, solana};
+
+const ALL: &str = "[[rule]]\nid = \"all\"\neffect = \"allow\"\nmatch = {}\n";
+
+pub(crate) fn list(addresses: &[Address]) -> String {
+    let lines: String = addresses.iter().map(|one| format!("{one}\n")).collect();
+    format!(
+        "[blocklist]\nname = \"sanctions\"\nsource = \"the ministry\"\ndate = \"2026-11-30\"\naddresses = '''\n{lines}'''"
+    )
+}
+
+/// The first sentence of a refusal for a listed address.
+fn refusal(verdict: &Verdict) -> String {
+    assert_eq!(denied(verdict)[0], Code::DeniedByRule);
+    sentences(verdict).remove(0)
+}
+
+#[test]
+fn a_refusal_names_address_list_source_and_date() {
+    let open = book(&(document(ALL) + &guardian(SIEM)));
+    let closed = restrict(&open, &list(&[place(2)]));
+    let case = Case::new(policy(&closed));
+    assert!(is_approved(&case.decide(&pay(place(1), 1), &[])));
+    let among = message(&[(place(1), 1), (place(2), 1)], &[], 3);
+    let said = refusal(&case.decide(&submit(intent_of(among, "svc:payout")), &[]));
+    let expected = format!(
+        "the destination {} is on block list sanctions (source \"the ministry\", dated 2026-11-30)",
+        place(2)
+    );
+    assert!(said.starts_with(&expected), "{said}");
+}
+
+#[test]
+fn a_solana_owner_stands_for_its_token_accounts() {
+    let open = book(&(solana::with_tokens(ALL) + &guardian(SIEM)));
+    let closed = restrict(&open, &list(&[place(2), place(3)]));
+    let case = Case::new(policy(&closed));
+    for program in [TokenProgram::Token, TokenProgram::Token2022] {
+        let to = |owner| solana::ask(&[solana::tokens(solana::account(owner, program))]);
+        assert!(is_approved(&case.decide(&to(place(1)), &[])));
+        let said = refusal(&case.decide(&to(place(3)), &[]));
+        assert!(said.contains(&format!("its owner {}", place(3))), "{said}");
+    }
+}
+
+#[test]
+fn recipients_spenders_and_contracts_count_on_ethereum_also_in_typed_data() {
+    let (listed, other) = ([0xba; 20], [0x60; 20]);
+    let call = |contract: [u8; 20], function: &str, argument: [u8; 20]| {
+        let selector = keccak256(function);
+        let input = [&selector[..4], &[0; 12], &argument, &[1; 32]].concat();
+        let transaction = TxEip1559 {
+            chain_id: 1,
+            gas_limit: 50_000,
+            max_fee_per_gas: 1,
+            to: TxKind::Call(contract.into()),
+            input: input.into(),
+            ..TxEip1559::default()
+        };
+        messages::ask(transaction.encoded_for_signing(), function)
+    };
+    let mail = |contract: [u8; 20], to: [u8; 20]| {
+        messages::typed("mail", |data| {
+            data["domain"]["verifyingContract"] = json!(Address::Ethereum(contract).to_string());
+            data["message"]["to"]["wallet"] = json!(Address::Ethereum(to).to_string());
+        })
+    };
+    let rules = format!(
+        "{ALL}[[rule]]\nid = \"mail\"\neffect = \"allow\"\nmatch = {{ contract = [\"{}\", \"{}\"], type = \"Mail\" }}\n{}",
+        Address::Ethereum(listed),
+        Address::Ethereum(other),
+        guardian(SIEM)
+    );
+    let open = book(&messages::text_with(messages::KINDS, &rules));
+    let closed = restrict(&open, &list(&[Address::Ethereum(listed)]));
+    let decide = |book, intent: &SignedIntent| {
+        Case::new(policy(book)).decide_with(&messages::keys(), intent, &[])
+    };
+    let (transfer, approve) = ("transfer(address,uint256)", "approve(address,uint256)");
+    for (intent, role) in [
+        (call(other, transfer, listed), "the destination"),
+        (call(other, approve, listed), "the destination"),
+        (call(listed, transfer, other), "the token"),
+        (mail(listed, other), "the destination"),
+        (mail(other, listed), "field to.wallet"),
+    ] {
+        assert!(is_approved(&decide(&open, &intent)), "{role}");
+        let said = refusal(&decide(&closed, &intent));
+        assert!(said.starts_with(role), "{said}");
+    }
+    assert!(is_approved(&decide(&closed, &mail(other, other))));
+    assert!(is_approved(&decide(&closed, &call(other, transfer, other))));
+}
+
+#[test]
+fn a_list_is_bounded_and_holds_addresses_only() {
+    let numbered = |n: usize| {
+        let mut bytes = [0xff; 32];
+        bytes[24..].copy_from_slice(&(n as u64).to_be_bytes());
+        Address::from_bytes(bytes)
+    };
+    let many: Vec<Address> = (0..=MAX_ADDRESSES).map(numbered).collect();
+    let read = |measure: &str| Restriction::parse(&restriction(measure, SIEM).document);
+    let one = list(&[place(1)]);
+    for (measure, why) in [
+        (list(&many), "1 to 10000 lines"),
+        (list(&[]), "1 to 10000 lines"),
+        (one.replace(&place(1).to_string(), "n/a"), "`n/a`"),
+        (one.replace("2026-11-30", "2026-11-31"), "must be a day"),
+    ] {
+        let said = read(&measure).unwrap_err().to_string();
+        assert!(said.contains(why), "{said}");
+    }
+    let open = book(&(document(ALL) + &guardian(SIEM)));
+    let full = restrict(&open, &list(&many[1..]));
+    let case = Case::new(policy(&full));
+    assert!(is_approved(&case.decide(&pay(many[0], 1), &[])));
+    refusal(&case.decide(&pay(many[MAX_ADDRESSES], 1), &[]));
+    assert!(matches!(
+        full.with_restriction(&restriction(&one, SIEM), at(NOW)),
+        Err(RestrictionError::Full {
+            what: "listed Solana addresses",
+            ..
+        })
+    ));
+}

@@ -1,0 +1,193 @@
+//! The risk gate: its answers, its silence, and what whoever carries the answers can make of them.
+
+use ed25519_dalek::Signer as _;
+use quorate_policy::chain::{Address, Chain};
+use quorate_policy::document::Document;
+use quorate_policy::evaluate::{Code, Verdict};
+use quorate_policy::gate::{Answer, Said, question};
+use quorate_policy::governance::{Change, Installed, classify};
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::statement::SignedStatement;
+use quorate_policy::transaction::decode;
+use serde_json::{Value, json};
+
+use crate::restrictions::{at, book, policy, suspension};
+use crate::support::*;
+
+const PAY: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = {}\n";
+
+fn gated(silence: &str) -> String {
+    let key = hex::encode(public("risk-1", "key"));
+    document(&format!(
+        "{PAY}[gate]\nid = \"risk-1\"\nkey = \"{key}\"\nask = [{{ group = \"risk\", min = 1 }}]\ntimeout = \"5s\"\nsilence = \"{silence}\"\n"
+    ))
+}
+
+fn asked(intent: &SignedIntent) -> String {
+    let intent = intent.intent();
+    question(
+        intent,
+        &decode(
+            Chain::SolanaDevnet,
+            &intent.raw_tx,
+            &root(wallet_key()),
+            &[],
+        )
+        .unwrap(),
+    )
+}
+
+/// As the manual tells a gate to sign.
+fn signature(answer: &str, question: &str) -> [u8; 64] {
+    let text = format!("quorate/gate/v1\n{answer}\n{question}");
+    key("risk-1", "key").sign(text.as_bytes()).to_bytes()
+}
+
+fn envelope(policy: &Installed, intent: &SignedIntent, said: &Said) -> SignedStatement {
+    let gate = policy.document().gate().unwrap();
+    let sent = said.statement(gate, intent.intent()).unwrap().encode();
+    SignedStatement::decode(&sent).unwrap()
+}
+
+fn says(policy: &Installed, intent: &SignedIntent, answer: Answer) -> SignedStatement {
+    let signature = signature(answer.as_str(), &asked(intent));
+    envelope(
+        policy,
+        intent,
+        &Said::new(answer, " score 9\u{e9}\n", signature),
+    )
+}
+
+/// The verdict when the gate's time is over.
+fn late(policy: &Installed, intent: &SignedIntent, statements: &[SignedStatement]) -> Verdict {
+    let mut case = Case::new(policy);
+    case.first_seen_ms = Some(NOW - 5_000);
+    case.decide(intent, statements)
+}
+
+#[test]
+fn the_question_is_json_in_one_spelling() {
+    let mut intent = pay(place(1), 7).intent().clone();
+    intent.idempotency_key = r#"a"b\c"#.to_owned();
+    let (request, raw) = (hex::encode(intent.digest()), hex::encode(&intent.raw_tx));
+    let (from, to) = (Address::from_bytes(wallet_key()), place(1));
+    let text = asked(&submit(intent));
+    let expected = format!(
+        r#"{{"version":1,"cluster":"c-01","request":"{request}","wallet":"hot-sol","chain":"solana:devnet","initiator":"svc:payout","idempotency_key":"a\"b\\c","fee_max":"5000","transfers":[{{"kind":"transfer","asset":"native","from":"{from}","to":"{to}","amount":"7"}}],"raw":"{raw}"}}"#
+    );
+    assert_eq!(text, expected);
+    let read: Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(read["idempotency_key"], json!(r#"a"b\c"#));
+}
+
+#[test]
+fn a_request_goes_on_waits_for_people_or_ends_as_the_gate_says() {
+    let policy = installed(&gated("refuse"));
+    let (case, intent) = (Case::new(&policy), pay(place(1), 1));
+    let Verdict::Needs(waits) = case.decide(&intent, &[]) else {
+        panic!("no wait")
+    };
+    assert_eq!(waits.not_before_ms, NOW + 5_000);
+    let [go, ask, refuse] =
+        [Answer::Go, Answer::Ask, Answer::Refuse].map(|answer| says(&policy, &intent, answer));
+    assert!(is_approved(
+        &case.decide(&intent, core::slice::from_ref(&go))
+    ));
+
+    let waits = sentences(&case.decide(&intent, core::slice::from_ref(&ask)));
+    assert!(
+        waits[0].contains("needs 1 more of risk (dave)"),
+        "{waits:?}"
+    );
+    assert!(waits[1].contains("said ask: \"score 9?\""), "{waits:?}");
+    let dave = approve(&intent, &policy, "dave");
+    assert!(is_approved(&case.decide(&intent, &[ask, dave.clone()])));
+
+    // Nobody overrules a refusal, not even the gate.
+    let verdict = case.decide(&intent, &[go, refuse, dave]);
+    assert_eq!(denied(&verdict), [Code::DeniedByRule]);
+}
+
+#[test]
+fn the_gate_allows_nothing_by_itself() {
+    let policy = installed(&gated("go").replace(PAY, ""));
+    let intent = pay(place(1), 1);
+    let dave = approve(&intent, &policy, "dave");
+    for answer in [Answer::Go, Answer::Ask] {
+        let statements = [says(&policy, &intent, answer), dave.clone()];
+        assert_eq!(denied(&late(&policy, &intent, &statements)), [Code::NoRule]);
+    }
+}
+
+#[test]
+fn silence_and_what_the_gate_did_not_sign_count_as_the_policy_says() {
+    let (intent, other) = (pay(place(1), SOL), pay(place(1), 1));
+    let belittled = asked(&intent).replace(&format!("\"{SOL}\""), "\"1\"");
+    let forged = [
+        signature("go", &asked(&other)),
+        signature("go", &belittled),
+        signature("refuse", &asked(&intent)),
+        [0; 64],
+    ];
+    for silence in ["go", "ask", "refuse"] {
+        let policy = installed(&gated(silence));
+        let forged = forged.map(|it| envelope(&policy, &intent, &Said::new(Answer::Go, "", it)));
+        for statements in [&forged[..], &[]] {
+            let early = Case::new(&policy).decide(&intent, statements);
+            assert_eq!(needs(&early), [Code::Delay]);
+            let verdict = late(&policy, &intent, statements);
+            match silence {
+                "go" => assert!(is_approved(&verdict)),
+                "ask" => assert_eq!(needs(&verdict), [Code::ApprovalsMissing; 2]),
+                _ => assert_eq!(denied(&verdict), [Code::DeniedByRule]),
+            }
+        }
+    }
+}
+
+#[test]
+fn a_suspended_gate_lets_nothing_go_on_and_still_refuses() {
+    let held = book(&gated("ask")).with(suspension("risk-1", "key", "erin"), at(NOW));
+    let (held, intent) = (held.unwrap(), pay(place(1), 1));
+    let verdict = |answer| {
+        late(
+            policy(&held),
+            &intent,
+            &[says(policy(&held), &intent, answer)],
+        )
+    };
+    assert_eq!(needs(&verdict(Answer::Go)), [Code::ApprovalsMissing; 2]);
+    assert_eq!(denied(&verdict(Answer::Refuse)), [Code::DeniedByRule]);
+}
+
+#[test]
+fn a_gate_may_come_and_hold_more_back_as_a_tightening() {
+    let change = |old: &str, new: &str| classify(&parse(old), &parse(new)).change;
+    let ask = gated("ask");
+    assert_eq!(change(&document(PAY), &ask), Change::Tighten);
+    assert_eq!(change(&ask, &gated("refuse")), Change::Tighten);
+    let key = |name| hex::encode(public(name, "key"));
+    for looser in [
+        document(PAY),
+        gated("go"),
+        ask.replace("\"5s\"", "\"1s\""),
+        ask.replace(&key("risk-1"), &key("risk-2")),
+        ask.replace("group = \"risk\"", "group = \"treasury\""),
+        ask.replacen("groups = [\"treasury\"]", "groups = [\"risk\"]", 1),
+    ] {
+        assert_eq!(change(&ask, &looser), Change::Loosen, "{looser}");
+    }
+    for (wrong, why) in [
+        (gated("maybe"), "silence must be"),
+        (ask.replace("\"5s\"", "\"6m\""), "timeout must be"),
+        (
+            ask.replace("group = \"risk\"", "group = \"x\""),
+            "nobody is in group x",
+        ),
+        (ask.replace("\"risk-1\"", "\"alice\""), "already taken"),
+        (ask.clone() + "wallet = \"cold\"\n", "no wallet cold"),
+    ] {
+        let said = Document::parse(wrong.as_bytes()).unwrap_err().to_string();
+        assert!(said.contains(why), "{said}");
+    }
+}
