@@ -8,7 +8,7 @@ use policy::{
     statement::SignedStatement,
     time::format_utc,
 };
-use proto::v1::PolicyInfo;
+use proto::v1::{NodePolicy, PolicyInfo};
 use serde_json::{Value, json};
 
 use crate::{
@@ -20,12 +20,15 @@ use crate::{
     people,
 };
 
+mod blocklist;
 mod changes;
 mod check;
 pub(super) mod edit;
 mod eval;
 pub(super) mod records;
+mod restriction;
 pub(super) mod sign;
+pub(super) mod tighten;
 mod warnings;
 
 /// Runs the verb.
@@ -83,12 +86,24 @@ async fn install(
     args: &PolicyInstallArgs,
     activate: bool,
 ) -> Result<Reply, Fail> {
-    let (bytes, document) = read(&args.document)?;
     let statements = args
         .statements
         .iter()
         .map(|path| people::read_statement(path))
         .collect::<Result<Vec<SignedStatement>, Fail>>()?;
+    if let Some(text) = restriction::Text::read(&args.document)? {
+        if !activate {
+            let message = "a restriction is not proposed; `quorate policy activate` hands it in";
+            return Err(Fail::new(Exit::Usage, message));
+        }
+        let (client, mut taken) = (
+            context.connect("client").await?,
+            restriction::Taken::default(),
+        );
+        taken.add(&client, &text, &statements).await?;
+        return Ok(taken.reply());
+    }
+    let (bytes, document) = read(&args.document)?;
     let client = context.connect("operator").await?;
     let answer = if activate {
         client.install_policy(&bytes, &statements).await
@@ -181,19 +196,8 @@ fn told(info: &PolicyInfo) -> Reply {
     for reason in &info.waits {
         human.push_str(&format!("         because {reason}\n"));
     }
-    let mut refused = false;
-    for node in &info.nodes {
-        match &node.failure {
-            Some(failure) => {
-                refused = true;
-                human.push_str(&format!(
-                    "node {}   refused: {}; {}\n",
-                    node.index, failure.message, failure.hint
-                ));
-            }
-            None => human.push_str(&format!("node {}   took it\n", node.index)),
-        }
-    }
+    human.push_str(&answers(&info.nodes).0);
+    let refused = info.nodes.iter().any(|node| node.failure.is_some());
     let exit = if refused {
         Exit::CheckFailed
     } else {
@@ -202,15 +206,25 @@ fn told(info: &PolicyInfo) -> Reply {
     Reply::new(human, object(info)).exit(exit)
 }
 
+/// What nodes have made of a document, as lines and as JSON.
+fn answers(nodes: &[NodePolicy]) -> (String, Vec<Value>) {
+    let one = |n: &NodePolicy| {
+        let line = match &n.failure {
+            Some(failure) => format!(
+                "node {}   refused: {}; {}\n",
+                n.index, failure.message, failure.hint
+            ),
+            None => format!("node {}   took it\n", n.index),
+        };
+        let version = n.state.as_ref().map(|s| s.version);
+        let json = json!({"index": n.index, "version": version, "failure": n.failure.as_ref().map(|f| &f.message)});
+        (line, json)
+    };
+    nodes.iter().map(one).unzip()
+}
+
 fn object(info: &PolicyInfo) -> Value {
-    let nodes: Vec<_> = info
-        .nodes
-        .iter()
-        .map(|n| {
-            let version = n.state.as_ref().map(|s| s.version);
-            json!({"index": n.index, "version": version, "failure": n.failure.as_ref().map(|f| &f.message)})
-        })
-        .collect();
+    let (_, nodes) = answers(&info.nodes);
     json!({
         "version": info.version, "hash": hex::encode(&info.hash), "active": info.active,
         "effective_ms": info.effective_ms, "change": info.change, "waits": info.waits, "signatures": info.signatures.len(), "nodes": nodes,

@@ -1,5 +1,7 @@
 //! What people have decided, the policy in force, and handing documents to the nodes.
 
+mod restrictions;
+
 use std::{
     sync::{Arc, PoisonError, RwLock, RwLockReadGuard},
     time::Duration,
@@ -7,7 +9,10 @@ use std::{
 
 use policy::{
     cluster::ClusterFile,
-    document::{Document, MAX_DOCUMENT, PolicyHash},
+    document::{
+        Document, MAX_DOCUMENT, PolicyHash,
+        restriction::{self, Restriction},
+    },
     governance::{
         Change, FreezeError, GovernanceError, Installed, MAX_SIGNATURES, SignedDocument,
         check_keepers, classify,
@@ -121,6 +126,24 @@ pub(super) fn policy_row(signed: &SignedDocument, version: u64, at_ms: u64) -> P
         signatures: signatures.collect(),
         installed_ms: at_ms,
     }
+}
+
+/// The version under which a document is stored; `None` if it does not read.
+pub(super) fn version_of(signed: &SignedDocument) -> Option<u64> {
+    if Restriction::is_one(&signed.document) {
+        return Some(restriction::VERSION);
+    }
+    Document::parse(&signed.document)
+        .ok()
+        .map(|it| it.version())
+}
+
+fn check_is_version(request: &v1::InstallPolicy) -> Result<(), Failure> {
+    if !Restriction::is_one(&request.document) {
+        return Ok(());
+    }
+    let message = "this is a restriction and no version of the policy";
+    Err(Failure::new(FailureCode::Malformed, message).hint("hand it in as a restriction"))
 }
 
 impl Book {
@@ -358,7 +381,7 @@ impl Engine {
         let installed = installed.ok_or_else(none_yet)?;
         check_keepers(installed.document(), &self.cluster)
             .map_err(|error| refused(&error.into()))?;
-        self.check_builds(before.as_ref(), installed)?;
+        self.check_builds(before.as_ref(), installed, now_ms)?;
         let row = policy_row(&signed, installed.document().version(), now_ms);
         let mut info = info(&row, installed.effective_ms(), false);
         info.change = installed.change().to_string();
@@ -368,24 +391,42 @@ impl Engine {
 
     /// Refuses a document that a connected node could not read, since that node would go on under the one before. Once such a document is
     /// in force nothing is left to prevent, and a node must not be able to hold up every change by claiming to be old.
-    fn check_builds(&self, before: Option<&Installed>, after: &Installed) -> Result<(), Failure> {
+    fn check_builds(
+        &self,
+        before: Option<&Installed>,
+        after: &Installed,
+        now_ms: u64,
+    ) -> Result<(), Failure> {
+        let (before, after) = (before.map(Installed::document), after.document());
         let is_new =
             |document: &Document| document.needs_passkey_support() || !document.assets().is_empty();
-        if !is_new(after.document()) || before.map(Installed::document).is_some_and(is_new) {
-            return Ok(());
+        if is_new(after) && !before.is_some_and(is_new) {
+            let what = "a policy with passkeys, [[group]] or [[asset]]";
+            self.check_links(versions::PASSKEYS, what)?;
         }
+        if after.needs_defence_support() && !self.has_defence(now_ms) {
+            let what = "a policy with [[guardian]], [gate] or lift";
+            self.check_links(versions::DEFENCE, what)?;
+        }
+        let is_first_gate = after.gate().is_some() && before.and_then(Document::gate).is_none();
+        if is_first_gate && self.config.gate.is_none() {
+            let message =
+                "the policy names a risk gate, and this coordinator has no address for it";
+            return Err(Failure::new(FailureCode::Conflict, message)
+                .hint("give every coordinator.toml a [gate] with its url, and start them again"));
+        }
+        Ok(())
+    }
+
+    /// Refuses what a connected node could not read, which needs this version of the frames.
+    fn check_links(&self, needed: u32, what: &str) -> Result<(), Failure> {
         let links = self.links.all();
-        let older = links
-            .iter()
-            .filter(|link| link.version() < versions::PASSKEYS);
+        let older = links.iter().filter(|link| link.version() < needed);
         let older: Vec<String> = older.map(|link| format!("node {}", link.index())).collect();
         if older.is_empty() {
             return Ok(());
         }
-        let message = format!(
-            "the build of {} cannot read a policy with passkeys, [[group]] or [[asset]]",
-            older.join(", ")
-        );
+        let message = format!("the build of {} cannot read {what}", older.join(", "));
         Err(Failure::new(FailureCode::Version, message)
             .hint("upgrade every node first; `quorate cluster upgrade-check` says which is next"))
     }
@@ -398,6 +439,7 @@ impl Engine {
         &self,
         request: &v1::InstallPolicy,
     ) -> Result<v1::PolicyInfo, Failure> {
+        check_is_version(request)?;
         let (_, _, info) = self.prepare(request, clock::now_ms())?;
         Ok(info)
     }
@@ -410,6 +452,7 @@ impl Engine {
         self: &Arc<Self>,
         request: v1::InstallPolicy,
     ) -> Result<v1::PolicyInfo, Failure> {
+        check_is_version(&request)?;
         let _one_at_a_time = self.admin.lock().await;
         let now_ms = clock::now_ms();
         let hash = PolicyHash::of(&request.document);
@@ -473,7 +516,7 @@ impl Engine {
         told.collect()
     }
 
-    /// Hands a node that knows of no records the documents that it does not have, oldest first.
+    /// Hands a node that knows of no records the documents that it does not have, oldest first, and then fresh restrictions.
     pub(super) async fn send_policies(&self, link: &Arc<Link>) {
         let known = link
             .status()
@@ -496,10 +539,11 @@ impl Engine {
                 Ok(_) => {}
                 Err(error) => {
                     tracing::warn!(node = link.index(), version = row.version, %error, "policy not taken by the node");
-                    return;
+                    break;
                 }
             }
         }
+        self.send_restrictions(link).await;
     }
 }
 

@@ -19,9 +19,6 @@ use crate::time::Period;
 /// The most guardians of a document.
 pub const MAX_GUARDIANS: usize = 8;
 
-/// The longest time that a gate may have to answer.
-const MAX_TIMEOUT: Period = Period::from_ms(5 * 60 * 1000);
-
 /// A machine that may freeze and sign [restrictions](super::restriction), and nothing else.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -43,6 +40,9 @@ pub struct Gate {
 }
 
 impl Gate {
+    /// The longest time that a gate may have to answer.
+    pub const MAX_TIMEOUT: Period = Period::from_ms(5 * 60 * 1000);
+
     /// The name, which reasons give as their rule.
     #[must_use]
     pub const fn id(&self) -> &RuleId {
@@ -230,8 +230,11 @@ fn read_gate(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Gate>
     let ask = table.required("ask", problems, read_quorum);
     let timeout = table.required("timeout", problems, |v, p| {
         let timeout = v.parsed(p, Period::parse)?;
-        if timeout == Period::ZERO || timeout > MAX_TIMEOUT {
-            return v.fault(format!("timeout must be from 1s to {MAX_TIMEOUT}"), p);
+        if timeout == Period::ZERO || timeout > Gate::MAX_TIMEOUT {
+            return v.fault(
+                format!("timeout must be from 1s to {}", Gate::MAX_TIMEOUT),
+                p,
+            );
         }
         Some(timeout)
     });

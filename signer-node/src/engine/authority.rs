@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use policy::cluster::ClusterFile;
-use policy::governance::{Installed, Phase};
-use policy::records::{Book, Moment, Record, RecordError, RecordId};
+use policy::governance::{Installed, Phase, SignedDocument};
+use policy::records::{Book, Moment, Record, RecordError, RecordId, RestrictionError};
 use policy::statement::SignedStatement;
 use proto::v1::{self, FailureCode, FreezeState, PolicyState};
 
@@ -47,6 +47,29 @@ impl Authority {
     pub(super) fn with(&self, record: Record, now: Now) -> Result<Self, Refusal> {
         let book = self.book.with(record, now.into());
         let book = book.map_err(|error| refused(&error))?;
+        Ok(Self {
+            book,
+            unwritten: self.unwritten.clone(),
+        })
+    }
+
+    /// With a restriction that somebody hands in now.
+    pub(super) fn with_restriction(
+        &self,
+        signed: &SignedDocument,
+        now: Now,
+    ) -> Result<Self, Refusal> {
+        let book = self.book.with_restriction(signed, now.into());
+        let book = book.map_err(|error| {
+            let (code, hint) = match error {
+                RestrictionError::Record(_) => (
+                    FailureCode::NotAuthorised,
+                    "a guardian signs a restriction alone, people as for a tightening",
+                ),
+                _ => (FailureCode::Denied, "what is in force stays"),
+            };
+            Refusal::new(code, error.to_string(), hint)
+        })?;
         Ok(Self {
             book,
             unwritten: self.unwritten.clone(),

@@ -1,9 +1,10 @@
-//! Policy documents: how they are kept, and taking in the next one.
+//! Policy documents and restrictions: how they are kept, and taking in the next one.
 
 use policy::cluster::ClusterFile;
+use policy::document::restriction::Restriction;
 use policy::document::{Document, PolicyHash};
 use policy::governance::{self, SignedDocument};
-use policy::records::{Moment, Record};
+use policy::records::{Moment, Record, RecordId};
 use policy::statement::SignedStatement;
 use proto::v1::{FailureCode, InstallPolicy, PolicyState};
 
@@ -79,6 +80,9 @@ impl Engine {
             document: call.document.into(),
             signatures,
         };
+        if Restriction::is_one(&signed.document) {
+            return self.restrict(&signed).await;
+        }
         let hash = PolicyHash::of(&signed.document);
         // Orders and policies follow one another: each is on disk before the next is judged.
         let _turn = self.0.governance.lock().await;
@@ -107,6 +111,28 @@ impl Engine {
         drop(state);
         self.decisions_changed();
         tracing::info!(version = answer.version, hash = %hash, pending = answer.pending_version, "policy installed");
+        Ok(answer)
+    }
+
+    async fn restrict(&self, signed: &SignedDocument) -> Result<PolicyState, Refusal> {
+        let record = RecordId::of_text(&signed.document);
+        let _turn = self.0.governance.lock().await;
+        let (before, now) = {
+            let mut state = self.state();
+            let now = self.now(&mut state)?;
+            (state.policies.clone(), now)
+        };
+        // Without the lock of the state: signing does not wait while a long list is read.
+        let after = before.with_restriction(signed, now)?;
+        let answer = after.policy_state(now);
+        if before.book().follows(&record) {
+            return Ok(answer);
+        }
+        let pending = self.commit(&self.state(), vec![append(signed, now.into())]);
+        pending.durable().await?;
+        self.state().policies = after;
+        self.decisions_changed();
+        tracing::warn!(%record, "restriction taken in");
         Ok(answer)
     }
 }

@@ -8,12 +8,14 @@ use policy::{
     document::{
         Document, PolicyHash,
         compare::{Difference, compare, describe},
+        restriction,
     },
+    id::{ClusterId, PolicyId},
     statement::{PolicyConsent, Statement},
 };
 use serde_json::{Value, json};
 
-use super::{changes, read, warnings};
+use super::{changes, read, restriction::Text, warnings};
 use crate::{
     args::{PolicySignArgs, people::PolicySignFlags},
     context::Context,
@@ -26,18 +28,70 @@ use crate::{
 /// How long the coordinator is waited for. People also sign on machines without a network.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 
+/// What a signer was shown, and is to consent to.
+struct Shown {
+    cluster: ClusterId,
+    policy_id: PolicyId,
+    version: u64,
+    hash: PolicyHash,
+    comparison: Option<Value>,
+    warnings: Vec<String>,
+}
+
+async fn show_version(
+    context: &Context,
+    args: &PolicySignArgs,
+    flags: &PolicySignFlags,
+) -> Result<Shown, Fail> {
+    let (bytes, document) = read(&args.document)?;
+    let (previous, not_compared) = previous(context, &document, flags).await?;
+    let comparison = show(context, previous.as_ref(), &document)?;
+    let mut warnings = warnings::of(context, previous.as_ref(), &document).await;
+    warnings.extend(not_compared);
+    Ok(Shown {
+        cluster: document.cluster_id().clone(),
+        policy_id: document.policy_id().clone(),
+        version: document.version(),
+        hash: PolicyHash::of(&bytes),
+        comparison,
+        warnings,
+    })
+}
+
+fn show_restriction(context: &Context, text: &Text) -> Shown {
+    let it = &text.restriction;
+    context.output.must_see(&format!(
+        "You are about to sign a restriction of policy {}. It holds at once, and only a loosening ends it:",
+        it.policy_id
+    ));
+    context.output.must_read(&[it.measure.to_string()]);
+    Shown {
+        cluster: it.cluster_id.clone(),
+        policy_id: it.policy_id.clone(),
+        version: restriction::VERSION,
+        hash: PolicyHash::of(&text.bytes),
+        comparison: None,
+        warnings: Vec::new(),
+    }
+}
+
 pub(in crate::verbs) async fn run(
     context: &Context,
     args: &PolicySignArgs,
     flags: &PolicySignFlags,
 ) -> Result<Reply, Fail> {
-    let (bytes, document) = read(&args.document)?;
-    let hash = PolicyHash::of(&bytes);
-    let (previous, not_compared) = previous(context, &document, flags).await?;
-    let comparison = show(context, previous.as_ref(), &document)?;
+    let Shown {
+        cluster,
+        policy_id,
+        version,
+        hash,
+        comparison,
+        warnings,
+    } = match Text::read(&args.document)? {
+        Some(text) => show_restriction(context, &text),
+        None => show_version(context, args, flags).await?,
+    };
     context.output.must_see(&format!("hash       {hash}"));
-    let mut warnings = warnings::of(context, previous.as_ref(), &document).await;
-    warnings.extend(not_compared);
     // Last, so that no long document scrolls them away.
     for warning in &warnings {
         context.output.must_see(&format!("warning    {warning}"));
@@ -48,12 +102,12 @@ pub(in crate::verbs) async fn run(
         return Err(Fail::new(Exit::Interrupted, "nothing was signed"));
     }
     let fresh = || {
-        let cluster = document.cluster_id().as_str();
+        let cluster = cluster.as_str();
         let common = people::common(cluster, &args.person.person, &args.person.credential)?;
         Ok(Statement::Policy(PolicyConsent {
             common,
-            policy_id: document.policy_id().as_str().to_owned(),
-            version: document.version(),
+            policy_id: policy_id.to_string(),
+            version,
             policy: *hash.as_bytes(),
         }))
     };

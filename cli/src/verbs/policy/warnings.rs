@@ -1,5 +1,6 @@
 //! What signers are to make sure of with other people, as `policy edit` and `policy sign` say it.
 
+use client::restrictions::Listed;
 use policy::{
     document::{
         Document,
@@ -10,7 +11,7 @@ use policy::{
 };
 use proto::v1::Suspended;
 
-use super::{check, sign::PATIENCE};
+use super::{check, restriction::words, sign::PATIENCE};
 use crate::context::Context;
 
 const KEEPERS: &str = "more than one of the nodes that keep the limits changes: if the coordinator withholds this document from some, \
@@ -28,6 +29,12 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
                 .iter()
                 .map(|record| reinstated(record, &suspended)),
         );
+    }
+    let is_new = |record: &&RecordId| old.is_none_or(|old| !old.lifts().contains(record));
+    let mut lifts = new.lifts().iter().filter(is_new).peekable();
+    if lifts.peek().is_some() {
+        let listed = restrictions(context).await.unwrap_or_default();
+        all.extend(lifts.map(|record| lifted(record, &listed)));
     }
     all.extend(cautions.several_keepers_change.then(|| KEEPERS.to_owned()));
     all
@@ -51,6 +58,29 @@ async fn suspended(context: &Context) -> Option<Vec<Suspended>> {
             .ok()
     };
     Some(tokio::time::timeout(PATIENCE, info).await.ok()??.suspended)
+}
+
+async fn restrictions(context: &Context) -> Option<Vec<Listed>> {
+    let listed = async {
+        context
+            .connect("client")
+            .await
+            .ok()?
+            .restrictions()
+            .await
+            .ok()
+    };
+    tokio::time::timeout(PATIENCE, listed).await.ok()?
+}
+
+/// A record is the hash of its text, so the coordinator cannot pass one restriction off as another.
+fn lifted(record: &RecordId, listed: &[Listed]) -> String {
+    match listed.iter().find(|one| one.restriction.record == *record) {
+        Some(one) => format!("it ends this restriction: {}", words(one)),
+        None => format!(
+            "it ends a restriction that is not known here; find out which before you sign: record {record}"
+        ),
+    }
 }
 
 /// Only operators are given the records themselves, so the names are the coordinator's word.

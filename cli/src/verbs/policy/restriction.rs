@@ -1,0 +1,208 @@
+//! Writing a restriction, signing it and handing it in.
+
+use std::path::{Path, PathBuf};
+
+use client::{Client, restrictions::Listed};
+use policy::{
+    document::{
+        Document,
+        restriction::{FIRST_LINE, MAX_LABEL, Restriction},
+    },
+    statement::{SignedStatement, Statement},
+    time::format_utc,
+};
+use serde_json::{Value, json};
+
+use super::{active, answers, faults};
+use crate::{
+    args::defence::OrderArgs,
+    clock::now_ms,
+    context::Context,
+    disk,
+    fail::{Exit, Fail},
+    output::Reply,
+    people,
+};
+
+/// A restriction with its exact text.
+pub(super) struct Text {
+    pub(super) bytes: Vec<u8>,
+    pub(super) restriction: Restriction,
+}
+
+impl Text {
+    /// `None` for a file that is not meant as a restriction.
+    pub(super) fn read(path: &Path) -> Result<Option<Self>, Fail> {
+        let bytes = disk::read(path)?;
+        if !Restriction::is_one(&bytes) {
+            return Ok(None);
+        }
+        let restriction = Restriction::parse(&bytes).map_err(|error| faults(path, &error))?;
+        Ok(Some(Self { bytes, restriction }))
+    }
+}
+
+/// A connection, and the policy in force there.
+pub(super) struct Session {
+    pub(super) client: Client,
+    pub(super) policy: Document,
+    /// The exact text of that policy.
+    pub(super) text: Vec<u8>,
+}
+
+impl Session {
+    pub(super) async fn open(context: &Context) -> Result<Self, Fail> {
+        let client = context.connect("client").await?;
+        let text = active(&client).await?.document.to_vec();
+        let policy = Document::parse(&text).map_err(|error| {
+            Fail::invalid(format_args!(
+                "the active document cannot be read here: {error}"
+            ))
+            .hint("use the build that the coordinator runs")
+        })?;
+        Ok(Self {
+            client,
+            policy,
+            text,
+        })
+    }
+
+    /// The restriction that orders a measure, which is given as TOML.
+    pub(super) fn write(&self, order: &OrderArgs, measure: &str) -> Result<Text, Fail> {
+        let mut text = format!(
+            "{FIRST_LINE}\npolicy_id = \"{}\"\ncluster_id = \"{}\"\nissued = \"{}\"\n",
+            self.policy.policy_id(),
+            self.client.cluster_id(),
+            format_utc(now_ms()?)
+        );
+        // An alarm must not go unheard because of a character in its title.
+        if let Some(reason) = order.reason.as_deref().filter(|it| !it.is_empty()) {
+            let plain = |c: char| if matches!(c, ' '..='~') { c } else { '?' };
+            let reason: String = reason.chars().take(MAX_LABEL).map(plain).collect();
+            text.push_str(&format!("reason = {}\n", quoted(&reason)));
+        }
+        let bytes = (text + measure).into_bytes();
+        let restriction = Restriction::parse(&bytes).map_err(|error| {
+            let each = error.problems.iter();
+            let each = each.map(|problem| format!("{} {}", problem.path, problem.message));
+            Fail::invalid(each.collect::<Vec<_>>().join("\n").trim_start())
+        })?;
+        Ok(Text { bytes, restriction })
+    }
+
+    /// Signs restrictions and hands them in one after the other, or writes them to files.
+    pub(super) async fn order(&self, order: &OrderArgs, texts: &[Text]) -> Result<Reply, Fail> {
+        let (Some(name), Some(key)) = (&order.guardian, &order.key) else {
+            let out = order.out.as_deref();
+            let out =
+                out.ok_or_else(|| Fail::new(Exit::Usage, "give --guardian and --key, or --out"));
+            return write_files(out?, texts);
+        };
+        let key = people::read_key(key)?;
+        let mut taken = Taken::default();
+        for text in texts {
+            let cluster = self.client.cluster_id();
+            let common = people::common(cluster, name.as_str(), order.credential.as_str())?;
+            let consent = Statement::Policy(text.restriction.consent(common));
+            let signed = SignedStatement::sign(&consent, &key).map_err(Fail::invalid)?;
+            let added = taken.add(&self.client, text, &[signed]).await;
+            added.map_err(|fail| match (taken.objects.len(), fail.exit) {
+                (0, Exit::Waiting) => fail.hint(
+                    "write it with --out FILE, have each sign it with `quorate policy sign FILE`, then `quorate policy activate FILE`",
+                ),
+                (0, _) => fail,
+                (done, _) => fail.hint(format_args!(
+                    "{done} of {} parts are in force; the same command adds the rest",
+                    texts.len()
+                )),
+            })?;
+        }
+        Ok(taken.reply())
+    }
+}
+
+/// What has been handed in.
+#[derive(Default)]
+pub(super) struct Taken {
+    human: String,
+    objects: Vec<Value>,
+    is_refused: bool,
+}
+
+impl Taken {
+    pub(super) async fn add(
+        &mut self,
+        client: &Client,
+        text: &Text,
+        statements: &[SignedStatement],
+    ) -> Result<(), Fail> {
+        let added = client.restrict(&text.bytes, statements).await?;
+        let Restriction {
+            record, measure, ..
+        } = &text.restriction;
+        let (lines, nodes) = answers(&added.nodes);
+        self.human
+            .push_str(&format!("in force {measure}\nrecord   {record}\n{lines}"));
+        self.objects.push(
+            json!({"record": record.to_string(), "measure": measure.to_string(), "nodes": nodes}),
+        );
+        let mut nodes = added.nodes.iter();
+        self.is_refused |= added.nodes.is_empty() || nodes.any(|node| node.failure.is_some());
+        if added.nodes.is_empty() {
+            self.human
+                .push_str("no node is connected; each is given it when it comes back\n");
+        }
+        Ok(())
+    }
+
+    pub(super) fn reply(self) -> Reply {
+        let exit = if self.is_refused {
+            Exit::CheckFailed
+        } else {
+            Exit::Done
+        };
+        Reply::new(self.human, json!({"restrictions": self.objects})).exit(exit)
+    }
+}
+
+/// The first goes to `out`, the second to `out` with `-2` behind its stem, and so on.
+fn write_files(out: &Path, texts: &[Text]) -> Result<Reply, Fail> {
+    let (mut human, mut objects) = (String::new(), Vec::new());
+    for (number, text) in (1_usize..).zip(texts) {
+        let mut path = PathBuf::from(out);
+        if number > 1 {
+            let mut name = out.file_stem().unwrap_or_default().to_owned();
+            name.push(format!("-{number}.toml"));
+            path.set_file_name(name);
+        }
+        disk::write_new(&path, &text.bytes)?;
+        let (file, it) = (path.display(), &text.restriction);
+        human.push_str(&format!(
+            "wrote {file}: {}\nit does not hold yet; next:\n  quorate policy sign {file} --person …\n",
+            it.measure
+        ));
+        objects.push(json!({
+            "record": it.record.to_string(), "measure": it.measure.to_string(), "file": path.to_string_lossy(),
+        }));
+    }
+    Ok(Reply::new(human, json!({"restrictions": objects})))
+}
+
+/// A string of TOML.
+pub(super) fn quoted(text: &str) -> String {
+    toml::Value::from(text).to_string()
+}
+
+/// What a restriction orders, who signed it and why, on one line.
+pub(super) fn words(listed: &Listed) -> String {
+    let by = listed.guardian.as_ref();
+    let by = by.map_or("people", |guardian| guardian.as_str());
+    let reason = listed.restriction.reason.as_ref();
+    let reason = reason.map(|reason| format!(", because {reason:?}"));
+    format!(
+        "{}; by {by} at {}{}",
+        listed.restriction.measure,
+        format_utc(listed.since_ms),
+        reason.unwrap_or_default()
+    )
+}

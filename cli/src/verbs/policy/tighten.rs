@@ -1,0 +1,172 @@
+//! `quorate tighten`.
+
+use std::collections::BTreeSet;
+
+use client::restrictions::Listed;
+use policy::{
+    chain::Asset,
+    document::{Document, PolicyHash, draft},
+    records::RecordId,
+};
+use serde_json::{Value, json};
+
+use super::{
+    blocklist, read,
+    restriction::{Session, words},
+};
+use crate::{
+    args::defence::{DefenceVerbs, DenyArgs, DraftArgs, LiftArgs, LimitArgs, TightenVerbs},
+    context::Context,
+    disk,
+    fail::{Exit, Fail},
+    output::{Reply, printable},
+};
+
+/// So many digits of a record stand in a reason, and are enough to name it.
+const SHORT: usize = 16;
+
+pub(in crate::verbs) async fn run(context: &Context, verb: &DefenceVerbs) -> Result<Reply, Fail> {
+    let verb = match verb {
+        DefenceVerbs::Blocklist(verb) => return blocklist::run(context, verb).await,
+        DefenceVerbs::Tighten(verb) => verb,
+    };
+    let session = Session::open(context).await?;
+    let (order, measure) = match verb {
+        TightenVerbs::Limit(args) => (&args.order, limit(args)),
+        TightenVerbs::Delay(args) => {
+            let wallets = key("wallet", &args.wallet).unwrap_or_default();
+            (
+                &args.order,
+                format!("delay = \"{}\"\n{wallets}\n", args.delay),
+            )
+        }
+        TightenVerbs::Deny(args) => (&args.order, deny(args)),
+        TightenVerbs::List => return Ok(list(&session.client.restrictions().await?)),
+        TightenVerbs::Lift(args) => {
+            let all = session.client.restrictions().await?;
+            return lift(&session, &chosen(&all, args)?, &args.draft);
+        }
+    };
+    session
+        .order(order, &[session.write(order, &measure)?])
+        .await
+}
+
+/// `name = ["a", "b"]`, unless there are none. No name, address, asset or kind has a character that would need escaping.
+fn key<T: ToString>(name: &str, all: &[T]) -> Option<String> {
+    let all: BTreeSet<String> = all.iter().map(T::to_string).collect();
+    (!all.is_empty()).then(|| format!("{name} = {:?}", Vec::from_iter(all)))
+}
+
+fn limit(args: &LimitArgs) -> String {
+    let usual = args.window.map_or("tx", |_| "wallet");
+    let asset = args.asset.or_else(|| args.max.map(|_| Asset::Native));
+    let keys = [
+        Some(format!(
+            "scope = \"{}\"",
+            args.scope.as_deref().unwrap_or(usual)
+        )),
+        args.window.map(|window| format!("window = \"{window}\"")),
+        asset.map(|asset| format!("asset = \"{asset}\"")),
+        args.max.map(|max| format!("max = \"{max}\"")),
+        args.count.map(|count| format!("count = {count}")),
+    ];
+    let wallets = key("wallet", &args.wallet).unwrap_or_default();
+    format!("limit = {}\n{wallets}\n", table(keys))
+}
+
+fn deny(args: &DenyArgs) -> String {
+    let keys = [
+        key("wallet", &args.wallet),
+        key("initiator", &args.initiator),
+        key("to", &args.to),
+        key("asset", &args.asset),
+        key("kind", &args.kind),
+    ];
+    format!("deny = {}\n", table(keys))
+}
+
+fn table(keys: impl IntoIterator<Item = Option<String>>) -> String {
+    format!(
+        "{{ {} }}",
+        Vec::from_iter(keys.into_iter().flatten()).join(", ")
+    )
+}
+
+fn object(one: &Listed) -> Value {
+    let it = &one.restriction;
+    json!({
+        "record": it.record.to_string(), "measure": it.measure.to_string(), "reason": it.reason,
+        "guardian": one.guardian.as_ref().map(AsRef::<str>::as_ref), "since_ms": one.since_ms,
+    })
+}
+
+fn list(all: &[Listed]) -> Reply {
+    let line = |one: &Listed| format!("{}  {}\n", one.restriction.record, words(one));
+    let human = match all {
+        [] => "no restriction is in force".to_owned(),
+        all => all.iter().map(line).collect(),
+    };
+    let objects: Vec<Value> = all.iter().map(object).collect();
+    Reply::new(human, json!({"restrictions": objects}))
+}
+
+/// The restrictions that are named; each name must fit one.
+fn chosen<'a>(all: &'a [Listed], args: &LiftArgs) -> Result<Vec<&'a Listed>, Fail> {
+    let unknown =
+        |message| Fail::invalid(message).hint("`quorate tighten list` shows those in force");
+    let mut records = BTreeSet::new();
+    for name in &args.records {
+        let digits = name.trim_start_matches("restriction:").to_ascii_lowercase();
+        let fits =
+            |record: &RecordId| digits.len() >= SHORT && record.to_string().starts_with(&digits);
+        let fitting = all.iter().map(|one| one.restriction.record).filter(fits);
+        let [record] = Vec::from_iter(fitting)[..] else {
+            let name = printable(name);
+            return Err(unknown(format!(
+                "{name} is not the record of one restriction in force, or at least {SHORT} digits of it"
+            )));
+        };
+        records.insert(record);
+    }
+    if let Some(by) = &args.by {
+        let mut own = all.iter().filter(|one| one.guardian == args.by).peekable();
+        if own.peek().is_none() {
+            return Err(unknown(format!("no restriction by {by} is in force")));
+        }
+        records.extend(own.map(|one| one.restriction.record));
+    }
+    let is_chosen = |one: &&Listed| records.contains(&one.restriction.record);
+    Ok(all.iter().filter(is_chosen).collect())
+}
+
+/// Has the draft of the next version end these restrictions.
+pub(super) fn lift(session: &Session, ended: &[&Listed], args: &DraftArgs) -> Result<Reply, Fail> {
+    let version = session.policy.version().saturating_add(1);
+    let path = args.draft.clone();
+    let path = path.unwrap_or_else(|| format!("policy-{version}.toml").into());
+    let file = path.display();
+    let follows = |draft: &Document| draft.prev_hash() == Some(&PolicyHash::of(&session.text));
+    let text = match path.exists().then(|| read(&path)).transpose()? {
+        None => draft::successor(&session.text).map_err(Fail::invalid)?,
+        Some((bytes, draft)) if follows(&draft) => String::from_utf8_lossy(&bytes).into_owned(),
+        Some(_) => {
+            let message = format!("{file} does not follow the version in force");
+            return Err(Fail::new(Exit::Conflict, message)
+                .hint("the file stays as it is; name a new one with --draft"));
+        }
+    };
+    let records = ended.iter().map(|one| one.restriction.record).collect();
+    let text = draft::with_lifts(&text, &records).map_err(Fail::invalid)?;
+    disk::replace(&path, text.as_bytes())?;
+    let lines: String = ended
+        .iter()
+        .map(|one| format!("  {}\n", words(one)))
+        .collect();
+    let human = format!(
+        "{file} is version {version}, which ends\n{lines}all of it holds until that loosening is in force; next:\n  quorate policy sign {file} --person …"
+    );
+    let objects: Vec<Value> = ended.iter().copied().map(object).collect();
+    let json = json!({"file": path.to_string_lossy(), "version": version, "restrictions": objects});
+    Ok(Reply::new(human, json))
+}

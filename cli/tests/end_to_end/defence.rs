@@ -1,0 +1,418 @@
+//! Guardians, block lists and the risk gate, with real processes and a gate that speaks HTTP on this machine.
+
+use std::{
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    net::{SocketAddr, TcpListener, TcpStream},
+    path::PathBuf,
+    process::Output,
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use cli::{people, sample, verbs::request::transfer};
+use client::{Order, Prepared, State, Status};
+use ed25519_dalek::{Signer as _, SigningKey};
+use policy::{
+    approval::Decision,
+    document::draft,
+    token::{Call, Token},
+};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    hostile::take_over,
+    world::{PATIENCE, PAYEE, QUORATE, WALLET, World, bare_with},
+};
+
+const SIEM: &str = "--guardian siem --key siem.key";
+const ANYWHERE: &str =
+    "[[rule]]\nid = \"anywhere\"\neffect = \"allow\"\nmatch = { wallet = \"hot\" }\n";
+
+fn file(world: &World, name: &str) -> PathBuf {
+    world.cluster.layout().root().join(name)
+}
+
+/// Runs the command in the cluster's folder.
+fn run(world: &World, line: &str) -> Output {
+    let layout = world.cluster.layout();
+    std::process::Command::new(QUORATE)
+        .current_dir(layout.root())
+        .arg("--cluster")
+        .arg(layout.cluster())
+        .args(line.split_whitespace())
+        .output()
+        .expect("the command runs")
+}
+
+/// All that it prints, if it ends with this code.
+fn ends(world: &World, line: &str, code: i32) -> String {
+    let output = run(world, line);
+    let told = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{line}: {told}");
+    told
+}
+
+fn json(world: &World, line: &str) -> Value {
+    serde_json::from_str(&ends(world, &format!("--json {line}"), 0)).expect("JSON")
+}
+
+fn person(world: &World, name: &str) -> String {
+    let key = world.cluster.layout().person_key(name);
+    format!("--person {name} --credential key --key {}", key.display())
+}
+
+/// Has two people sign a file, and hands it in.
+fn activate(world: &World, name: &str) {
+    for signer in ["alice", "bob"] {
+        let sign = format!("policy sign {name}.toml {}", person(world, signer));
+        ends(world, &sign, 0);
+    }
+    let statements = format!("--statement {name}.alice.statement --statement {name}.bob.statement");
+    ends(
+        world,
+        &format!("policy activate {name}.toml {statements}"),
+        0,
+    );
+}
+
+/// A wallet that may pay anybody, under a policy with these tables too.
+async fn world_with(configuration: &str, tables: &str) -> World {
+    let (cluster, dir) = bare_with(configuration).await;
+    let mut sample = cluster.made().sample.clone();
+    let key = cluster.create_key(WALLET).await.expect("a key");
+    let limits = (1_000_000_000, 1_000_000);
+    let wallet = sample::SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), limits, "1s");
+    sample.wallets.push(wallet);
+    sample.loosen_delay = "0s".to_owned();
+    cluster.install(&sample).await.expect("the policy");
+    let world = World::around(cluster, dir, key).await;
+    let next = draft::successor(sample.render().as_bytes()).expect("a successor");
+    std::fs::write(file(&world, "two.toml"), next + ANYWHERE + tables).expect("written");
+    activate(&world, "two");
+    world
+}
+
+async fn prepare(world: &World, name: &str, to: [u8; 32], lamports: u64) -> Prepared {
+    let from = world.key.solana().expect("a solana key");
+    let raw = transfer(from, to, lamports, Sha256::digest(name).into()).expect("a transfer");
+    let order = Order::new(WALLET, raw, name, sample::INITIATOR);
+    let prepared = world.client.prepare(&order, &world.initiator).await;
+    prepared.expect("a good order")
+}
+
+async fn submit(world: &World, name: &str, to: [u8; 32], lamports: u64) -> Prepared {
+    let prepared = prepare(world, name, to, lamports).await;
+    world.client.submit(&prepared).await.expect("taken in");
+    prepared
+}
+
+async fn until(world: &World, prepared: &Prepared, holds: impl Fn(&Status) -> bool) -> Status {
+    let begun = Instant::now();
+    loop {
+        let status = world.client.status(prepared.id()).await.expect("there");
+        if holds(&status) {
+            return status;
+        }
+        assert!(
+            begun.elapsed() < PATIENCE,
+            "{}: {}",
+            status.state,
+            status.why()
+        );
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+async fn is_signed(world: &World, prepared: &Prepared) {
+    until(world, prepared, |status| status.state == State::Released).await;
+    world.assert_signed(&world.client.fetch(prepared.id()).await.expect("released"));
+}
+
+async fn is_refused(world: &World, prepared: &Prepared, why: &str) {
+    let status = until(world, prepared, |status| status.state == State::Denied).await;
+    assert!(status.why().contains(why), "{}", status.why());
+}
+
+/// Asks nodes for their shares in the place of the coordinator, which has stopped afterwards.
+async fn nodes_refuse(world: &mut World, prepared: &Prepared, why: &str) {
+    let rogue = take_over(world).await;
+    let asked = rogue.sign(&[2, 3], (&world.key.id, 0), prepared.as_bytes(), &[], &[]);
+    let reactions = asked.await.expect("answers");
+    assert_eq!(reactions.len(), 2);
+    for reaction in reactions.values() {
+        assert!(reaction.why().contains(why), "{}", reaction.why());
+    }
+    rogue.stop().await;
+}
+
+/// Waits until three nodes are connected and have the same records.
+async fn all_know_the_same(world: &World) {
+    let begun = Instant::now();
+    loop {
+        let nodes = world
+            .client
+            .cluster_info()
+            .await
+            .expect("the cluster")
+            .nodes;
+        let here = nodes.into_iter().filter(|node| node.connected);
+        let records: Vec<_> = here.filter_map(|node| Some(node.status?.records)).collect();
+        if records.len() == 3 && records.iter().all(|one| *one == records[0]) {
+            return;
+        }
+        assert!(begun.elapsed() < PATIENCE, "a node has not learnt all");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// A hash under a tag, as the manual has it.
+fn tagged(tag: &str, bytes: &[u8]) -> Vec<u8> {
+    let tag = Sha256::digest(format!("quorate/policy/v1/{tag}"));
+    Sha256::digest([&tag[..], &tag[..], &field(bytes)].concat()).to_vec()
+}
+
+fn field(bytes: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(bytes.len()).expect("short");
+    [&length.to_be_bytes()[..], bytes].concat()
+}
+
+/// Hands in a restriction as the manual tells another program to. The answer with its head.
+fn restrict_over_http(world: &World, at: SocketAddr, key: &SigningKey, measure: &str) -> String {
+    let cluster = world.cluster.id();
+    let now_ms = cli::verbs::now_ms().expect("a clock");
+    let [issued, expires] = [now_ms, now_ms + 3_600_000].map(policy::time::format_utc);
+    let document = format!(
+        "restriction = 1\npolicy_id = \"treasury\"\ncluster_id = \"{cluster}\"\nissued = \"{issued}\"\n{measure}\n"
+    );
+    let text = format!(
+        "quorate/policy/v1\ncluster: {cluster}\npolicy_id: treasury\nversion: 0\npolicy: {}\nperson: siem\ncredential: key\nnonce: {}\nissued: {issued}\nexpires: {expires}\n",
+        hex::encode(tagged("policy", document.as_bytes())),
+        "0".repeat(32)
+    );
+    let signature = key.sign(&tagged("statement", text.as_bytes())).to_vec();
+    let [text, name, credential] = [text.as_str(), "siem", "key"].map(|it| field(it.as_bytes()));
+    let statement = [vec![1], text, name, credential, vec![1], signature].concat();
+    let body = json!({"document": document, "signatures": [hex::encode(statement)]}).to_string();
+    let call = Call {
+        cluster_id: cluster,
+        method: "POST",
+        target: "/v1/restrictions",
+    };
+    let token = Token::sign("siem", now_ms + 100_000, &call, body.as_bytes(), key);
+    let mut stream = TcpStream::connect(at).expect("the API");
+    let request = format!(
+        "POST /v1/restrictions HTTP/1.1\r\nHost: localhost:{}\r\nAuthorization: Quorate {token}\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+        at.port(),
+        body.len()
+    );
+    stream.write_all(request.as_bytes()).expect("sent");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).expect("an answer");
+    answer
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_guardian_restricts_every_node_and_people_undo_it() {
+    let free = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
+    let api = free.expect("a free port");
+    let key = SigningKey::from_bytes(&[0x51; 32]);
+    let public = hex::encode(key.verifying_key());
+    let mut world = world_with(
+        &format!("[http]\nlisten = \"{api}\"\ntls = \"none\"\n"),
+        &format!("[[guardian]]\nid = \"siem\"\nkey = \"{public}\"\n"),
+    )
+    .await;
+    people::write_key(&file(&world, "siem.key"), &key).expect("a new file");
+    world.cluster.crash_node(3).expect("it ran");
+
+    let listed = [0xba; 32];
+    let owner = bs58::encode(listed).into_string();
+    // More than one restriction holds.
+    let others: String = (0..10_000).map(|n| format!("0x{n:040x};x\r\n")).collect();
+    let list = format!("\u{feff}address;note\r\n{owner};mixer\r\nTBD;later\r\n{others}");
+    std::fs::write(file(&world, "list.csv"), list).expect("written");
+    let import =
+        format!("blocklist import list.csv --name sdn --source ministry --date 2026-11-30 {SIEM}");
+    assert!(ends(&world, &import, 3).contains("list.csv:3: TBD;later"));
+    let import = import + " --skip-invalid";
+    let first = json(&world, &import);
+    assert_eq!(
+        (&first["new"], &first["skipped"][0]["line"]),
+        (&json!(10_001), &json!(3))
+    );
+    assert_eq!(json(&world, &import)["new"], 0);
+    let limit =
+        format!("tighten limit --wallet hot --window 1h --max 60000 --reason alert-7 {SIEM}");
+    ends(&world, &limit, 0);
+    assert!(
+        ends(&world, &format!("tighten delay 1h --wallet cold {SIEM}"), 3)
+            .contains("no wallet cold")
+    );
+    let denied = bs58::encode([0xde; 32]).into_string();
+    let deny = format!("deny = {{ to = \"{denied}\" }}");
+    let answer = restrict_over_http(&world, api, &key, &deny);
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    // People may too, also where several sign.
+    ends(&world, "tighten deny --kind stake --out stake.toml", 0);
+    activate(&world, "stake");
+
+    // A coordinator without its store needs two nodes to testify, and one of them is the one that was away.
+    world.cluster.start_node(3).expect("it starts");
+    all_know_the_same(&world).await;
+    let past = prepare(&world, "past", listed, 1).await;
+    nodes_refuse(&mut world, &past, "is on block list sdn").await;
+    world.cluster.crash_node(1).expect("it ran");
+    world.cluster.lose_coordinator_store().expect("removed");
+    world.cluster.start_coordinator().expect("it starts");
+    world.cluster.connected(2).await.expect("two nodes");
+    world.client = world.cluster.client("client").await.expect("a client");
+    let begun = Instant::now();
+    while world.client.restrictions().await.expect("a list").len() < 5
+        || world.client.wallet(WALLET).await.is_err()
+    {
+        assert!(
+            begun.elapsed() < PATIENCE,
+            "the coordinator has not learnt all"
+        );
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    world.cluster.start_node(1).expect("it starts");
+    world.cluster.connected(3).await.expect("all nodes");
+    let blocked = format!("{owner} is on block list sdn (source \"ministry\", dated 2026-11-30)");
+    is_refused(&world, &submit(&world, "a", listed, 1).await, &blocked).await;
+    is_refused(
+        &world,
+        &submit(&world, "b", [0xde; 32], 1).await,
+        "a deny rule",
+    )
+    .await;
+    is_refused(
+        &world,
+        &submit(&world, "c", PAYEE, 70_000).await,
+        "restriction:",
+    )
+    .await;
+    is_signed(&world, &submit(&world, "d", PAYEE, 1).await).await;
+
+    // The key is stolen.
+    let thief = "--person siem --credential key --key siem.key";
+    ends(&world, &format!("suspend alice key {thief}"), 7);
+    ends(
+        &world,
+        &format!("suspend siem key {}", person(&world, "alice")),
+        0,
+    );
+    assert!(ends(&world, &format!("tighten delay 1h {SIEM}"), 4).contains("suspended"));
+    ends(&world, &format!("freeze {thief}"), 7);
+    is_refused(&world, &submit(&world, "e", listed, 1).await, &blocked).await;
+    ends(&world, "blocklist remove sdn --draft three.toml", 0);
+    let lifted = json(&world, "tighten lift --by siem --draft three.toml");
+    assert_eq!(lifted["restrictions"].as_array().map(Vec::len), Some(4));
+    activate(&world, "three");
+    assert_eq!(json(&world, "blocklist list")["lists"], json!([]));
+    assert!(ends(&world, "tighten list", 0).contains("deny; kind stake; by people"));
+    is_signed(&world, &submit(&world, "f", listed, 70_000).await).await;
+}
+
+/// The idempotency keys that a gate was asked about.
+type Asked = Arc<Mutex<Vec<String>>>;
+
+/// Answers one question as its idempotency key says.
+fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) -> std::io::Result<()> {
+    let (mut reader, mut length) = (BufReader::new(stream), 0);
+    for line in (&mut reader).lines() {
+        match line?.to_lowercase() {
+            line if line.is_empty() => break,
+            line => {
+                let value = line.strip_prefix("content-length: ");
+                length = value.map_or(length, |value| value.parse().expect("a number"));
+            }
+        }
+    }
+    let mut question = vec![0; length];
+    reader.read_exact(&mut question)?;
+    let read: Value = serde_json::from_slice(&question).expect("JSON");
+    assert_eq!(
+        read["transfers"][0]["to"],
+        bs58::encode(PAYEE).into_string()
+    );
+    let name = read["idempotency_key"].as_str().expect("a name");
+    asked.lock().expect("no panic").push(name.to_owned());
+    let signed = |signed: &str, said: &str| {
+        let text = [format!("quorate/gate/v1\n{signed}\n").as_bytes(), &question].concat();
+        let signature = hex::encode(key.sign(&text).to_bytes());
+        json!({"answer": said, "reason": "score 87", "signature": signature}).to_string()
+    };
+    let (status, body) = match name {
+        // Until the coordinator gives up.
+        "hangs" => return reader.read_to_end(&mut Vec::new()).map(drop),
+        "garbage" => ("200 OK", "<html>".to_owned()),
+        "redirect" => ("307 Moved\r\nLocation: /elsewhere", signed("go", "go")),
+        "forged" => ("200 OK", signed("refuse", "go")),
+        word => ("200 OK", signed(word, word)),
+    };
+    let length = body.len();
+    write!(
+        reader.get_mut(),
+        "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let at = listener.local_addr().expect("its address");
+    let (key, asked) = (SigningKey::from_bytes(&[0x6a; 32]), Asked::default());
+    let public = hex::encode(key.verifying_key());
+    let heard = Arc::clone(&asked);
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let (key, heard) = (key.clone(), Arc::clone(&heard));
+            std::thread::spawn(move || answer(&stream, &key, &heard));
+        }
+    });
+    let mut world = world_with(
+        &format!("[gate]\nurl = \"http://{at}/risk\"\n"),
+        &format!(
+            "[gate]\nid = \"risk\"\nkey = \"{public}\"\nask = [{{ group = \"treasury\", min = 1 }}]\ntimeout = \"10s\"\nsilence = \"refuse\"\n"
+        ),
+    )
+    .await;
+    let mut silent = Vec::new();
+    for name in ["hangs", "garbage", "redirect", "forged"] {
+        silent.push(submit(&world, name, PAYEE, 1).await);
+    }
+    is_signed(&world, &submit(&world, "go", PAYEE, 1).await).await;
+    let refused = submit(&world, "refuse", PAYEE, 1).await;
+    is_refused(&world, &refused, "risk gate risk said refuse: \"score 87\"").await;
+    let held = submit(&world, "ask", PAYEE, 1).await;
+    until(&world, &held, |status| status.why().contains("said ask")).await;
+    for prepared in &silent {
+        is_refused(&world, prepared, "no valid answer within 10s").await;
+    }
+
+    let past = prepare(&world, "past", PAYEE, 1).await;
+    nodes_refuse(&mut world, &past, "risk gate risk is to answer first").await;
+    world.cluster.start_coordinator().expect("it starts");
+    world.cluster.connected(3).await.expect("all nodes");
+    world.client = world.cluster.client("client").await.expect("a client");
+    std::fs::write(file(&world, "held.intent"), held.as_bytes()).expect("written");
+    let explained = ends(&world, "request explain --intent held.intent", 5);
+    assert!(explained.contains("said ask: \"score 87\""), "{explained}");
+    let review = world.client.review(held.id()).await.expect("a review");
+    let common = people::common(world.cluster.id(), "alice", sample::CREDENTIAL).expect("a nonce");
+    let vote = world
+        .cluster
+        .sign("alice", &review.statement(common, Decision::Approve));
+    let decided = world.client.decide(held.id(), &vote.expect("signed")).await;
+    decided.expect("counted");
+    is_signed(&world, &held).await;
+
+    let mut asked = asked.lock().expect("no panic").clone();
+    asked.sort();
+    let each_once = [
+        "ask", "forged", "garbage", "go", "hangs", "redirect", "refuse",
+    ];
+    assert_eq!(asked, each_once);
+}

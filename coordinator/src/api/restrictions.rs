@@ -1,0 +1,49 @@
+//! Restrictions, for gRPC and HTTP. Any admitted caller may hand one in: what counts is who has signed it.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use policy::records::RecordId;
+use proto::{
+    convert::records::record_names,
+    v1::{self, Failure, restrictions_server::Restrictions},
+};
+use tonic::{Request, Response, Status};
+
+use super::{Api, Calls};
+
+impl Calls {
+    pub(crate) async fn restrict(
+        &self,
+        signed: v1::InstallPolicy,
+    ) -> Result<v1::RestrictionAdded, Failure> {
+        let engine = Arc::clone(&self.api.engine);
+        let call = async move { engine.restrict(signed).await };
+        self.api.to_the_end(call).await
+    }
+
+    /// Those in force but these, as many as fit an answer.
+    fn restrictions(&self, have: &BTreeSet<RecordId>) -> Vec<v1::RestrictionInfo> {
+        self.api.engine.restrictions(have)
+    }
+}
+
+#[tonic::async_trait]
+impl Restrictions for Api {
+    async fn add_restriction(
+        &self,
+        request: Request<v1::InstallPolicy>,
+    ) -> Result<Response<v1::RestrictionAdded>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.restrict(request.into_inner()).await?))
+    }
+
+    async fn list_restrictions(
+        &self,
+        request: Request<v1::RecordsQuery>,
+    ) -> Result<Response<v1::RestrictionList>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        let have = record_names(request.get_ref()).map_err(Failure::from)?;
+        let restrictions = calls.restrictions(&have.into_iter().collect());
+        Ok(Response::new(v1::RestrictionList { restrictions }))
+    }
+}
