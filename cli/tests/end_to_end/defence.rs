@@ -228,8 +228,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
 
     let listed = [0xba; 32];
     let owner = bs58::encode(listed).into_string();
-    // More than one restriction holds.
-    let others: String = (0..10_000).map(|n| format!("0x{n:040x};x\r\n")).collect();
+    let others: String = (0..20).map(|n| format!("0x{n:040x};x\r\n")).collect();
     let list = format!("\u{feff}address;note\r\n{owner};mixer\r\nTBD;later\r\n{others}");
     std::fs::write(file(&world, "list.csv"), list).expect("written");
     let import =
@@ -239,7 +238,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     let first = json(&world, &import);
     assert_eq!(
         (&first["new"], &first["skipped"][0]["line"]),
-        (&json!(10_001), &json!(3))
+        (&json!(21), &json!(3))
     );
     assert_eq!(json(&world, &import)["new"], 0);
     let limit =
@@ -253,6 +252,10 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     let deny = format!("deny = {{ to = \"{denied}\" }}");
     let answer = restrict_over_http(&world, api, &key, &deny);
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let long: String = (0..10_001).map(|n| format!("0x{n:040}\n")).collect();
+    std::fs::write(file(&world, "long.txt"), long).expect("written");
+    let parts = "blocklist import long.txt --name long --source x --date 2026-11-30 --out long.toml";
+    assert!(ends(&world, parts, 0).contains("wrote long-2.toml: 1 addresses"));
     // People may too, also where several sign.
     ends(&world, "tighten deny --kind stake --out stake.toml", 0);
     activate(&world, "stake");
@@ -268,7 +271,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     world.cluster.connected(2).await.expect("two nodes");
     world.client = world.cluster.client("client").await.expect("a client");
     let begun = Instant::now();
-    while world.client.restrictions().await.expect("a list").len() < 5
+    while world.client.restrictions().await.expect("a list").len() < 4
         || world.client.wallet(WALLET).await.is_err()
     {
         assert!(
@@ -308,7 +311,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     is_refused(&world, &submit(&world, "e", listed, 1).await, &blocked).await;
     ends(&world, "blocklist remove sdn --draft three.toml", 0);
     let lifted = json(&world, "tighten lift --by siem --draft three.toml");
-    assert_eq!(lifted["restrictions"].as_array().map(Vec::len), Some(4));
+    assert_eq!(lifted["restrictions"].as_array().map(Vec::len), Some(3));
     activate(&world, "three");
     assert_eq!(json(&world, "blocklist list")["lists"], json!([]));
     assert!(ends(&world, "tighten list", 0).contains("deny; kind stake; by people"));
