@@ -254,7 +254,8 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     let long: String = (0..10_001).map(|n| format!("0x{n:040}\n")).collect();
     std::fs::write(file(&world, "long.txt"), long).expect("written");
-    let parts = "blocklist import long.txt --name long --source x --date 2026-11-30 --out long.toml";
+    let parts =
+        "blocklist import long.txt --name long --source x --date 2026-11-30 --out long.toml";
     assert!(ends(&world, parts, 0).contains("wrote long-2.toml: 1 addresses"));
     // People may too, also where several sign.
     ends(&world, "tighten deny --kind stake --out stake.toml", 0);
@@ -269,11 +270,15 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     world.cluster.lose_coordinator_store().expect("removed");
     world.cluster.start_coordinator().expect("it starts");
     world.cluster.connected(2).await.expect("two nodes");
-    world.client = world.cluster.client("client").await.expect("a client");
     let begun = Instant::now();
-    while world.client.restrictions().await.expect("a list").len() < 4
-        || world.client.wallet(WALLET).await.is_err()
-    {
+    loop {
+        // A client keeps a wallet as it first saw it.
+        world.client = world.cluster.client("client").await.expect("a client");
+        let wallet = world.client.wallet(WALLET).await;
+        let restrictions = world.client.restrictions().await.expect("a list");
+        if restrictions.len() == 4 && wallet.is_ok_and(|it| it.ed25519().is_some()) {
+            break;
+        }
         assert!(
             begun.elapsed() < PATIENCE,
             "the coordinator has not learnt all"

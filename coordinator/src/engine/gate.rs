@@ -19,7 +19,10 @@ use policy::{
 };
 use proto::{convert::wallet_keys::PackageKeys, v1};
 use serde::Deserialize;
-use service::outbound::Caller;
+use service::{
+    metrics::{Figure, Scrape, Tally},
+    outbound::Caller,
+};
 use tokio::sync::Semaphore;
 
 use super::{Engine, expiry::Wake};
@@ -37,6 +40,9 @@ const AT_ONCE: usize = 64;
 /// Before an answer that the store did not take is given to it again.
 const STORE_AGAIN: Duration = Duration::from_millis(200);
 
+const ANSWERS: Figure =
+    Figure::counter("gate_answers", "Questions to the risk gate, by its answer");
+
 /// The way to the gate, and which requests it was asked about.
 #[derive(Debug)]
 pub(super) struct Questions {
@@ -44,6 +50,8 @@ pub(super) struct Questions {
     places: Semaphore,
     /// Each with the end of the gate's time for it, Unix milliseconds.
     asked: Mutex<BTreeSet<(u64, RequestId)>>,
+    /// `None` counts silence.
+    answers: Tally<Option<Answer>>,
 }
 
 /// The body of the gate's answer. It may say more.
@@ -66,7 +74,20 @@ impl Questions {
             caller: caller.map_err(|error| RunError::Tls(format!("gate: {error}")))?,
             places: Semaphore::new(AT_ONCE),
             asked: Mutex::default(),
+            answers: Tally::default(),
         })
+    }
+
+    pub(super) fn report(&self, scrape: &mut Scrape) {
+        for answer in [
+            Some(Answer::Go),
+            Some(Answer::Ask),
+            Some(Answer::Refuse),
+            None,
+        ] {
+            let word = answer.map_or("none", Answer::as_str);
+            scrape.put(&ANSWERS, &[("answer", word)], self.answers.of(&answer));
+        }
     }
 
     /// Whether this is the first time for the request.
@@ -141,6 +162,7 @@ impl Engine {
             Ok(answer) => return self.keep_answer(record, &answer, until_ms).await,
             Err(why) => why,
         };
+        self.gate.answers.count(None);
         let (id, counts_as) = (gate.id().as_str(), gate.silence().as_str());
         tracing::warn!(request = %record.id, gate = id, why, counts_as, "no answer of the risk gate");
         let detail = serde_json::json!({"gate": id, "why": why, "counts_as": counts_as});
@@ -163,6 +185,7 @@ impl Engine {
         let decoded = transaction::decode(wallet.chain, &intent.raw_tx, &keys, &wallet.path);
         let question = question(intent, &decoded.map_err(|refusal| refusal.to_string())?);
         let said = self.gate.ask(gate, &question).await?;
+        self.gate.answers.count(Some(said.answer));
         let statement = said.statement(gate, intent);
         Ok(NewApproval {
             statement: statement

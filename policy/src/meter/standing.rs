@@ -12,7 +12,7 @@ use crate::ledger::ScopeKey;
 #[must_use]
 pub fn standing(document: &Document) -> BTreeMap<Meter, Amount> {
     let mut lowest = BTreeMap::new();
-    for rule in document.rules() {
+    for rule in document.rules().iter().chain(document.bounds()) {
         let named = rule.matches.wallets.as_ref();
         let wallets = document.wallets().values();
         for wallet in wallets.filter(|wallet| named.is_none_or(|ids| ids.contains(&wallet.id))) {

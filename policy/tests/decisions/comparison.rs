@@ -221,7 +221,10 @@ fn a_key_that_is_new_to_its_holder_has_a_check_code() {
 
     let alone = cautions(None, &old, None);
     let credentials: usize = old.people().values().map(|one| one.credentials.len()).sum();
-    assert_eq!(alone.new_keys.len(), credentials + old.machines().len());
+    assert_eq!(
+        alone.new_keys.len(),
+        credentials + old.machines().len() + old.guardians().count() + 1
+    );
     assert_eq!(alone.reinstated.len(), 1);
 }
 

@@ -130,6 +130,7 @@ impl Engine {
         }
         let pending = self.commit(&self.state(), vec![append(signed, now.into())]);
         pending.durable().await?;
+        self.note_decision(&Record::Policy(signed.clone()), false);
         self.state().policies = after;
         self.decisions_changed();
         tracing::warn!(%record, "restriction taken in");

@@ -5,13 +5,14 @@ use std::{collections::BTreeSet, sync::Arc};
 use policy::{
     document::restriction::{self, Restriction},
     governance::SignedDocument,
-    records::{Moment, Record, RecordId, RestrictionError},
+    records::{Moment, Record, RecordId, RestrictionError, Room},
 };
 use prost::{Message as _, bytes::Bytes};
 use proto::{
     v1::{self, Failure, FailureCode, coordinator_frame},
     versions,
 };
+use service::metrics::{Figure, Scrape};
 
 use super::{INSTALL_TIMEOUT, policy_row, refused, signed_document};
 use crate::{
@@ -21,6 +22,12 @@ use crate::{
     error::from_store,
     links::Link,
 };
+
+const IN_FORCE: Figure = Figure::gauge(
+    "restrictions",
+    "Denies, limits, delays and parts of block lists that hold beside the policy",
+);
+const LISTED: Figure = Figure::gauge("block_list_addresses", "Addresses on all block lists");
 
 fn not_taken(error: &RestrictionError) -> Failure {
     let (code, hint) = match error {
@@ -99,6 +106,14 @@ impl Engine {
         let policy = records.in_force(&now);
         policy.is_some_and(|policy| policy.document().needs_defence_support())
             || records.restrictions(&now).next().is_some()
+    }
+
+    pub(in crate::engine) fn report_restrictions(&self, scrape: &mut Scrape) {
+        let (pages, now) = (self.policies.pages(), Moment::of_wall(clock::now_ms()));
+        let all = pages.records.restrictions(&now).map(|one| one.takes);
+        let all = all.fold(Room::default(), Room::and);
+        scrape.put(&IN_FORCE, &[], all.restrictions);
+        scrape.put(&LISTED, &[], all.addresses);
     }
 
     /// The restrictions in force but these, as many as fit an answer.
