@@ -327,10 +327,10 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
 type Asked = Arc<Mutex<Vec<String>>>;
 
 /// Answers one question as its idempotency key says.
-fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) -> std::io::Result<()> {
+fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) {
     let (mut reader, mut length) = (BufReader::new(stream), 0);
     for line in (&mut reader).lines() {
-        match line?.to_lowercase() {
+        match line.expect("a header").to_lowercase() {
             line if line.is_empty() => break,
             line => {
                 let value = line.strip_prefix("content-length: ");
@@ -339,7 +339,7 @@ fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) -> std::io::Resul
         }
     }
     let mut question = vec![0; length];
-    reader.read_exact(&mut question)?;
+    reader.read_exact(&mut question).expect("a body");
     let read: Value = serde_json::from_slice(&question).expect("JSON");
     assert_eq!(
         read["transfers"][0]["to"],
@@ -354,7 +354,7 @@ fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) -> std::io::Resul
     };
     let (status, body) = match name {
         // Until the coordinator gives up.
-        "hangs" => return reader.read_to_end(&mut Vec::new()).map(drop),
+        "hangs" => return drop(reader.read_to_end(&mut Vec::new())),
         "garbage" => ("200 OK", "<html>".to_owned()),
         "redirect" => ("307 Moved\r\nLocation: /elsewhere", signed("go", "go")),
         "forged" => ("200 OK", signed("refuse", "go")),
@@ -365,6 +365,7 @@ fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) -> std::io::Resul
         reader.get_mut(),
         "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
     )
+    .expect("sent");
 }
 
 #[tokio::test(flavor = "multi_thread")]
