@@ -4,6 +4,7 @@ pub(crate) mod audit;
 mod backup;
 pub(crate) mod bench;
 mod cert;
+pub(crate) mod defence;
 mod drill;
 mod grafts;
 pub(crate) mod install;

@@ -58,6 +58,7 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         }
         Verb::CertIssue(args) => Box::pin(async move { cert::holders::issue(&context, &args) }),
         Verb::ClusterNagios => Box::pin(async move { Ok(cluster::nagios::check(&context).await) }),
+        Verb::Defence(verb) => Box::pin(async move { policy::tighten::run(&context, &verb).await }),
         Verb::DemoConsole(args) => {
             Box::pin(async move { demo::console::run(&args, context.output).await })
         }

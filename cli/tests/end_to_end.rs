@@ -28,6 +28,8 @@ mod console;
 mod coordinators;
 #[path = "end_to_end/crashes.rs"]
 mod crashes;
+#[path = "end_to_end/defence.rs"]
+mod defence;
 #[path = "end_to_end/demo.rs"]
 mod demo;
 #[path = "end_to_end/durable.rs"]

@@ -18,7 +18,7 @@ use proto::{
     },
     v1::{
         self, operator_client::OperatorClient, quorate_client::QuorateClient,
-        readings_client::ReadingsClient,
+        readings_client::ReadingsClient, restrictions_client::RestrictionsClient,
     },
 };
 use tonic::transport::Channel;
@@ -170,6 +170,19 @@ impl Client {
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
         self.in_time(call(self.operator())).await
+    }
+
+    /// One call of the service for restrictions, with its deadline.
+    pub(crate) async fn call_restrictions<T, F>(
+        &self,
+        call: impl FnOnce(RestrictionsClient<Channel>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    {
+        let service = RestrictionsClient::new(self.channel.clone());
+        self.in_time(call(service.max_decoding_message_size(MAX_ANSWER)))
+            .await
     }
 
     /// What the nodes are said to have signed about a request; nothing from a coordinator of an older build.

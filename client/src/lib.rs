@@ -57,6 +57,7 @@ pub mod late;
 pub mod list;
 pub mod order;
 pub mod requests;
+pub mod restrictions;
 pub mod review;
 pub mod signer;
 pub mod status;

@@ -29,6 +29,7 @@ pub(crate) mod lists;
 mod operator;
 mod quorate;
 mod readings;
+mod restrictions;
 
 /// Bytes of a list; the rest of an answer has room above it.
 pub(crate) const LIST_BYTES: usize = limits::ANSWER - limits::REQUEST;

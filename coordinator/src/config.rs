@@ -177,6 +177,8 @@ pub struct Config {
     pub http: Option<Http>,
     /// Where the figures go.
     pub metrics: service::metrics::Settings,
+    /// Where the risk gate of the policy is asked.
+    pub(crate) gate: Option<service::outbound::Target>,
 }
 
 impl Default for Limits {
@@ -340,6 +342,9 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let audit = service::record::Settings::read(reader, base);
     let http = http::read(reader, base);
     let metrics = service::metrics::Settings::read(reader, base);
+    let gate = reader
+        .has_table("gate")
+        .then(|| service::outbound::Target::read(reader, "gate", base));
     schema?;
     Some(Config {
         cluster: cluster?,
@@ -364,6 +369,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
         audit: audit?,
         http,
         metrics,
+        gate: gate.flatten(),
     })
 }
 

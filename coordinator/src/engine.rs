@@ -44,6 +44,7 @@ mod drain;
 mod evidence;
 mod expiry;
 mod freeze;
+mod gate;
 mod give_back;
 mod keepers;
 mod keys;
@@ -96,6 +97,7 @@ pub(crate) struct Engine {
     store: Arc<dyn Store>,
     signing: Arc<Signing>,
     policies: policy_book::Book,
+    gate: gate::Questions,
     heard: records::Heard,
     sheets: readings::Sheets,
     ceremonies: keys::Ceremonies,
@@ -172,6 +174,7 @@ impl Engine {
         let policies = policy_book::Book::load(&cluster, documents, &decided, history)?;
         let live = store.live().await?;
         let engine = Arc::new(Self {
+            gate: gate::Questions::new(&config)?,
             cluster,
             config,
             links,
@@ -562,6 +565,7 @@ impl Engine {
                 _ => {}
             }
         }
+        self.consult_gate(&record);
         record
     }
 

@@ -16,7 +16,7 @@ use proto::{
         audit_server::AuditServer, node_link_server::NodeLinkServer,
         node_reader_server::NodeReaderServer, node_witness_server::NodeWitnessServer,
         operator_server::OperatorServer, quorate_server::QuorateServer,
-        readings_server::ReadingsServer,
+        readings_server::ReadingsServer, restrictions_server::RestrictionsServer,
     },
 };
 use tokio::{net::TcpListener, sync::oneshot};
@@ -162,6 +162,11 @@ async fn serve(
         .add_service(
             NodeReaderServer::new(engine.readers.clone())
                 .max_decoding_message_size(limits::READING),
+        )
+        .add_service(
+            RestrictionsServer::new(api.clone())
+                .max_decoding_message_size(limits::REQUEST)
+                .max_encoding_message_size(limits::ANSWER),
         )
         .add_service(
             QuorateServer::new(api.clone())

@@ -31,6 +31,7 @@ fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
             "quorate/v1/api.proto",
             "quorate/v1/readings.proto",
             "quorate/v1/audit.proto",
+            "quorate/v1/restrictions.proto",
         ])?
         .encode_file_descriptor_set();
     fs::write(into.join("descriptor.bin"), &descriptors)?;
@@ -78,7 +79,13 @@ fn generated_code_is_what_the_proto_files_say() -> Result<(), Box<dyn Error>> {
 #[test]
 fn no_type_is_hidden_by_a_call_of_its_name() -> Result<(), Box<dyn Error>> {
     let mut calls = 0;
-    for file in ["api.proto", "audit.proto", "link.proto", "readings.proto"] {
+    for file in [
+        "api.proto",
+        "audit.proto",
+        "link.proto",
+        "readings.proto",
+        "restrictions.proto",
+    ] {
         let text = fs::read_to_string(here("proto/quorate/v1").join(file))?;
         let lines = || {
             text.lines()

@@ -9,6 +9,7 @@ use super::{
     BenchArgs, Cli, Command, Common, DemoArgs, NodeEnrollArgs, PolicySignArgs,
     audit::{AuditCommand, AuditVerb},
     bench::BenchFlags,
+    defence::DefenceVerbs,
     install::{HostVerbs, InstallArgs, ManualArgs, NodeEnrollFlags, NodeHostVerbs, NodeInitArgs},
     people::{
         CertIssueArgs, CertVerbs, PersonCodeArgs, PersonKeygenArgs, PolicyEditArgs,
@@ -27,6 +28,7 @@ const GRAFTS: &[(&[&str], Graft)] = &[
     (&[], TopVerbs::augment_subcommands),
     (&[], HostVerbs::augment_subcommands),
     (&[], AuditVerb::augment_subcommands),
+    (&[], DefenceVerbs::augment_subcommands),
     (&["bench"], BenchFlags::graft),
     (&["cert"], CertVerbs::augment_subcommands),
     (&["cluster", "status"], StatusFlags::augment_args),
@@ -62,6 +64,7 @@ pub(crate) enum Verb {
     Bench(BenchArgs, BenchFlags),
     CertIssue(CertIssueArgs),
     ClusterNagios,
+    Defence(Box<DefenceVerbs>),
     DemoConsole(DemoArgs),
     Install(InstallArgs),
     Manual(ManualArgs),
@@ -95,6 +98,7 @@ impl Line {
         let verb = match words.as_slice() {
             ["audit", _] => Verb::Audit(read(all.subcommand_matches("audit").unwrap_or(last))?),
             ["bench"] => Verb::Bench(read(last)?, read(last)?),
+            ["blocklist" | "tighten", ..] => Verb::Defence(read(&all)?),
             ["cert", "issue"] => Verb::CertIssue(read(last)?),
             ["cluster", "status"] if read::<StatusFlags>(last)?.nagios => Verb::ClusterNagios,
             ["demo"] if read::<DemoFlags>(last)?.console => Verb::DemoConsole(read(last)?),

@@ -65,6 +65,11 @@ impl World {
             "1s",
         ));
         cluster.install(&sample).await.expect("the policy");
+        Self::around(cluster, dir, key).await
+    }
+
+    /// A running cluster whose policy has the wallet with this key.
+    pub(crate) async fn around(cluster: LocalCluster, dir: tempfile::TempDir, key: Key) -> Self {
         let client = cluster.client("client").await.expect("a client");
         let initiator = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
         Self {

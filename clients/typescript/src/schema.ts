@@ -397,6 +397,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/restrictions": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Add a deny, a limit, a delay or a block list beside the policy */
+        post: operations["addRestriction"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/suspend": {
         parameters: {
             query?: never;
@@ -903,6 +920,13 @@ export interface components {
          * @enum {string}
          */
         RequestState: "announced" | "approved" | "reserved" | "signing" | "released" | "denied" | "expired" | "cancelled" | "failed";
+        /** @description A restriction that is in force. */
+        Restricted: {
+            /** @description What each connected node has answered. */
+            nodes: components["schemas"]["NodePolicy"][];
+            /** @description The tagged hash of the document, which a policy names under `lift`. */
+            record: components["schemas"]["Hex"];
+        };
         /** @description A document and its governors' consents. */
         SignedPolicy: {
             /** @description The TOML text, exactly as it was signed; at most 1 MiB. */
@@ -1652,6 +1676,31 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Readings"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    addRestriction: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SignedPolicy"];
+            };
+        };
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Restricted"];
                 };
             };
             default: components["responses"]["Problem"];

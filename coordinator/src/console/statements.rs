@@ -73,7 +73,7 @@ pub(super) async fn word(visit: Visit, wish: Wish) -> Outcome {
             let named = wish
                 .subject
                 .split_once('/')
-                .filter(|(holder, id)| visit.document().enrolled(holder, id).is_some());
+                .filter(|(holder, id)| visit.document().suspendable(holder, id).is_some());
             let (holder, id) = named.ok_or_else(|| {
                 Problem::malformed("subject", "the policy has no such credential")
             })?;

@@ -157,6 +157,8 @@ impl Engine {
         self.report_requests(scrape);
         self.report_nodes(scrape);
         self.report_keys(scrape);
+        self.report_restrictions(scrape);
+        self.gate.report(scrape);
     }
 
     fn report_requests(&self, scrape: &mut Scrape) {

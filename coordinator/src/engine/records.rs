@@ -4,7 +4,6 @@
 use std::{collections::BTreeMap, collections::BTreeSet, sync::Arc, time::Duration};
 
 use policy::{
-    document::Document,
     evaluate::MAX_SKEW_MS,
     governance::GovernanceError,
     records::{Moment, Record, RecordError, Testimony, moment_of},
@@ -39,7 +38,7 @@ fn keeps_records(status: &v1::NodeStatus) -> bool {
 }
 
 impl Engine {
-    fn heard(&self) -> std::sync::MutexGuard<'_, BTreeMap<u16, Testimony>> {
+    pub(super) fn heard(&self) -> std::sync::MutexGuard<'_, BTreeMap<u16, Testimony>> {
         self.heard
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner)
@@ -236,10 +235,10 @@ impl Engine {
         for (record, at) in learnt.new {
             let added = match &record {
                 Record::Policy(signed) => {
-                    let Ok(document) = Document::parse(&signed.document) else {
+                    let Some(version) = policy_book::version_of(signed) else {
                         continue;
                     };
-                    let row = policy_book::policy_row(signed, document.version(), at.wall_ms);
+                    let row = policy_book::policy_row(signed, version, at.wall_ms);
                     rows.push(row.clone());
                     self.store.add_policy(row).await
                 }

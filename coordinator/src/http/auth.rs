@@ -61,7 +61,8 @@ fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authe
         .engine
         .policy()
         .map_err(|failure| refuse(failure.message).hint(failure.hint))?;
-    let keys = policy.document().initiator_keys(token.name());
+    let mut keys = policy.document().initiator_keys(token.name());
+    keys.extend(policy.document().guardian_key(token.name()));
     let key = token
         .verify(&call, &keys, clock::now_ms())
         .map_err(bad_token)?;

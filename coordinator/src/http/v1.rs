@@ -21,6 +21,7 @@ mod payments;
 mod policies;
 mod readings;
 mod requests;
+mod restrictions;
 mod status;
 mod wallets;
 
@@ -31,6 +32,7 @@ pub(super) fn routes() -> Vec<Route> {
         readings::routes,
         wallets::routes,
         policies::routes,
+        restrictions::routes,
         cluster::routes,
         orders::routes,
         audit::routes,

@@ -652,6 +652,18 @@ class RequestPage(BaseModel):
     next_cursor: Annotated[str | None, Field(description="Left out on the last page.")] = None
 
 
+class Restricted(BaseModel):
+    """
+    A restriction that is in force.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    nodes: Annotated[list[NodePolicy], Field(description="What each connected node has answered.")]
+    record: Annotated[Hex, Field(description="The tagged hash of the document, which a policy names under `lift`.")]
+
+
 class Wallet(BaseModel):
     """
     A wallet. Its key and address are the coordinator's word: compare them with your own records before anybody pays there.

@@ -41,7 +41,9 @@ fn credentials(document: &Document) -> Vec<String> {
     let counting = people
         .chain(machines)
         .filter(|(holder, id)| document.credential(holder, id).is_some());
+    let defenders = document.active_defenders();
     counting
+        .chain(defenders.map(|id| (id, MACHINE_CREDENTIAL)))
         .map(|(holder, id)| format!("{holder}/{id}"))
         .collect()
 }

@@ -89,6 +89,10 @@ fn why(t: Text, record: &Record) -> Vec<Fact> {
         } else {
             &reason.message
         };
+        // What is said of missing approvals without naming anybody is the risk gate's word.
+        if is(Code::ApprovalsMissing) && reason.remedy.is_empty() {
+            return Some(Fact::new(t.say("request.gate"), detail));
+        }
         let outdated = is(Code::ApprovalIgnored)
             && !status
                 .approvals

@@ -20,6 +20,7 @@ fn kind(word: &str) -> Kind {
         "reserve" | "give-back" | "keep" => Kind::BOOKING,
         "release" => Kind::SIGNATURE,
         "policy" => Kind::POLICY,
+        "gate-silent" => Kind::RISK,
         "freeze" | "unfreeze" | "suspend" => Kind::FREEZE,
         "retire" | "key-order" | "node-drained" | "node-resumed" => Kind::ORDER,
         "alert" | "reading-differs" | "sign-count-behind" => Kind::EVIDENCE,

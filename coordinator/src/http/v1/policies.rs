@@ -36,7 +36,7 @@ pub(super) fn routes() -> Vec<Route> {
 /// A document and its governors' consents.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct SignedPolicy {
+pub(super) struct SignedPolicy {
     /// The TOML text, exactly as it was signed; at most 1 MiB.
     document: String,
     /// Each an encoded statement with its signature.
@@ -46,7 +46,7 @@ struct SignedPolicy {
 
 impl SignedPolicy {
     /// The statements are read here, so that what the engine finds malformed is the document.
-    fn checked(self) -> Result<wire::InstallPolicy, Problem> {
+    pub(super) fn checked(self) -> Result<wire::InstallPolicy, Problem> {
         let signatures = Hex::bytes(self.signatures);
         let counted = at_most("signatures", &signatures, MAX_SIGNATURES);
         for (index, bytes) in counted
@@ -104,7 +104,7 @@ impl From<wire::PolicyInfo> for Policy {
 
 /// What a node made of a policy.
 #[derive(Serialize, ToSchema)]
-struct NodePolicy {
+pub(super) struct NodePolicy {
     index: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     state: Option<PolicyState>,

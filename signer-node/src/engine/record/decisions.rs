@@ -1,6 +1,7 @@
 //! Entries about what people have decided.
 
 use audit::{Entry, Kind};
+use policy::document::restriction::Restriction;
 use policy::document::{Document, PolicyHash};
 use policy::records::Record;
 use policy::statement::{SignedStatement, StatementKind};
@@ -15,6 +16,19 @@ impl Engine {
     /// Notes a policy or an order that holds here from now on. `learnt`: by the word of other nodes or of the host's operator.
     pub(in crate::engine) fn note_decision(&self, record: &Record, learnt: bool) {
         let entry = match record {
+            Record::Policy(signed) if Restriction::is_one(&signed.document) => {
+                let read = Restriction::parse(&signed.document).ok();
+                let kind = match read.as_ref().and_then(Restriction::block_list) {
+                    Some(_) => Kind::BLOCK_LIST,
+                    None => Kind::POLICY,
+                };
+                self.recorder()
+                    .entry(kind, "restriction")
+                    .with("record", record.id().to_string())
+                    .with("measure", read.as_ref().map(|it| it.measure.to_string()))
+                    .with("reason", read.and_then(|it| it.reason))
+                    .with("people", people(&signed.signatures))
+            }
             Record::Policy(signed) => {
                 let document = Document::parse(&signed.document).ok();
                 self.recorder()
