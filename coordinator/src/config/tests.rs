@@ -36,6 +36,7 @@ fn the_shipped_example_names_every_option() {
         .filter_map(|word| word.strip_suffix(':'))
     {
         let key = field.strip_suffix("_ms").unwrap_or(field);
+        let key = if key == "sinks" { "sink.siem" } else { key };
         let named = FULL_EXAMPLE.lines().any(|line| {
             let line = line.trim_start_matches('#');
             line.starts_with(&format!("{key} =")) || line.starts_with(&format!("[{key}]"))
