@@ -159,6 +159,19 @@ tests:
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateCertificateEnds",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_seal_up{job="quorate",instance="a",seal="hsm",kind="pkcs11"}', values: 1+0x29 0+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateSealAway"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateSealAway",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_seal_up{job="quorate",instance="a",seal="hsm",kind="pkcs11"}', values: 1+0x29 0+0x30}
+      - {series: 'quorate_seal_up{job="quorate",instance="a",seal="bao",kind="transit"}', values: 0+0x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateNoSeal"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateNoSeal",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'quorate_clock_believed{job="quorate",instance="a"}', values: 1+0x29 0+0x30}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateClockNotBelieved"})', exp_samples: []}

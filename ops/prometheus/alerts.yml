@@ -171,6 +171,20 @@ groups:
         annotations:
           summary: "The {{ $labels.file }} file of {{ $labels.instance }} is about to end, has ended or cannot be read"
           runbook: docs/runbooks/alerts.md#quoratecertificateends
+      - alert: QuorateSealAway
+        expr: quorate_seal_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Seal {{ $labels.seal }} does not open the store of {{ $labels.instance }}"
+          runbook: docs/runbooks/alerts.md#quoratesealaway
+      - alert: QuorateNoSeal
+        expr: max by (job, instance) (quorate_seal_up) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No seal that {{ $labels.instance }} has tried opens its store"
+          runbook: docs/runbooks/alerts.md#quoratenoseal
   - name: quorate-hosts
     rules:
       - alert: QuorateClockNotBelieved

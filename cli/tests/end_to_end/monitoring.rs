@@ -270,7 +270,7 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
     ];
     assert_alerts(&frozen, &short, &alerts);
 
-    // It comes back without its log, with a sink that nobody takes from, and asks for more room than any disk has.
+    // It comes back without its log, with a sink and a seal at which nobody answers, and asks for more room than any disk has.
     let cluster = &mut watched.world.cluster;
     std::fs::remove_dir_all(cluster.layout().node(3).join("audit")).expect("removed");
     cluster
@@ -281,6 +281,12 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
     let sink =
         format!("[sink.central]\nkind = \"syslog\"\naddress = \"{nobody}\"\nca = {authority:?}\n");
     cluster.configure_nodes(&sink).expect("written");
+    people::write_secret(&cluster.layout().node(3).join("token"), b"t").expect("written");
+    let seal = format!(
+        "[seal.bao]\nkind = \"transit\"\nurl = \"http://{nobody}\"\nkey = \"k\"\ntoken_file = \"token\"\n"
+    );
+    let seal = format!("[seal]\nprobe_interval = \"1s\"\n{seal}");
+    cluster.configure_nodes(&seal).expect("written");
     cluster.start_node(3).expect("it starts");
     cluster.connected(3).await.expect("all are back");
     let is_known = |now: &Moment| {
@@ -288,6 +294,7 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
             && now.sum("quorate_node_round_trip_seconds", &["node=\"3\""]) > 0.0
             && now.sum("quorate_audit_new_logs_total", &[]) >= 1.0
             && now.sum("quorate_audit_sink_failures_total", &["central"]) >= 1.0
+            && now.sum("quorate_seal_failures_total", &["bao"]) >= 1.0
             && is_passed_on(now)
             && now.sum("quorate_audit_sink_lag_entries", &["central"]) >= 1.0
     };
@@ -299,7 +306,11 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
         "QuorateNoNodeToSpare",
         SPENT,
     ];
-    assert_all_alerts(&frozen, &full, &[&alerts[..], &[SINK]].concat());
+    assert_all_alerts(
+        &frozen,
+        &full,
+        &[&alerts[..], &[SINK, "QuorateSealAway"]].concat(),
+    );
 
     std::fs::remove_file(watched.world.cluster.layout().cluster()).expect("removed");
     assert_eq!(watched.status(&["--nagios"]).0, Some(3));

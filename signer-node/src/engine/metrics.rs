@@ -70,6 +70,12 @@ const UNSAVED_SINCE: Figure = Figure::gauge(
     "Since when the oldest share without a backup is active",
 );
 
+const SEAL_UP: Figure = Figure::gauge(
+    "seal_up",
+    "1 if the seal opened the store when it was last tried",
+);
+const SEAL_FAILURES: Figure = Figure::counter("seal_failures", "Tries of a seal that failed");
+
 /// So many limits are reported, the fullest first: a policy may have thousands of wallets.
 const LIMITS: usize = 256;
 
@@ -126,8 +132,8 @@ enum Answer {
     Refused(FailureCode),
 }
 
-/// What the limits of a policy let through.
-type Limits = (PolicyHash, Arc<BTreeMap<Meter, Amount>>);
+/// What limits let through, by the policy and the summary of all records: a restriction adds limits to a policy that stays.
+type Limits = ((PolicyHash, [u8; 32]), Arc<BTreeMap<Meter, Amount>>);
 
 /// What is kept for the figures alone.
 #[derive(Debug)]
@@ -204,6 +210,26 @@ impl Engine {
         self.report_peers(scrape);
         self.report_shares(scrape, &Backups::read(&config.store));
         self.report_limits(scrape);
+        self.report_seals(scrape);
+    }
+
+    fn report_seals(&self, scrape: &mut Scrape) {
+        for seal in self.seals().health() {
+            let Some(is_up) = seal.is_up else { continue };
+            scrape.put(
+                &SEAL_UP,
+                &[("seal", &seal.name), ("kind", seal.kind)],
+                is_up,
+            );
+            for cause in keystore::Cause::ALL.iter().map(|cause| cause.word()) {
+                let count = seal.failures.get(cause).copied().unwrap_or_default();
+                scrape.put(
+                    &SEAL_FAILURES,
+                    &[("seal", &seal.name), ("cause", cause)],
+                    count,
+                );
+            }
+        }
     }
 
     fn report_decisions(&self, scrape: &mut Scrape) {
@@ -288,17 +314,18 @@ impl Engine {
     fn standing_limits(&self) -> Option<Arc<BTreeMap<Meter, Amount>>> {
         let known = self.0.figures.limits.lock();
         let mut known = known.unwrap_or_else(PoisonError::into_inner);
-        let (hash, document) = {
+        let (name, document) = {
             let mut state = self.state();
             let now = self.now(&mut state).ok()?;
             let active = state.policies.active(&now).ok()?;
-            if let Some((_, limits)) = known.as_ref().filter(|(of, _)| of == active.hash()) {
+            let name = (*active.hash(), state.policies.book().summary());
+            if let Some((_, limits)) = known.as_ref().filter(|(of, _)| *of == name) {
                 return Some(Arc::clone(limits));
             }
-            (*active.hash(), active.document().clone())
+            (name, active.document().clone())
         };
         let limits = Arc::new(standing(&document));
-        *known = Some((hash, Arc::clone(&limits)));
+        *known = Some((name, Arc::clone(&limits)));
         Some(limits)
     }
 
