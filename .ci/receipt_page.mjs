@@ -1,0 +1,144 @@
+// The page that `quorate receipt page` writes, with receipts of a real cluster. receipt_page.sh runs this.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { fileURLToPath, pathToFileURL } from "node:url";
+
+const require = createRequire(new URL("../coordinator/tests/browser/", import.meta.url));
+const { QUORATE, CHROMIUM, SCREENSHOTS } = process.env;
+const VECTORS = fileURLToPath(new URL("../vectors/receipts", import.meta.url));
+const CLUSTER = join(VECTORS, "cluster.toml");
+
+const quorate = (...words) => JSON.parse(execFileSync(QUORATE, [...words, "--json", "--cluster", CLUSTER], { encoding: "utf8" }));
+const vector = (name) => JSON.parse(readFileSync(join(VECTORS, `${name}.json`), "utf8"));
+
+const folder = mkdtempSync(join(tmpdir(), "receipt-page-"));
+const address = pathToFileURL(quorate("receipt", "page", "--out", join(folder, "verify.html")).file).href;
+const { fingerprint } = quorate("receipt", "fingerprint");
+const browser = await require("playwright-core").chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu"] });
+after(async () => {
+  await browser.close();
+  rmSync(folder, { recursive: true });
+});
+
+const page = await browser.newPage({ viewport: { width: 1100, height: 900 } });
+const faults = [];
+page.on("request", (request) => request.url() === address || faults.push(`asked for ${request.url()}`));
+page.on("console", (message) => message.type() === "error" && faults.push(message.text()));
+page.on("pageerror", (error) => faults.push(error.message));
+page.on("dialog", (dialog) => (faults.push("a dialog opened"), dialog.dismiss()));
+await page.goto(address);
+
+/** Chooses a file and gives the verdict. */
+async function choose(content) {
+  const buffer = Buffer.isBuffer(content) ? content : Buffer.from(JSON.stringify(content));
+  await page.setInputFiles("#receipt", { name: "receipt.json", mimeType: "application/json", buffer });
+  return (await page.waitForSelector('#verdict:not([data-state="busy"])')).getAttribute("data-state");
+}
+
+async function photograph(name) {
+  if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${name}.png`), fullPage: true });
+}
+
+test("trust comes from the verifier", async () => {
+  const good = vector("solana-late");
+  assert.equal(await choose(good), "consistent");
+  assert.match(await page.innerText("#signature"), new RegExp(fingerprint));
+  await photograph("consistent");
+  await page.setInputFiles("#cluster", CLUSTER);
+  assert.equal(await choose(good), "verified");
+  const other = readFileSync(CLUSTER, "utf8").replace(good.cluster.nodes[2], "11".repeat(32));
+  await page.setInputFiles("#cluster", { name: "cluster.toml", mimeType: "text/plain", buffer: Buffer.from(other) });
+  assert.equal(await choose(good), "refused");
+  await page.setInputFiles("#cluster", []);
+  for (const [typed, verdict] of [["0".repeat(64), "refused"], ["abc", "refused"], [fingerprint.toUpperCase(), "verified"]]) {
+    await page.fill("#fingerprint", typed);
+    assert.equal(await choose(good), verdict, typed);
+  }
+  await photograph("verified");
+});
+
+test("it says of every receipt what the command says", async () => {
+  const names = readdirSync(VECTORS).filter((file) => file.endsWith(".json"));
+  assert.ok(names.length >= 10);
+  for (const file of names) {
+    const [receipt, told] = [vector(file.slice(0, -5)), quorate("receipt", "verify", join(VECTORS, file))];
+    assert.equal(await choose(receipt), file === "ethereum-typed.json" ? "partly" : "verified", `${file}: ${await page.innerText("#meaning")}`);
+    assert.deepEqual(await page.locator("#lines li").allTextContents(), told.lines.slice(-receipt.lines.length), file);
+    assert.deepEqual(await page.locator("#votes strong").allTextContents(), told.approvals.map(({ person }) => person), file);
+    const counts = await page.locator("#logs td:last-child").allTextContents();
+    assert.deepEqual(counts.map((text) => Number.parseInt(text) || 0), [...told.attestations, told.release].map(({ cosigners }) => cosigners.length));
+    if (file === "ethereum-typed.json") continue;
+    // Without the coordinator's entry, only the page's own arithmetic stands against another signature.
+    const [first, ...others] = receipt.signatures;
+    const forged = first.slice(0, 100) + (first[100] === "0" ? "1" : "0") + first.slice(101);
+    const signed_tx = receipt.signed_tx.replace(first.slice(80, 120), forged.slice(80, 120));
+    assert.notEqual(signed_tx, receipt.signed_tx);
+    assert.equal(await choose({ ...receipt, release: null, signatures: [forged, ...others], signed_tx }), "refused", file);
+    assert.match(await page.innerText("#meaning"), /signatures: a signature does not verify/, file);
+  }
+});
+
+/** The value with one thing changed in it, in every field. */
+function* changes(value) {
+  if (typeof value === "string") {
+    for (const at of new Set([value.length >> 1, value.length - 1, Math.max(0, value.length - 40)])) {
+      yield value.slice(0, at) + (value[at] === "0" ? "1" : "0") + value.slice(at + 1);
+    }
+  } else if (typeof value === "number" || value === null) {
+    yield value + 1;
+  } else {
+    for (const [name, part] of Object.entries(value)) {
+      for (const changed of changes(part)) yield Object.assign(structuredClone(value), { [name]: changed });
+    }
+  }
+}
+
+test("no field can be changed, and nothing of a refused receipt is shown", async () => {
+  const [good, replacement] = [vector("solana-late"), vector("ethereum-replacement")];
+  const [first] = good.attestations;
+  const misplaced = [
+    { attestations: [first] },
+    { attestations: [first, first] },
+    { attestations: vector("solana").attestations },
+    { statements: good.statements.slice(1) },
+    { statements: [...good.statements, good.statements[0]] },
+    { statements: good.statements.slice(0, -1) },
+    { lines: [good.lines.join("\n")] },
+    { release: vector("solana").release },
+    { paid: true },
+  ].map((fields) => ({ ...good, ...fields }));
+  const others = [...changes(replacement.replaced), null].map((replaced) => ({ ...replacement, replaced }));
+  for (const changed of [...changes(good), ...misplaced, ...others, Buffer.from(""), Buffer.from([0xff, 0]), null]) {
+    const fields = Object.keys(good).filter((name) => JSON.stringify(changed?.[name]) !== JSON.stringify(good[name]));
+    assert.equal(await choose(changed), "refused", `${fields}`);
+  }
+  assert.ok(await page.isHidden("#result"));
+  await choose({ ...good, lines: good.lines.with(2, "transfer 1 lamport") });
+  await photograph("refused");
+});
+
+test("what people wrote stays text, however the file was saved", async () => {
+  const text = `\ufeff${JSON.stringify(vector("ethereum-text"), null, 2).replaceAll("\n", "\r\n")}`;
+  for (const encoding of ["utf8", "utf16le"]) assert.equal(await choose(Buffer.from(text, encoding)), "verified");
+  assert.match(await page.innerText("#lines"), /<img src=x/);
+  assert.equal(await page.locator("img").count(), 0);
+});
+
+test("it has asked for nothing, and can be read by everybody", async () => {
+  assert.deepEqual(faults, []);
+  await choose(vector("solana-late"));
+  await page.evaluate(require("axe-core").source);
+  for (const [colorScheme, width] of [["light", 1100], ["dark", 420]]) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 900 });
+    const { violations } = await page.evaluate("axe.run({ preload: false })");
+    assert.deepEqual(violations.map(({ id }) => id), []);
+  }
+  await photograph("phone");
+});

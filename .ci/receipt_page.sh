@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# The page for receipts in Chromium, from file:// and in a network namespace that has no network. Needs Node.js 20, npm, unshare and chromium
+# (on the PATH, or in $CHROMIUM).
+#
+#   .ci/receipt_page.sh PATH_TO_QUORATE [--screenshots DIR]
+set -euo pipefail
+if [ $# != 1 ] && { [ $# != 3 ] || [ "$2" != --screenshots ]; }; then
+  echo "usage: $0 PATH_TO_QUORATE [--screenshots DIR]" >&2
+  exit 2
+fi
+QUORATE=$(realpath -e "$1")
+SCREENSHOTS=${3:+$(realpath -m "$3")}
+CHROMIUM=${CHROMIUM:-$(command -v chromium)} || { echo "chromium is not on the PATH: install it, or set CHROMIUM" >&2 && exit 1; }
+export QUORATE SCREENSHOTS CHROMIUM
+# The driver is that of the console's tests.
+cd "$(dirname "$0")/../coordinator/tests/browser"
+[ node_modules/.package-lock.json -nt package-lock.json ] || npm ci --silent --ignore-scripts --no-audit --no-fund
+
+apart=(unshare --map-root-user --net)
+if ! "${apart[@]}" true; then
+  echo "skipping the network namespace, which this machine does not allow: the page's requests are only counted" >&2
+  apart=()
+fi
+"${apart[@]}" node --test --test-reporter=spec ../../../.ci/receipt_page.mjs

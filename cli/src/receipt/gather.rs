@@ -1,0 +1,282 @@
+//! Puts a receipt together from what a coordinator and copies of logs have. None of them is believed.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+use audit::{Kind, Reader};
+use client::{Client, Error, Fix, PublicKey, Released, RequestId, Status};
+use policy::{intent::SignedIntent, statement::SignedStatement};
+use proto::v1;
+
+use super::{
+    Checked, FORMAT, Flaw, Hex, Key, Logged, Receipt, Roster, archive, attestation::Attestation,
+    statements::Ballot, verify::MAX_STATEMENTS,
+};
+use crate::fail::{Exit, Fail};
+
+/// Where the parts of receipts come from.
+#[derive(Debug)]
+pub(crate) struct Sources<'s> {
+    pub(crate) client: &'s Client,
+    /// Logs on this machine, of parties that may not answer.
+    pub(crate) logs: &'s [Reader],
+    /// Files of the coordinator's archive.
+    pub(crate) archives: &'s [PathBuf],
+}
+
+/// Opens a log that somebody has named.
+pub(crate) fn open_log(dir: &Path) -> Result<Reader, Fail> {
+    Reader::open(dir).map_err(|e| {
+        Fail::invalid(format_args!("{}: {e}", dir.display()))
+            .hint("a log is the folder `audit` beside the store of a node or coordinator")
+    })
+}
+
+/// The signatures of a request, unverified.
+enum Outcome {
+    Stored(Box<Status>),
+    /// With the signed transaction.
+    Archived(Vec<Vec<u8>>, Vec<u8>),
+}
+
+/// Attestations under one policy with their proofs, by node.
+type Attested = BTreeMap<u16, (Attestation, String)>;
+
+impl Sources<'_> {
+    /// The receipt of a request about which the coordinator has given this answer, checked under this client's cluster file.
+    pub(crate) async fn receipt(
+        &self,
+        id: RequestId,
+        answer: &v1::RequestProof,
+    ) -> Result<(Receipt, Checked), Fail> {
+        let mut said = Vec::from_iter(
+            (answer.statements.iter().chain(&answer.replaced_statements)).map(|one| one.to_vec()),
+        );
+        let (intent, outcome) = self.released(id, &mut said).await?;
+        let roster = Roster::from(self.client.cluster());
+        let proofs = self.proofs(id, answer)?;
+        let attested = attested(id, &roster, &proofs);
+        let first = attested.values().next();
+        let Some((first, _)) = first.filter(|_| attested.len() >= roster.threshold.into()) else {
+            return Err(too_few(&roster, &attested, &answer.silent));
+        };
+        let policy = self.client.policy(first.policy.1).await?.document.to_vec();
+        let earlier = attested.values().find_map(|(one, _)| one.replaces());
+        let replaced = match earlier.map(RequestId::from_bytes) {
+            Some(earlier) => self.replaced(earlier, answer, &mut said).await?,
+            None => None,
+        };
+        let signed =
+            SignedIntent::decode(&intent.0).map_err(|e| refused(&Flaw::new("intent", e)))?;
+        let (public, key) = self.key(&signed.intent().key_id, &roster).await?;
+
+        let mut receipt = Receipt {
+            format: FORMAT.to_owned(),
+            request: Hex(*id.as_bytes()),
+            lines: Vec::new(),
+            cluster: roster,
+            intent,
+            replaced,
+            statements: Vec::new(),
+            policy: String::from_utf8_lossy(&policy).into_owned(),
+            key,
+            attestations: attested.values().map(|(_, proof)| proof.clone()).collect(),
+            release: None,
+            signatures: Vec::new(),
+            signed_tx: Hex(Vec::new()),
+        };
+        let (ballot, wallet) = receipt.ballot(&public).map_err(|flaw| refused(&flaw))?;
+        receipt.lines = ballot.request.lines.details().to_vec();
+        receipt.add_statements(&ballot, said, &attested);
+        let (signatures, signed_tx) = match outcome {
+            Outcome::Stored(status) => {
+                let released = Released::check(id, *status, &wallet)?;
+                (
+                    released.signatures().to_vec(),
+                    released.signed_tx().to_vec(),
+                )
+            }
+            Outcome::Archived(signatures, signed_tx) => (signatures, signed_tx),
+        };
+        let trust = receipt.cluster.trust();
+        let is_release =
+            |proof: &String| Logged::release(proof, &trust, id.as_bytes(), &signatures).is_ok();
+        receipt.release = proofs.into_iter().find(is_release);
+        receipt.signatures = signatures.into_iter().map(Hex).collect();
+        receipt.signed_tx = Hex(signed_tx);
+        let checked = receipt.check().map_err(|flaw| refused(&flaw))?;
+        Ok((receipt, checked))
+    }
+
+    /// The intent and what became of it. The statements of an archived request are added to `said`.
+    async fn released(
+        &self,
+        id: RequestId,
+        said: &mut Vec<Vec<u8>>,
+    ) -> Result<(Hex, Outcome), Fail> {
+        if let Some(line) = archive::find(self.archives, id)? {
+            if line.state != "released" {
+                let message = format!(
+                    "the request has ended as {}, without a signature",
+                    line.state
+                );
+                return Err(Fail::new(Exit::Ended, message));
+            }
+            said.extend(line.approvals.into_iter().map(|one| one.statement.0));
+            let signatures = line.signatures.into_iter().map(|one| one.0).collect();
+            return Ok((
+                line.signed_intent,
+                Outcome::Archived(signatures, line.signed_tx.0),
+            ));
+        }
+        let status = self.client.status(id).await.map_err(|error| match error {
+            Error::Fix(Fix::Unknown { .. }) => Fail::from(error).hint(
+                "check the id; for a request that was archived, name the archive's file of the day of its submission with --archive",
+            ),
+            other => other.into(),
+        })?;
+        if let Some(obstacle) = status.obstacle() {
+            return Err(obstacle.into());
+        }
+        Ok((
+            Hex(status.signed_intent.clone()),
+            Outcome::Stored(Box::new(status)),
+        ))
+    }
+
+    /// The intent of the request whose approvals the nodes have counted, if it is still to be had; its statements are added to `said`.
+    async fn replaced(
+        &self,
+        id: RequestId,
+        answer: &v1::RequestProof,
+        said: &mut Vec<Vec<u8>>,
+    ) -> Result<Option<Hex>, Fail> {
+        let given = SignedIntent::decode(&answer.replaced_intent);
+        if given.is_ok_and(|signed| signed.digest() == *id.as_bytes()) {
+            return Ok(Some(Hex(answer.replaced_intent.to_vec())));
+        }
+        if let Some(line) = archive::find(self.archives, id)? {
+            said.extend(line.approvals.into_iter().map(|one| one.statement.0));
+            return Ok(Some(line.signed_intent));
+        }
+        let status = match self.client.status(id).await {
+            Err(Error::Fix(Fix::Unknown { .. })) => return Ok(None),
+            status => status?,
+        };
+        let statements = self.client.prove_request(id).await?.statements;
+        said.extend(statements.iter().map(|one| one.to_vec()));
+        Ok(Some(Hex(status.signed_intent)))
+    }
+
+    fn proofs(&self, id: RequestId, answer: &v1::RequestProof) -> Result<Vec<String>, Fail> {
+        let mut proofs = Vec::from_iter(answer.logs.iter().flat_map(|log| log.proofs.clone()));
+        for log in self.logs {
+            let wrong = |e: audit::Error| Fail::invalid(format_args!("{}: {e}", log.origin()));
+            for record in log.request(id.as_bytes()).map_err(wrong)? {
+                if [Kind::SHARE, Kind::SIGNATURE].contains(&record.entry.kind) {
+                    proofs.push(log.prove(record.index).map_err(wrong)?.to_string());
+                }
+            }
+        }
+        Ok(proofs)
+    }
+
+    async fn key(&self, id: &[u8; 32], roster: &Roster) -> Result<(PublicKey, Key), Fail> {
+        let wallets = self.client.wallets().await?.into_iter();
+        let mut keys = wallets.filter_map(|wallet| wallet.key);
+        let public = match keys.find(|key| key.id() == *id) {
+            Some(key) => key,
+            None => {
+                let keys = self.client.keys().await.map_err(|error| {
+                    Fail::from(error).hint(
+                        "no wallet of the active policy has the key of this request, and only operators see other keys: name an operator's folder with --as",
+                    )
+                })?;
+                let info = keys.iter().find(|info| info.key_id[..] == *id);
+                let info = info.ok_or_else(|| Fail::invalid("the cluster has the key no more"))?;
+                PublicKey::decode(&info.public_package)?
+            }
+        };
+        let nodes = self.client.cluster_info().await?.nodes;
+        let key = Key::confirmed(&public, roster, &nodes);
+        let key = key.filter(|key| key.confirmed_by().len() >= roster.threshold.into());
+        let key = key.ok_or_else(|| {
+            let message = format!("fewer than {} nodes confirm the key", roster.threshold);
+            Fail::new(Exit::Unavailable, message)
+                .hint("run it again when more of its nodes are connected")
+        })?;
+        Ok((public, key))
+    }
+}
+
+impl Receipt {
+    /// Adds those that the nodes have counted: the coordinator also keeps what came too late, or under another policy.
+    fn add_statements(&mut self, ballot: &Ballot, said: Vec<Vec<u8>>, attested: &Attested) {
+        let is_counted = |name: &str| {
+            attested
+                .values()
+                .any(|(one, _)| one.approvers.contains(name))
+        };
+        let (mut bodies, mut is_carried_over) = (BTreeSet::new(), false);
+        for bytes in said.into_iter().take(MAX_STATEMENTS) {
+            let Ok(signed) = SignedStatement::decode(&bytes) else {
+                continue;
+            };
+            let Ok(vote) = ballot.read(&signed) else {
+                continue;
+            };
+            let counts = vote.as_ref().is_none_or(|vote| is_counted(&vote.person));
+            if counts && bodies.insert(signed.body().to_vec()) {
+                is_carried_over |= vote.is_some_and(|vote| vote.is_carried_over);
+                self.statements.push(Hex(bytes));
+            }
+        }
+        if !is_carried_over {
+            self.replaced = None;
+        }
+    }
+}
+
+/// The first attestation of each node under the policy that most of them name: attempts may lie on both sides of a change.
+fn attested(id: RequestId, roster: &Roster, proofs: &[String]) -> Attested {
+    let trust = roster.trust();
+    let mut by_policy = BTreeMap::<_, Attested>::new();
+    for proof in proofs {
+        if let Ok(one) = Attestation::verify(proof, &trust, id.as_bytes()) {
+            let nodes = by_policy.entry(one.policy.clone()).or_default();
+            nodes
+                .entry(one.node)
+                .or_insert_with(|| (one, proof.clone()));
+        }
+    }
+    let most = by_policy.into_values().max_by_key(BTreeMap::len);
+    most.unwrap_or_default()
+}
+
+fn too_few(roster: &Roster, attested: &Attested, silent: &[u32]) -> Fail {
+    let found = format!(
+        "the logs of {} nodes attest the request, and a receipt takes {}",
+        attested.len(),
+        roster.threshold
+    );
+    if silent.is_empty() {
+        return Fail::invalid(found).hint(
+            "it was signed before the nodes kept logs, or a node has begun a new log since: name a copy of its former one with --log",
+        );
+    }
+    Fail::new(
+        Exit::Unavailable,
+        format_args!("{found}; nodes {silent:?} have not answered"),
+    )
+    .hint("run it again when they are connected and keep a log, or name a copy of a node's log with --log")
+}
+
+fn refused(flaw: &Flaw) -> Fail {
+    Fail::new(
+        Exit::Security,
+        format_args!("what the coordinator gives makes no receipt: {flaw}"),
+    )
+    .hint("nothing was written; if the request replaces an archived one, name that one's file with --archive")
+}

@@ -1,0 +1,125 @@
+//! The key of a receipt: exactly what nodes sign of it.
+
+use client::PublicKey;
+use mpc_core::{
+    group::{Ed25519, Point, Secp256k1},
+    id::{Attempt, Epoch, KeyId, NodeId, PartyIndex, Purpose, SharingId, Suite},
+    keys::{KeyFacts, KeyGroup, PublicKeyPackage, PublicPoints},
+};
+use proto::{link::KeyRecord, v1};
+use serde::{Deserialize, Serialize};
+
+use super::{Flaw, Hex, Roster};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Key {
+    pub(super) name: String,
+    id: Hex<[u8; 32]>,
+    scheme: String,
+    public_key: Hex,
+    chain_code: Hex<[u8; 32]>,
+    confirmations: Vec<Confirmation>,
+}
+
+/// A node's signature over a [`KeyRecord`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Confirmation {
+    node: u16,
+    signature: Hex,
+}
+
+impl Key {
+    /// The key under the name that most of these nodes confirm, with their confirmations. `None` if none does.
+    pub(super) fn confirmed(
+        key: &PublicKey,
+        roster: &Roster,
+        nodes: &[v1::NodeInfo],
+    ) -> Option<Self> {
+        let said = roster.nodes().filter_map(|(node, identity)| {
+            let info = nodes.iter().find(|info| info.index == u32::from(node))?;
+            let mut states = info.status.as_ref()?.keys.iter();
+            let state = states.find(|state| state.key_id[..] == key.id())?;
+            let record = KeyRecord {
+                cluster_id: &roster.id,
+                name: &state.name,
+                package: key.package(),
+            };
+            let is_signed = record.is_signed(&identity, &state.confirmation);
+            is_signed.then_some((node, state))
+        });
+        let said: Vec<_> = said.collect();
+        let named = |name: &str| {
+            let same = said.iter().filter(|(_, state)| state.name == name);
+            Vec::from_iter(same.map(|(node, state)| Confirmation {
+                node: *node,
+                signature: Hex(state.confirmation.to_vec()),
+            }))
+        };
+        let names = said.iter().map(|(_, state)| state.name.as_str());
+        let name = names.max_by_key(|name| named(name).len())?;
+        Some(Self {
+            name: name.to_owned(),
+            id: Hex(key.id()),
+            scheme: key.scheme().to_owned(),
+            public_key: Hex(key.bytes()),
+            chain_code: Hex(*key.chain_code()),
+            confirmations: named(name),
+        })
+    }
+
+    /// The nodes that confirm it, as the file says.
+    pub(super) fn confirmed_by(&self) -> Vec<u16> {
+        self.confirmations.iter().map(|one| one.node).collect()
+    }
+
+    /// The key, if enough nodes confirm it.
+    pub(super) fn check(&self, roster: &Roster) -> Result<PublicKey, Flaw> {
+        let package = Purpose::parse(&self.scheme).and_then(|purpose| match purpose.suite() {
+            Suite::Ed25519 => self.package::<Ed25519>(purpose),
+            Suite::Secp256k1 => self.package::<Secp256k1>(purpose),
+        });
+        let package = package.ok_or_else(|| Flaw::new("key", "it is no key of a known scheme"))?;
+        roster.check_quorum("key", &self.confirmed_by())?;
+        let record = KeyRecord {
+            cluster_id: &roster.id,
+            name: &self.name,
+            package: &package,
+        };
+        for Confirmation { node, signature } in &self.confirmations {
+            let signed =
+                |(number, identity)| number == *node && record.is_signed(&identity, &signature.0);
+            Flaw::unless(
+                roster.nodes().any(signed),
+                "key",
+                format_args!("the confirmation of node {node} does not verify"),
+            )?;
+        }
+        PublicKey::decode(&package.encode()).map_err(|e| Flaw::new("key", e))
+    }
+
+    /// Children are derived from a package, which also says who holds which share. No node signs that part, so a receipt leaves it out, and
+    /// two holders of the constant polynomial stand in for it here.
+    fn package<G: KeyGroup>(&self, purpose: Purpose) -> Option<PublicKeyPackage> {
+        let group_key = Point::<G>::decode("public_key", &self.public_key.0).ok()?;
+        let holders = [
+            (PartyIndex::new(1).ok()?, NodeId::from_bytes([1; 32])),
+            (PartyIndex::new(2).ok()?, NodeId::from_bytes([2; 32])),
+        ];
+        let facts = KeyFacts {
+            key_id: KeyId::from_bytes(self.id.0),
+            sharing: SharingId::from_bytes([0; 32]),
+            purpose,
+            epoch: Epoch(0),
+            attempt: Attempt(0),
+            threshold: 2,
+            chain_code: self.chain_code.0,
+        };
+        let points = PublicPoints {
+            group_key,
+            verifying_shares: holders.map(|(index, _)| (index, group_key)).into(),
+        };
+        PublicKeyPackage::new(facts, holders.into(), points).ok()
+    }
+}

@@ -1,0 +1,31 @@
+//! The page that checks a receipt in a browser: one file that may load nothing, send nothing, and run no script but its own.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use sha2::{Digest as _, Sha256};
+
+const STYLE: &str = include_str!("page/page.css");
+
+/// One module; each part uses those before it.
+const SCRIPT: &str = concat!(
+    include_str!("page/bytes.js"),
+    include_str!("page/hashes.js"),
+    include_str!("page/curves.js"),
+    include_str!("page/toml.js"),
+    include_str!("page/logs.js"),
+    include_str!("page/statements.js"),
+    include_str!("page/bitcoin.js"),
+    include_str!("page/chains.js"),
+    include_str!("page/receipt.js"),
+    include_str!("page/view.js"),
+);
+
+pub(crate) fn html() -> String {
+    let hash = |text: &str| STANDARD.encode(Sha256::digest(text));
+    format!(
+        include_str!("page/page.html"),
+        style = STYLE,
+        style_hash = hash(STYLE),
+        script = SCRIPT,
+        script_hash = hash(SCRIPT),
+    )
+}

@@ -1,0 +1,88 @@
+
+// The page. All that comes from a file is shown as text, and only after it was checked.
+
+const MAX_FILE = 32 * 1024 * 1024;
+const element = (id) => document.getElementById(id);
+
+function make(tag, ...children) {
+  const made = document.createElement(tag);
+  made.append(...children);
+  return made;
+}
+
+const rows = (id, all) => element(id).replaceChildren(...all.map((cells) => make("tr", ...cells.map((cell) => make("td", cell)))));
+const facts = (id, all) => element(id).replaceChildren(...Object.entries(all).flatMap(([name, value]) => [make("dt", name), make("dd", value)]));
+const instant = (text) => text.replace("T", " ").replace(/(\.\d+)?Z$/, " UTC");
+
+function verdict(state, title, text) {
+  element("verdict").dataset.state = state;
+  element("title").textContent = title;
+  element("meaning").textContent = text;
+  element("result").hidden = !["verified", "partly", "consistent"].includes(state);
+}
+
+function logRow({ node, index, entry, cosigners }) {
+  const cosigned = cosigners.length === 0 ? "none" : `${cosigners.length}: ${cosigners.map((one) => `node ${one}`).join(", ")}`;
+  return [node ? `node ${node}` : "coordinator", node ? "gave its share" : "released it", instant(new Date(entry.at_ms).toISOString()), index, cosigned];
+}
+
+function show({ receipt, trusted, leftToCommand, fingerprint, intent, replaced, path, version, hash, votes, attestations, release }) {
+  const { cluster, key } = receipt;
+  element("lines").replaceChildren(...receipt.lines.map((line) => make("li", line)));
+  facts("request", { Wallet: `${intent.wallet} on ${intent.chain}`, "Asked for by": `${intent.initiator}, under the name ${intent.name}`, Request: make("code", intent.id) });
+  const about = (vote) => (vote.isCarriedOver ? make("span", "the request that it replaces, ", make("code", replaced.id)) : "this request");
+  rows("votes", votes.map((vote) => [make("strong", vote.person), `${vote.credential} (${vote.how})`, instant(vote.issued), about(vote)]));
+  element("approved").hidden = votes.length === 0;
+  element("unapproved").hidden = votes.length > 0;
+  rows("logs", [...attestations, ...(release ? [release] : [])].map(logRow));
+  facts("signature", {
+    Key: `${key.name} (${key.scheme}) at ${path}, confirmed by nodes ${key.confirmations.map(({ node }) => node).join(", ")}`,
+    Policy: make("span", `version ${version}, `, make("code", hash)),
+    Cluster: `${cluster.id}, ${cluster.threshold} of ${cluster.nodes.length} nodes must sign`,
+    Fingerprint: make("code", fingerprint),
+    Signed: leftToCommand ? "not checked here" : make("details", make("summary", `${receipt.signed_tx.length / 2} bytes`), make("code", receipt.signed_tx)),
+  });
+  const unchecked = leftToCommand ? ` The signature itself was not checked: it is over ${leftToCommand}, which only the command reads.` : "";
+  if (!trusted) {
+    const why = "Anybody can make a receipt like this, with nodes of their own. Get the fingerprint from the cluster's operator and enter it above.";
+    verdict("consistent", "Not verified: only consistent in itself", why + unchecked);
+  } else if (leftToCommand) {
+    verdict("partly", "Verified in part", `The request, its approvals and the nodes' word hold.${unchecked}`);
+  } else {
+    verdict("verified", "Verified", `${attestations.length} nodes of the cluster that you trust attest this request, and the wallet's key has signed it.`);
+  }
+}
+
+/** As editors and mail programs may have saved it. */
+async function readFile(file) {
+  ensure(file.size <= MAX_FILE, `${file.name} has more than ${MAX_FILE} bytes`);
+  const bytes = new Uint8Array(await file.arrayBuffer());
+  const encoding = { fffe: "utf-16le", feff: "utf-16be" }[hex(bytes.subarray(0, 2))] ?? "utf-8";
+  return new TextDecoder(encoding).decode(bytes);
+}
+
+/** Counts the checks that were begun: only the last one may show its result. */
+let turn = 0;
+
+async function update() {
+  const mine = ++turn;
+  const [[receipt], [cluster], fingerprint] = [element("receipt").files, element("cluster").files, element("fingerprint").value];
+  if (!receipt) return verdict("idle", "Choose a receipt", "It is read in this page and sent nowhere.");
+  verdict("busy", "Checking…", "");
+  try {
+    const own = fingerprint.trim() || (cluster ? await readFile(cluster) : "");
+    const checked = await checkReceipt(await readFile(receipt), own);
+    if (mine === turn) show(checked);
+  } catch (error) {
+    if (mine === turn) verdict("refused", "Does not verify", `Believe nothing that this file says. What failed: ${error.message}.`);
+  }
+}
+
+try {
+  await crypto.subtle.importKey("raw", ed25519.encode(ed25519.base), "Ed25519", false, ["verify"]);
+  element("inputs").addEventListener("input", update);
+  element("inputs").disabled = false;
+  update();
+} catch {
+  verdict("idle", "This browser cannot check receipts", "It offers no Ed25519 to this page. Open the file itself in a newer browser, or use the command.");
+}
