@@ -1,0 +1,193 @@
+//! The folder of an incident: who opened it and why, what is to be done by when, and bundles of evidence.
+
+pub(crate) mod bundle;
+pub(crate) mod entries;
+pub(crate) mod manifest;
+pub(crate) mod timeline;
+
+use std::{fmt::Write as _, os::unix::fs::DirBuilderExt as _, path::Path};
+
+use policy::time::format_utc;
+use serde::{Deserialize, Serialize};
+
+use crate::{bounded, disk, fail::Fail};
+
+const FORMAT: &str = "quorate/incident/v1";
+const RECORD: &str = "incident.json";
+/// The list that people tick off and write in.
+pub(crate) const TASKS: &str = "tasks.txt";
+/// The largest of these two files, in bytes.
+const MAX_FILE: u64 = 1024 * 1024;
+
+const HOUR_MS: u64 = 3_600_000;
+const DAY: u64 = 24;
+
+/// Within how many hours of the opening, and what. docs/runbooks/incident.md says how.
+const TO_DO: [(u64, &str); 16] = [
+    (
+        1,
+        "Name who leads and who stands in, and agree on a channel that the attacker cannot read.",
+    ),
+    (1, "Decide on a freeze, and write down why or why not."),
+    (
+        2,
+        "Suspend every credential, and revoke every certificate, that may be in other hands.",
+    ),
+    (
+        4,
+        "Secure memory and disks of the hosts in question before anybody restarts them.",
+    ),
+    (
+        4,
+        "Make a signed bundle, and keep a copy where the cluster's administrators cannot change it.",
+    ),
+    (
+        8,
+        "Compare what left each wallet on its chain with the receipts: a payment that no node has in its log was signed elsewhere.",
+    ),
+    (
+        12,
+        "Count the shares of each key that may be known. At its threshold, move the funds to a new key.",
+    ),
+    (
+        DAY,
+        "Ask counsel whom you must notify and by when: supervisors, police, insurer, customers. Some terms are shorter than this one.",
+    ),
+    (
+        DAY,
+        "If funds have left, give the addresses to exchanges and to those who trace them.",
+    ),
+    (
+        2 * DAY,
+        "Replace the nodes that you do not trust, refresh all shares, and make new backups.",
+    ),
+    (
+        3 * DAY,
+        "Send the notices, make a second bundle, and have the quorum decide on lifting the freeze.",
+    ),
+    (
+        14 * DAY,
+        "Hold the review: what happened, what was noticed when, what was slow.",
+    ),
+    (
+        30 * DAY,
+        "Write the report with cause, loss and timeline, and send it where one is due.",
+    ),
+    (
+        45 * DAY,
+        "Change policy, alerts and runbooks as the review decided, and destroy the backups of replaced shares.",
+    ),
+    (
+        60 * DAY,
+        "Have somebody from outside test that the cause is gone.",
+    ),
+    (
+        90 * DAY,
+        "Rehearse the same incident, settle how long the evidence is kept, and close the file.",
+    ),
+];
+
+/// What was known when it was opened. Nobody has signed it until it is in a bundle.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Incident {
+    format: String,
+    pub(crate) opened_ms: u64,
+    pub(crate) by: String,
+    pub(crate) reason: String,
+    /// From when on evidence is gathered.
+    pub(crate) since_ms: u64,
+    pub(crate) contacts: Vec<String>,
+    pub(crate) tasks: Vec<Task>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Task {
+    pub(crate) due_ms: u64,
+    pub(crate) what: String,
+}
+
+impl Incident {
+    pub(crate) fn new(
+        by: String,
+        reason: String,
+        contacts: Vec<String>,
+        (since_ms, opened_ms): (u64, u64),
+    ) -> Self {
+        let task = |(hours, what): (u64, &str)| Task {
+            due_ms: opened_ms.saturating_add(hours.saturating_mul(HOUR_MS)),
+            what: what.to_owned(),
+        };
+        Self {
+            format: FORMAT.to_owned(),
+            opened_ms,
+            by,
+            reason,
+            since_ms,
+            contacts,
+            tasks: TO_DO.map(task).into(),
+        }
+    }
+
+    /// Makes the folder, for its owner alone.
+    pub(crate) fn write(&self, dir: &Path) -> Result<(), Fail> {
+        let made = std::fs::DirBuilder::new().mode(0o700).create(dir);
+        made.map_err(|e| Fail::write(dir, &e))?;
+        let record = serde_json::to_string_pretty(self).map_err(Fail::failed)?;
+        disk::write_new(&dir.join(RECORD), format!("{record}\n").as_bytes())?;
+        disk::write_new(
+            &dir.join(TASKS),
+            self.sheet().map_err(Fail::failed)?.as_bytes(),
+        )
+    }
+
+    pub(crate) fn read(dir: &Path) -> Result<Self, Fail> {
+        let path = dir.join(RECORD);
+        let hint = "`quorate incident start` makes the folder of an incident";
+        let bytes = bounded::read(&path, MAX_FILE).map_err(|fail| fail.hint(hint))?;
+        let text = client::input::text(&bytes).unwrap_or_default();
+        let wrong = |why: &dyn std::fmt::Display| {
+            Fail::invalid(format_args!("{}: {why}", path.display())).hint(hint)
+        };
+        match serde_json::from_str::<Self>(&text).map_err(|e| wrong(&e))? {
+            incident if incident.format == FORMAT => Ok(incident),
+            _ => Err(wrong(&format_args!("its format is not {FORMAT}"))),
+        }
+    }
+
+    fn sheet(&self) -> Result<String, std::fmt::Error> {
+        let mut text = String::new();
+        writeln!(
+            text,
+            "Opened   {} by {}",
+            format_utc(self.opened_ms),
+            self.by
+        )?;
+        writeln!(text, "Reason   {}", self.reason)?;
+        writeln!(text, "Evidence from {} on", format_utc(self.since_ms))?;
+        writeln!(text, "\nContacts")?;
+        for contact in &self.contacts {
+            writeln!(text, "  {contact}")?;
+        }
+        if self.contacts.is_empty() {
+            writeln!(
+                text,
+                "  None were given. Write down: lead and deputy, each node's operator, counsel, supervisor, police, insurer."
+            )?;
+        }
+        let soon_ms = self.opened_ms.saturating_add(HOUR_MS.saturating_mul(72));
+        let (soon, later): (Vec<_>, Vec<_>) =
+            self.tasks.iter().partition(|task| task.due_ms <= soon_ms);
+        for (heading, tasks) in [("Within 72 hours", soon), ("Within 90 days", later)] {
+            writeln!(text, "\n{heading}")?;
+            for task in tasks {
+                let minute_ms = task.due_ms.saturating_sub(task.due_ms % 60_000);
+                writeln!(text, "  [ ] {}  {}", format_utc(minute_ms), task.what)?;
+            }
+        }
+        writeln!(
+            text,
+            "\nNotes: who did what, and when. Each bundle takes this file as it is then."
+        )?;
+        Ok(text)
+    }
+}

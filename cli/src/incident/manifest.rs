@@ -1,0 +1,145 @@
+//! The list of a bundle's files with their hashes, as `sha256sum` writes it, and a person's signature over it.
+
+use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
+
+use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
+use policy::{credential::CredentialKey, sshsig};
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    bounded, disk,
+    fail::{Exit, Fail},
+};
+
+pub(crate) const MANIFEST: &str = "SHA256SUMS";
+/// The name that `ssh-keygen` gives a signature, too.
+pub(crate) const SIGNATURE: &str = "SHA256SUMS.sig";
+
+/// What an Ed25519 key signs before the manifest. With it the message is longer than the hashes that such a key signs otherwise.
+const DOMAIN: &[u8] = b"quorate/incident/manifest/v1\n";
+/// The most files of a bundle.
+const MAX_FILES: usize = 200_000;
+/// The largest manifest, in bytes.
+const MAX_MANIFEST: u64 = 64 * 1024 * 1024;
+
+/// The hash of each file in hexadecimal, by its path in the bundle.
+pub(crate) type Hashes = BTreeMap<String, String>;
+
+/// Lists all that is in the folder, and signs the list if there is a key. Gives the hash of the manifest.
+pub(super) fn write(dir: &Path, key: Option<&SigningKey>) -> Result<[u8; 32], Fail> {
+    let line = |(name, hash): (&String, &String)| format!("{hash}  {name}\n");
+    let text: String = hashes(dir)?.iter().map(line).collect();
+    disk::write_new(&dir.join(MANIFEST), text.as_bytes())?;
+    if let Some(key) = key {
+        let signature = key.sign(&[DOMAIN, text.as_bytes()].concat());
+        let line = format!("{}\n", hex::encode(signature.to_bytes()));
+        disk::write_new(&dir.join(SIGNATURE), line.as_bytes())?;
+    }
+    Ok(Sha256::digest(text).into())
+}
+
+/// A manifest that lists exactly the files beside it.
+#[derive(Debug)]
+pub(crate) struct Manifest {
+    text: Vec<u8>,
+    pub(crate) files: Hashes,
+}
+
+impl Manifest {
+    pub(crate) fn check(dir: &Path) -> Result<Self, Fail> {
+        let text = bounded::read(&dir.join(MANIFEST), MAX_MANIFEST).map_err(|fail| {
+            fail.hint("a bundle is a folder bundle-N that `quorate incident bundle` has made")
+        })?;
+        let files = hashes(dir)?;
+        let mut unlisted = files.clone();
+        for line in String::from_utf8_lossy(&text).lines() {
+            let (hash, name) = line.split_once("  ").unwrap_or((line, MANIFEST));
+            match unlisted.remove(name) {
+                Some(found) if found == hash => {}
+                Some(_) => return Err(changed(dir, name, "was changed")),
+                None => return Err(changed(dir, name, "is missing, or wrongly listed")),
+            }
+        }
+        match unlisted.keys().next() {
+            Some(name) => Err(changed(dir, name, "was added")),
+            None => Ok(Self { text, files }),
+        }
+    }
+
+    pub(crate) fn hash(&self) -> [u8; 32] {
+        Sha256::digest(&self.text).into()
+    }
+
+    /// Whether the signature beside it is by this key.
+    pub(crate) fn check_signature(&self, dir: &Path, key: &CredentialKey) -> Result<(), Fail> {
+        let most = u64::try_from(sshsig::MAX_PEM).unwrap_or(u64::MAX);
+        let file = bounded::read(&dir.join(SIGNATURE), most)?;
+        let text = String::from_utf8_lossy(&file);
+        let is_signed = match key {
+            CredentialKey::Ssh(line) => sshsig::verify(line, &self.text, &text).is_ok(),
+            CredentialKey::Ed25519(key) => {
+                let signature = <[u8; 64] as hex::FromHex>::from_hex(text.trim_end()).ok();
+                let both = VerifyingKey::from_bytes(key).ok().zip(signature);
+                let message = [DOMAIN, &self.text].concat();
+                both.is_some_and(|(key, bytes)| {
+                    key.verify_strict(&message, &Signature::from_bytes(&bytes))
+                        .is_ok()
+                })
+            }
+        };
+        if is_signed {
+            Ok(())
+        } else {
+            Err(changed(
+                dir,
+                SIGNATURE,
+                "is not the signer's signature over this manifest",
+            ))
+        }
+    }
+}
+
+fn changed(dir: &Path, name: &str, how: &str) -> Fail {
+    let message = format!("{}: {} {how}", dir.display(), name.escape_debug());
+    Fail::new(Exit::Security, message)
+        .hint("this is not the bundle that was signed: take another copy, and keep this one")
+}
+
+/// A bundle has plain files, and folders of them. Links are not followed.
+fn hashes(dir: &Path) -> Result<Hashes, Fail> {
+    let (mut found, mut folders) = (Hashes::new(), vec![String::new()]);
+    while let Some(prefix) = folders.pop() {
+        let folder = dir.join(&prefix);
+        for entry in folder.read_dir().map_err(|e| Fail::read(&folder, &e))? {
+            let entry = entry.map_err(|e| Fail::read(&folder, &e))?;
+            let (path, name) = (
+                entry.path(),
+                format!("{prefix}{}", entry.file_name().display()),
+            );
+            let kind = entry.file_type().map_err(|e| Fail::read(&path, &e))?;
+            if found.len().saturating_add(folders.len()) >= MAX_FILES {
+                return Err(Fail::invalid(format_args!(
+                    "{} has more than {MAX_FILES} files",
+                    dir.display()
+                )));
+            } else if kind.is_dir() && prefix.is_empty() {
+                folders.push(format!("{name}/"));
+            } else if !kind.is_file() {
+                return Err(changed(dir, &name, "is no plain file"));
+            } else if name != MANIFEST && name != SIGNATURE {
+                found.insert(name, hash_of(&path).map_err(|e| Fail::read(&path, &e))?);
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn hash_of(path: &Path) -> std::io::Result<String> {
+    let (mut file, mut hash, mut block) = (File::open(path)?, Sha256::new(), vec![0; 64 * 1024]);
+    loop {
+        match file.read(&mut block)? {
+            0 => return Ok(hex::encode(hash.finalize())),
+            count => hash.update(block.get(..count).unwrap_or_default()),
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The entries of several logs in the order of their times.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use audit::{Origin, Query, Trust};
+use sha2::{Digest as _, Sha256};
+
+use super::{
+    entries::{self, Found, MAX_ENTRIES},
+    manifest::MANIFEST,
+};
+use crate::{fail::Fail, receipt::gather::open_log};
+
+/// Time, log, index and hash. Two entries that claim one place of a log are both kept: that is a fork.
+type Place = (u64, Origin, u64, [u8; 32]);
+
+/// What bundles and logs have within the times, and about the request, of a query. Each party's time is by its own clock.
+pub(crate) fn merge(sources: &[PathBuf], query: &Query, trust: &Trust) -> Result<Vec<Found>, Fail> {
+    let mut all = BTreeMap::<Place, Found>::new();
+    let mut take = |found: Found| {
+        let at_ms = found.entry.at_ms;
+        if query.since_ms.is_some_and(|since| at_ms < since)
+            || query.until_ms.is_some_and(|until| at_ms >= until)
+            || query
+                .request
+                .is_some_and(|id| found.entry.request != Some(id))
+        {
+            return Ok(());
+        }
+        if all.len() >= MAX_ENTRIES {
+            return Err(
+                Fail::invalid(format_args!("there are more than {MAX_ENTRIES} entries"))
+                    .hint("narrow it with --since, --until or --request"),
+            );
+        }
+        let hash = Sha256::digest(found.entry.to_bytes()).into();
+        let is_proven = found.is_proven;
+        let place = (at_ms, found.origin.clone(), found.index, hash);
+        all.entry(place).or_insert(found).is_proven |= is_proven;
+        Ok(())
+    };
+    for source in sources {
+        if source.join(MANIFEST).exists() {
+            entries::read(source, trust, &mut take)?;
+        } else {
+            read_log(source, query, trust, &mut take)?;
+        }
+    }
+    Ok(all.into_values().collect())
+}
+
+fn read_log(
+    dir: &Path,
+    query: &Query,
+    trust: &Trust,
+    mut take: impl FnMut(Found) -> Result<(), Fail>,
+) -> Result<(), Fail> {
+    let log = open_log(dir).map_err(|fail| {
+        fail.hint("name a folder bundle-N, or the folder `audit` beside the store of a node or coordinator")
+    })?;
+    let damaged = |e: audit::Error| Fail::invalid(format_args!("{}: {e}", dir.display()));
+    // All that the reader gives is under one root, so a checkpoint that verifies stands for every entry below its size.
+    let mut proven_size = 0;
+    for record in log.search(query.clone()) {
+        let record = record.map_err(damaged)?;
+        if record.index >= proven_size {
+            let proof = log.prove(record.index).map_err(damaged)?;
+            proven_size = proof
+                .verify(trust)
+                .map_or(proven_size, |proven| proven.size);
+        }
+        take(Found {
+            origin: log.origin().clone(),
+            index: record.index,
+            is_proven: record.index < proven_size,
+            entry: record.entry,
+        })?;
+    }
+    Ok(())
+}
