@@ -46,6 +46,11 @@ impl Reply {
         self
     }
 
+    /// What it says to programs.
+    pub(crate) fn into_json(self) -> Value {
+        self.json
+    }
+
     /// Leaves with another exit code than 0.
     #[must_use]
     pub fn exit(mut self, exit: Exit) -> Self {

@@ -10,6 +10,7 @@ mod device;
 pub mod evidence;
 pub mod freeze;
 pub mod help;
+mod incident;
 mod install;
 pub mod key;
 pub mod node;
@@ -18,6 +19,8 @@ pub mod order;
 pub mod pair;
 mod person;
 pub mod policy;
+mod receipt;
+mod report;
 pub mod request;
 mod seal;
 pub mod services;
@@ -62,6 +65,7 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         Verb::DemoConsole(args) => {
             Box::pin(async move { demo::console::run(&args, context.output).await })
         }
+        Verb::Incident(command) => Box::pin(async move { incident::run(&context, command).await }),
         Verb::Install(args) => Box::pin(async move { install::run(&args) }),
         Verb::Manual(args) => Box::pin(async move { help::manual::run(&args) }),
         Verb::NodeEnroll(args, flags) => {
@@ -77,6 +81,8 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
             Box::pin(async move { policy::sign::run(&context, &args, &flags).await })
         }
         Verb::Sink(verb) => Box::pin(async move { sink::run(&verb) }),
+        Verb::Receipt(command) => Box::pin(async move { receipt::run(&context, command).await }),
+        Verb::Report(command) => Box::pin(async move { report::run(&context, command).await }),
     }
 }
 

@@ -40,6 +40,8 @@ mod export;
 mod hostile;
 #[path = "end_to_end/import.rs"]
 mod import;
+#[path = "end_to_end/incidents.rs"]
+mod incidents;
 #[path = "end_to_end/install.rs"]
 mod install;
 #[path = "end_to_end/key_service.rs"]
@@ -64,6 +66,8 @@ mod people;
 mod quickstart;
 #[path = "end_to_end/readings.rs"]
 mod readings;
+#[path = "end_to_end/receipts.rs"]
+mod receipts;
 #[path = "end_to_end/record.rs"]
 mod record;
 #[path = "end_to_end/replacements.rs"]

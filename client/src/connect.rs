@@ -1,5 +1,7 @@
 //! The one mutual-TLS channel to the coordinator.
 
+mod audit;
+
 use std::{
     collections::BTreeMap,
     future::Future,

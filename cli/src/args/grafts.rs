@@ -10,11 +10,13 @@ use super::{
     audit::{AuditCommand, AuditVerb},
     bench::BenchFlags,
     defence::DefenceVerbs,
+    incident::{IncidentCommand, IncidentVerbs, ReportCommand},
     install::{HostVerbs, InstallArgs, ManualArgs, NodeEnrollFlags, NodeHostVerbs, NodeInitArgs},
     people::{
         CertIssueArgs, CertVerbs, PersonCodeArgs, PersonKeygenArgs, PolicyEditArgs,
         PolicySignFlags, PolicyVerbs, TopVerbs,
     },
+    receipt::{ReceiptCommand, ReceiptVerb},
     seal::{DeviceVerb, DeviceVerbs, NodeVerbs, SealVerb},
     sink::{SinkVerb, SinkVerbs},
 };
@@ -29,6 +31,8 @@ const GRAFTS: &[(&[&str], Graft)] = &[
     (&[], HostVerbs::augment_subcommands),
     (&[], AuditVerb::augment_subcommands),
     (&[], DefenceVerbs::augment_subcommands),
+    (&[], ReceiptVerb::augment_subcommands),
+    (&[], IncidentVerbs::augment_subcommands),
     (&["bench"], BenchFlags::graft),
     (&["cert"], CertVerbs::augment_subcommands),
     (&["cluster", "status"], StatusFlags::augment_args),
@@ -66,6 +70,7 @@ pub(crate) enum Verb {
     ClusterNagios,
     Defence(Box<DefenceVerbs>),
     DemoConsole(DemoArgs),
+    Incident(IncidentCommand),
     Install(InstallArgs),
     Manual(ManualArgs),
     NodeEnroll(NodeEnrollArgs, NodeEnrollFlags),
@@ -77,6 +82,8 @@ pub(crate) enum Verb {
     PolicyEdit(PolicyEditArgs),
     PolicySign(PolicySignArgs, PolicySignFlags),
     Sink(SinkVerbs),
+    Receipt(ReceiptCommand),
+    Report(ReportCommand),
 }
 
 /// A whole command line.
@@ -95,6 +102,7 @@ impl Line {
             words.push(word);
             last = below;
         }
+        let noun = all.subcommand().map_or(&all, |(_, noun)| noun);
         let verb = match words.as_slice() {
             ["audit", _] => Verb::Audit(read(all.subcommand_matches("audit").unwrap_or(last))?),
             ["bench"] => Verb::Bench(read(last)?, read(last)?),
@@ -102,6 +110,7 @@ impl Line {
             ["cert", "issue"] => Verb::CertIssue(read(last)?),
             ["cluster", "status"] if read::<StatusFlags>(last)?.nagios => Verb::ClusterNagios,
             ["demo"] if read::<DemoFlags>(last)?.console => Verb::DemoConsole(read(last)?),
+            ["incident", _] => Verb::Incident(read(noun)?),
             ["install"] => Verb::Install(read(last)?),
             ["manual"] => Verb::Manual(read(last)?),
             ["node", "enroll"] => Verb::NodeEnroll(read(last)?, read(last)?),
@@ -113,6 +122,8 @@ impl Line {
             ["policy", "edit"] => Verb::PolicyEdit(read(last)?),
             ["policy", "sign"] => Verb::PolicySign(read(last)?, read(last)?),
             ["sink", _] => Verb::Sink(read(all.subcommand_matches("sink").unwrap_or(last))?),
+            ["receipt", _] => Verb::Receipt(read(noun)?),
+            ["report", _] => Verb::Report(read(noun)?),
             _ => Verb::Plain(read(&all)?),
         };
         Ok(Self {
