@@ -54,6 +54,12 @@ tests:
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateCredentialSuspended",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_restrictions{job="quorate",instance="a"}', values: 2+0x54 3+0x5}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateRestricted"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateRestricted",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'quorate_spare_nodes{job="quorate",instance="a"}', values: 0+0x29 -1+0x30}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateCannotSign"})', exp_samples: []}
@@ -125,6 +131,13 @@ tests:
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLimitNearlySpent"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLimitNearlySpent",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_gate_answers_total{job="quorate",instance="a",answer="none"}', values: 0+0x54 1+0x5}
+      - {series: 'quorate_gate_answers_total{job="quorate",instance="a",answer="go"}', values: 0+1x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateGateSilent"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateGateSilent",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
       - {series: 'quorate_keys_refresh_overdue{job="quorate",instance="a"}', values: 0+0x29 1+0x30}

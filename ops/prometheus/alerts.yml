@@ -53,6 +53,12 @@ groups:
         annotations:
           summary: "A credential is suspended"
           runbook: docs/runbooks/alerts.md#quoratecredentialsuspended
+      - alert: QuorateRestricted
+        expr: max by (job) (quorate_restrictions) > max by (job) (quorate_restrictions offset 15m)
+        labels: {severity: warning}
+        annotations:
+          summary: "A guardian or a person has restricted the policy"
+          runbook: docs/runbooks/alerts.md#quoraterestricted
   - name: quorate-signing
     rules:
       # With several coordinators the one that reaches the most nodes counts.
@@ -132,6 +138,12 @@ groups:
         annotations:
           summary: "The {{ $labels.window }} limit on {{ $labels.counted }} of {{ $labels.scope }} is {{ $value | humanizePercentage }} spent"
           runbook: docs/runbooks/alerts.md#quoratelimitnearlyspent
+      - alert: QuorateGateSilent
+        expr: increase(quorate_gate_answers_total{answer="none"}[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The risk gate gave {{ $labels.instance }} no valid answer"
+          runbook: docs/runbooks/alerts.md#quorategatesilent
   - name: quorate-keys-and-certificates
     rules:
       - alert: QuorateRefreshOverdue
