@@ -32,6 +32,7 @@ use self::plan::Plan;
 use crate::group::{Ed25519, Secp256k1};
 use crate::id::{NodeId, SessionId, Suite};
 use crate::identity::IdentityKey;
+use crate::keys::PublicKeyPackage;
 use crate::secret::SecretBytes;
 use crate::session::{Effects, Inbound, Step, Write, WriteKind};
 use crate::{Error, Misuse};
@@ -47,6 +48,8 @@ pub(crate) struct Start {
     pub(crate) fresh: SecretBytes<32>,
     pub(crate) now_ms: u64,
     pub(crate) timeout_ms: u64,
+    /// Whether the messages of the rounds are given out as drafts, to be signed with those of other sessions.
+    pub(crate) batched: bool,
 }
 
 /// One participant's session.
@@ -82,6 +85,7 @@ impl Curve {
             seat: *plan.seats.get(&start.me).ok_or(Misuse::NotAMember)?,
             identity: start.identity,
             timeout_ms: start.timeout_ms,
+            batched: start.batched,
         };
         let (constant, fresh, now_ms) = (start.constant.as_ref(), &start.fresh, start.now_ms);
         match plan.purpose.suite() {
@@ -111,6 +115,14 @@ impl<F: Front> Ceremony<F> {
 
     pub(crate) const fn name(&self) -> Option<SessionId> {
         on_curve!(&self.machine, machine => machine.session)
+    }
+
+    pub(crate) fn candidate(&self) -> Option<&PublicKeyPackage> {
+        on_curve!(&self.machine, machine => machine.candidate())
+    }
+
+    pub(crate) fn note_sent(&mut self, bytes: &[u8]) {
+        on_curve!(&mut self.machine, machine => machine.note_sent(bytes));
     }
 
     pub(crate) fn handle(

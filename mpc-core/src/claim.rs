@@ -191,7 +191,7 @@ pub(crate) fn judge_equivocation(context: &[u8], messages: &[Envelope]) -> Judge
             "the messages are not broadcasts for the same place",
         ));
     }
-    if first.body() == second.body() {
+    if first.says_the_same(second) {
         return Err(EvidenceError::NotProven("the messages have the same body"));
     }
     Ok((

@@ -5,9 +5,16 @@
 //! envh = H("env"; version, kind, session, round, from, to, SHA256(body))       the signed value
 //! ```
 //! `to` is 32 bytes of 0xFF for a broadcast. (Specification, 3.1.)
+//!
+//! The three rounds of a reshare have a second form, in which many messages share a signature: see [`sign_drafts`].
+
+mod batch;
 
 use core::fmt;
+use std::sync::{Arc, OnceLock};
 
+pub(crate) use self::batch::Seal;
+pub use self::batch::{MAX_BATCH, sign_drafts};
 use crate::Rejection;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::id::{NodeId, SessionId};
@@ -17,6 +24,9 @@ use crate::transcript::{self, Tag};
 
 /// Version of the protocol in every envelope.
 pub const VERSION: u8 = 1;
+
+/// In the place of [`VERSION`]: a seal stands in the place of the signature. Older builds take it for another version.
+const BATCHED: u8 = 0x80 | VERSION;
 
 /// Longest body in bytes.
 pub const MAX_BODY: usize = 1 << 20;
@@ -106,6 +116,15 @@ impl Kind {
             .copied()
             .find(|kind| kind.as_str().as_bytes() == name)
     }
+
+    /// Whether a message of this kind that begins with this byte can be read here.
+    pub(crate) const fn has_version(self, version: u8) -> bool {
+        let is_batchable = matches!(
+            self,
+            Self::ReshareRound1 | Self::ReshareRound2 | Self::ReshareRound3
+        );
+        version == VERSION || (version == BATCHED && is_batchable)
+    }
 }
 
 impl fmt::Display for Kind {
@@ -156,9 +175,23 @@ pub struct Header {
 }
 
 impl Header {
-    fn digest(&self, body: &[u8]) -> [u8; 32] {
+    /// `envh` of a message that is signed in a batch.
+    pub(crate) fn leaf(&self, body: &[u8]) -> [u8; 32] {
+        self.digest(BATCHED, body)
+    }
+
+    fn write(&self, version: u8, out: &mut Writer) {
+        let kind = self.kind.as_str().as_bytes();
+        out.u8(version)
+            .u8(u8::try_from(kind.len()).unwrap_or(u8::MAX))
+            .bytes(kind);
+        out.bytes(self.session.as_bytes()).u8(self.round);
+        out.bytes(self.from.as_bytes()).bytes(self.to.bytes());
+    }
+
+    fn digest(&self, version: u8, body: &[u8]) -> [u8; 32] {
         transcript::hash(Tag::ENV)
-            .u8(VERSION)
+            .u8(version)
             .field(self.kind.as_str())
             .field(self.session)
             .u8(self.round)
@@ -170,13 +203,29 @@ impl Header {
 }
 
 /// A message whose signature has been verified under the sender's identity key. Keeps the signed bytes, for evidence.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct Envelope {
     header: Header,
     digest: [u8; 32],
     body: core::ops::Range<usize>,
     bytes: Vec<u8>,
+    /// Of this node's own message whose `bytes` are a draft.
+    unsigned: Option<Arc<Unsigned>>,
 }
+
+/// A draft is signed with others on its way out. The copy that its session keeps is signed, by itself, only if it has to be shown.
+struct Unsigned {
+    identity: Arc<IdentityKey>,
+    signed: OnceLock<Vec<u8>>,
+}
+
+impl PartialEq for Envelope {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes == other.bytes
+    }
+}
+
+impl Eq for Envelope {}
 
 impl Envelope {
     /// Signs and encodes a message. `header.from` must be the node of `identity`; otherwise nobody will accept it.
@@ -199,27 +248,43 @@ impl Envelope {
         size: usize,
         body: impl FnOnce(&mut Writer),
     ) -> Self {
-        let kind = header.kind.as_str().as_bytes();
         let mut out = Writer::with_capacity(size.saturating_add(256));
-        out.u8(VERSION)
-            .u8(u8::try_from(kind.len()).unwrap_or(u8::MAX))
-            .bytes(kind);
-        out.bytes(header.session.as_bytes()).u8(header.round);
-        out.bytes(header.from.as_bytes()).bytes(header.to.bytes());
+        header.write(VERSION, &mut out);
         let body = out.var_with(body);
-        let digest = header.digest(out.written(body.clone()));
+        let digest = header.digest(VERSION, out.written(body.clone()));
         out.bytes(&identity.sign(&digest));
-        Self::located(header, digest, body.len(), out.finish())
-    }
-
-    fn located(header: Header, digest: [u8; 32], body: usize, bytes: Vec<u8>) -> Self {
-        let end = bytes.len().saturating_sub(64);
         Self {
             header,
             digest,
-            body: end.saturating_sub(body)..end,
-            bytes,
+            body,
+            bytes: out.finish(),
+            unsigned: None,
         }
+    }
+
+    /// A message for [`sign_drafts`]: all of it but the seal.
+    pub(crate) fn draft(identity: &Arc<IdentityKey>, header: Header, body: &[u8]) -> Self {
+        let mut out = Writer::default();
+        header.write(BATCHED, &mut out);
+        let place = out.var_with(|out| {
+            out.bytes(body);
+        });
+        let unsigned = Unsigned {
+            identity: Arc::clone(identity),
+            signed: OnceLock::new(),
+        };
+        Self {
+            header,
+            digest: header.leaf(body),
+            body: place,
+            bytes: out.finish(),
+            unsigned: Some(Arc::new(unsigned)),
+        }
+    }
+
+    /// Whether these bytes still wait for [`sign_drafts`].
+    pub(crate) fn is_draft(bytes: &[u8]) -> bool {
+        Parsed::read_draft(bytes).is_some()
     }
 
     /// Decodes an envelope and verifies its signature under the key that `roster` has for its sender.
@@ -240,26 +305,35 @@ impl Envelope {
         bytes: Vec<u8>,
         identity: impl Fn(&NodeId) -> Option<IdentityPublic>,
     ) -> Result<Self, Rejection> {
-        let parsed = Parsed::read(&bytes)?;
-        let (header, body) = (parsed.header, parsed.body.len());
+        let (parsed, signature) = Parsed::read(&bytes)?;
+        let (header, body, digest) = (parsed.header, parsed.place(), parsed.digest());
         let key = identity(&header.from).ok_or(Rejection::UnknownSender)?;
-        let digest = header.digest(parsed.body);
-        if !key.verify(&digest, &parsed.signature) {
+        let holds = match signature {
+            Signature::Single(signature) => key.verify(&digest, &signature),
+            Signature::Batched(seal) => seal.holds(&key, &digest),
+        };
+        if !holds {
             return Err(Rejection::BadSignature);
         }
-        Ok(Self::located(header, digest, body, bytes))
+        Ok(Self {
+            header,
+            digest,
+            body,
+            bytes,
+            unsigned: None,
+        })
     }
 
     /// Decodes an envelope whose signed value somebody else vouches for; its signature is not looked at.
     pub(crate) fn vouched(bytes: &[u8]) -> Result<Self, Rejection> {
-        let parsed = Parsed::read(bytes)?;
-        let digest = parsed.header.digest(parsed.body);
-        Ok(Self::located(
-            parsed.header,
-            digest,
-            parsed.body.len(),
-            bytes.to_vec(),
-        ))
+        let (parsed, _) = Parsed::read(bytes)?;
+        Ok(Self {
+            header: parsed.header,
+            digest: parsed.digest(),
+            body: parsed.place(),
+            bytes: bytes.to_vec(),
+            unsigned: None,
+        })
     }
 
     /// The header.
@@ -283,10 +357,41 @@ impl Envelope {
     /// The envelope as received.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
+        let Some(unsigned) = &self.unsigned else {
+            return &self.bytes;
+        };
+        unsigned.signed.get_or_init(|| {
+            let mut bytes = self.bytes.clone();
+            sign_drafts(&unsigned.identity, [&mut bytes]);
+            bytes
+        })
+    }
+
+    /// This node's own message as its session gives it out: a draft stays one.
+    pub(crate) fn outgoing(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// The envelope as received, without a copy.
+    /// Whether it is signed in a batch, be it one of a single message.
+    pub(crate) fn is_batched(&self) -> bool {
+        self.bytes.first() == Some(&BATCHED)
+    }
+
+    /// Whether two messages for one place are the same but for their signatures. The form counts: echoes cover it.
+    pub(crate) fn says_the_same(&self, other: &Self) -> bool {
+        self.is_batched() == other.is_batched() && self.body() == other.body()
+    }
+
+    /// The seal of a message that is signed in a batch.
+    pub(crate) fn batch_seal(&self) -> Option<Seal> {
+        let rest = self.as_bytes().get(self.body.end..)?;
+        let seal = self
+            .is_batched()
+            .then(|| Seal::read(&mut Reader::new(rest)));
+        seal?.ok()
+    }
+
+    /// As [`Self::outgoing`], without a copy.
     pub(crate) fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
@@ -298,23 +403,55 @@ impl fmt::Debug for Envelope {
     }
 }
 
+enum Signature {
+    Single([u8; 64]),
+    Batched(Seal),
+}
+
+/// An envelope up to the end of its body.
 struct Parsed<'a> {
+    version: u8,
     header: Header,
     body: &'a [u8],
-    signature: [u8; 64],
 }
 
 impl<'a> Parsed<'a> {
-    fn read(bytes: &'a [u8]) -> Result<Self, Rejection> {
+    /// What stands before the body besides the name of the kind: version, two lengths, session, round, sender and receiver.
+    const FIXED: usize = 1 + 1 + 4 + 32 + 1 + 32 + 32;
+
+    fn read(bytes: &'a [u8]) -> Result<(Self, Signature), Rejection> {
         let mut reader = Reader::new(bytes);
-        let version = reader.u8("version").map_err(Rejection::Malformed)?;
-        if version != VERSION {
-            return Err(Rejection::VersionMismatch { got: version });
+        let parsed = Self::read_start(&mut reader)?;
+        let signature = match parsed.version {
+            BATCHED => Seal::read(&mut reader).map(Signature::Batched),
+            _ => reader.array("signature").map(Signature::Single),
+        };
+        let signature = signature.map_err(Rejection::Malformed)?;
+        reader.finish("envelope").map_err(Rejection::Malformed)?;
+        // Evidence could not carry it.
+        if bytes.len() > MAX_ENVELOPE {
+            let long = DecodeError::new("envelope", Problem::Length);
+            return Err(Rejection::Malformed(long));
         }
-        Self::read_rest(reader).map_err(Rejection::Malformed)
+        Ok((parsed, signature))
     }
 
-    fn read_rest(mut reader: Reader<'a>) -> Result<Self, DecodeError> {
+    fn read_draft(bytes: &'a [u8]) -> Option<Self> {
+        let mut reader = Reader::new(bytes);
+        let parsed = Self::read_start(&mut reader).ok()?;
+        (parsed.version == BATCHED && reader.finish("draft").is_ok()).then_some(parsed)
+    }
+
+    fn read_start(reader: &mut Reader<'a>) -> Result<Self, Rejection> {
+        let version = reader.u8("version").map_err(Rejection::Malformed)?;
+        match Self::read_rest(version, reader) {
+            Ok(parsed) if parsed.header.kind.has_version(version) => Ok(parsed),
+            Err(error) if version == VERSION => Err(Rejection::Malformed(error)),
+            _ => Err(Rejection::VersionMismatch { got: version }),
+        }
+    }
+
+    fn read_rest(version: u8, reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let len = reader.u8("kind")?;
         let kind = Kind::parse(reader.bytes("kind", usize::from(len))?)
             .ok_or_else(|| DecodeError::new("kind", Problem::Unknown))?;
@@ -322,10 +459,8 @@ impl<'a> Parsed<'a> {
         let round = reader.u8("round")?;
         let from = NodeId::from_bytes(reader.array("from")?);
         let to = Recipient::from_bytes(reader.array("to")?);
-        let body = reader.var("body", MAX_BODY)?;
-        let signature = reader.array("signature")?;
-        reader.finish("envelope")?;
         Ok(Self {
+            version,
             header: Header {
                 kind,
                 session,
@@ -333,9 +468,18 @@ impl<'a> Parsed<'a> {
                 from,
                 to,
             },
-            body,
-            signature,
+            body: reader.var("body", MAX_BODY)?,
         })
+    }
+
+    fn digest(&self) -> [u8; 32] {
+        self.header.digest(self.version, self.body)
+    }
+
+    /// Where the body is.
+    fn place(&self) -> core::ops::Range<usize> {
+        let start = Self::FIXED.saturating_add(self.header.kind.as_str().len());
+        start..start.saturating_add(self.body.len())
     }
 }
 

@@ -82,6 +82,7 @@ impl Dealer {
             fresh: SecretBytes::random(rng),
             now_ms,
             timeout_ms,
+            batched: false,
         };
         let (ceremony, step) = Ceremony::start(Guest, plan, start)?;
         Ok((Self(ceremony), step.without_write()))

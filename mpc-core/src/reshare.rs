@@ -12,6 +12,10 @@
 //! RESHARE/R3   1 | E_2 32 | T' 32 | epoch 4 | attempt 4 | (member:) n' - 1 times pid 32 (ECDSA) | signature 64 | (dealer:) signature 64
 //!              2 | complaint as in a key generation
 //! ```
+//! # Batches
+//! Sessions of many keys can share one signature in each round, and with it the signatures of their certificates: see
+//! [`Resharing::start_batched`]. (Specification, 9.1.1.)
+//!
 //! # Activation
 //! A new sharing counts with its [`Certificate`]: the signatures of all new members, each given after its share was durable, and of all
 //! dealers, each given after it had checked the request. Until then the old sharing stays what it is; a holder erases its share only
@@ -28,6 +32,7 @@ mod prepared;
 mod request;
 #[cfg(test)]
 mod rigged;
+mod votes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,9 +48,10 @@ pub use self::request::{Proposal, Request};
 use crate::ceremony::front::{Candidate, Certified, Front, Uncertified};
 use crate::ceremony::pairing::PairStatus;
 use crate::ceremony::{Ceremony, Start};
+use crate::envelope::Envelope;
 use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
-use crate::keys::KeyShare;
+use crate::keys::{KeyShare, PublicKeyPackage};
 use crate::pair::PairRecord;
 use crate::secret::SecretBytes;
 use crate::session::{self, Inbound, Step};
@@ -95,6 +101,35 @@ impl Resharing {
         now_ms: u64,
         timeout_ms: u64,
     ) -> Result<(Self, Step<Output>), Error> {
+        Self::enter(setup, identity, rng, (now_ms, timeout_ms), false)
+    }
+
+    /// As [`Self::start`], for one of many reshares that go through their rounds together. Its messages are drafts: pass all that such
+    /// sessions have released through [`crate::envelope::sign_drafts`] at once, send them, and show each session its vote with
+    /// [`Self::note_sent`].
+    ///
+    /// If every participant starts so, the certificate has a form that older builds of this crate cannot read, and it stays in the key's
+    /// chain for ever. If one does not, the certificate is that of [`Self::start`]; older builds still cannot read this session's messages.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub fn start_batched(
+        setup: Setup,
+        identity: Arc<IdentityKey>,
+        rng: &mut impl CryptoRng,
+        now_ms: u64,
+        timeout_ms: u64,
+    ) -> Result<(Self, Step<Output>), Error> {
+        Self::enter(setup, identity, rng, (now_ms, timeout_ms), true)
+    }
+
+    fn enter(
+        setup: Setup,
+        identity: Arc<IdentityKey>,
+        rng: &mut impl CryptoRng,
+        (now_ms, timeout_ms): (u64, u64),
+        batched: bool,
+    ) -> Result<(Self, Step<Output>), Error> {
         let Setup {
             request,
             me,
@@ -122,6 +157,7 @@ impl Resharing {
             fresh: SecretBytes::random(rng),
             now_ms,
             timeout_ms,
+            batched,
         };
         let plan = plan::of(&request)?;
         let (ceremony, step) = Ceremony::start(Participant(Box::new(request)), plan, start)?;
@@ -138,6 +174,18 @@ impl Resharing {
     #[must_use]
     pub const fn name(&self) -> Option<SessionId> {
         self.0.name()
+    }
+
+    /// The public record of the new sharing, from the write of its share until its certificate is complete. It does not count yet.
+    #[must_use]
+    pub fn candidate(&self) -> Option<&PublicKeyPackage> {
+        self.0.candidate()
+    }
+
+    /// Takes this node's message of round 3 as it was signed in its batch; any other changes nothing. Without it the session signs its
+    /// vote once more, and its copy of the certificate differs from the others' in that signature.
+    pub fn note_sent(&mut self, message: &[u8]) {
+        self.0.note_sent(message);
     }
 }
 
@@ -165,11 +213,13 @@ impl Front for Participant {
     }
 
     fn finish(&self, certified: Certified) -> Result<(Vec<u8>, Output), Error> {
-        let parts = certified.parts.into_iter().map(|(node, (_, signed))| Part {
-            node,
-            holding: signed.holding,
-            dealing: signed.dealing,
-        });
+        let part = |(bytes, signed): (Vec<u8>, _)| {
+            let message = Envelope::vouched(&bytes);
+            let message = message.map_err(|_| Error::Unreachable("a vote that does not decode"))?;
+            Ok(Part::of(&message, signed))
+        };
+        let parts = certified.parts.into_values().map(part);
+        let parts = parts.collect::<Result<Vec<_>, Error>>()?;
         let output = Output {
             certificate: Certificate::collected(&self.facts(&certified.candidate), parts),
             share: certified.candidate.share,

@@ -167,23 +167,30 @@ impl Holding {
         let member = roster.get(node);
         member.is_some_and(|member| member.identity.verify(&digest, &self.signature))
     }
-
-    /// The name that it has for the setup of its author with a peer.
-    pub(crate) fn pair(&self, roster: &Roster, author: &NodeId, peer: &NodeId) -> Option<PairId> {
-        let peers = roster.nodes().filter(|node| node != author);
-        let mut named = peers.zip(&self.pairs);
-        named.find_map(|(node, name)| (node == *peer).then_some(*name))
-    }
 }
 
-/// Two members that do not name the same setup for their pair.
+/// Which of the names that a member has given is that of its setup with a peer.
+pub(crate) fn named_pair(
+    roster: &Roster,
+    (author, pairs): (&NodeId, &[PairId]),
+    peer: &NodeId,
+) -> Option<PairId> {
+    let peers = roster.nodes().filter(|node| node != author);
+    let mut named = peers.zip(pairs);
+    named.find_map(|(node, name)| (node == *peer).then_some(*name))
+}
+
+/// Two members that do not name the same setup for their pair. Who is no member names none, and is named by none.
 pub(crate) fn disagreeing_pair(
     roster: &Roster,
-    holdings: &BTreeMap<NodeId, Holding>,
+    named: &BTreeMap<NodeId, &[PairId]>,
 ) -> Option<(NodeId, NodeId)> {
-    for (one, holding) in holdings {
-        for (other, reverse) in holdings {
-            if one < other && holding.pair(roster, one, other) != reverse.pair(roster, other, one) {
+    for (one, pairs) in named {
+        for (other, reverse) in named {
+            if one < other
+                && named_pair(roster, (one, pairs), other)
+                    != named_pair(roster, (other, reverse), one)
+            {
                 return Some((*one, *other));
             }
         }

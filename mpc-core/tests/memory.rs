@@ -142,6 +142,44 @@ fn ecdsa(wanted: &mut Wanted) {
     let _signature = signers.sign(entries, &request);
 }
 
+/// The seed of all that node 1 draws in the key generation that this is its first message of, and the first blocks of that.
+fn coins(simulator: &Simulator, first: &Envelope) -> ([u8; 32], Zeroizing<[u8; 2048]>) {
+    let mut source = rng(!SEED);
+    let _request = draw(&mut source);
+    let identity = simulator.committee.identity(1);
+    let seed = transcript::hash(Tag::DKG_SEED)
+        .field(draw(&mut source).as_slice())
+        .field(identity.dangerous_to_seed().as_slice())
+        .field([])
+        .field(first.header().session)
+        .list([[0_u8; 32]; 0])
+        .digest();
+    let mut drawn = Zeroizing::new([0; 2048]);
+    for (number, block) in (0_u64..).zip(drawn.chunks_mut(32)) {
+        let hash = transcript::hash(Tag::DKG_COINS).field(seed);
+        block.copy_from_slice(&hash.field(number.to_be_bytes()).digest());
+    }
+    (seed, drawn)
+}
+
+/// Points that are drawn for base transfers, as they lie in memory: they tell the choices.
+fn base_transfers(wanted: &mut Wanted) {
+    let simulator = Simulator::start(Purpose::Ecdsa, 2, 2, SEED);
+    let first = Envelope::open(&simulator.committee.roster, &simulator.network[0].bytes).unwrap();
+    let (_, drawn) = coins(&simulator, &first);
+    let memory = File::open("/proc/self/mem").unwrap();
+    // Behind the offer and the choices, every column has an exponent and a point.
+    for column in drawn[96..].chunks(128).skip(10).take(4) {
+        let point = Point::<Ristretto255>::from_uniform(column[64..].try_into().unwrap());
+        let address = core::ptr::from_ref(black_box(&point)).addr();
+        let mut image = [0; 32];
+        memory.read_exact_at(&mut image, address as u64).unwrap();
+        black_box(&point);
+        wanted.add("point of a base transfer", &image);
+    }
+    assert_eq!(wanted.count()["point of a base transfer"], 4);
+}
+
 fn key_generation(wanted: &mut Wanted) {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, SEED);
     let one = simulator.committee.node(1);
@@ -157,27 +195,8 @@ fn key_generation(wanted: &mut Wanted) {
     stored.for_each(|stored| stored.bytes.zeroize());
 
     // The secret half of the key that shares are sent to is among the first things that anybody draws, see specification, 4.2.
-    let mut source = rng(!SEED);
-    let _request = draw(&mut source);
-    let seed = transcript::hash(Tag::DKG_SEED)
-        .field(draw(&mut source).as_slice())
-        .field(
-            simulator
-                .committee
-                .identity(1)
-                .dangerous_to_seed()
-                .as_slice(),
-        )
-        .field([])
-        .field(envelope.header().session)
-        .list([one; 0])
-        .digest();
+    let (seed, drawn) = coins(&simulator, &envelope);
     wanted.add("seed of all that is drawn", &seed);
-    let mut drawn = Zeroizing::new([0; 2048]);
-    for (number, block) in (0_u64..).zip(drawn.chunks_mut(32)) {
-        let hash = transcript::hash(Tag::DKG_COINS).field(seed);
-        block.copy_from_slice(&hash.field(number.to_be_bytes()).digest());
-    }
     let secrets = drawn.windows(64).map(|bytes| {
         let wide = Zeroizing::new(<[u8; 64]>::try_from(bytes).unwrap());
         Scalar::<Ristretto255>::from_wide_le(&wide)
@@ -232,7 +251,7 @@ fn nothing_secret_is_left_on_the_heap() {
         found
     };
     // Each by itself: later work would overwrite what earlier work has left.
-    for work in [ecdsa, key_generation, refresh_and_backup] {
+    for work in [ecdsa, base_transfers, key_generation, refresh_and_backup] {
         assert_eq!(found_after(work), BTreeMap::new());
     }
     assert!(!found_after(forgotten).is_empty(), "it would be found");

@@ -1,5 +1,6 @@
 //! Reshares: new shares, members and thresholds for the same key.
 
+pub(crate) mod batch;
 mod chains;
 mod forgery;
 mod import;

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::rate;
 use crate::{
-    args::BenchArgs,
+    args::{BenchArgs, bench::BenchFlags},
     context::Context,
     fail::{Exit, Fail},
     local::LocalCluster,
@@ -71,7 +71,11 @@ pub(super) async fn measure(
     context: &Context,
     cluster: &mut LocalCluster,
     args: &BenchArgs,
+    flags: &BenchFlags,
 ) -> Result<Reply, Fail> {
+    if flags.no_batches {
+        cluster.configure_nodes("[limits]\nreshare_batches = false\n")?;
+    }
     cluster.start().await?;
     cluster.install(&cluster.made().sample.clone()).await?;
     let operator = cluster.client("operator").await?;

@@ -8,13 +8,14 @@ use super::complaint::Complaint;
 use super::plan::{Plan, Seat, Slot};
 use crate::Rejection;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
-use crate::envelope::Recipient;
+use crate::envelope::{Envelope, Recipient, Seal};
 use crate::id::{Attempt, Epoch, NodeId, PairId, SessionId};
 use crate::identity::IdentityKey;
 use crate::sharing::Holding;
 
 const FORM_CERTIFICATE: u8 = 1;
 const FORM_COMPLAINT: u8 = 2;
+const FORM_BARE: u8 = 3;
 
 /// Signatures of one participant over the outcome: of a receiver that it holds its share, of a dealer of an existing key that it
 /// approves.
@@ -24,9 +25,26 @@ pub(crate) struct Certificate {
     pub(crate) transcript: [u8; 32],
     pub(crate) holding: Option<Holding>,
     pub(crate) dealing: Option<[u8; 64]>,
+    /// In the place of both signatures, where the seal of the message stands for them: the names of its author's setups.
+    pub(crate) bare: Option<Box<[PairId]>>,
 }
 
 impl Certificate {
+    pub(super) fn bare(transcript: [u8; 32], pairs: Vec<PairId>) -> Self {
+        Self {
+            transcript,
+            holding: None,
+            dealing: None,
+            bare: Some(pairs.into()),
+        }
+    }
+
+    /// The names of its author's setups.
+    pub(super) fn pairs(&self) -> &[PairId] {
+        let signed = self.holding.as_ref().map(|holding| &holding.pairs[..]);
+        signed.or(self.bare.as_deref()).unwrap_or_default()
+    }
+
     pub(super) fn sign(
         plan: &Plan,
         seat: &Seat,
@@ -45,6 +63,7 @@ impl Certificate {
             transcript,
             holding,
             dealing: deals.then(|| identity.sign(&outcome.dealer_digest())),
+            bare: None,
         }
     }
 
@@ -75,10 +94,13 @@ pub(crate) struct Form {
     /// Of how many peers a receiver speaks; `None` for who gets no share.
     pub(super) holding: Option<usize>,
     pub(super) dealing: bool,
+    /// Whether it may be bare. Older judges would take that for malformed, so it stands only in envelopes that they cannot open.
+    batched: bool,
 }
 
 impl Form {
-    pub(super) fn of(plan: &Plan, node: &NodeId) -> Self {
+    pub(super) fn of(plan: &Plan, message: &Envelope) -> Self {
+        let node = &message.header().from;
         let seat = plan.seats.get(node);
         let deals = seat.is_some_and(|seat| seat.dealer.is_some());
         let receives = seat.is_some_and(|seat| seat.receiver.is_some());
@@ -87,6 +109,7 @@ impl Form {
             attempt: plan.certified_attempt(),
             holding: receives.then(|| plan.paired_peers(node)),
             dealing: deals && plan.key.is_some(),
+            batched: message.is_batched(),
         }
     }
 
@@ -97,6 +120,7 @@ impl Form {
             attempt: Attempt(0),
             holding: Some(pairs),
             dealing: false,
+            batched: false,
         }
     }
 
@@ -107,7 +131,7 @@ impl Form {
 }
 
 /// `form || E_2 || ..`: 137 bytes for a certificate, and 32 more per peer for keys with pair setups; 193 for a complaint. A dealer's
-/// signature is 64 bytes more, or takes the place of a receiver's.
+/// signature is 64 bytes more, or takes the place of a receiver's. A bare certificate has no signatures.
 #[derive(Clone, Debug)]
 pub(crate) struct Vote {
     /// `E_2`: echo of round 2.
@@ -119,6 +143,14 @@ impl Vote {
     pub(super) fn encode(&self, plan: &Plan) -> Vec<u8> {
         let mut out = Writer::default();
         match &self.verdict {
+            Verdict::Certificate(Certificate {
+                transcript,
+                bare: Some(pairs),
+                ..
+            }) => {
+                let place = (plan.epoch(), plan.certified_attempt());
+                return bare_body(&self.echo, transcript, place, pairs);
+            }
             Verdict::Certificate(certificate) => {
                 out.u8(FORM_CERTIFICATE)
                     .bytes(&self.echo)
@@ -148,21 +180,42 @@ impl Vote {
         let len = match bytes.first() {
             Some(&FORM_CERTIFICATE) => expected.len(),
             Some(&FORM_COMPLAINT) => 193,
+            Some(&FORM_BARE) if expected.batched => 73 + 32 * expected.holding.unwrap_or(0),
             _ => return Err(DecodeError::new("form", Problem::Unknown)),
         };
         let mut reader = Reader::measured("body", bytes, len)?;
         let form = reader.u8("form")?;
         let echo = reader.array("echo")?;
         let verdict = match form {
-            FORM_CERTIFICATE => Verdict::Certificate(read_certificate(expected, &mut reader)?),
-            _ => Verdict::Complaint(Box::new(Complaint::read(&mut reader)?)),
+            FORM_COMPLAINT => Verdict::Complaint(Box::new(Complaint::read(&mut reader)?)),
+            _ => Verdict::Certificate(read_certificate(expected, form, &mut reader)?),
         };
         reader.finish("body")?;
         Ok(Self { echo, verdict })
     }
 }
 
-fn read_certificate(expected: Form, reader: &mut Reader<'_>) -> Result<Certificate, DecodeError> {
+/// `3 || E_2 || T || epoch || attempt || pair names`.
+pub(crate) fn bare_body(
+    echo: &[u8; 32],
+    transcript: &[u8; 32],
+    (epoch, attempt): (Epoch, Attempt),
+    pairs: &[PairId],
+) -> Vec<u8> {
+    let mut out = Writer::default();
+    out.u8(FORM_BARE).bytes(echo).bytes(transcript);
+    out.u32(epoch.0).u32(attempt.0);
+    for pair in pairs {
+        out.bytes(pair.as_bytes());
+    }
+    out.finish()
+}
+
+fn read_certificate(
+    expected: Form,
+    form: u8,
+    reader: &mut Reader<'_>,
+) -> Result<Certificate, DecodeError> {
     let transcript = reader.array("transcript")?;
     let numbers = [("epoch", expected.epoch.0), ("attempt", expected.attempt.0)];
     for (field, number) in numbers {
@@ -170,11 +223,15 @@ fn read_certificate(expected: Form, reader: &mut Reader<'_>) -> Result<Certifica
             return Err(DecodeError::new(field, Problem::Unknown));
         }
     }
+    let pairs = (0..expected.holding.unwrap_or(0))
+        .map(|_| reader.array("pid").map(PairId::from_bytes))
+        .collect::<Result<_, _>>()?;
+    if form == FORM_BARE {
+        return Ok(Certificate::bare(transcript, pairs));
+    }
     let holding = match expected.holding {
-        Some(pairs) => Some(Holding {
-            pairs: (0..pairs)
-                .map(|_| reader.array("pid").map(PairId::from_bytes))
-                .collect::<Result<_, _>>()?,
+        Some(_) => Some(Holding {
+            pairs,
             signature: reader.array("signature")?,
         }),
         None => None,
@@ -188,35 +245,42 @@ fn read_certificate(expected: Form, reader: &mut Reader<'_>) -> Result<Certifica
         transcript,
         holding,
         dealing,
+        bare: None,
     })
 }
 
-/// The signatures in one part of a certificate, and the session and transcript they are of.
-pub(crate) struct Signatures {
-    pub(crate) from: NodeId,
+/// What a certificate keeps of a bare vote.
+#[derive(Clone, Debug)]
+pub(crate) struct BareVote {
     pub(crate) session: SessionId,
-    pub(crate) transcript: [u8; 32],
-    pub(crate) holding: Option<Holding>,
-    pub(crate) dealing: Option<[u8; 64]>,
+    pub(crate) echo: [u8; 32],
+    pub(crate) pairs: Vec<PairId>,
+    pub(crate) seal: Seal,
+}
+
+impl BareVote {
+    /// That of a message of round 3 that has this in it, if it is bare.
+    pub(crate) fn of(message: &Envelope, certificate: &Certificate) -> Option<Self> {
+        Some(Self {
+            pairs: certificate.bare.as_deref()?.to_vec(),
+            session: message.header().session,
+            echo: *message.body().get(1..)?.first_chunk()?,
+            seal: message.batch_seal()?,
+        })
+    }
 }
 
 /// Opens a participant's signed message of round 3. The signatures inside are not checked.
-pub(crate) fn open_part(plan: &Plan, bytes: &[u8]) -> Result<Signatures, Rejection> {
+pub(crate) fn open_part(plan: &Plan, bytes: &[u8]) -> Result<(Envelope, Certificate), Rejection> {
     let envelope = plan.open(bytes)?;
     let header = *envelope.header();
     let expected = (plan.kind(Slot::Round3), 3, Recipient::Everyone);
     if (header.kind, header.round, header.to) != expected {
         return Err(Rejection::Unexpected { kind: header.kind });
     }
-    let message = Vote::decode(Form::of(plan, &header.from), envelope.body());
+    let message = Vote::decode(Form::of(plan, &envelope), envelope.body());
     let Verdict::Certificate(certificate) = message.map_err(Rejection::Malformed)?.verdict else {
         return Err(Rejection::InvalidCertificate("a part is a complaint"));
     };
-    Ok(Signatures {
-        from: header.from,
-        session: header.session,
-        transcript: certificate.transcript,
-        holding: certificate.holding,
-        dealing: certificate.dealing,
-    })
+    Ok((envelope, certificate))
 }

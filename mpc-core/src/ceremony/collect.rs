@@ -51,8 +51,7 @@ impl<M> Collect<M> {
         decode: impl FnOnce(&[u8]) -> Result<M, DecodeError>,
     ) -> Insert {
         if let Some(held) = self.slots.get(&envelope.header().from) {
-            let same = held.envelope.body() == envelope.body();
-            return if same {
+            return if held.envelope.says_the_same(&envelope) {
                 Insert::Same
             } else {
                 Insert::Conflict(held.envelope.clone())
@@ -74,6 +73,20 @@ impl<M> Collect<M> {
 
     pub(super) fn is_complete(&self) -> bool {
         self.slots.len() == self.expected
+    }
+
+    /// Whether all that are held are signed in batches.
+    pub(super) fn is_batched(&self) -> bool {
+        let mut held = self.slots.values();
+        held.all(|signed| signed.envelope.is_batched())
+    }
+
+    /// Takes another copy of a message that is held, with another signature.
+    pub(super) fn exchange(&mut self, envelope: Envelope) {
+        let held = self.slots.get_mut(&envelope.header().from);
+        if let Some(held) = held.filter(|held| held.envelope.digest() == envelope.digest()) {
+            held.envelope = envelope;
+        }
     }
 
     /// The messages held so far, by node.

@@ -219,11 +219,12 @@ fn judge_round2<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
 
 fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
     let (first, between, accused) = open_round1(plan, messages)?;
+    let is_batched = first.is_batched();
     let first = full(plan, &first)?;
     let session = round1::session_id(plan, &first);
     expect(plan, session, 3, accused)?;
     let culprit = accused.header().from;
-    let message = match certificate::Vote::decode(Form::of(plan, &culprit), accused.body()) {
+    let message = match certificate::Vote::decode(Form::of(plan, accused), accused.body()) {
         Ok(message) => message,
         Err(error) => return Ok((culprit, malformed(accused, error))),
     };
@@ -254,22 +255,24 @@ fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
         Verdict::Certificate(certificate) => {
             let sharing = round3::agree(plan, session, &first, &second);
             let sharing = sharing.map_err(|_| not_proven("there is nothing to certify"))?;
-            check_certificate(plan, culprit, certificate, &sharing.transcript).map_or_else(
-                |fault| Ok((culprit, fault)),
-                |()| Err(not_proven("the certificate is right")),
-            )
+            check_certificate(plan, culprit, certificate, &sharing.transcript, is_batched)
+                .map_or_else(
+                    |fault| Ok((culprit, fault)),
+                    |()| Err(not_proven("the certificate is right")),
+                )
         }
     }
 }
 
-/// Checks the certificate of a party against the transcript.
+/// Checks the certificate of a party against the transcript. It is bare if and only if all of round 1 was signed in batches.
 pub(super) fn check_certificate(
     plan: &Plan,
     node: NodeId,
     certificate: &Certificate,
     transcript: &[u8; 32],
+    is_batched: bool,
 ) -> Result<(), Fault> {
-    if certificate.transcript != *transcript {
+    if certificate.transcript != *transcript || certificate.bare.is_some() != is_batched {
         return Err(Fault::CertificateMismatch);
     }
     if certificate.verify(plan, &node) {
@@ -317,7 +320,10 @@ fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {
         return Err(not_proven("the originals are of another session"));
     }
     let originals = Originals::decode(plan, shown.body()).ok();
-    if originals.as_ref().is_some_and(Originals::are_foreign) {
+    if originals
+        .as_ref()
+        .is_some_and(|shown| shown.are_foreign(plan))
+    {
         return Err(not_proven(
             "the originals are in another version of the protocol",
         ));

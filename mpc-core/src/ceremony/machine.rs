@@ -43,6 +43,8 @@ pub(super) struct Party {
     pub(super) seat: Seat,
     pub(super) identity: Arc<IdentityKey>,
     pub(super) timeout_ms: u64,
+    /// Whether it gives out the messages of its rounds as drafts.
+    pub(super) batched: bool,
 }
 
 /// Where the session is. The state of a round is consumed by going on.
@@ -257,14 +259,28 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// Signs a broadcast, queues it, and returns it as received by this node itself.
+    /// Keeps this node's vote as it has left, so that the certificate is the same at everybody.
+    pub(super) fn note_sent(&mut self, bytes: &[u8]) {
+        let is_own = |sent: &Envelope| sent.header().from == self.party.me;
+        if self.party.batched
+            && let Some(sent) = self.plan.open(bytes).ok().filter(is_own)
+        {
+            self.third.exchange(sent);
+        }
+    }
+
+    /// Signs or drafts a broadcast, queues it, and returns it as received by this node itself.
     fn broadcast(&mut self, session: SessionId, round: u8, body: &[u8]) -> Result<Envelope, Error> {
         let header = originals::header(&self.plan, session, round, self.party.me);
         let header = header.ok_or(Error::Unreachable("a round that does not exist"))?;
-        let own = Envelope::sealed(&self.party.identity, header, body);
+        let own = if self.party.batched {
+            Envelope::draft(&self.party.identity, header, body)
+        } else {
+            Envelope::sealed(&self.party.identity, header, body)
+        };
         self.outbox.push(Outbound {
             to: Recipient::Everyone,
-            bytes: own.as_bytes().to_vec(),
+            bytes: own.outgoing().to_vec(),
         });
         Ok(own)
     }
@@ -350,7 +366,7 @@ impl<G: Finish> Machine<G> {
             .iter()
             .filter(|other| other.header().from == header.from);
         if let Some(first) = held.clone().find(|other| other.header() == header) {
-            return if first.body() == envelope.body() {
+            return if first.says_the_same(&envelope) {
                 Ok(())
             } else if header.to == Recipient::Everyone {
                 Err(equivocated(first, &envelope))
@@ -381,7 +397,7 @@ impl<G: Finish> Machine<G> {
                 .second
                 .insert(envelope, |body| round2::Reveal::decode(plan, &from, body)),
             Some(Slot::Round3) => self.third.insert(envelope, |body| {
-                certificate::Vote::decode(Form::of(plan, &from), body)
+                certificate::Vote::decode(Form::of(plan, &accused), body)
             }),
             Some(Slot::Originals) => return self.place_originals(envelope),
             Some(slot @ (Slot::Reply | Slot::TrialExtension | Slot::TrialMultiply)) => {

@@ -7,7 +7,7 @@ use super::collect::Collect;
 use super::plan::{Plan, Slot};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::echo;
-use crate::envelope::{Envelope, Header, Recipient, VERSION};
+use crate::envelope::{Envelope, Header, Recipient};
 use crate::id::{NodeId, SessionId};
 
 /// Longest original: a round-2 message of the largest committee takes less than a tenth of this.
@@ -50,9 +50,10 @@ impl Originals {
 
     /// Whether one of them is in another version of the protocol. What such originals give cannot be said here, so nothing is held
     /// against whoever shows them; it is waited for like somebody who shows none.
-    pub(super) fn are_foreign(&self) -> bool {
+    pub(super) fn are_foreign(&self, plan: &Plan) -> bool {
+        let kind = plan.kind(Slot::Round1);
         let mut versions = self.envelopes.iter().filter_map(|bytes| bytes.first());
-        versions.any(|version| *version != VERSION)
+        versions.any(|version| !kind.has_version(*version))
     }
 
     /// The messages, if every one is what it should be: signed by its sender, for this round and session.

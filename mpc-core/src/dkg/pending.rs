@@ -55,7 +55,8 @@ impl DkgCertificate {
         }
         match common {
             Some((_, transcript)) if collected.len() == roster.len() => {
-                if disagreeing_pair(roster, &holdings).is_some() {
+                let named = holdings.iter().map(|(node, held)| (*node, &held.pairs[..]));
+                if disagreeing_pair(roster, &named.collect()).is_some() {
                     return Err(Rejection::InvalidCertificate(
                         "two members name different setups for their pair",
                     ));

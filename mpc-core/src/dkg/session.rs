@@ -60,6 +60,7 @@ impl KeyGeneration {
             fresh,
             now_ms,
             timeout_ms,
+            batched: false,
         };
         let (ceremony, step) = Ceremony::start(Member, plan, start)?;
         Ok((Self(ceremony), step))

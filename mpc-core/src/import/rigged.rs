@@ -37,6 +37,7 @@ fn a_dealer_of_another_key_is_convicted_by_every_member() {
         fresh: SecretBytes::random(rng),
         now_ms: 0,
         timeout_ms: TIMEOUT_MS,
+        batched: false,
     };
     let everybody = || committee.roster.nodes().chain([cheat]);
     let (mut dealer, mut members) = (Stage::new(everybody()), Stage::new(everybody()));

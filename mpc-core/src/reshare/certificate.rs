@@ -4,20 +4,25 @@
 //! u8 1 | u32be length, request | u32be length, new package | digest of the messages 32
 //!      | for each member, ascending by node: n' - 1 times pid 32 (ECDSA) | signature 64
 //!      | for each dealer, ascending by node: signature 64
+//! u8 2 | the same up to the digest of the messages | votes, of a sharing that was made in a batch
 //! ```
 //! (Specification, 9.2.)
 
 use std::collections::BTreeMap;
 
 use super::Request;
+use super::votes::Votes;
 use crate::Rejection;
+use crate::ceremony::certificate::{self, BareVote};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
+use crate::envelope::Envelope;
 use crate::id::{KeyId, NodeId, PairId, SharingId};
 use crate::keys::PublicKeyPackage;
 use crate::known::Known;
-use crate::sharing::{Holding, Sharing, disagreeing_pair};
+use crate::sharing::{Holding, Sharing, disagreeing_pair, named_pair};
 
 const VERSION: u8 = 1;
+const VERSION_OF_BATCHES: u8 = 2;
 const MAX_REQUEST: usize = 1 << 16;
 const MAX_PACKAGE: usize = 1 << 16;
 
@@ -37,9 +42,30 @@ pub(crate) struct Facts<'a> {
 /// What one participant has signed.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
-    pub(crate) node: NodeId,
-    pub(crate) holding: Option<Holding>,
-    pub(crate) dealing: Option<[u8; 64]>,
+    node: NodeId,
+    holding: Option<Holding>,
+    dealing: Option<[u8; 64]>,
+    bare: Option<BareVote>,
+}
+
+impl Part {
+    /// That of a message of round 3 with this in it.
+    pub(crate) fn of(message: &Envelope, signed: certificate::Certificate) -> Self {
+        Self {
+            node: message.header().from,
+            bare: BareVote::of(message, &signed),
+            holding: signed.holding,
+            dealing: signed.dealing,
+        }
+    }
+}
+
+/// How the participants have signed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Signatures {
+    /// For this sharing alone: members, and dealers.
+    Single(BTreeMap<NodeId, Holding>, BTreeMap<NodeId, [u8; 64]>),
+    Batched(Votes),
 }
 
 /// Proof that a sharing is to be used instead of the one before: all members of its committee hold their shares, and all dealers have
@@ -49,15 +75,16 @@ pub struct Certificate {
     request: Request,
     package: PublicKeyPackage,
     messages: [u8; 32],
-    holdings: BTreeMap<NodeId, Holding>,
-    dealings: BTreeMap<NodeId, [u8; 64]>,
+    signatures: Signatures,
 }
 
 impl Certificate {
     /// Puts together what a session has checked part by part.
     pub(crate) fn collected(facts: &Facts<'_>, parts: impl IntoIterator<Item = Part>) -> Self {
         let (mut holdings, mut dealings) = (BTreeMap::new(), BTreeMap::new());
+        let mut votes = Vec::new();
         for part in parts {
+            votes.extend(part.bare.map(|vote| (part.node, vote)));
             if let Some(holding) = part.holding {
                 holdings.insert(part.node, holding);
             }
@@ -69,8 +96,10 @@ impl Certificate {
             request: facts.request.clone(),
             package: facts.package.clone(),
             messages: *facts.messages,
-            holdings,
-            dealings,
+            signatures: match Votes::collected(votes) {
+                Some(votes) => Signatures::Batched(votes),
+                None => Signatures::Single(holdings, dealings),
+            },
         }
     }
 
@@ -128,27 +157,41 @@ impl Certificate {
     /// The name of the setup of two members, as both have signed it; `None` for keys without pair setups.
     #[must_use]
     pub fn pair(&self, one: &NodeId, other: &NodeId) -> Option<PairId> {
-        self.holdings
-            .get(one)?
-            .pair(self.request.roster(), one, other)
+        named_pair(self.request.roster(), (one, self.pairs_of(one)?), other)
+    }
+
+    fn pairs_of(&self, node: &NodeId) -> Option<&[PairId]> {
+        match &self.signatures {
+            Signatures::Single(holdings, _) => Some(&holdings.get(node)?.pairs),
+            Signatures::Batched(votes) => votes.pairs(node),
+        }
     }
 
     /// The one encoding of this certificate.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
-        out.u8(VERSION)
+        let version = match self.signatures {
+            Signatures::Single(..) => VERSION,
+            Signatures::Batched(_) => VERSION_OF_BATCHES,
+        };
+        out.u8(version)
             .var(&self.request.encode())
             .var(&self.package.encode())
             .bytes(&self.messages);
-        for holding in self.holdings.values() {
-            for pair in &holding.pairs {
-                out.bytes(pair.as_bytes());
+        match &self.signatures {
+            Signatures::Single(holdings, dealings) => {
+                for holding in holdings.values() {
+                    for pair in &holding.pairs {
+                        out.bytes(pair.as_bytes());
+                    }
+                    out.bytes(&holding.signature);
+                }
+                for dealing in dealings.values() {
+                    out.bytes(dealing);
+                }
             }
-            out.bytes(&holding.signature);
-        }
-        for dealing in self.dealings.values() {
-            out.bytes(dealing);
+            Signatures::Batched(votes) => votes.write(&mut out),
         }
         out.finish()
     }
@@ -190,7 +233,7 @@ impl Certificate {
     }
 
     fn read_request<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], DecodeError> {
-        if reader.u8("version")? != VERSION {
+        if ![VERSION, VERSION_OF_BATCHES].contains(&reader.u8("version")?) {
             return Err(DecodeError::new("version", Problem::Unknown));
         }
         reader.var("request", MAX_REQUEST)
@@ -204,7 +247,25 @@ impl Certificate {
         let request = Request::decode_known(Self::read_request(&mut reader)?, known)?;
         let package = PublicKeyPackage::decode_known(reader.var("package", MAX_PACKAGE)?, known)?;
         let messages = reader.array("messages")?;
-        let peers = paired_peers(&request);
+        let signatures = if bytes.first() == Some(&VERSION_OF_BATCHES) {
+            Signatures::Batched(Votes::read(&mut reader, &request)?)
+        } else {
+            Self::read_signatures(&mut reader, &request)?
+        };
+        reader.finish("certificate")?;
+        Ok(Self {
+            request,
+            package,
+            messages,
+            signatures,
+        })
+    }
+
+    fn read_signatures(
+        reader: &mut Reader<'_>,
+        request: &Request,
+    ) -> Result<Signatures, DecodeError> {
+        let peers = paired_peers(request);
         let (mut holdings, mut dealings) = (BTreeMap::new(), BTreeMap::new());
         for node in request.roster().nodes() {
             let pairs = (0..peers)
@@ -216,14 +277,7 @@ impl Certificate {
         for node in request.dealers() {
             dealings.insert(node, reader.array("dealer_signature")?);
         }
-        reader.finish("certificate")?;
-        Ok(Self {
-            request,
-            package,
-            messages,
-            holdings,
-            dealings,
-        })
+        Ok(Signatures::Single(holdings, dealings))
     }
 
     fn check(&self) -> Result<(), Rejection> {
@@ -267,10 +321,28 @@ impl Certificate {
     }
 
     fn check_signatures(&self) -> Result<(), Rejection> {
+        let transcript = self.package.sharing();
+        match &self.signatures {
+            Signatures::Single(holdings, dealings) => self.check_single(holdings, dealings)?,
+            Signatures::Batched(votes) => votes.check(&self.request, transcript.as_bytes())?,
+        }
+        let roster = self.request.roster();
+        let named = |node| Some((node, self.pairs_of(&node)?));
+        if disagreeing_pair(roster, &roster.nodes().filter_map(named).collect()).is_some() {
+            return Err(invalid("two members name different setups for their pair"));
+        }
+        Ok(())
+    }
+
+    fn check_single(
+        &self,
+        holdings: &BTreeMap<NodeId, Holding>,
+        dealings: &BTreeMap<NodeId, [u8; 64]>,
+    ) -> Result<(), Rejection> {
         let request = &self.request;
         let roster = request.roster();
-        if !roster.nodes().eq(self.holdings.keys().copied())
-            || request.dealers() != self.dealings.keys().copied().collect()
+        if !roster.nodes().eq(holdings.keys().copied())
+            || request.dealers() != dealings.keys().copied().collect()
         {
             return Err(invalid("a part is missing"));
         }
@@ -278,27 +350,24 @@ impl Certificate {
             .succession()
             .outcome(*self.package.sharing().as_bytes());
         let peers = paired_peers(request);
-        for (node, holding) in &self.holdings {
+        for (node, holding) in holdings {
             if holding.pairs.len() != peers || !holding.verify(&outcome, roster, node) {
                 return Err(Rejection::BadSignature);
             }
         }
         let digest = outcome.dealer_digest();
-        for (node, signature) in &self.dealings {
+        for (node, signature) in dealings {
             let identity = request.identity(node);
             if !identity.is_some_and(|identity| identity.verify(&digest, signature)) {
                 return Err(Rejection::BadSignature);
             }
-        }
-        if disagreeing_pair(roster, &self.holdings).is_some() {
-            return Err(invalid("two members name different setups for their pair"));
         }
         Ok(())
     }
 }
 
 /// Of how many peers every member's part speaks.
-fn paired_peers(request: &Request) -> usize {
+pub(super) fn paired_peers(request: &Request) -> usize {
     if request.active().purpose().needs_pairs() {
         request.roster().len().saturating_sub(1)
     } else {
@@ -306,6 +375,6 @@ fn paired_peers(request: &Request) -> usize {
     }
 }
 
-const fn invalid(why: &'static str) -> Rejection {
+pub(super) const fn invalid(why: &'static str) -> Rejection {
     Rejection::InvalidCertificate(why)
 }

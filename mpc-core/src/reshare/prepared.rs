@@ -15,7 +15,7 @@ use super::{Certificate, Facts, Output, Part, Request, plan};
 use crate::ceremony::certificate;
 use crate::ceremony::plan::Plan;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
-use crate::envelope::MAX_ENVELOPE;
+use crate::envelope::{Envelope, MAX_ENVELOPE};
 use crate::id::SessionId;
 use crate::keys::{KeyShare, PublicKeyPackage};
 use crate::known::Known;
@@ -151,13 +151,14 @@ impl Prepared {
         &self.pairs
     }
 
-    /// This node's own part of the certificate, to be sent again to whoever misses it.
+    /// This node's own part of the certificate, to be sent again to whoever misses it. That of a session in a batch is a draft, for
+    /// [`crate::envelope::sign_drafts`].
     #[must_use]
     pub fn own_part(&self) -> &[u8] {
         &self.part
     }
 
-    /// Finishes with the parts of all participants, whoever delivered them. This node's own part may be left out.
+    /// Finishes with the parts of all participants, whoever delivered them. This node's own part may be left out, unless it is a draft.
     ///
     /// # Errors
     /// A [`Rejection`] when the parts are not the certificate of this sharing; the stored bytes stay valid.
@@ -167,7 +168,10 @@ impl Prepared {
     ) -> Result<Output, Error> {
         let plan = plan::of(&self.request)?;
         let mut session = None;
-        let mut collected = vec![self.open(&plan, &self.part, &mut session)?];
+        let mut collected = Vec::new();
+        if !Envelope::is_draft(&self.part) {
+            collected.push(self.open(&plan, &self.part, &mut session)?);
+        }
         for part in parts {
             collected.push(self.open(&plan, part.as_ref(), &mut session)?);
         }
@@ -207,8 +211,9 @@ impl Prepared {
         bytes: &[u8],
         session: &mut Option<SessionId>,
     ) -> Result<Part, Rejection> {
-        let signed = certificate::open_part(plan, bytes)?;
-        if *session.get_or_insert(signed.session) != signed.session {
+        let (message, signed) = certificate::open_part(plan, bytes)?;
+        let named = message.header().session;
+        if *session.get_or_insert(named) != named {
             return Err(Rejection::WrongSession);
         }
         if signed.transcript != *self.package.sharing().as_bytes() {
@@ -216,11 +221,7 @@ impl Prepared {
                 "a part is about another sharing",
             ));
         }
-        Ok(Part {
-            node: signed.from,
-            holding: signed.holding,
-            dealing: signed.dealing,
-        })
+        Ok(Part::of(&message, signed))
     }
 }
 

@@ -46,6 +46,7 @@ fn rigged<G: Group>(purpose: Purpose, constant: &Scalar<G>) {
                 fresh: SecretBytes::random(&mut rng),
                 now_ms: 0,
                 timeout_ms: TIMEOUT_MS,
+                batched: false,
             };
             let (front, plan) = (Participant(Box::new(request.clone())), plan::of(&request));
             let (ceremony, step) = Ceremony::start(front, plan.unwrap(), start).unwrap();

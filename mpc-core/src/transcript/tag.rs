@@ -28,6 +28,10 @@ tags! {
     BACKUP_NODE_MAC = "backup/node/mac";
     /// One-time pad of a node's keys in a backup.
     BACKUP_NODE_PAD = "backup/node/pad";
+    /// Two branches of a tree of messages.
+    BATCH_NODE = "batch/node";
+    /// Signed value of a tree of messages.
+    BATCH_ROOT = "batch/root";
     /// Equality proofs of an explanation of a failed signature.
     BLAME = "blame";
     /// The public values that such an explanation is about.

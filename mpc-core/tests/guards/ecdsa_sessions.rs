@@ -6,12 +6,13 @@ use std::sync::Arc;
 use quorate_core::ecdsa::preprocess::recheck;
 use quorate_core::ecdsa::{Fused, Payload, Preprocessing, SigningRequest};
 use quorate_core::envelope::Kind::{self, EcdsaCommit, EcdsaExtend, EcdsaMultiply};
+use quorate_core::group::{Scalar, Secp256k1};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{PoolId, Purpose, RequestId};
 use quorate_core::keys::KeyShare;
 use quorate_core::session::{Inbound, Session};
-use quorate_core::testing::{Flight, Signers, Stage, TIMEOUT_MS, rng};
-use quorate_core::{Error, Misuse, Rejection};
+use quorate_core::testing::{Flight, Script, Signers, Stage, TIMEOUT_MS, bytes, rng};
+use quorate_core::{Error, Fault, Misuse, Rejection, polynomial};
 
 use super::{abort, elsewhere, header};
 
@@ -215,4 +216,45 @@ fn a_message_may_have_one_mebibyte() {
     };
     assert!(request(1 << 20).is_ok());
     assert!(request((1 << 20) + 1).is_err());
+}
+
+#[test]
+fn zero_shares_that_cancel_one_signers_part_of_the_key_stop_every_signer() {
+    let signers = Signers::deal(Purpose::Ecdsa, 3, 3, 1);
+    let set = signers.set(&[1, 2, 3]);
+    let first = signers.share(set.first().unwrap());
+    let indices = signers.public.nodes().keys().copied().collect();
+    let weight = polynomial::lagrange_at_zero::<Secp256k1>(&indices).unwrap()[&first.index()];
+    let part = weight * *first.view::<Secp256k1>().unwrap().1.expose_secret();
+    let one = Scalar::<Secp256k1>::from_u64(1);
+    // A signer adds the zero shares that it draws, and takes away those that it gets.
+    let zero_shares = [[one - part, one], [one, one], [one, one]];
+    let mut stage = Stage::new(set.clone());
+    for ((me, zeros), seed) in set.iter().zip(zero_shares).zip([0, 2, 4]) {
+        let script = Script::default().then(&bytes(seed, 96));
+        let script = script.then(&zeros.map(|zero| zero.encode()).concat());
+        let script = &mut script.then(&bytes(seed + 1, 4096));
+        let (setup, identity) = (
+            signers.setup(&set, *me, POOL),
+            Arc::clone(signers.committee.identity_of(me)),
+        );
+        let (run, step) = Preprocessing::start(setup, identity, script, 0, TIMEOUT_MS).unwrap();
+        stage.enter(*me, run, step);
+    }
+    stage.run();
+    let request = signers.request(&set, &DerivationPath::default(), &Payload::Sha256(b"m"));
+    let open = |(node, entry): (_, Result<_, _>)| {
+        let opened = signers.open(&node, entry.unwrap(), &request, &mut rng(6));
+        opened.unwrap()
+    };
+    let (states, openings): (Vec<_>, Vec<_>) = stage.results.into_iter().map(open).unzip();
+    assert_eq!(states.len(), 3);
+    for (node, state) in set.iter().zip(states) {
+        let committee = &signers.committee;
+        let response = state.respond(&committee.roster, committee.identity_of(node), &openings);
+        let Err(Error::Aborted(stopped)) = response else {
+            panic!("{response:?}")
+        };
+        assert_eq!(stopped.fault, Fault::IdentityResult);
+    }
 }

@@ -17,13 +17,14 @@ use quorate_core::session::Session;
 use quorate_core::testing::{Committee, Flight, Signers, Simulator, Stage, TIMEOUT_MS, rng};
 use quorate_core::{Abort, Error, backup, export, transcript};
 
+use crate::reshare::batch::{all_batching, begin, run};
 use crate::reshare::world::World;
 
 /// Longer messages stand as their SHA-256. Base transfers are shorter.
 const LONGEST: usize = 9000;
 
 /// The files: name and text.
-pub(super) fn all() -> [(&'static str, String); 7] {
+pub(super) fn all() -> [(&'static str, String); 8] {
     let schnorr = [Purpose::Ed25519, Purpose::Bip340];
     let all = [Purpose::Ed25519, Purpose::Bip340, Purpose::Ecdsa];
     let imports = [
@@ -34,6 +35,7 @@ pub(super) fn all() -> [(&'static str, String); 7] {
         ("dkg", all.map(generate).join("\n")),
         ("import", imports.join("\n")),
         ("reshare", all.map(reshare).join("\n")),
+        ("batch", batch()),
         ("backup", schnorr.map(back_up).join("\n")),
         ("complaint", cheat(|body| body.len() - 96)),
         ("echo", cheat(|_| 0)),
@@ -183,6 +185,22 @@ fn reshare(purpose: Purpose) -> String {
     stage.run_with(|flight| block.pass(flight));
     block.writes(&stage, world.id(2));
     world.take_over(&mut stage);
+    block.value("lineage", &world.node(2).lineage.as_ref().unwrap().encode());
+    block.text
+}
+
+/// The first of three reshares that share their signatures.
+fn batch() -> String {
+    let mut world = all_batching(Purpose::Ed25519);
+    let mut block = Block::new(Purpose::Ed25519, &world.roster(&[1, 2, 3, 4]));
+    let (requests, mut stages) = begin(&mut world, 3);
+    block.value("request", &requests[0].encode());
+    run(&world, &mut stages, |at, flight| match at {
+        0 => block.pass(flight),
+        _ => vec![flight],
+    });
+    block.writes(&stages[0], world.id(2));
+    world.take_over(&mut stages[0]);
     block.value("lineage", &world.node(2).lineage.as_ref().unwrap().encode());
     block.text
 }

@@ -35,6 +35,8 @@ impl Node {
 pub(crate) struct World {
     pub(crate) nodes: BTreeMap<u16, Node>,
     pub(crate) base: PublicKeyPackage,
+    /// The nodes whose sessions give out drafts.
+    pub(crate) batching: BTreeSet<u16>,
     seed: u64,
 }
 
@@ -74,6 +76,7 @@ impl World {
         Self {
             nodes,
             base,
+            batching: BTreeSet::new(),
             seed: 1000,
         }
     }
@@ -173,7 +176,12 @@ impl World {
             pairs: peers.map(status).collect(),
         };
         let identity = Arc::clone(&node.identity);
-        Session::start(setup, identity, &mut rng(self.seed), 0, TIMEOUT_MS)
+        let start = if self.batching.contains(&number) {
+            Session::start_batched
+        } else {
+            Session::start
+        };
+        start(setup, identity, &mut rng(self.seed), 0, TIMEOUT_MS)
     }
 
     /// A whole reshare: everybody takes over what came out.

@@ -151,7 +151,7 @@ impl Engine {
             None => Session::start(setup, identity, rng, now_ms, timeout),
             Some(import) => Session::import(setup, import, identity, rng, now_ms, timeout),
         };
-        let (session, step) = started.map_err(Refusal::malformed)?;
+        let (mut session, step) = started.map_err(Refusal::malformed)?;
         self.check_new_key(&order)?;
         let inbox = self.open_slot(Slot {
             request: order.request,
@@ -163,7 +163,7 @@ impl Engine {
             dealer,
         })?;
         drop(room);
-        let effects = match self.begin(&order, step).await {
+        let effects = match self.begin(&order, &mut session, step).await {
             Ok(effects) => effects,
             Err(refusal) => {
                 self.close_slot(&order.request);

@@ -28,6 +28,7 @@ use proto::v1::{
     Chain, ChainQuery, FailureCode, NodeFrame, ReshareProgress, StartReshare, StopReshare,
     node_frame,
 };
+use proto::versions::BATCHES;
 use rand_core::UnwrapErr;
 
 pub(super) use self::last_order::LastOrder;
@@ -107,8 +108,13 @@ impl Engine {
         let now_ms = self.boot_ms()?;
         let identity = Arc::clone(&self.0.who.identity);
         let rng = &mut UnwrapErr(getrandom::SysRng);
-        let started = Session::start(setup, identity, rng, now_ms, approved.timeout_ms);
-        let (session, step) = started.map_err(Refusal::malformed)?;
+        let start = if approved.together && self.may_batch() {
+            Session::start_batched
+        } else {
+            Session::start
+        };
+        let started = start(setup, identity, rng, now_ms, approved.timeout_ms);
+        let (mut session, step) = started.map_err(Refusal::malformed)?;
         let slot = Slot {
             request: approved.digest,
             attempt: approved.place.1,
@@ -122,7 +128,7 @@ impl Engine {
         self.fall_in(&approved);
         drop(room);
         let answer = progress(&approved, "round1");
-        let begun = self.begin(&approved, step).await;
+        let begun = self.begin(&approved, &mut session, step).await;
         let effects = match begun {
             Ok(effects) => effects,
             Err(refusal) => {
@@ -139,6 +145,17 @@ impl Engine {
             .drive(session, approved, setups, inbox, effects);
         tokio::spawn(Box::pin(drive));
         Ok(answer)
+    }
+
+    /// Whether every node of the cluster file and every coordinator has said that it reads batches. Those that take no part count too: a
+    /// certificate stays in the key's chain, and they may have to follow that.
+    fn may_batch(&self) -> bool {
+        let who = &self.0.who;
+        let mut peers = who.roster.nodes().filter(|node| *node != who.node);
+        self.0.limits.reshare_batches
+            && self.links_up().len() >= who.cluster.coordinator.addresses().count()
+            && self.version() >= BATCHES
+            && peers.all(|peer| self.peer_version(&peer) >= Some(BATCHES))
     }
 
     /// Decodes a request. What this node knows of the key and of its peers is not checked again.
@@ -177,7 +194,7 @@ impl Engine {
             let stored = held.prepared.get(&place);
             if let Some(stored) = stored.filter(|stored| stored.request == digest) {
                 return Some(ReshareProgress {
-                    part: stored.part.clone().into(),
+                    part: stored.signed_part(&self.0.who).into(),
                     holds: stored.holds,
                     sharing: Some(proto::v1::Sharing {
                         epoch: place.0,

@@ -9,6 +9,7 @@ mod record;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use mpc_core::envelope::sign_drafts;
 use mpc_core::id::NodeId;
 use mpc_core::keys::PublicKeyPackage;
 use mpc_core::lineage::{Lineage, Sharing};
@@ -36,12 +37,21 @@ pub(crate) struct Stored {
     pub(crate) request: [u8; 32],
     /// Whether it has a share.
     pub(crate) holds: bool,
-    /// This node's signature over the result.
+    /// This node's vote for the result; a draft, if it is signed in a batch.
     pub(crate) part: Vec<u8>,
     /// The public record of the sharing, if this start of the node has made it.
     pub(crate) package: Option<PublicKeyPackage>,
     /// The sealed record.
     pub(crate) sealed: Vec<u8>,
+}
+
+impl Stored {
+    /// The vote as others can take it. A draft is signed by itself: the batch that it has left in is not kept.
+    pub(super) fn signed_part(&self, who: &Who) -> Vec<u8> {
+        let mut part = self.part.clone();
+        sign_drafts(&who.identity, [&mut part]);
+        part
+    }
 }
 
 /// Why a key signs no more at this node, for good. The later ones outweigh the earlier ones.
@@ -264,7 +274,7 @@ impl Held {
                 id: stored.sharing.to_vec().into(),
             }),
             request_id: stored.request.to_vec().into(),
-            part: stored.part.clone().into(),
+            part: stored.signed_part(who).into(),
             running: running.contains(place),
         });
         KeyState {

@@ -98,7 +98,10 @@ impl<G: Finish> Machine<G> {
             return Ok(());
         };
         let originals = Originals::decode(&self.plan, shown.body()).ok();
-        if originals.as_ref().is_some_and(Originals::are_foreign) {
+        if originals
+            .as_ref()
+            .is_some_and(|shown| shown.are_foreign(&self.plan))
+        {
             return Ok(());
         }
         let opened = originals
@@ -150,7 +153,7 @@ impl<G: Finish> Machine<G> {
         } else {
             &self.second.get(from)?.envelope
         };
-        (ours.header() == theirs.header() && ours.body() != theirs.body())
+        (ours.header() == theirs.header() && !ours.says_the_same(theirs))
             .then(|| equivocated(ours, theirs))
     }
 

@@ -16,6 +16,7 @@ use crate::ceremony::round3::{self, Received, SummedShare};
 use crate::ceremony::{judge, round1, round2};
 use crate::envelope::{Envelope, Header, Recipient};
 use crate::id::{NodeId, SessionId};
+use crate::keys::PublicKeyPackage;
 use crate::session::Outbound;
 use crate::sharing::disagreeing_pair;
 use crate::{Abort, Error, Fault};
@@ -232,8 +233,11 @@ impl<G: Finish> Machine<G> {
         let (transcript, messages) = (summed.sharing.transcript, summed.sharing.messages);
         let seat = self.party.seat;
         let (package, share) = summed.finish(&self.plan, seat.receiver)?;
-        let certificate =
-            Certificate::sign(&self.plan, &seat, &self.party.identity, transcript, pairs);
+        let certificate = if self.first.is_batched() {
+            Certificate::bare(transcript, pairs)
+        } else {
+            Certificate::sign(&self.plan, &seat, &self.party.identity, transcript, pairs)
+        };
         let message = certificate::Vote {
             echo,
             verdict: Verdict::Certificate(certificate),
@@ -253,13 +257,21 @@ impl<G: Finish> Machine<G> {
         Ok(Milestone::Signed)
     }
 
+    /// The public record of the sharing that this node has voted for, while it waits for the others.
+    pub(in crate::ceremony) fn candidate(&self) -> Option<&PublicKeyPackage> {
+        match &self.phase {
+            Phase::Signed(candidate) => Some(&candidate.package),
+            _ => None,
+        }
+    }
+
     /// What has to be durable before this node's part of the certificate leaves.
     pub(in crate::ceremony) fn uncertified(&self) -> Result<Uncertified<'_>, Error> {
         match (&self.phase, self.third.get(&self.party.me)) {
             (Phase::Signed(candidate), Some(own)) => Ok(Uncertified {
                 roster: &self.plan.roster,
                 candidate,
-                part: own.envelope.as_bytes(),
+                part: own.envelope.outgoing(),
                 pairs: self.pairing.iter().flat_map(Pairing::records).collect(),
             }),
             _ => Err(Error::Unreachable("a share is stored that is not signed")),
@@ -287,8 +299,9 @@ impl<G: Finish> Machine<G> {
             }
             let verdict = match &signed.message.verdict {
                 Verdict::Certificate(certificate) => {
+                    let (plan, is_batched) = (&self.plan, self.first.is_batched());
                     let checked =
-                        judge::check_certificate(&self.plan, *node, certificate, transcript);
+                        judge::check_certificate(plan, *node, certificate, transcript, is_batched);
                     checked.err().map(|fault| (*node, fault))
                 }
                 Verdict::Complaint(complaint) => {
@@ -314,11 +327,11 @@ impl<G: Finish> Machine<G> {
 
     /// Two parties that do not name the same setup for their pair.
     fn check_pairs(&mut self) -> Result<(), Error> {
-        let holdings = self.certificates().filter_map(|(envelope, certificate)| {
-            let holding = certificate.holding.clone();
-            holding.map(|holding| (envelope.header().from, holding))
-        });
-        match disagreeing_pair(&self.plan.roster, &holdings.collect()) {
+        let roster = &self.plan.roster;
+        let named = self
+            .certificates()
+            .map(|(envelope, certificate)| (envelope.header().from, certificate.pairs()));
+        match disagreeing_pair(roster, &named.collect()) {
             None => Ok(()),
             Some((one, other)) => Err(self.stale_pair(one, other)),
         }

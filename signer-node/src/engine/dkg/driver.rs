@@ -30,7 +30,12 @@ impl Work for Order {
         session.name().is_none()
     }
 
-    async fn write(&self, engine: &Engine, write: &Write) -> Result<(), Refusal> {
+    async fn write(
+        &self,
+        engine: &Engine,
+        _: &mut DkgSession,
+        write: &Write,
+    ) -> Result<(), Refusal> {
         match write.kind() {
             WriteKind::Share => engine.store_pending(self, write.bytes()).await,
             WriteKind::Certificate => {

@@ -108,7 +108,7 @@ impl Engine {
         at: Place,
         parts: &[tonic::codegen::Bytes],
     ) -> Result<Option<Certificate>, Refusal> {
-        let sealed = {
+        let (sealed, own) = {
             let state = self.state();
             let held = state.sharings.get(key);
             let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
@@ -118,10 +118,11 @@ impl Engine {
             let stored = held.prepared.get(&at);
             let stored =
                 stored.ok_or_else(|| Refusal::unknown("a prepared sharing of that number"))?;
-            stored.sealed.clone()
+            (stored.sealed.clone(), stored.signed_part(&self.0.who))
         };
         let known = Known::NOTHING.roster(&self.0.who.roster);
         let prepared = self.open_prepared(key, at, &sealed, &known)?;
+        let parts = core::iter::once(&own[..]).chain(parts.iter().map(AsRef::as_ref));
         let made = prepared.finish(parts).map_err(Refusal::malformed)?;
         Ok(Some(made.certificate))
     }

@@ -1,5 +1,6 @@
 //! What a reshare does with the results of its session.
 
+use mpc_core::keys::PublicKeyPackage;
 use mpc_core::known::Known;
 use mpc_core::lineage::{Lineage, Sharing};
 use mpc_core::reshare::{Output, Prepared, Session};
@@ -29,9 +30,17 @@ impl Work for Approved {
         session.name().is_none()
     }
 
-    async fn write(&self, engine: &Engine, write: &Write) -> Result<(), Refusal> {
+    async fn write(
+        &self,
+        engine: &Engine,
+        session: &mut Session,
+        write: &Write,
+    ) -> Result<(), Refusal> {
         match write.kind() {
-            WriteKind::Share => engine.store_prepared(self, write.bytes()).await,
+            WriteKind::Share => {
+                let candidate = session.candidate();
+                engine.store_prepared(self, candidate, write.bytes()).await
+            }
             WriteKind::Certificate => {
                 let certificate = engine.read_certificate(&self.key, write.bytes());
                 let certificate = certificate.map_err(Refusal::internal)?;
@@ -63,12 +72,19 @@ impl Work for Approved {
             None if Self::is_in_round_1(session) => Gate::Round1,
             None => Gate::Round2,
         };
-        engine.pass(self, gate, effects.send).await;
+        let sent = engine.pass(self, gate, effects.send).await;
         let update = match part {
-            Some(part) => ReshareProgress {
-                part: part.into(),
-                ..progress(self, "round3")
-            },
+            Some(part) => {
+                // What is stored is the vote, or its draft. Last words that come after it have no vote among them.
+                let Some(vote) = sent.into_iter().find(|one| one.bytes.starts_with(&part)) else {
+                    return ended;
+                };
+                session.note_sent(&vote.bytes);
+                ReshareProgress {
+                    part: vote.bytes.into(),
+                    ..progress(self, "round3")
+                }
+            }
             // Of many keys nobody follows each round.
             None if self.together => return ended,
             None => progress(self, "round2"),
@@ -95,12 +111,18 @@ impl Work for Approved {
 impl Engine {
     /// Stores what this node is about to sign for: its new share and setups, and its word that it signs for no other result of this
     /// attempt.
-    async fn store_prepared(&self, approved: &Approved, bytes: &[u8]) -> Result<(), Refusal> {
+    async fn store_prepared(
+        &self,
+        approved: &Approved,
+        candidate: Option<&PublicKeyPackage>,
+        bytes: &[u8],
+    ) -> Result<(), Refusal> {
         let (key, place) = (approved.key, approved.place);
         let label = prepared_label(key, place);
         let known = Known::NOTHING
             .roster(&self.0.who.roster)
             .package(approved.request.active());
+        let known = candidate.into_iter().fold(known, Known::package);
         let opened =
             Prepared::dangerous_from_bytes_known(bytes, &known).map_err(Refusal::internal)?;
         let sharing = opened.sharing();

@@ -1,4 +1,5 @@
-//! Reshares of many keys go through their rounds together, so that their messages travel in one piece and their writes share a commit.
+//! Reshares of many keys go through their rounds together, so that their messages share a signature and travel in one piece, and their writes
+//! share a commit.
 //!
 //! A session waits at each gate until no other with the same participants is behind it. Those that are furthest behind wait at no gate, so
 //! there is no circle. Whoever can hold one of them back takes part in all, and could stop them anyway.
@@ -6,6 +7,7 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
+use mpc_core::envelope::sign_drafts;
 use mpc_core::id::NodeId;
 use mpc_core::session::Outbound;
 use tokio::sync::oneshot;
@@ -159,8 +161,16 @@ impl Engine {
         sent.await.unwrap_or_default()
     }
 
-    /// Sends what these sessions have to say, and wakes them.
-    pub(in crate::engine) fn let_through(&self, open: Vec<Waiting>) {
+    /// Signs and sends what these sessions have to say, and wakes them. All of it has been released by its write.
+    pub(in crate::engine) fn let_through(&self, mut open: Vec<Waiting>) {
+        if open.is_empty() {
+            return;
+        }
+        let all = open.iter_mut().flat_map(|one| &mut one.send);
+        sign_drafts(
+            &self.0.who.identity,
+            all.map(|outbound| &mut outbound.bytes),
+        );
         self.say_all(open.iter().flat_map(|one| {
             let send = one.send.iter();
             send.map(|outbound| (&one.name, one.attempt, outbound))

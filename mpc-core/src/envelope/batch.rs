@@ -1,0 +1,108 @@
+//! One signature for the messages of many sessions. Each message gets it with its own path to the signed root, and so stands alone.
+//!
+//! ```text
+//! seal    u8 depth | depth times a sibling 32 | signature 64 of H("batch/root"; root)
+//! node    H("batch/node"; the lower of two, the higher)          leaves are the envh of the messages
+//! ```
+//! Leaves, nodes and the signed value have different tags: none passes for another, and no signature of one message becomes a seal.
+//! (Specification, 9.1.1.)
+
+use super::Parsed;
+use crate::codec::{DecodeError, Problem, Reader, Writer};
+use crate::identity::{IdentityKey, IdentityPublic};
+use crate::transcript::{self, Tag};
+
+const MAX_DEPTH: u8 = 8;
+
+/// How many messages one signature covers at most.
+pub const MAX_BATCH: usize = 1 << MAX_DEPTH;
+
+/// A signature of many messages, as one of them carries it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Seal {
+    /// From the leaf upward.
+    path: Vec<[u8; 32]>,
+    signature: [u8; 64],
+}
+
+impl Seal {
+    /// The seals of at most [`MAX_BATCH`] leaves. The last of an odd number moves up as it is.
+    fn of_all(identity: &IdentityKey, leaves: &[[u8; 32]]) -> Vec<Self> {
+        let mut paths = vec![Vec::new(); leaves.len()];
+        let mut level = leaves.to_vec();
+        for height in 0..MAX_DEPTH {
+            for (leaf, path) in paths.iter_mut().enumerate() {
+                path.extend(level.get((leaf >> height) ^ 1));
+            }
+            let parents = level
+                .chunks(2)
+                .map(|both| both.iter().copied().reduce(node));
+            level = parents.flatten().collect();
+        }
+        let Some(root) = level.first() else {
+            return Vec::new();
+        };
+        let signature = identity.sign(&signed(root));
+        let seal = |path| Self { path, signature };
+        paths.into_iter().map(seal).collect()
+    }
+
+    /// Whether `key` has signed a root that this leaf is under.
+    pub(crate) fn holds(&self, key: &IdentityPublic, leaf: &[u8; 32]) -> bool {
+        let root = self.path.iter().copied().fold(*leaf, node);
+        key.verify(&signed(&root), &self.signature)
+    }
+
+    pub(crate) fn write(&self, out: &mut Writer) {
+        out.u8(u8::try_from(self.path.len()).unwrap_or(u8::MAX))
+            .bytes(self.path.as_flattened())
+            .bytes(&self.signature);
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let depth = reader.u8("path")?;
+        if depth > MAX_DEPTH {
+            return Err(DecodeError::new("path", Problem::Length));
+        }
+        let path = (0..depth).map(|_| reader.array("path"));
+        Ok(Self {
+            path: path.collect::<Result<_, _>>()?,
+            signature: reader.array("signature")?,
+        })
+    }
+}
+
+fn node(one: [u8; 32], other: [u8; 32]) -> [u8; 32] {
+    let hash = transcript::hash(Tag::BATCH_NODE);
+    hash.field(one.min(other)).field(one.max(other)).digest()
+}
+
+fn signed(root: &[u8; 32]) -> [u8; 32] {
+    transcript::hash(Tag::BATCH_ROOT).field(root).digest()
+}
+
+/// Completes the drafts of this node among `messages`, with one signature for every [`MAX_BATCH`] of them. Other messages stay as they are.
+///
+/// Drafts come from sessions that began with [`crate::reshare::Resharing::start_batched`].
+///
+/// # Security
+/// Give only what sessions have released to be sent. Whoever sees one message of a batch can make the seals of those others whose content
+/// it can work out, such as a vote: to sign a draft is to send it.
+pub fn sign_drafts<'a>(
+    identity: &IdentityKey,
+    messages: impl IntoIterator<Item = &'a mut Vec<u8>>,
+) {
+    let me = identity.public().node_id();
+    let own = |message: &'a mut Vec<u8>| {
+        let draft = Parsed::read_draft(message).filter(|draft| draft.header.from == me)?;
+        Some((draft.digest(), message))
+    };
+    let (leaves, drafts): (Vec<_>, Vec<_>) = messages.into_iter().filter_map(own).unzip();
+    let batches = leaves.chunks(MAX_BATCH);
+    let seals = batches.flat_map(|leaves| Seal::of_all(identity, leaves));
+    for (draft, seal) in drafts.into_iter().zip(seals) {
+        let mut out = Writer::default();
+        seal.write(&mut out);
+        draft.extend(out.finish());
+    }
+}

@@ -1,0 +1,98 @@
+//! The signatures of a sharing that was made in a batch: the bare votes of round 3, without what follows from the rest of the certificate.
+//!
+//! ```text
+//! ssid 32 | echo of round 2 32 | for each participant, ascending by node: (member:) n' - 1 times pid 32 (ECDSA) | seal
+//! ```
+//! (Specification, 9.1.1.)
+
+use std::collections::BTreeMap;
+
+use super::Request;
+use super::certificate::{invalid, paired_peers};
+use crate::Rejection;
+use crate::ceremony::certificate::{BareVote, bare_body};
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::envelope::{Header, Kind, Recipient, Seal};
+use crate::id::{NodeId, PairId, SessionId};
+
+/// The votes of all participants of one session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Votes {
+    session: SessionId,
+    echo: [u8; 32],
+    /// The names of its setups, and its seal.
+    by: BTreeMap<NodeId, (Vec<PairId>, Seal)>,
+}
+
+impl Votes {
+    /// None without a vote. That all are of the first one's session and echo, [`Self::check`] finds.
+    pub(super) fn collected(votes: Vec<(NodeId, BareVote)>) -> Option<Self> {
+        let (_, first) = votes.first()?;
+        let (session, echo) = (first.session, first.echo);
+        let kept = |(node, vote): (NodeId, BareVote)| (node, (vote.pairs, vote.seal));
+        let by = votes.into_iter().map(kept).collect();
+        Some(Self { session, echo, by })
+    }
+
+    /// The names of a participant's setups.
+    pub(super) fn pairs(&self, node: &NodeId) -> Option<&[PairId]> {
+        self.by.get(node).map(|(pairs, _)| pairs.as_slice())
+    }
+
+    pub(super) fn write(&self, out: &mut Writer) {
+        out.bytes(self.session.as_bytes()).bytes(&self.echo);
+        for (pairs, seal) in self.by.values() {
+            for pair in pairs {
+                out.bytes(pair.as_bytes());
+            }
+            seal.write(out);
+        }
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>, request: &Request) -> Result<Self, DecodeError> {
+        let session = SessionId::from_bytes(reader.array("session")?);
+        let echo = reader.array("echo")?;
+        let mut by = BTreeMap::new();
+        for node in request.participants() {
+            let pairs = (0..named_by(request, &node))
+                .map(|_| reader.array("pid").map(PairId::from_bytes))
+                .collect::<Result<_, _>>()?;
+            by.insert(node, (pairs, Seal::read(reader)?));
+        }
+        Ok(Self { session, echo, by })
+    }
+
+    /// Whether every participant has voted for the sharing with this transcript.
+    pub(super) fn check(&self, request: &Request, transcript: &[u8; 32]) -> Result<(), Rejection> {
+        if !self.by.keys().copied().eq(request.participants()) {
+            return Err(invalid("a part is missing"));
+        }
+        let place = (request.epoch(), request.attempt());
+        for (node, (pairs, seal)) in &self.by {
+            let header = Header {
+                kind: Kind::ReshareRound3,
+                session: self.session,
+                round: 3,
+                from: *node,
+                to: Recipient::Everyone,
+            };
+            let leaf = header.leaf(&bare_body(&self.echo, transcript, place, pairs));
+            let key = request.identity(node);
+            if pairs.len() != named_by(request, node)
+                || !key.is_some_and(|key| seal.holds(&key, &leaf))
+            {
+                return Err(Rejection::BadSignature);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// How many setups a participant names.
+fn named_by(request: &Request, node: &NodeId) -> usize {
+    if request.is_member(node) {
+        paired_peers(request)
+    } else {
+        0
+    }
+}
