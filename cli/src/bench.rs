@@ -106,7 +106,7 @@ pub(crate) async fn run_with(
     let ports = surround(&cluster, flags)?;
     if args.refresh {
         drop(progress);
-        let end = refresh::measure(context, &mut cluster, args).await;
+        let end = refresh::measure(context, &mut cluster, args, flags).await;
         cluster.check()?;
         return end;
     }

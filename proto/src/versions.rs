@@ -19,6 +19,9 @@ pub const PASSKEYS: u32 = 3;
 /// From this version on a node reads policies with guardians, a risk gate and `lift`, and takes restrictions in the frames of policies.
 pub const DEFENCE: u32 = 4;
 
+/// From this version on nodes and coordinators read the messages and certificates of reshares that were signed in batches.
+pub const BATCHES: u32 = 4;
+
 /// Name and version of this software, as services say it, with the highest version of frames that it speaks.
 pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.4");
 

@@ -69,6 +69,8 @@ pub struct Limits {
     pub dkg_sessions: u64,
     /// Reshares under way at one time.
     pub reshare_sessions: u64,
+    /// Whether reshares of many keys share their signatures, once all nodes and coordinators can read that.
+    pub reshare_batches: bool,
     /// Calls worked on at one time; further ones are answered `unavailable`.
     pub concurrent_calls: u64,
     /// How long one call may take, in milliseconds.
@@ -166,6 +168,7 @@ impl Default for Limits {
             keys: 2_000,
             dkg_sessions: 4,
             reshare_sessions: 32,
+            reshare_batches: true,
             concurrent_calls: 256,
             call_deadline_ms: 10_000,
             dkg_deadline_ms: 600_000,
@@ -338,6 +341,7 @@ impl Config {
             0,
             1_024,
         );
+        let reshare_batches = reader.flag("limits", "reshare_batches", default.reshare_batches);
         let free_bytes = reader.size("limits", "free_space", default.free_bytes, 1 << 50);
         Some(Limits {
             live_intents: live_intents?,
@@ -345,6 +349,7 @@ impl Config {
             keys: keys?,
             dkg_sessions: dkg_sessions?,
             reshare_sessions: reshare_sessions?,
+            reshare_batches: reshare_batches?,
             concurrent_calls: concurrent_calls?,
             call_deadline_ms: call?,
             dkg_deadline_ms: dkg?,

@@ -16,6 +16,9 @@ pub(crate) struct BenchFlags {
     /// With --http: sign a token for each call in the place of the certificate
     #[arg(long, requires = "http", conflicts_with_all = REMOTE, conflicts_with = "refresh")]
     pub(crate) tokens: bool,
+    /// With --refresh: the nodes sign the messages and the certificate of each key by themselves
+    #[arg(long, requires = "refresh")]
+    pub(crate) no_batches: bool,
     /// Write the metrics ports of the throw-away cluster into this file, as Prometheus's file_sd_configs reads them
     #[arg(long, value_name = "FILE", conflicts_with_all = REMOTE)]
     pub(crate) targets: Option<PathBuf>,

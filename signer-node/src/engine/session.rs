@@ -43,6 +43,7 @@ pub(super) trait Work: Sized + Send + Sync {
     fn write(
         &self,
         engine: &Engine,
+        session: &mut Self::Session,
         write: &Write,
     ) -> impl Future<Output = Result<(), Refusal>> + Send;
 
@@ -63,9 +64,10 @@ impl Engine {
     pub(super) async fn begin<W: Work>(
         &self,
         work: &W,
+        session: &mut W::Session,
         step: Step<W::Output>,
     ) -> Result<Effects<W::Output>, Refusal> {
-        let done = self.carry_out(work, step).await;
+        let done = self.carry_out(work, session, step).await;
         done.map_err(|end| match end {
             End::Protocol(error) => Refusal::internal(error),
             End::Refused(refusal) => refusal,
@@ -194,7 +196,7 @@ impl Engine {
             }
             Err(error) => return Err(End::Protocol(error)),
         };
-        let effects = self.carry_out(work, step).await?;
+        let effects = self.carry_out(work, session, step).await?;
         Ok(work.take(self, session, effects).await)
     }
 
@@ -202,6 +204,7 @@ impl Engine {
     async fn carry_out<W: Work>(
         &self,
         work: &W,
+        session: &mut W::Session,
         step: Step<W::Output>,
     ) -> Result<Effects<W::Output>, End> {
         match step.split() {
@@ -209,7 +212,7 @@ impl Engine {
             Ready::AfterWrite(write, held) => {
                 let written = match write.kind() {
                     WriteKind::Replay => self.write_replay(work.name(), &write).await,
-                    _ => work.write(self, &write).await,
+                    _ => work.write(self, session, &write).await,
                 };
                 written.map_err(End::Refused)?;
                 held.release(write.stored()).map_err(End::Protocol)

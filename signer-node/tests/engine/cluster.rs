@@ -98,6 +98,8 @@ pub(crate) struct Cluster {
     pub(crate) salt: AtomicU8,
     /// What the relay does with a piece of a session between two nodes: it goes on with what this returns.
     pub(crate) relay: Arc<Mutex<Relay>>,
+    /// The version of frames that the coordinator agrees on with a node that starts.
+    pub(crate) version: u32,
     switch: Arc<Mutex<Vec<Option<Node>>>>,
     /// The first so many nodes make the keys.
     committee: usize,
@@ -224,6 +226,7 @@ impl Cluster {
             opened: Mutex::default(),
             salt: AtomicU8::new(101),
             relay: Arc::new(Mutex::new(Box::new(|piece| vec![piece]))),
+            version: FRAME_VERSION,
             switch: Arc::new(Mutex::new(vec![None; count])),
             committee,
         };
@@ -290,7 +293,7 @@ impl Cluster {
             Arc::clone(&self.relay),
         );
         let (mut receiver, switch, progress, reshares) = (
-            engine.attach(),
+            engine.attach_in(self.version),
             Arc::clone(&self.switch),
             Arc::clone(&self.progress),
             Arc::clone(&self.reshares),
