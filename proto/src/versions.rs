@@ -39,6 +39,7 @@ const ADDED: &[(u32, &str)] = &[
         DEFENCE,
         "guardians, restrictions, block lists and the risk gate",
     ),
+    (BATCHES, "certificates that many keys share"),
 ];
 
 /// What is off with somebody who speaks no higher version than this.
@@ -179,7 +180,7 @@ mod tests {
     #[test]
     fn nothing_is_off_between_two_of_this_build() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 3);
+        assert_eq!(off_at(GREETING).count(), 4);
     }
 
     #[test]
