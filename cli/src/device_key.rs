@@ -11,6 +11,7 @@ use proto::channel::{
     identity::Role,
     pki::{Authority, Issued, Validity},
 };
+use signer_node::harden::{Missing, harden};
 
 use crate::{
     fail::{Exit, Fail},
@@ -33,6 +34,17 @@ impl From<DeviceError> for Fail {
     }
 }
 
+/// Before a PIN or a key is in this process beside a vendor's module, which may crash. Few users may lock memory, so that is not asked for.
+pub(crate) fn forbid_core_files() -> Result<(), Fail> {
+    // The limit alone would not do: the kernel overlooks it where it pipes cores to a program.
+    if harden().contains(&Missing::NotDumpable) {
+        return Err(Fail::failed(Missing::NotDumpable).hint(
+            "a crash would write secrets to a core file; allow this process the system call prctl",
+        ));
+    }
+    Ok(())
+}
+
 /// What a file stands for. Why a file cannot be read at all is left to whoever takes it for a seed.
 pub(crate) fn read(path: &Path) -> Result<Option<KeyFile>, Fail> {
     if path.is_file() && std::fs::File::open(path).is_ok() {
@@ -44,7 +56,10 @@ pub(crate) fn read(path: &Path) -> Result<Option<KeyFile>, Fail> {
 /// The key of a seed file, or of the device that the file names.
 pub(crate) fn initiator(path: &Path) -> Result<Box<dyn InitiatorKey>, Fail> {
     Ok(match read(path)? {
-        Some(file) => Box::new(Initiator::open(&file)?),
+        Some(file) => {
+            forbid_core_files()?;
+            Box::new(Initiator::open(&file)?)
+        }
         None => Box::new(people::read_key(path)?),
     })
 }

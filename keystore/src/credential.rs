@@ -5,7 +5,7 @@
 
 use std::{
     io::{self, Write as _},
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, Stdio},
     thread,
     time::{Duration, Instant},
@@ -29,7 +29,7 @@ const KEYS: [&str; 3] = ["host+tpm2", "tpm2", "host"];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Credential {
     path: PathBuf,
-    name: String,
+    pub(crate) name: String,
     with_key: String,
     tpm2_device: String,
     tpm2_pcrs: String,
@@ -83,19 +83,36 @@ impl Credential {
             let encrypted = self.run(command, random::<32>()?.as_slice())?;
             files::write_private(&self.path, &encrypted)?;
         }
-        Ok(Issued {
-            key: self.recover()?,
-            ticket: Vec::new(),
-        })
+        // Only the file is there at the next start, whatever this process was handed.
+        let key = self.decrypted()?;
+        if self.handed()?.is_some_and(|handed| handed != key) {
+            return Err(Cause::WrongKey.error(format_args!(
+                "systemd has handed over a credential {} that is not the one in {}; give this one another `name`, \
+                 or run the command without CREDENTIALS_DIRECTORY",
+                self.name,
+                self.path.display()
+            )));
+        }
+        let ticket = Vec::new();
+        Ok(Issued { key, ticket })
     }
 
     pub(crate) fn recover(&self) -> Result<Key, DeviceError> {
-        let handed = files::credentials().map(|folder| folder.join(&self.name));
-        let bytes = match handed.as_deref().filter(|path| Path::exists(path)) {
-            Some(path) => files::read(path)?,
-            None => self.run(self.command("decrypt"), &files::read(&self.path)?)?,
-        };
-        key_of(&bytes)
+        self.handed()?.map_or_else(|| self.decrypted(), Ok)
+    }
+
+    pub(crate) fn shares_secret(&self, other: &Self) -> Option<bool> {
+        files::is_same_file(&self.path, &other.path)
+    }
+
+    fn handed(&self) -> Result<Option<Key>, DeviceError> {
+        let path = files::credentials().map(|folder| folder.join(&self.name));
+        let path = path.filter(|path| path.exists());
+        path.map(|path| key_of(&files::read(&path)?)).transpose()
+    }
+
+    fn decrypted(&self) -> Result<Key, DeviceError> {
+        key_of(&self.run(self.command("decrypt"), &files::read(&self.path)?)?)
     }
 
     fn command(&self, verb: &str) -> Command {

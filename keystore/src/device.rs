@@ -137,6 +137,26 @@ impl Device {
         !matches!(self.0, Kind::Credential(_))
     }
 
+    /// The name under which systemd hands it over, if it is a credential.
+    #[must_use]
+    pub fn credential_name(&self) -> Option<&str> {
+        match &self.0 {
+            Kind::Credential(credential) => Some(&credential.name),
+            Kind::Token(_) | Kind::Transit(_) => None,
+        }
+    }
+
+    /// Whether both depend on one key or file; none if their settings do not tell. Asks no device.
+    #[must_use]
+    pub fn shares_secret(&self, other: &Self) -> Option<bool> {
+        match (&self.0, &other.0) {
+            (Kind::Token(one), Kind::Token(other)) => one.shares_secret(other),
+            (Kind::Credential(one), Kind::Credential(other)) => one.shares_secret(other),
+            (Kind::Transit(one), Kind::Transit(other)) => one.shares_secret(other),
+            _ => Some(false),
+        }
+    }
+
     /// The files that the process must be able to read.
     #[must_use]
     pub fn files(&self) -> Vec<&Path> {
@@ -195,7 +215,7 @@ impl Device {
     /// An operator's word that the PIN is right now: it is tried once more, though it was refused or the try is the last.
     ///
     /// # Errors
-    /// [`Cause::File`].
+    /// [`Cause::File`], or the token is not found.
     pub fn allow_pin(&self) -> Result<(), DeviceError> {
         self.token().map_or(Ok(()), Token::allow_pin)
     }

@@ -8,6 +8,7 @@ use std::{
 };
 
 use proto::settings::{check_secret_file, sync_folder_of};
+use rustix::fs::{Mode, OFlags};
 use zeroize::Zeroizing;
 
 use crate::{Cause, DeviceError};
@@ -37,13 +38,41 @@ pub(crate) fn read_all(source: impl io::Read) -> io::Result<Zeroizing<Vec<u8>>> 
 }
 
 pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, DeviceError> {
+    read_owned(path).map(|(bytes, _)| bytes)
+}
+
+/// A file that was read, and the user who could have written it.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    path: PathBuf,
+    owner: u32,
+}
+
+impl Origin {
+    /// Refuses a file by which another user would choose the code that this process runs, or the secret that it sends.
+    pub(crate) fn check(&self) -> Result<(), DeviceError> {
+        let (path, owner) = (self.path.display(), self.owner);
+        if owner == 0 || owner == rustix::process::geteuid().as_raw() {
+            return Ok(());
+        }
+        Err(Cause::File.error(format_args!(
+            "{path} belongs to user {owner}, who would choose the module that is loaded or the secret that is sent; \
+             run the command as that user: sudo -u '#{owner}' quorate …"
+        )))
+    }
+}
+
+/// The owner is that of the very file whose bytes these are.
+pub(crate) fn read_owned(path: &Path) -> Result<(Zeroizing<Vec<u8>>, Origin), DeviceError> {
     // Whoever opens a pipe waits for its other end.
     if std::fs::metadata(path).is_ok_and(|found| !found.is_file()) {
         let message = format_args!("{} is not a regular file", path.display());
         return Err(Cause::File.error(message));
     }
-    let bytes = File::open(path).and_then(read_all);
-    bytes.map_err(|error| unusable(path, &error))
+    let read = File::open(path).and_then(|file| Ok((read_all(&file)?, file.metadata()?.uid())));
+    let (bytes, owner) = read.map_err(|error| unusable(path, &error))?;
+    let path = path.to_path_buf();
+    Ok((bytes, Origin { path, owner }))
 }
 
 /// Refuses a secret that others can read. systemd guards credentials by an access list, which looks like a right of the group.
@@ -70,14 +99,61 @@ pub(crate) fn read_line(path: &Path) -> Result<Zeroizing<String>, DeviceError> {
     Ok(Zeroizing::new(line.to_owned()))
 }
 
-/// Gives what root makes in the folder of a service to that service.
-pub(crate) fn hand_over(file: &File, path: &Path) {
-    if let Some(Ok(folder)) = path.parent().map(|folder| folder.join(".").metadata())
-        && folder.uid() != 0
-    {
+/// Whether two paths lead to one file; none if that cannot be found out.
+#[must_use]
+pub fn is_same_file(one: &Path, other: &Path) -> Option<bool> {
+    let id = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
+    Some(one == other || id(one)? == id(other)?)
+}
+
+/// Makes an empty file, open to read and write, that only the owner of its folder can read: what root makes in the folder of a service is
+/// that service's.
+///
+/// # Errors
+/// What the system says; a link is a file that exists.
+pub fn create_private(path: &Path) -> io::Result<File> {
+    let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
+    // Held open, so that the folder whose owner gets the file is the one that it is made in.
+    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let folder = rustix::fs::open(path.with_file_name("."), flags, Mode::empty())?;
+    let owner = rustix::fs::fstat(&folder)?.st_uid;
+    let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::openat(
+        &folder,
+        name,
+        flags,
+        Mode::RUSR | Mode::WUSR,
+    )?);
+    if owner != 0 {
         // Only root may, and only root has to.
-        let _not_root = fchown(file, Some(folder.uid()), None);
+        let _not_root = fchown(&file, Some(owner), None);
     }
+    Ok(file)
+}
+
+/// Opens a file to read and write that is nowhere but at this path. Root writes in the folders of services, whose users can put a link to
+/// any file there.
+///
+/// # Errors
+/// What the system says; it is a link, has a second name, or is no regular file.
+pub fn open_in_place(path: &Path) -> io::Result<File> {
+    let elsewhere =
+        || io::Error::other("it is a link or no regular file, so it is not written; remove it");
+    let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
+    let opened = File::options()
+        .read(true)
+        .write(true)
+        .custom_flags(flags)
+        .open(path);
+    // Asked of the name: a second one may have been taken away again since the file was opened.
+    let named = path.symlink_metadata()?;
+    if !named.is_file() || named.nlink() != 1 {
+        return Err(elsewhere());
+    }
+    let file = opened?;
+    let found = file.metadata()?;
+    let is_it = (found.dev(), found.ino()) == (named.dev(), named.ino());
+    is_it.then_some(file).ok_or_else(elsewhere)
 }
 
 /// Writes a new file that only the owner of its folder can read, and returns once it is on disk.
@@ -85,10 +161,7 @@ pub(crate) fn hand_over(file: &File, path: &Path) {
 /// # Errors
 /// It exists, or cannot be written; no half of a file stays then.
 pub fn write_private(path: &Path, bytes: &[u8]) -> Result<(), DeviceError> {
-    let mut options = File::options();
-    options.write(true).create_new(true).mode(0o600);
-    let mut file = options.open(path).map_err(|error| unusable(path, &error))?;
-    hand_over(&file, path);
+    let mut file = create_private(path).map_err(|error| unusable(path, &error))?;
     let written = file
         .write_all(bytes)
         .and_then(|()| file.sync_all())

@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 use crate::{
     Cause, Curve, Device, DeviceError, Key, Places, PublicKey, Signer,
     device::{key_of, random},
-    files,
+    files::{self, Origin},
     signing::Secret,
 };
 
@@ -66,9 +66,10 @@ impl DeviceFile {
     /// Reads it.
     ///
     /// # Errors
-    /// [`Cause::File`] with every problem.
+    /// [`Cause::File`] with every problem, or if it belongs neither to root nor to the caller.
     pub fn read(path: &Path) -> Result<Self, DeviceError> {
-        let bytes = files::read(path)?;
+        let (bytes, origin) = files::read_owned(path)?;
+        origin.check()?;
         let (device, ()) = parse(&bytes, |_, _| Some(())).map_err(|error| named(path, &error))?;
         let text = String::from_utf8_lossy(&bytes);
         let text = text.trim_start_matches('\u{feff}').trim_end().to_owned();
@@ -138,6 +139,8 @@ pub struct KeyFile {
     /// Both empty with a token.
     ticket: Vec<u8>,
     wrapped: Vec<u8>,
+    /// None if the caller has brought the bytes.
+    origin: Option<Origin>,
 }
 
 impl KeyFile {
@@ -157,11 +160,13 @@ impl KeyFile {
     /// # Errors
     /// [`Cause::File`].
     pub fn read(path: &Path) -> Result<Option<Self>, DeviceError> {
-        let file = Self::parse(&files::read(path)?).map_err(|error| named(path, &error))?;
-        if file.is_some() {
-            files::check_secret(path)?;
-        }
-        Ok(file)
+        let (bytes, origin) = files::read_owned(path)?;
+        let Some(file) = Self::parse(&bytes).map_err(|error| named(path, &error))? else {
+            return Ok(None);
+        };
+        files::check_secret(path)?;
+        let origin = Some(origin);
+        Ok(Some(Self { origin, ..file }))
     }
 
     fn parse_text(bytes: &[u8]) -> Result<Self, DeviceError> {
@@ -185,13 +190,23 @@ impl KeyFile {
             public,
             ticket,
             wrapped,
+            origin: None,
         })
     }
 
-    /// The device.
+    /// The device, to be looked at. Whoever asks it takes [`Self::trusted_device`].
     #[must_use]
     pub const fn device(&self) -> &Device {
         &self.device
+    }
+
+    /// The device, to be asked.
+    ///
+    /// # Errors
+    /// [`Cause::File`] if the file that was read belongs neither to root nor to the caller.
+    pub fn trusted_device(&self) -> Result<&Device, DeviceError> {
+        self.origin.as_ref().map_or(Ok(()), Origin::check)?;
+        Ok(&self.device)
     }
 
     /// The public half, as the file says it.
@@ -203,9 +218,9 @@ impl KeyFile {
     /// Asks the device for the key, and has it sign once.
     ///
     /// # Errors
-    /// What is wrong with the device.
+    /// As [`Self::trusted_device`], and what is wrong with the device.
     pub fn open(&self) -> Result<Signer, DeviceError> {
-        let secret = match self.device.token() {
+        let secret = match self.trusted_device()?.token() {
             Some(token) => Secret::InToken(Box::new(token.clone())),
             None => Secret::InMemory(Box::new(SigningKey::from_bytes(&*self.unwrapped()?))),
         };

@@ -20,7 +20,7 @@ mod transit;
 
 pub use device::{Device, Issued, Key, Places};
 pub use error::{Cause, DeviceError};
-pub use files::write_private;
+pub use files::{create_private, is_same_file, open_in_place, write_private};
 pub use initiator::Initiator;
 pub use key_file::{DeviceFile, KeyFile};
 pub use signing::{Curve, PublicKey, Signer};

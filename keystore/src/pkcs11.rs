@@ -20,7 +20,7 @@ use cryptoki::{
 use proto::settings::{Reader, check_readable};
 use zeroize::Zeroizing;
 
-use self::{module::Open, pin::Tries};
+use self::module::Open;
 use crate::{
     Cause, DeviceError, Issued, Key, Places,
     device::{foreign_ticket, key_of, random},
@@ -44,7 +44,8 @@ pub(crate) struct Token {
     module: PathBuf,
     label: String,
     key: String,
-    pin: Option<(PathBuf, Tries)>,
+    /// The PIN's file, and the folder in which tries are noted.
+    pin: Option<(PathBuf, PathBuf)>,
     scheme: Scheme,
     timeout: Duration,
 }
@@ -77,8 +78,8 @@ impl Token {
         let (label, state) = (label?, state?);
         let pin = pin_file?.map(|file| {
             let folder = state.as_deref().or(places.state).or_else(|| file.parent());
-            let tries = Tries::of(folder.unwrap_or_else(|| Path::new("")), &label);
-            (file, tries)
+            let folder = folder.map(Path::to_path_buf).unwrap_or_default();
+            (file, folder)
         });
         Some(Self {
             module: module?,
@@ -102,7 +103,16 @@ impl Token {
     }
 
     pub(crate) fn allow_pin(&self) -> Result<(), DeviceError> {
-        self.pin.as_ref().map_or(Ok(()), |(_, tries)| tries.allow())
+        let pin = self.pin.as_ref();
+        pin.map_or(Ok(()), |(_, state)| module::allow_pin(self, state.clone()))
+    }
+
+    /// Two modules may reach one token, or two with one label.
+    pub(crate) fn shares_secret(&self, other: &Self) -> Option<bool> {
+        if (&self.label, &self.key) != (&other.label, &other.key) {
+            return Some(false);
+        }
+        files::is_same_file(&self.module, &other.module).filter(|same| *same)
     }
 
     pub(crate) fn issue(&self) -> Result<Issued, DeviceError> {

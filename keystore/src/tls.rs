@@ -1,6 +1,10 @@
 //! A key in a device as the key of a TLS certificate.
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use rustls::{
     SignatureAlgorithm, SignatureScheme,
@@ -9,21 +13,44 @@ use rustls::{
 };
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::{Curve, KeyFile, Signer};
+use crate::{Cause, Curve, DeviceError, KeyFile, Signer};
 
-/// From now on the key file of a channel of this process may be a [`KeyFile`].
+/// The files that may name a device.
+static PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+
+/// From now on the key file at `path`, of a channel of this process, may be a [`KeyFile`].
 ///
 /// Such a file names a module to load, or a secret to send to an address. So this is not for a process that is handed its key file by
 /// somebody whom it trusts less than its own configuration, as nodes and approvers are.
-pub fn use_for_tls() {
+pub fn use_for_tls(path: &Path) {
+    PATHS
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .insert(path.to_path_buf());
     proto::channel::config::set_key_loader(|bytes| {
         let opened = KeyFile::parse(bytes).transpose()?;
-        let opened = opened.and_then(|file| waiting(|| file.open()));
+        let opened = opened.and_then(|file| waiting(|| on_disk(&file)?.open()));
         Some(match opened {
             Ok(signer) => Ok(Arc::new(TlsKey(Arc::new(signer)))),
             Err(error) => Err(error.to_string()),
         })
     });
+}
+
+/// A channel hands over bytes, which do not say whose they are: so the file is read again, with its owner.
+fn on_disk(seen: &KeyFile) -> Result<KeyFile, DeviceError> {
+    let paths = PATHS.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let mut failure = Cause::File.error("it was changed while it was read; try again");
+    for path in paths {
+        match KeyFile::read(&path) {
+            Ok(Some(file)) if (file.device(), file.public()) == (seen.device(), seen.public()) => {
+                return Ok(file);
+            }
+            Ok(_) => {}
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
 }
 
 /// rustls asks for a signature in the middle of a task. Other tasks move to another thread meanwhile, so that connections that are up do

@@ -22,6 +22,7 @@ use crate::{
 pub(crate) struct Transit {
     url: String,
     ca: Option<PathBuf>,
+    key: String,
     datakey: Target,
     decrypt: Target,
     namespace: String,
@@ -71,12 +72,21 @@ impl Transit {
         Some(Self {
             url,
             ca,
+            key,
             datakey,
             decrypt,
             namespace: namespace?,
             token_file: token_file?,
             timeout,
         })
+    }
+
+    /// Two addresses may reach one server, and a namespace may be part of the mount.
+    pub(crate) fn shares_secret(&self, other: &Self) -> Option<bool> {
+        if self.key != other.key {
+            return Some(false);
+        }
+        (self.decrypt == other.decrypt && self.namespace == other.namespace).then_some(true)
     }
 
     pub(crate) fn files(&self) -> Vec<&Path> {

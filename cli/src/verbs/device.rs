@@ -11,13 +11,14 @@ use zeroize::Zeroizing;
 
 use crate::{
     args::seal::{Destination, DeviceVerb, Pin},
-    disk,
+    device_key, disk,
     fail::Fail,
     output::Reply,
     people,
 };
 
 pub(super) fn run(verb: &DeviceVerb) -> Result<Reply, Fail> {
+    device_key::forbid_core_files()?;
     match verb {
         DeviceVerb::Keygen(args) => write(&args.to, |file| file.generate(args.curve)),
         DeviceVerb::Import(args) => {
@@ -29,7 +30,7 @@ pub(super) fn run(verb: &DeviceVerb) -> Result<Reply, Fail> {
         }
         DeviceVerb::Test(args) => {
             let file = stands_for(&args.file)?;
-            allow(file.device(), &args.pin)?;
+            allow(file.trusted_device()?, &args.pin)?;
             file.open()?;
             Ok(shown(&args.file, &file))
         }

@@ -26,6 +26,7 @@ use crate::{
 };
 
 pub(super) fn run(context: &Context, verb: &SealVerb) -> Result<Reply, Fail> {
+    device_key::forbid_core_files()?;
     match verb {
         SealVerb::Add(args) => add(&load(&args.node)?, args),
         SealVerb::Remove(args) => remove(context, &load(&args.node)?, args),
@@ -167,9 +168,24 @@ fn remove(context: &Context, config: &Config, args: &SealRemoveArgs) -> Result<R
             _ => format!("take [seal.{name}] out of the configuration"),
         });
     }
-    Ok(reply.line(
-        "destroy its secret: with it an older copy of the store still opens, and gives the key of every later copy",
-    ))
+    Ok(reply
+        .field("shared_with", json!(done.shared_with))
+        .field("maybe_shared_with", json!(done.maybe_shared_with))
+        .line(&advice(&done)))
+}
+
+/// What is to become of the secret of a removed seal. Destroying one that another seal needs can lose the store.
+fn advice(done: &Changed) -> String {
+    const WHY: &str =
+        "with it an older copy of the store still opens, and gives the key of every later copy";
+    match (done.shared_with.first(), done.maybe_shared_with.as_slice()) {
+        (Some(user), _) => format!("keep its secret: seal {} uses it", printable(user)),
+        (None, []) => format!("destroy its secret, unless another node or key uses it: {WHY}"),
+        (None, maybe) => format!(
+            "the configuration does not tell whether seal {} uses the same secret; destroy it only once you know that nothing does: {WHY}",
+            printable(&maybe.join(" or "))
+        ),
+    }
 }
 
 fn described(one: &Listed) -> Value {

@@ -1,5 +1,7 @@
 //! Seals in files, on paper, under systemd and in a transit engine; tokens are in the modules below.
 
+#[path = "seals/guards.rs"]
+mod guards;
 #[path = "seals/keys.rs"]
 mod keys;
 #[path = "seals/rig.rs"]
@@ -314,6 +316,15 @@ fn a_transit_engine_keeps_a_seal_and_a_key() {
     assert!(ask("write -f transit/keys/node-1").status.success());
     rig.ok(&format!("node seal add bao {NODE}"));
     rig.do_without_key_file(1);
+    let elsewhere = keys.replace("127.0.0.1", "localhost");
+    rig.configure(1, &format!("[seal.old]\n{keys}[seal.other]\n{elsewhere}"));
+    for seal in ["old", "other"] {
+        rig.ok(&format!("node seal add {seal} {NODE}"));
+    }
+    let removed = rig.ok(&format!("node seal remove old --yes {NODE}"));
+    assert_eq!(removed["shared_with"], serde_json::json!(["bao"]));
+    assert_eq!(removed["maybe_shared_with"], serde_json::json!(["other"]));
+    rig.replace("c/node-1/node.toml", &format!("[seal.old]\n{keys}"), "");
 
     rig.write("c/bao.toml", format!("[device]\n{keys}"));
     let plain: Value = rig.ok("person code client/initiator.key");

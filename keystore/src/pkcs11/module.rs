@@ -2,7 +2,8 @@
 //!
 //! A module is initialised once for the whole process, and nothing ends a call that hangs in it. So each has a thread of its own, and
 //! callers wait for that no longer than their timeout. After any failure the module is initialised anew: that is how a token that has
-//! restarted, or was put back, is found again.
+//! restarted, or was put back, is found again. That ends the sessions of all its tokens and must not happen beside a call, so they
+//! share the thread: one that hangs holds up the others of its module.
 
 use std::{
     collections::BTreeMap,
@@ -72,6 +73,28 @@ pub(super) fn call<T: Send + 'static>(
     token: &Token,
     work: impl Fn(&Token, &Open<'_>) -> Result<T, DeviceError> + Send + 'static,
 ) -> Result<T, DeviceError> {
+    run(token, move |module, token| {
+        let was_open = module.sessions.contains_key(&token.label);
+        match module.attempt(token, &work) {
+            Err(_) if was_open => module.attempt(token, &work),
+            end => end,
+        }
+    })
+}
+
+/// Allows one more try at the token that is in its slot now. Shows no PIN.
+pub(super) fn allow_pin(token: &Token, state: PathBuf) -> Result<(), DeviceError> {
+    run(token, move |module, token| {
+        let library = module.library(token)?;
+        let (_, info) = slot(&library, token).inspect_err(|_| module.reset(library))?;
+        pin::allow(token, &info, &state)
+    })
+}
+
+fn run<T: Send + 'static>(
+    token: &Token,
+    work: impl FnOnce(&mut Module, &Token) -> Result<T, DeviceError> + Send + 'static,
+) -> Result<T, DeviceError> {
     let silent = || {
         Cause::Timeout.error(format_args!(
             "the module of token {:?} gave no answer in {:?}; see whether the device runs, or raise `timeout`",
@@ -89,11 +112,7 @@ pub(super) fn call<T: Send + 'static>(
         if asked.elapsed() > own.timeout {
             return;
         }
-        let was_open = module.sessions.contains_key(&own.label);
-        let mut end = module.attempt(&own, &work);
-        if end.is_err() && was_open {
-            end = module.attempt(&own, &work);
-        }
+        let end = work(module, &own);
         // Whoever asked may have given up waiting.
         let _gone = reply.send(end);
     };
@@ -118,7 +137,7 @@ impl Open<'_> {
 struct Login {
     slot: Slot,
     session: Session,
-    pin: Option<(PathBuf, pin::Tries)>,
+    pin: Option<(PathBuf, PathBuf)>,
 }
 
 #[derive(Default)]
@@ -148,12 +167,16 @@ impl Module {
             end
         });
         if end.is_err() {
-            self.sessions.clear();
-            self.is_initialised = false;
-            // A module that has lost its device says so once more.
-            let _lost = library.finalize();
+            self.reset(library);
         }
         end
+    }
+
+    fn reset(&mut self, library: Pkcs11) {
+        self.sessions.clear();
+        self.is_initialised = false;
+        // A module that has lost its device says so once more.
+        let _lost = library.finalize();
     }
 
     fn library(&mut self, token: &Token) -> Result<Pkcs11, DeviceError> {

@@ -13,8 +13,7 @@
 
 use std::{
     fs::File,
-    io::{self, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
+    io::{self, Seek as _, Write as _},
     path::{Path, PathBuf},
 };
 
@@ -33,8 +32,7 @@ use crate::{Cause, DeviceError, device::random, files};
 const RETRY: &str = "`quorate node seal test` or `quorate device test` with --retry-pin";
 
 /// The file in which the tries at one token are noted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Tries(PathBuf);
+struct Tries(PathBuf);
 
 /// What a token says of its PIN.
 #[derive(Clone, Copy, Debug, Default)]
@@ -85,25 +83,31 @@ fn held(notes: &str, pin: &str, flags: Flags) -> Option<Held> {
 }
 
 impl Tries {
-    pub(super) fn of(folder: &Path, label: &str) -> Self {
-        let digest: [u8; 32] = Sha256::digest(label).into();
-        Self(folder.join(format!("pin-{}.tries", hex::encode(&digest[..8]))))
+    /// Labels are not unique: a standby often has that of the first token.
+    fn of(folder: &Path, module: &Path, info: &TokenInfo) -> Result<Self, DeviceError> {
+        let found = module.canonicalize();
+        let module = found.map_err(|error| files::unusable(module, &error))?;
+        let names = [
+            module.as_os_str().as_encoded_bytes(),
+            info.serial_number().as_bytes(),
+            info.label().as_bytes(),
+        ];
+        let digest: [u8; 32] = Sha256::digest(names.join(&0)).into();
+        let name = format!("pin-{}.tries", hex::encode(&digest[..8]));
+        Ok(Self(folder.join(name)))
     }
 
     /// Locked: of two processes with one wrong PIN only the first tries it.
     fn open(&self) -> io::Result<File> {
-        let mut options = File::options();
-        options.read(true).append(true).create(true).mode(0o600);
-        let file = options.open(&self.0)?;
-        files::hand_over(&file, &self.0);
+        let file = match files::create_private(&self.0) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                files::open_in_place(&self.0)
+            }
+            made => made,
+        }?;
         file.lock()?;
         sync_folder_of(&self.0)?;
         Ok(file)
-    }
-
-    pub(super) fn allow(&self) -> Result<(), DeviceError> {
-        let noted = self.open().and_then(|file| note(&file, "allowed"));
-        noted.map_err(|error| self.unusable(&error))
     }
 
     fn unusable(&self, error: &io::Error) -> DeviceError {
@@ -115,14 +119,22 @@ impl Tries {
 }
 
 fn note(mut file: &File, line: &str) -> io::Result<()> {
+    file.seek(io::SeekFrom::End(0))?;
     // Begins with the end of a line, which a crash may have cut off the note before.
     file.write_all(format!("\n{line}").as_bytes())?;
     file.sync_data()
 }
 
+/// Notes that the PIN is to be shown to this token once more.
+pub(super) fn allow(token: &Token, info: &TokenInfo, state: &Path) -> Result<(), DeviceError> {
+    let tries = Tries::of(state, &token.module, info)?;
+    let noted = tries.open().and_then(|file| note(&file, "allowed"));
+    noted.map_err(|error| tries.unusable(&error))
+}
+
 pub(super) fn login(token: &Token, info: &TokenInfo, session: &Session) -> Result<(), DeviceError> {
     let label = &token.label;
-    let Some((path, tries)) = &token.pin else {
+    let Some((path, state)) = &token.pin else {
         if info.login_required() {
             let message = format_args!("token {label:?} wants a PIN; name it in `pin_file`");
             return Err(Cause::Denied.error(message));
@@ -130,6 +142,7 @@ pub(super) fn login(token: &Token, info: &TokenInfo, session: &Session) -> Resul
         return Ok(());
     };
     let pin = files::read_line(path)?;
+    let tries = Tries::of(state, &token.module, info)?;
     let unusable = |error: io::Error| tries.unusable(&error);
     let file = tries.open().map_err(unusable)?;
     let notes = files::read_all(&file).map_err(unusable)?;

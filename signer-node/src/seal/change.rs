@@ -10,11 +10,14 @@ use mpc_core::identity::ExchangeKey;
 use zeroize::Zeroizing;
 
 use super::kept::{self, Kept, PARTS};
-use super::settings::Source;
+use super::settings::{KEY_FILE, PASSPHRASE, Source};
 use super::{Owner, Seal, SealError, UNLOCK, Vault, random, unlock};
 use crate::config::{Config, Unlock};
 use crate::engine::{OpenError, backup::place, host::leave_entry};
 use crate::store::{Editor, MAX_WRAPS, Store, StoreError, Wraps};
+
+/// The kind of a wrap that this build cannot read.
+const UNKNOWN: &str = "unknown";
 
 /// Why the seals are as they were.
 #[derive(Debug, thiserror::Error)]
@@ -83,6 +86,10 @@ pub struct Changed {
     pub opened_by: String,
     /// Whether bytes of a removed wrap stay in the store's files until the node's next start.
     pub has_remains: bool,
+    /// The seals that stay and need the secret of a removed one.
+    pub shared_with: Vec<String>,
+    /// Those of which the configuration does not tell that.
+    pub maybe_shared_with: Vec<String>,
     /// Why the node's audit log will not hear of it, if it will not.
     pub unrecorded: Option<String>,
 }
@@ -105,6 +112,8 @@ impl Changed {
             kind,
             opened_by,
             has_remains: false,
+            shared_with: Vec::new(),
+            maybe_shared_with: Vec::new(),
             unrecorded: left.err().map(|error| error.to_string()),
         }
     }
@@ -116,7 +125,7 @@ fn owner(config: &Config) -> Result<Owner, OpenError> {
 }
 
 fn kind(name: &str, wrap: &[u8]) -> &'static str {
-    Kept::decode(name, wrap).map_or("unknown", |kept| kept.kind)
+    Kept::decode(name, wrap).map_or(UNKNOWN, |kept| kept.kind)
 }
 
 /// The data key, once the store has passed its checks with it.
@@ -270,6 +279,18 @@ fn make_key_file(seal: &Seal) -> Result<(), SealError> {
     Ok(())
 }
 
+/// Whether two seals of the store, by name and kind, need one secret; none if that is not known.
+fn shares_secret(config: &Config, one: (&str, &str), other: (&str, &str)) -> Option<bool> {
+    if let (Ok(one), Ok(other)) = (configured(config, one.0), configured(config, other.0)) {
+        return one.shares_secret(&other);
+    }
+    match (one.1, other.1) {
+        (PARTS, _) | (_, PARTS) => Some(false),
+        (UNKNOWN, _) | (_, UNKNOWN) | (KEY_FILE, PASSPHRASE) | (PASSPHRASE, KEY_FILE) => None,
+        (one, other) => (one != other).then_some(false),
+    }
+}
+
 /// Erases the wrap of a seal, once another that the node starts with has opened the store. The node must not run.
 ///
 /// The data key stays the same: a copy of the store from before opens with the removed seal, and its data key opens later copies.
@@ -294,8 +315,16 @@ pub fn remove(config: &Config, name: &str) -> Result<Changed, ChangeError> {
     proved(config, vault)?;
     let has_remains = !editor.remove(name)?;
     let seal = (name, kind(name, wrap));
+    let those = |answer: Option<bool>| {
+        let left = wraps.iter().filter(|(left, wrap)| {
+            left.as_str() != name && shares_secret(config, seal, (left, kind(left, wrap))) == answer
+        });
+        left.map(|(left, _)| left.clone()).collect::<Vec<_>>()
+    };
     Ok(Changed {
         has_remains,
+        shared_with: those(Some(true)),
+        maybe_shared_with: those(None),
         ..Changed::record(config, "removed", seal, other.name.clone())
     })
 }

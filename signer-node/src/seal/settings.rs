@@ -1,5 +1,6 @@
 //! The seals that a configuration names: `[unlock]`, and tables `[seal.NAME]`.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -52,6 +53,22 @@ fn read_file(
     })
 }
 
+/// systemd hands over one credential of a name, which would be taken for that of both seals.
+fn check_credentials<'s>(reader: &mut Reader<'_>, seals: impl Iterator<Item = &'s Seal>) {
+    let mut taken = BTreeMap::new();
+    for seal in seals {
+        if let Some(name) = seal.device().and_then(Device::credential_name)
+            && let Some(first) = taken.insert(name, &seal.name)
+        {
+            let table = format!("{TABLE}.{}", seal.name);
+            let message = format!(
+                "{TABLE}.{first} and {table} both have the credential {name}; give the new one another `name`"
+            );
+            reader.complain(&table, "name", message);
+        }
+    }
+}
+
 impl Seals {
     /// Reads these tables and `[unlock]`.
     pub(crate) fn read(
@@ -64,6 +81,7 @@ impl Seals {
         let named: Vec<_> = names
             .map(|name| Seal::read(reader, name, base, places))
             .collect();
+        check_credentials(reader, named.iter().flatten());
         let unlock = if named.is_empty() || reader.has_table(UNLOCK) {
             let kind = reader.choice(UNLOCK, "kind", &[KEY_FILE, PASSPHRASE]);
             read_file(reader, UNLOCK, kind.as_deref(), base)
@@ -159,6 +177,17 @@ impl Seal {
         match &self.source {
             Source::Device(device) => Some(device),
             Source::File(_) => None,
+        }
+    }
+
+    /// Whether both depend on one key or file; none if the configuration does not tell.
+    pub(super) fn shares_secret(&self, other: &Self) -> Option<bool> {
+        match (&self.source, &other.source) {
+            (Source::Device(one), Source::Device(other)) => one.shares_secret(other),
+            (Source::File(one), Source::File(other)) => {
+                keystore::is_same_file(one.path(), other.path())
+            }
+            _ => Some(false),
         }
     }
 

@@ -173,7 +173,7 @@ impl Watch {
         }
     }
 
-    /// Whether any device gives the data key. One that hangs delays no other.
+    /// Whether any device gives the data key. One that hangs delays no other, but for the tokens of its own PKCS#11 module.
     async fn probe(&self, recorder: &Recorder) -> bool {
         let mut probes = JoinSet::new();
         for seal in self.watched.iter().cloned() {

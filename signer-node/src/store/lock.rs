@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use proto::settings::sync_folder_of;
-use rustix::fs::FlockOperation;
+use rustix::fs::{FlockOperation, OFlags};
 
 use super::StoreError;
 
@@ -69,9 +69,18 @@ impl Lock {
 fn lock(path: &Path) -> Result<File, StoreError> {
     let mut name = path.as_os_str().to_owned();
     name.push(".lock");
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(false).mode(0o600);
-    let file = options.open(&name).map_err(|error| StoreError::Missing {
+    let file = match keystore::create_private(Path::new(&name)) {
+        // Nothing is written to it, so a second name, as some backups give it, does no harm.
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
+            OpenOptions::new()
+                .write(true)
+                .custom_flags(flags)
+                .open(&name)
+        }
+        made => made,
+    };
+    let file = file.map_err(|error| StoreError::Missing {
         path: name.into(),
         reason: error.to_string(),
     })?;

@@ -11,7 +11,6 @@
 //! SQLite has no locks on this file, so opening and closing it here lets go of none. On disks that write elsewhere each time (SSDs, copying
 //! file systems) the old bytes stay until the disk itself clears them.
 
-use std::fs::OpenOptions;
 use std::io::{self, ErrorKind, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 
@@ -45,7 +44,7 @@ fn checkpoint(connection: &Connection, mode: &str) -> Result<bool, StoreError> {
 fn overwrite(database: &Path) -> io::Result<()> {
     let mut name = database.as_os_str().to_owned();
     name.push("-wal");
-    let mut log = match OpenOptions::new().write(true).open(&name) {
+    let mut log = match keystore::open_in_place(Path::new(&name)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         opened => opened?,
     };
@@ -69,6 +68,18 @@ fn zero(file: &mut std::fs::File, from: u64, to: u64) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_link_in_the_place_of_the_log_is_not_overwritten() {
+        let dir = tempfile::tempdir().unwrap();
+        let other = dir.path().join("other");
+        std::fs::write(&other, "another's").unwrap();
+        std::os::unix::fs::symlink(&other, dir.path().join("soft.db-wal")).unwrap();
+        overwrite(&dir.path().join("soft.db")).unwrap_err();
+        std::fs::hard_link(&other, dir.path().join("hard.db-wal")).unwrap();
+        overwrite(&dir.path().join("hard.db")).unwrap_err();
+        assert_eq!(std::fs::read(&other).unwrap(), b"another's");
+    }
 
     /// What a crash leaves at each moment, told by copies of both files.
     #[test]
