@@ -64,7 +64,7 @@ pub async fn run_with_ready(
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), RunError> {
     mpc_core::verify::remember_valid_signatures();
-    keystore::use_for_tls();
+    keystore::use_for_tls(&config.tls.key);
     start(config, ready, Box::pin(shutdown)).await
 }
 
