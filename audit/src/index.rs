@@ -18,8 +18,13 @@ fn seconds(ms: u64) -> u32 {
     (ms / 1000).try_into().unwrap_or(u32::MAX)
 }
 
+/// Zeros stand for no request. An id that begins with them must not match all those entries.
+fn mark(id: &[u8; 32]) -> [u8; 4] {
+    u32::from_be_bytes(prefix(id)).max(1).to_be_bytes()
+}
+
 pub(crate) fn row(entry: &Entry) -> Row {
-    let request = entry.request.as_ref().map_or([0; 4], prefix);
+    let request = entry.request.as_ref().map_or([0; 4], mark);
     [request, seconds(entry.at_ms).to_be_bytes()]
 }
 
@@ -27,7 +32,7 @@ pub(crate) fn may_match(row: Row, query: &Query) -> bool {
     let [request, time] = row;
     let time = u32::from_be_bytes(time);
     row == UNKNOWN
-        || (query.request.is_none_or(|id| id.starts_with(&request))
+        || (query.request.is_none_or(|id| mark(&id) == request)
             && query.since_ms.is_none_or(|since| time >= seconds(since))
             && query.until_ms.is_none_or(|until| time <= seconds(until)))
 }

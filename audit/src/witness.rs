@@ -269,3 +269,37 @@ fn entry(kind: Kind, event: &str, offer: &Offer, now_ms: u64) -> Entry {
         .with("size", checkpoint.size())
         .with("key", text::base64(offer.key.key))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{LogKey, Options};
+
+    #[test]
+    fn a_known_log_is_refused_under_another_key() {
+        let key = |seed| LogKey::coordinator(&[seed; 32], "c").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let log = Log::open(dir.path(), key(0), Options::default()).unwrap();
+        let witness = Witness::open(&log).unwrap();
+        let origin = Origin {
+            name: key(0).public().name.clone(),
+            id: [7; 16],
+        };
+        let cosign = |seed| {
+            let checkpoint = Checkpoint::sign(&key(seed), origin.clone(), 1, [1; 32]);
+            let offer = Offer::sign(&key(seed), checkpoint, 0, &[]);
+            witness.cosign(&offer, &Trust::new("c", []), 1000).err()
+        };
+        let refused = Some(Refusal::OtherKey);
+        assert_eq!(
+            [1, 2, 2, 1].map(cosign),
+            [None, refused.clone(), refused, None]
+        );
+        assert_eq!(witness.forks(), []);
+        log.close().unwrap();
+        let reader = crate::Reader::open(dir.path()).unwrap();
+        let event = |record: crate::Record| record.entry.text("event").unwrap().to_owned();
+        let events: Vec<_> = reader.entries(0).map(Result::unwrap).map(event).collect();
+        assert_eq!(events, ["first-log", "other-key"]);
+    }
+}

@@ -188,3 +188,18 @@ async fn exports_keep_what_people_write_as_text() {
         ["=cmd()", "192.0.2.1"]
     );
 }
+
+#[tokio::test]
+async fn an_id_that_begins_with_zeros_reads_no_entries_without_a_request() {
+    let (dir, log) = fresh(1);
+    for _ in 0..256 {
+        log.append(Entry::new(Kind::CLOCK, 5000));
+    }
+    log.append(Entry::new(Kind::SHARE, 5000).request([0; 32]));
+    drop(log);
+    Reader::open(dir.path()).unwrap().verify().unwrap();
+    // Whoever reads them fails.
+    fs::remove_file(dir.path().join("tile/entries/000")).unwrap();
+    let reader = Reader::open(dir.path()).unwrap();
+    assert_eq!(found(&reader, |q| q.request = Some([0; 32])), [256]);
+}
