@@ -146,7 +146,7 @@ impl Engine {
     }
 
     pub(super) fn note_clock(&self, event: &str, reason: Option<String>) {
-        let entry = self.recorder().entry(Kind::new("clock"), event);
+        let entry = self.recorder().entry(Kind::CLOCK, event);
         self.recorder().note_folded(entry.with("reason", reason));
     }
 
