@@ -12,12 +12,14 @@ mod settings;
 
 use core::fmt;
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Instant,
 };
 
-use audit::{Entry, Kind, Log, Party, Ticket, Trust, Witness};
+use audit::{Entry, Kind, Log, Origin, Party, Ticket, Trust, Witness};
 use proto::{channel::identity::Serial, v1::Failure};
+use tokio::sync::Semaphore;
 
 pub use self::{
     cosign::MESSAGE_BYTES,
@@ -30,6 +32,8 @@ use crate::sinks::Sinks;
 const SENTENCE: usize = 240;
 /// And so many of the reasons of a refusal.
 const REASONS: usize = 4;
+/// Searches of the log that run at one time; further ones wait.
+const SEARCHES: usize = 2;
 
 /// The service's time in Unix milliseconds.
 pub type Now = Box<dyn Fn() -> u64 + Send + Sync>;
@@ -44,6 +48,7 @@ struct Inner {
     now: Now,
     folds: Mutex<fold::Folds>,
     seen: Mutex<cosign::Seen>,
+    searches: Arc<Semaphore>,
     /// Of the own certificate that the last entry names.
     serial: Mutex<Option<Serial>>,
 }
@@ -55,12 +60,14 @@ struct Open {
     trust: Trust,
 }
 
-/// What monitoring wants to know beside [`Log::statistics`]. All of it is since the start.
+/// What monitoring wants to know beside [`Log::statistics`]. Counts are since the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
-    /// Whose log does not continue what this service has cosigned of it.
+    /// Whose log has contradicted what this service had cosigned of it, until an operator takes the evidence away.
     pub forks: Vec<Party>,
+    /// How many entries of each other log this service has cosigned.
+    pub held: BTreeMap<Origin, u64>,
     /// How often a known party has come with a new log.
     pub new_logs: u64,
     /// Whether a witness holds a checkpoint of this service's own log that the log does not continue.

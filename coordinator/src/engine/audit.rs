@@ -15,7 +15,7 @@ use proto::channel::{
 };
 use service::record::{OpenError, Recorder, Start, coordinator_seed};
 use tokio::sync::{
-    Mutex, Semaphore,
+    Mutex,
     broadcast::{self, error::RecvError},
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -27,8 +27,6 @@ use crate::{clock, config::Config, links::Witnesses};
 const LOOK: Duration = Duration::from_millis(500);
 /// How long the last rows of the trail may take at shutdown; the next start copies the rest.
 const CLOSING: Duration = Duration::from_secs(2);
-/// Requests that are proved at one time; further callers wait.
-const PROVING: usize = 2;
 
 /// What the coordinator keeps in memory about logs.
 pub(crate) struct Audit {
@@ -36,7 +34,7 @@ pub(crate) struct Audit {
     /// Held while rows of the trail are copied.
     copied: Mutex<trail::Copied>,
     rounds: rounds::Rounds,
-    proving: Semaphore,
+    searches: proofs::Searches,
 }
 
 impl Audit {
@@ -45,13 +43,16 @@ impl Audit {
             witnesses: Witnesses::new(tasks, stopping),
             copied: Mutex::default(),
             rounds: rounds::Rounds::default(),
-            proving: Semaphore::new(PROVING),
+            searches: proofs::Searches::default(),
         }
     }
 }
 
 /// Opens the coordinator's log.
 pub(super) fn open(config: &Config, cluster: &ClusterFile) -> Result<Recorder, OpenError> {
+    if !config.audit.enabled {
+        return Ok(Recorder::off(Box::new(clock::now_ms)));
+    }
     let fill = |seed: &mut [u8; 32]| getrandom::fill(seed).map_err(io::Error::other);
     let seed = coordinator_seed(&config.store, fill)?;
     let name = cluster.cluster_id.as_str();
@@ -102,7 +103,7 @@ impl Engine {
             if fault.is_none() != was_believed {
                 was_believed = fault.is_none();
                 let event = if was_believed { "believed" } else { "fault" };
-                let entry = self.recorder.entry(Kind::new("clock"), event);
+                let entry = self.recorder.entry(Kind::CLOCK, event);
                 self.recorder.note_folded(entry.with("reason", fault));
             }
             tokio::time::sleep(LOOK).await;

@@ -1,6 +1,6 @@
 //! The figures of a service's own log and its sinks, and of what it has seen of the others' as their witness.
 
-use audit::Party;
+use audit::{Origin, Party};
 
 use super::{Figure, Scrape};
 use crate::record::Recorder;
@@ -19,9 +19,14 @@ const COSIGNED: Figure = Figure::gauge(
     "audit_cosigned_entries",
     "Entries of this log that the node has cosigned",
 );
+const OWN: Figure = Figure::gauge("audit_own_log", "1, with the names of this service's log");
+const HELD: Figure = Figure::gauge(
+    "audit_held_entries",
+    "Entries of another's log that this service has cosigned",
+);
 const REWRITTEN: Figure = Figure::gauge(
     "audit_rewritten",
-    "1 if the party's log does not continue what was cosigned of it",
+    "1 if the party's log has contradicted what was cosigned of it",
 );
 const NEW_LOGS: Figure = Figure::counter(
     "audit_new_logs",
@@ -59,5 +64,14 @@ pub fn report(scrape: &mut Scrape, recorder: &Recorder, nodes: &[u16]) {
     for party in parties.chain([Party::Coordinator]) {
         let is_rewritten = health.forks.contains(&party) || (party == own && health.behind);
         scrape.put(&REWRITTEN, &[("party", &party.to_string())], is_rewritten);
+        for (origin, size) in health.held.iter().filter(|(log, _)| log.party() == party) {
+            put_of_log(scrape, &HELD, origin, *size);
+        }
     }
+    put_of_log(scrape, &OWN, log.origin(), 1);
+}
+
+fn put_of_log(scrape: &mut Scrape, figure: &Figure, origin: &Origin, value: u64) {
+    let (party, id) = (origin.party().to_string(), hex::encode(origin.id()));
+    scrape.put(figure, &[("party", &party), ("log", &id)], value);
 }

@@ -1,8 +1,11 @@
 //! One party's side of a round of cosigning. Whoever relays the calls is not believed: all that is passed on is signed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use audit::{Checkpoint, Cosignature, Kind, Offer, Origin, Party, Refusal};
+use audit::{Checkpoint, Cosignature, Kind, Offer, Origin, Party, Refusal, Witness};
 use proto::v1::{WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
 
 use super::{Health, Open, Recorder, lock, prove};
@@ -14,18 +17,20 @@ const ITEMS: usize = 64;
 
 /// What has come to light about logs.
 pub(super) struct Seen {
-    /// The logs that have been cosigned here.
-    known: BTreeSet<Origin>,
+    /// The size of each log as it was last cosigned here. The witness knows it too, but may be waiting for the disk.
+    held: BTreeMap<Origin, u64>,
+    /// For as long as the witness has the evidence. Nothing that a peer does takes a log out.
     forked: BTreeSet<Origin>,
     new_logs: u64,
     behind: bool,
 }
 
 impl Seen {
-    pub(super) fn new(known: impl Iterator<Item = Origin>) -> Self {
+    pub(super) fn new(witness: Option<&Witness>) -> Self {
+        let held = witness.into_iter().flat_map(Witness::held);
         Self {
-            known: known.collect(),
-            forked: BTreeSet::new(),
+            held: held.map(|it| (it.origin().clone(), it.size())).collect(),
+            forked: witness.into_iter().flat_map(Witness::forks).collect(),
             new_logs: 0,
             behind: false,
         }
@@ -35,24 +40,21 @@ impl Seen {
         let forks: BTreeSet<Party> = self.forked.iter().map(Origin::party).collect();
         Health {
             forks: forks.into_iter().collect(),
+            held: self.held.clone(),
             new_logs: self.new_logs,
             behind: self.behind,
             folded,
         }
     }
 
-    fn cosigned(&mut self, origin: &Origin) {
-        if self.known.contains(origin) {
-            return;
-        }
-        let party = origin.party();
-        if self.known.iter().any(|known| known.party() == party) {
+    fn cosigned(&mut self, checkpoint: &Checkpoint) {
+        let (origin, party) = (checkpoint.origin(), checkpoint.origin().party());
+        if !self.held.contains_key(origin) && self.held.keys().any(|log| log.party() == party) {
             tracing::warn!(%party, %origin, "a new audit log: find out what became of the one before");
             self.new_logs = self.new_logs.saturating_add(1);
-            // Setting the folder aside is the way out of a fork.
-            self.forked.retain(|forked| forked.party() != party);
         }
-        self.known.insert(origin.clone());
+        let size = self.held.entry(origin.clone()).or_default();
+        *size = checkpoint.size().max(*size);
     }
 
     fn forked(&mut self, origin: &Origin) {
@@ -69,8 +71,17 @@ impl Recorder {
             // The log tells of its own failures. What is published can be cosigned and proved all the same.
             let _failing = self.flush().await;
         }
+        let turn = if call.request_id.is_empty() {
+            None
+        } else {
+            Some(Arc::clone(&self.0.searches).acquire_owned().await.ok()?)
+        };
         let recorder = self.clone();
-        let work = move || Some(recorder.work(recorder.0.open.as_ref()?, &call));
+        let work = move || {
+            // A caller that gives up does not end the search, so the search has the turn.
+            let _turn = turn;
+            Some(recorder.work(recorder.0.open.as_ref()?, &call))
+        };
         tokio::task::spawn_blocking(work).await.ok()?
     }
 
@@ -133,7 +144,7 @@ impl Recorder {
         let outcome = open.witness.cosign(&offer, &open.trust, (self.0.now)());
         match outcome {
             Ok(cosignature) => {
-                lock(&self.0.seen).cosigned(origin);
+                lock(&self.0.seen).cosigned(cosignature.checkpoint());
                 WitnessVerdict {
                     cosignature: cosignature.to_string(),
                     ..WitnessVerdict::default()

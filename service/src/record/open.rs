@@ -16,10 +16,11 @@ use proto::{
     versions::SOFTWARE,
 };
 use sha2::{Digest as _, Sha256};
+use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
 
 use super::{
-    Inner, Now, Open, Recorder, Settings,
+    Inner, Now, Open, Recorder, SEARCHES, Settings,
     cosign::Seen,
     fold::Folds,
     settings::{own_folder, with_ending},
@@ -141,22 +142,12 @@ impl Recorder {
     /// # Errors
     /// [`OpenError`], with what to do.
     pub fn open(start: &Start<'_>, now: Now) -> Result<Self, OpenError> {
-        let open = start.settings.enabled.then(|| start.open()).transpose()?;
-        let held = open.iter().flat_map(|open| open.witness.held());
-        let seen = Seen::new(held.map(|checkpoint| checkpoint.origin().clone()));
-        let recorder = Self(Arc::new(Inner {
-            open,
-            now,
-            folds: Mutex::new(Folds::new(Instant::now())),
-            seen: Mutex::new(seen),
-            serial: Mutex::default(),
-        }));
-        let Some(log) = recorder.log() else {
-            tracing::warn!(
-                "audit.enabled is false: nothing is recorded here, and no log of others is cosigned"
-            );
-            return Ok(recorder);
-        };
+        if !start.settings.enabled {
+            return Ok(Self::off(now));
+        }
+        let open = start.open()?;
+        let log = open.log.clone();
+        let recorder = Self::new(Some(open), now);
         let is_new = log.statistics().entries == 0;
         tracing::info!(origin = %log.origin(), folder = %log.dir().display(), is_new, "audit log open");
         let entry = recorder
@@ -170,6 +161,26 @@ impl Recorder {
             .with("new_log", is_new);
         recorder.note(entry);
         Ok(recorder)
+    }
+
+    /// For a service whose log is switched off. It needs no key and touches no file.
+    #[must_use]
+    pub fn off(now: Now) -> Self {
+        tracing::warn!(
+            "audit.enabled is false: nothing is recorded here, and no log of others is cosigned"
+        );
+        Self::new(None, now)
+    }
+
+    fn new(open: Option<Open>, now: Now) -> Self {
+        Self(Arc::new(Inner {
+            seen: Mutex::new(Seen::new(open.as_ref().map(|open| &open.witness))),
+            open,
+            now,
+            folds: Mutex::new(Folds::new(Instant::now())),
+            searches: Arc::new(Semaphore::new(SEARCHES)),
+            serial: Mutex::default(),
+        }))
     }
 }
 
@@ -194,7 +205,12 @@ pub fn coordinator_seed(
         })?;
     } else {
         let written = fill(&mut seed).and_then(|()| write_seed(&path, &seed));
-        written.map_err(|error| failed(&error))?;
+        written.map_err(|error| {
+            failed(&format_args!(
+                "{error}; let `store` name a file in a folder that this user can write to and that outlasts a restart, also with \
+                 PostgreSQL; or set audit.enabled = false to start without a log"
+            ))
+        })?;
     }
     Ok(seed)
 }
@@ -204,8 +220,10 @@ fn write_seed(path: &Path, seed: &[u8; 32]) -> io::Result<()> {
     let mut digits = Zeroizing::new([0; 64]);
     hex::encode_to_slice(seed, &mut *digits).map_err(io::Error::other)?;
     let draft = with_ending(path, ".part");
+    // What lies there may be a link, or readable by others.
+    let _absent = fs::remove_file(&draft);
     let mut options = fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
+    options.write(true).create_new(true).mode(0o600);
     let mut file = options.open(&draft)?;
     file.write_all(&*digits)?;
     file.sync_all()?;

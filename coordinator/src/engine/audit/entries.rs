@@ -25,7 +25,7 @@ fn kind(word: &str) -> Kind {
         "retire" | "key-order" | "node-drained" | "node-resumed" => Kind::ORDER,
         "alert" | "reading-differs" | "sign-count-behind" => Kind::EVIDENCE,
         _ if word.starts_with("key-") => Kind::CEREMONY,
-        _ => Kind::new("store"),
+        _ => Kind::STORE,
     }
 }
 

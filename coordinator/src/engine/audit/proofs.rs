@@ -1,12 +1,18 @@
 //! What all logs say about one request, with proofs. The coordinator gathers them and vouches for nothing.
 
-use std::time::Duration;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
+use futures_util::future::join_all;
 use prost::{Message as _, bytes::Bytes};
 use proto::{
     limits,
     v1::{self, Failure, WitnessCall},
 };
+use tokio::sync::Semaphore;
 
 use super::{super::Engine, rounds::COORDINATOR};
 use crate::{
@@ -16,8 +22,31 @@ use crate::{
 
 /// How long fresh cosignatures are waited for. After that, entries are proved against the checkpoints that there are.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How long a party may search its log.
+/// How long a party's search may take, with the wait for its turn.
 const SEARCH: Duration = Duration::from_secs(10);
+/// Searches that one party is asked for at a time, so that the calls of a round never wait behind many.
+const TURNS: usize = 2;
+
+/// Each party has turns of its own: a slow one keeps nobody from asking the others.
+#[derive(Default)]
+pub(super) struct Searches(Mutex<BTreeMap<u16, Arc<Semaphore>>>);
+
+impl Searches {
+    fn turns(&self, party: u16) -> Arc<Semaphore> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = || Arc::new(Semaphore::new(TURNS));
+        Arc::clone(all.entry(party).or_insert_with(new))
+    }
+
+    /// What a party answers in time.
+    async fn run<T>(&self, party: u16, search: impl Future<Output = Option<T>>) -> Option<T> {
+        let in_turn = async {
+            let _turn = self.turns(party).acquire_owned().await.ok()?;
+            search.await
+        };
+        tokio::time::timeout(SEARCH, in_turn).await.ok()?
+    }
+}
 
 impl Engine {
     /// Has the logs cosigned, and asks each party for its proofs.
@@ -30,7 +59,6 @@ impl Engine {
             self.cosign_now().await;
         };
         let _late = tokio::time::timeout(PATIENCE, fresh).await;
-        let _turn = self.audit.proving.acquire().await;
         let mut proof = v1::RequestProof::default();
         let record = self.stored(id).await?;
         if let Some(record) = &record {
@@ -51,8 +79,13 @@ impl Engine {
             proof_bytes: u32::try_from(room).unwrap_or(u32::MAX),
             ..WitnessCall::default()
         };
-        let calls = self.parties().map(|number| (number, call.clone()));
-        let mut answers = self.ask_parties(calls.collect(), SEARCH).await;
+        let mut searches = Vec::new();
+        for number in self.parties() {
+            let search = self.ask_party(number, call.clone());
+            searches.push(self.audit.searches.run(number, search));
+        }
+        let answers = join_all(searches).await;
+        let mut answers: BTreeMap<_, _> = answers.into_iter().flatten().collect();
         for number in self.parties() {
             let proofs = answers.remove(&number).and_then(|answer| answer.proofs);
             let node = number.into();
@@ -75,5 +108,29 @@ impl Engine {
             Err(StoreError::NotFound | StoreError::Archived { .. }) => Ok(None),
             Err(error) => Err(from_store(error)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use core::future::{pending, ready};
+
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_slow_party_takes_only_its_own_turns() {
+        let searches = Searches::default();
+        let mut slow = Vec::new();
+        for _ in 0..TURNS {
+            let mut search = Box::pin(searches.run(1, pending::<Option<()>>()));
+            assert_eq!((&mut search).now_or_never(), None);
+            slow.push(search);
+        }
+        let at_once = |party| searches.run(party, ready(Some(()))).now_or_never();
+        assert_eq!((at_once(1), at_once(2)), (None, Some(Some(()))));
+        drop(slow);
+        assert_eq!(at_once(1), Some(Some(())));
     }
 }

@@ -198,20 +198,20 @@ impl Engine {
     }
 
     /// Makes calls side by side. The answers of those that have given one in time.
-    pub(super) async fn ask_parties(
-        &self,
-        calls: Vec<(u16, WitnessCall)>,
-        patience: Duration,
-    ) -> BTreeMap<u16, WitnessAnswer> {
+    async fn ask_parties(&self, calls: Vec<(u16, WitnessCall)>) -> BTreeMap<u16, WitnessAnswer> {
         let mut asked = Vec::new();
         for (number, call) in calls {
-            asked.push(tokio::time::timeout(patience, self.ask_party(number, call)));
+            asked.push(tokio::time::timeout(CALL, self.ask_party(number, call)));
         }
         let answers = join_all(asked).await.into_iter();
         answers.flatten().flatten().collect()
     }
 
-    async fn ask_party(&self, number: u16, call: WitnessCall) -> Option<(u16, WitnessAnswer)> {
+    pub(super) async fn ask_party(
+        &self,
+        number: u16,
+        call: WitnessCall,
+    ) -> Option<(u16, WitnessAnswer)> {
         let answer = if number == COORDINATOR {
             self.recorder.answer(call).await
         } else {
@@ -227,7 +227,7 @@ impl Engine {
             ..WitnessCall::default()
         };
         let calls = self.parties().map(|number| (number, look.clone()));
-        let answers = self.ask_parties(calls.collect(), CALL).await;
+        let answers = self.ask_parties(calls.collect()).await;
         let mut present: Vec<u16> = answers
             .iter()
             .filter_map(|(number, answer)| {
@@ -254,7 +254,7 @@ impl Engine {
             .filter(|(number, _)| present.contains(number))
             .collect();
         let asked: Vec<u16> = calls.iter().map(|(number, _)| *number).collect();
-        let answers = self.ask_parties(calls, CALL).await;
+        let answers = self.ask_parties(calls).await;
         present.retain(|number| !asked.contains(number) || answers.contains_key(number));
         answers
     }
