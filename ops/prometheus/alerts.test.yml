@@ -286,3 +286,41 @@ tests:
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateSinkPaused"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateSinkPaused",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_own_log{job="quorate",instance="a",party="node-1",log="0a"}', values: 1+0x60}
+      - {series: 'quorate_audit_entries{job="quorate",instance="a"}', values: 100+10x29 200+0x30}
+      - {series: 'quorate_audit_held_entries{job="quorate",instance="b",party="node-1",log="0a"}', values: 105+10x29 395+0x30}
+      - {series: 'quorate_audit_held_entries{job="quorate",instance="b",party="node-1",log="0b"}', values: 9000+0x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogCut"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLogCut",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_own_log{job="quorate",instance="a",party="node-1",log="0a"}', values: 1+0x60}
+      - {series: 'quorate_audit_entries{job="quorate",instance="a"}', values: 100+10x60}
+      - {series: 'quorate_audit_cosigned_entries{job="quorate",instance="a",node="2"}', values: 100+10x60}
+      - {series: 'quorate_audit_held_entries{job="quorate",instance="b",party="node-1",log="0a"}', values: 95+10x29 385+0x30}
+      - {series: 'quorate_audit_held_entries{job="quorate",instance="c",party="node-1",log="0a"}', values: 95+10x60}
+      - {series: 'quorate_audit_held_entries{job="quorate",instance="b",party="node-1",log="0b"}', values: 5+0x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogNotShown"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLogNotShown",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_own_log{job="quorate",instance="a",party="node-1",log="0a"}', values: 1+0x29 stale}
+      - {series: 'quorate_audit_own_log{job="quorate",instance="a",party="node-1",log="0b"}', values: _x30 1+0x30}
+      - {series: 'quorate_audit_entries{job="quorate",instance="a"}', values: 100+0x60}
+      - {series: 'quorate_audit_held_entries{job="quorate",instance="b",party="node-1",log="0a"}', values: 100+0x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateLogNotShown"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateLogNotShown",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_audit_held_entries{job="quorate",instance="b",party="node-1",log="0a"}', values: 100+0x150}
+      - {series: 'quorate_audit_held_entries{job="quorate",instance="c",party="node-1",log="0a"}', values: 100+0x150}
+      - {series: 'quorate_audit_entries{job="quorate",instance="b"}', values: 100+1x150}
+      - {series: 'quorate_audit_entries{job="quorate",instance="c"}', values: 100+0x89 100+1x60}
+    promql_expr_test:
+      - {eval_time: 90m, expr: 'count(ALERTS{alertname="QuorateLogStandsStill"})', exp_samples: []}
+      - {eval_time: 150m, expr: 'count(ALERTS{alertname="QuorateLogStandsStill",alertstate="firing"})', exp_samples: [{value: 1}]}

@@ -254,7 +254,7 @@ groups:
         expr: max by (job, party) (quorate_audit_rewritten) == 1
         labels: {severity: critical}
         annotations:
-          summary: "The log of {{ $labels.party }} does not continue what was cosigned"
+          summary: "The log of {{ $labels.party }} has contradicted what was cosigned"
           runbook: docs/runbooks/alerts.md#quoratelogrewritten
       - alert: QuorateLogReplaced
         expr: increase(quorate_audit_new_logs_total[1h]) > 0
@@ -299,6 +299,40 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} does not cosign the logs of others"
           runbook: docs/runbooks/alerts.md#quoratewitnessbehind
+      # The two above believe the keeper of a log. These three ask its witnesses.
+      # The offset: a witness that is scraped after the keeper is ahead of it.
+      - alert: QuorateLogCut
+        expr: |-
+          max by (job, party, log) (quorate_audit_held_entries offset 2m)
+            > min by (job, party, log) (quorate_audit_own_log * on (job, instance) group_left () quorate_audit_entries)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The log of {{ $labels.party }} has fewer entries than a witness has cosigned"
+          runbook: docs/runbooks/alerts.md#quoratelogcut
+      # A witness that is behind, or no witness at all.
+      - alert: QuorateLogNotShown
+        expr: |-
+          max by (job, party, log) (quorate_audit_own_log
+            * on (job, instance) group_left () (min_over_time(quorate_audit_entries[10m]) and quorate_audit_entries offset 10m))
+          unless min by (job, party, log) (quorate_audit_held_entries) >= max by (job, party, log) (quorate_audit_own_log
+            * on (job, instance) group_left () min_over_time(quorate_audit_entries[10m]))
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A witness has not been shown what {{ $labels.party }} recorded ten minutes ago"
+          runbook: docs/runbooks/alerts.md#quoratelognotshown
+      # Needs no figure of the keeper. Two witnesses, because one log can grow alone, by refusals or sign-ins.
+      - alert: QuorateLogStandsStill
+        expr: |-
+          count by (job, party) (
+            sum by (job, instance, party) (quorate_audit_held_entries) == sum by (job, instance, party) (quorate_audit_held_entries offset 1h)
+            and on (job, instance) (quorate_audit_entries - quorate_audit_entries offset 1h > 20)) >= 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The log of {{ $labels.party }} has not grown for an hour while those of its witnesses have"
+          runbook: docs/runbooks/alerts.md#quoratelogstandsstill
       # More entries wait than were written in the last ten minutes.
       - alert: QuorateSinkBehind
         expr: |-

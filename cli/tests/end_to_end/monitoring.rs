@@ -131,11 +131,25 @@ fn uncosigned(now: &Moment, instance: &str) -> Vec<f64> {
     witnesses.map(|node| entries - by(node)).collect()
 }
 
+/// Whether the three witnesses of each log say that they hold all of it.
+fn is_held(now: &Moment) -> bool {
+    let series = now.series.keys();
+    let mut logs = series.filter(|series| replay::name_of(series) == "quorate_audit_own_log");
+    logs.all(|series| {
+        let label = |name| series.split([',', '}']).find(|it| it.starts_with(name));
+        let [instance, log] = ["instance=", "log="].map(|name| label(name).expect("a label"));
+        now.sum("quorate_audit_held_entries", &[log])
+            == 3.0 * now.sum("quorate_audit_entries", &[instance])
+    })
+}
+
 /// Whether all entries are cosigned, and have gone to the sink that works.
 fn is_passed_on(now: &Moment) -> bool {
     let services = ["coordinator", "1", "2", "3"].into_iter();
     let mut all = services.flat_map(|instance| uncosigned(now, instance));
-    all.all(|entries| entries == 0.0) && now.sum("quorate_audit_sink_lag_entries", &["copy"]) == 0.0
+    all.all(|entries| entries == 0.0)
+        && is_held(now)
+        && now.sum("quorate_audit_sink_lag_entries", &["copy"]) == 0.0
 }
 
 /// Whether all nodes are there and know what the coordinator knows.
@@ -222,7 +236,7 @@ async fn a_coordinator_asks_without_approvals(watched: &mut Watched, before: &Mo
     let after = watched.when(refused).await;
     rogue.stop().await;
     // It carries no cosignatures either.
-    let alerts = [["QuorateHostDown", "QuorateNodeRefused"], COSIGNING].concat();
+    let alerts = [&["QuorateHostDown", "QuorateNodeRefused"][..], &COSIGNING].concat();
     assert_all_alerts(before, &after, &alerts);
     watched
         .world

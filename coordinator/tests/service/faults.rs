@@ -436,3 +436,15 @@ async fn a_signer_that_is_late_is_replaced_before_its_answer_is_given_up() {
     }
     assert!(nodes[0].times_asked() > 0, "its turn came");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_log_no_key_is_written_for_it() {
+    let (cluster, running) = start("[audit]\nenabled = false\n");
+    running.stop().await;
+    assert!(!cluster.folder().join("coordinator.log-key").exists());
+
+    let store = cluster.folder().join("absent/coordinator.db");
+    let refused = service::record::coordinator_seed(&store, |_| Ok(())).map(drop);
+    let said = refused.expect_err("nowhere to write").to_string();
+    assert!(said.contains("audit.enabled = false"), "{said}");
+}

@@ -1,10 +1,13 @@
 //! A node's audit log: what goes into it, what waits for it, and what its witnesses notice.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Arc, Mutex};
 
 use audit::{Entry, Kind, Party};
+use futures_util::FutureExt as _;
 use policy::document::PolicyHash;
 use proto::v1::{
     self, FailureCode, WitnessAnswer, WitnessCall, WitnessRefusal, coordinator_frame::Body as Call,
@@ -272,8 +275,90 @@ async fn witnesses_notice_a_log_that_was_put_back_rewritten_or_begun_anew() {
     fs::rename(&folder, cluster.home(0).join("forked")).unwrap();
     cluster.start(0).await.unwrap();
     assert_eq!(cluster.cosign().await, WitnessRefusal::Unspecified);
-    let health = health(&cluster, 1);
-    assert_eq!((health.new_logs, health.forks), (1, Vec::new()));
+    let seen = health(&cluster, 1);
+    assert_eq!((seen.new_logs, seen.forks), (1, vec![Party::Node(1)]));
+    let new = audit::Reader::open(&folder).unwrap();
+    assert_eq!((seen.held.len(), seen.held[new.origin()]), (2, new.size()));
+    cluster.restart(1).await;
+    assert_eq!(health(&cluster, 1).forks, [Party::Node(1)]);
+
+    // As the runbook says.
+    cluster.stop(1).await;
+    let held = audit::Held::read_all(&cluster.log_folder(1)).unwrap();
+    let forked = held.iter().find(|held| held.forked).unwrap();
+    for name in ["fork-held", "fork-offer"] {
+        fs::rename(forked.dir.join(name), cluster.home(1).join(name)).unwrap();
+    }
+    cluster.start(1).await.unwrap();
+    let after = health(&cluster, 1);
+    assert_eq!((after.forks, after.held), (Vec::new(), seen.held));
+}
+
+#[test]
+fn commands_follow_no_link_beside_the_store() {
+    let (home, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let store = home.path().join("node.db");
+    let folder = home.path().join("node-db.entries");
+    fs::write(&store, "").unwrap();
+    symlink(elsewhere.path(), &folder).unwrap();
+    let leave = || signer_node::host::leave_entry(&store, &Entry::new(Kind::SEAL, NOW));
+    let error = leave().unwrap_err().to_string();
+    assert!(error.contains("node-db.entries is a link"), "{error}");
+    assert_eq!(fs::read_dir(elsewhere.path()).unwrap().count(), 0);
+    fs::remove_file(&folder).unwrap();
+    leave().unwrap();
+    leave().unwrap();
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 2);
+
+    let other = elsewhere.path().join("other");
+    let list = home.path().join("node.db.backups");
+    let line = format!("{} 1 1 1\n", "ab".repeat(32));
+    fs::write(&other, &line).unwrap();
+    symlink(&other, &list).unwrap();
+    signer_node::backup::note(&store, &[], NOW).unwrap();
+    let texts = [list, other].map(|path| fs::read_to_string(path).unwrap());
+    assert_eq!(texts, [String::new(), line]);
+}
+
+#[test]
+fn searches_that_were_given_up_do_not_pile_up() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let cluster = runtime.block_on(Cluster::new());
+    let start = service::record::Start {
+        settings: &cluster.config(0).audit,
+        store: &cluster.home(0).join("other.db"),
+        key: audit::LogKey::coordinator(&[1; 32], "c").unwrap(),
+        trust: audit::Trust::new("c", []),
+        cluster_file: "",
+        configuration: "",
+        secret: &[1; 32],
+    };
+    // Each call below asks for the time once, to complain of its offer, and can be held there.
+    let asked = Arc::new(Mutex::new(0));
+    let count = Arc::clone(&asked);
+    let now = move || {
+        *count.lock().unwrap() += 1;
+        NOW
+    };
+    let inside = runtime.enter();
+    let recorder = service::record::Recorder::open(&start, Box::new(now)).unwrap();
+    let call = WitnessCall {
+        request_id: vec![7; 32].into(),
+        offers: vec!["none".to_owned()],
+        ..WitnessCall::default()
+    };
+    let mut held = asked.lock().unwrap();
+    *held = 0;
+    for _ in 0..20 {
+        assert!(recorder.answer(call.clone()).now_or_never().is_none());
+    }
+    drop((held, inside));
+    let last = runtime.block_on(recorder.answer(call)).unwrap();
+    assert!(last.proofs.is_some());
+    // Waits for the searches that have begun.
+    drop(runtime);
+    let begun = *asked.lock().unwrap();
+    assert!((2..=3).contains(&begun), "{begun}");
 }
 
 #[tokio::test]
@@ -301,4 +386,15 @@ async fn an_edited_or_cut_log_stops_the_start() {
     fs::rename(&folder, cluster.home(0).join("evidence-1")).unwrap();
     cluster.start(0).await.unwrap();
     assert_eq!(cluster.recorded(0).await[0].details["new_log"], true);
+}
+
+#[tokio::test]
+async fn the_lock_of_the_store_is_not_made_through_a_link() {
+    let mut cluster = Cluster::new().await;
+    cluster.stop(0).await;
+    let [lock, target] = ["node.db.lock", "target"].map(|name| cluster.home(0).join(name));
+    fs::remove_file(&lock).unwrap();
+    symlink(&target, &lock).unwrap();
+    assert!(cluster.start(0).await.is_err());
+    assert!(!target.exists());
 }

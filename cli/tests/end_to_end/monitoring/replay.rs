@@ -13,7 +13,11 @@ use super::repository;
 
 const CLOCK: &str = "quorate_clock_timestamp_seconds";
 
-pub(super) const COSIGNING: [&str; 2] = ["QuorateLogNotCosigned", "QuorateWitnessBehind"];
+pub(super) const COSIGNING: [&str; 3] = [
+    "QuorateLogNotCosigned",
+    "QuorateLogNotShown",
+    "QuorateWitnessBehind",
+];
 
 pub(super) const SINK: &str = "QuorateSinkBehind";
 
@@ -109,7 +113,7 @@ pub(super) fn assert_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
         before,
         after,
         alerts,
-        &format!("{}|{SINK}", COSIGNING.join("|")),
+        &format!("{}|{SINK}|QuorateLogCut", COSIGNING.join("|")),
     );
 }
 

@@ -10,6 +10,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use mpc_core::keys::PublicKeyPackage;
+use rustix::fs::{Mode, OFlags};
 
 use crate::engine::sharings::place_of;
 
@@ -29,7 +30,10 @@ fn beside(store: &Path, ending: &str) -> PathBuf {
 impl Backups {
     pub(super) fn read(store: &Path) -> Self {
         let mut bytes = Vec::new();
-        let file = File::open(beside(store, ".backups"));
+        // Root reads it too: a link must not have it copy from another file, nor a pipe hold it.
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = rustix::fs::open(beside(store, ".backups"), flags, Mode::empty());
+        let file = file.map(File::from).map_err(io::Error::from);
         let _unread = file.and_then(|file| file.take(MOST_BYTES).read_to_end(&mut bytes));
         let row = |line: &str| {
             let (mut words, mut key) = (line.split(' '), [0; 32]);
