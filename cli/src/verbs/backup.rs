@@ -129,6 +129,7 @@ pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
 }
 
 fn create(context: &Context, args: &BackupCreateArgs) -> Result<Reply, Fail> {
+    crate::device_key::forbid_core_files()?;
     let config = Config::load(&args.config).map_err(config_error)?;
     let mut recipients = args
         .recipients
@@ -344,6 +345,7 @@ async fn verify(context: &Context, args: &BackupVerifyArgs) -> Result<Reply, Fai
 }
 
 async fn restore(context: &Context, args: &BackupRestoreArgs) -> Result<Reply, Fail> {
+    crate::device_key::forbid_core_files()?;
     let config = Config::load(&args.config).map_err(config_error)?;
     let cluster = cluster(&config.cluster)?;
     let recovery = match &args.recovery_key {

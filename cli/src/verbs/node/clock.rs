@@ -24,6 +24,7 @@ fn read() -> Result<Reading, Fail> {
 }
 
 pub(super) async fn run(context: &Context, args: &NodeClockArgs) -> Result<Reply, Fail> {
+    crate::device_key::forbid_core_files()?;
     let config = Config::load(&args.config).map_err(config_error)?;
     let reading = read()?;
     let (node, clock) = look(&config, reading).map_err(opened)?;
