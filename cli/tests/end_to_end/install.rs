@@ -118,6 +118,10 @@ fn installed_services_run_from_their_two_folders_and_tell_systemd() {
     let home = home.path().canonicalize().expect("a folder");
     fs::create_dir(home.join("c/node-2/evidence")).expect("a folder");
     fs::write(home.join("c/node-2/evidence/kept"), "x").expect("a file");
+    let config = home.join("c/node-2/node.toml");
+    let text = fs::read_to_string(&config).expect("a configuration");
+    let more = "[audit]\nfolder = \"trail\"\n[sink.siem]\nkind = \"file\"\npath = \"siem.jsonl\"\n";
+    fs::write(&config, text + more).expect("written");
     ok(&install(&home, "c/node-2", &["--dry-run"]));
     assert!(!home.join("etc").exists() && home.join("c/node-2/node.db").exists());
     let node = ok(&install(&home, "c/node-2", &[]));
@@ -158,7 +162,15 @@ fn installed_services_run_from_their_two_folders_and_tell_systemd() {
         assert_eq!(service.stop(), expected);
     }
     assert_eq!(settings(), before, "nothing is written there");
-    assert!(home.join("var/coordinator-main/coordinator.db").exists());
+    for written in [
+        "coordinator-main/coordinator.db",
+        "coordinator-main/audit",
+        "node-2/trail",
+    ] {
+        assert!(home.join("var").join(written).exists(), "{written}");
+    }
+    let text = fs::read_to_string(home.join("etc/node-2/node.toml")).expect("a configuration");
+    assert!(text.contains("/var/node-2/siem.jsonl"), "{text}");
 }
 
 #[test]

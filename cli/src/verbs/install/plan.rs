@@ -65,17 +65,18 @@ impl Paths {
                 Self {
                     index: Some(config.index),
                     store: config.store,
-                    written: Vec::new(),
+                    written: of_log(&config.audit).collect(),
                     public: public(config.cluster, config.tls.ca, config.tls.crl),
                     read: Some(config.export_consents),
                 }
             }
             Role::Coordinator => {
                 let config = coordinator::Config::load(config).map_err(config_error)?;
+                let archive = ("retention.archive".to_owned(), config.retention.archive);
                 Self {
                     index: None,
                     store: config.store,
-                    written: vec![("retention.archive".to_owned(), config.retention.archive)],
+                    written: of_log(&config.audit).chain([archive]).collect(),
                     public: public(config.cluster, config.tls.ca, config.tls.crl),
                     read: None,
                 }
@@ -87,6 +88,12 @@ impl Paths {
         let store = ("store".to_owned(), self.store.clone());
         [&[store], self.written.as_slice()].concat()
     }
+}
+
+fn of_log(audit: &service::record::Settings) -> impl Iterator<Item = Named> {
+    let folder = audit.folder.clone();
+    let folder = folder.map(|folder| ("audit.folder".to_owned(), folder));
+    folder.into_iter().chain(audit.sinks.written())
 }
 
 /// What goes where.

@@ -4,7 +4,9 @@
 
 use std::io::ErrorKind;
 
+use keystore::Cause;
 use proto::clock::ClockFault;
+use service::record;
 use signer_node::{OpenError, seal::SealError};
 
 pub(super) fn of_node(error: &signer_node::RunError) -> bool {
@@ -12,18 +14,11 @@ pub(super) fn of_node(error: &signer_node::RunError) -> bool {
     match error {
         RunError::Open(OpenError::Clock(fault)) => of_clock(fault),
         RunError::Open(OpenError::Cluster { .. }) | RunError::Link(_) => true,
+        RunError::Open(OpenError::Record(error)) => of_log(error),
+        RunError::Open(OpenError::Store(StoreError::Seal(error))) => of_seal(error),
         RunError::Open(OpenError::Store(error)) => matches!(
             error,
-            StoreError::Damaged { .. }
-                | StoreError::Missing { .. }
-                | StoreError::Newer { .. }
-                | StoreError::Seal(
-                    SealError::Damaged(_)
-                        | SealError::File(_)
-                        | SealError::Malformed(_)
-                        | SealError::Swapped { .. }
-                        | SealError::WrongSecret(_)
-                )
+            StoreError::Damaged { .. } | StoreError::Missing { .. } | StoreError::Newer { .. }
         ),
         _ => false,
     }
@@ -33,6 +28,7 @@ pub(super) fn of_coordinator(error: &coordinator::RunError) -> bool {
     use coordinator::{RunError, store::StoreError};
     match error {
         RunError::Clock(fault) => of_clock(fault),
+        RunError::Record(error) => of_log(error),
         RunError::Listen { source, .. } => source.kind() == ErrorKind::PermissionDenied,
         RunError::Cluster { .. }
         | RunError::Mismatch(_)
@@ -40,6 +36,35 @@ pub(super) fn of_coordinator(error: &coordinator::RunError) -> bool {
         | RunError::Store(StoreError::Damaged(_) | StoreError::Newer { .. }) => true,
         _ => false,
     }
+}
+
+fn of_seal(error: &SealError) -> bool {
+    match error {
+        // A locked server is unsealed, and an agent renews a token, without a word to the node.
+        SealError::Device(error) => matches!(
+            error.cause,
+            Cause::NoKey | Cause::NotAdded | Cause::WrongKey | Cause::WrongPin
+        ),
+        SealError::Seal(_, error) => of_seal(error),
+        SealError::Closed(all) => all.iter().all(of_seal),
+        SealError::Damaged(_)
+        | SealError::File(_)
+        | SealError::Malformed(_)
+        | SealError::Swapped { .. }
+        | SealError::WrongSecret(_) => true,
+        _ => false,
+    }
+}
+
+const fn of_log(error: &record::OpenError) -> bool {
+    use audit::Error::{Damaged, OtherKey};
+    matches!(
+        error,
+        record::OpenError::Log {
+            error: Damaged { .. } | OtherKey(_),
+            ..
+        }
+    )
 }
 
 fn of_clock(fault: &ClockFault) -> bool {
