@@ -34,6 +34,11 @@ has() { [ "$(property "$1" "$2")" = "$3" ]; }
 processes() { for unit in "${units[@]}"; do property "$unit" MainPID; done; }
 connected() { quorate node status --json | jq -e "[.nodes[] | select(.connected and (.catching_up | not))] | length == $1"; }
 
+as_node() { runuser -u quorate-node -g quorate-node -G softhsm -- "$@"; }
+prometheus() { curl -fsS --get "localhost:9090/api/v1/$1" --data-urlencode "query=${2:-}"; }
+scraped() { prometheus query 'count(quorate_build_info)' | jq -e '.data.result[0].value[1] == "4"'; }
+alerts() { prometheus alerts | jq -e "[.data.alerts[] | select(.state == \"firing\" and .labels.alertname == \"$1\")] | length == $2"; }
+
 # drop_in UNIT NAME, from standard input
 drop_in() {
   install -D -m 644 /dev/stdin "/etc/systemd/system/$1.service.d/$2.conf"
@@ -74,8 +79,34 @@ same "$(stat -c '%U:%G %a' /etc/quorate/node-1{,/node.toml,/tls.key} /var/lib/qu
 { printf VCLK && head -c 21 /dev/zero && printf '\1' && head -c 86 /dev/zero; } >/dev/vmclock0
 printf '[snapshots]\nvmclock = "/dev/vmclock0"\n' >>/etc/quorate/node-2/node.toml
 drop_in quorate-node@2 vmclock </usr/share/quorate/drop-ins/vmclock.conf
+port=9464
+for folder in coordinator-1 node-{1,2,3}; do
+  printf '[metrics]\nlisten = "127.0.0.1:%s"\n' $((port++)) >>"/etc/quorate/$folder/${folder%-*}.toml"
+done
+
+say "seals: a token for each node instead of its key file"
+drop_in quorate-node@ softhsm </usr/share/quorate/drop-ins/softhsm.conf
+for number in 1 2 3; do
+  config=/etc/quorate/node-$number/node.toml
+  quietly as_node softhsm2-util --init-token --free --label "node-$number" --so-pin 87654321 --pin "123456$number"
+  echo "123456$number" | install -o quorate-node -m 600 /dev/stdin "${config%/*}/hsm.pin"
+  cat >>"$config" <<END
+[seal.hsm]
+kind = "pkcs11"
+module = "/usr/lib/softhsm/libsofthsm2.so"
+token = "node-$number"
+key = "quorate-seal"
+pin_file = "hsm.pin"
+END
+  quietly as_node quorate node seal add hsm --config "$config"
+  quietly as_node quorate node seal test --config "$config"
+  quietly as_node quorate node seal remove unlock --config "$config" --yes
+  sed -i '/^\[unlock\]/,+2d' "$config"
+  rm "${config%/*}/store.key"
+done
 quietly quorate check-config /etc/quorate/node-1/node.toml --user quorate-node
-quietly systemctl enable --now "${units[@]}"
+# SoftHSM hides all of its tokens from one process while another logs in.
+for unit in "${units[@]}"; do quietly systemctl enable --now "$unit"; done
 patiently connected 3
 
 say "what a node can see and do"
@@ -120,6 +151,27 @@ done
 quietly quorate policy activate custody/policy.toml --statement alice.statement --statement bob.statement
 pay 1
 
+say "a scrape and an alert"
+cp /usr/share/quorate/ops/prometheus/{prometheus,alerts}.yml /etc/prometheus
+sed -i 's/_interval: 15s/_interval: 1s/' /etc/prometheus/prometheus.yml
+jq -n '[{targets: [range(9464; 9468) | "127.0.0.1:\(.)"]}]' >/etc/prometheus/prometheus-targets.json
+systemctl restart prometheus
+patiently scraped
+quietly alerts QuorateFrozen 0
+quietly quorate freeze --person alice --credential key --key custody/people/alice.key
+patiently alerts QuorateFrozen 1
+for person in alice bob; do
+  quietly quorate unfreeze --person $person --credential key --key custody/people/$person.key --out $person.unfreeze
+done
+quietly quorate unfreeze --statement alice.unfreeze --statement bob.unfreeze
+patiently alerts QuorateFrozen 0
+
+say "a receipt and an export"
+request=$(jq -r .request_id payment-1.json)
+quietly quorate receipt get "$request" --out payment.receipt
+quietly quorate audit export --config /etc/quorate/coordinator-1/coordinator.toml --format csv --out trail.csv
+same "$(grep "$request" trail.csv | grep -cE ',"?signature"?,')" 1
+
 say "a wrong file ends a node for good"
 systemctl stop quorate-node@3
 cp /etc/quorate/node-3/cluster.toml cluster.good
@@ -128,9 +180,25 @@ if systemctl start quorate-node@3 2>/dev/null; then fail "it has started"; fi
 same "$(property quorate-node@3 SubState) $(property quorate-node@3 ExecMainStatus)" "failed 3"
 cp cluster.good /etc/quorate/node-3/cluster.toml
 
+say "a wrong PIN does too"
+echo 7654321 >/etc/quorate/node-3/hsm.pin
+if systemctl start quorate-node@3 2>/dev/null; then fail "it has started"; fi
+same "$(property quorate-node@3 SubState) $(property quorate-node@3 ExecMainStatus)" "failed 3"
+echo 1234563 >/etc/quorate/node-3/hsm.pin
+
+say "from the token to a credential of systemd"
+config=/etc/quorate/node-3/node.toml
+printf '[seal.host]\nkind = "systemd-creds"\npath = "store.cred"\nwith_key = "host"\n' >>$config
+quietly quorate node seal add host --config $config
+quietly quorate node seal remove hsm --config $config --yes
+sed -i '/^\[seal.hsm\]/,+5d' $config
+printf '[Service]\nLoadCredentialEncrypted=quorate-seal:/etc/quorate/node-3/store.cred\n' | drop_in quorate-node@3 credential
+
 say "the watchdog ends a node that hangs, and it comes back"
 printf '[Service]\nWatchdogSec=3s\nRestartSec=0\n' | drop_in quorate-node@3 impatient
 systemctl start quorate-node@3
+# What root did to its store reaches its log.
+patiently sh -c "quorate audit search --config $config --kind seal | grep 'added.*systemd-creds'"
 pid=$(property quorate-node@3 MainPID)
 kill -STOP "$pid"
 rm /etc/systemd/system/quorate-node@3.service.d/impatient.conf
@@ -152,6 +220,8 @@ for unit in "${units[@]}"; do
   patiently connected 3
 done
 pay 2
+for config in /etc/quorate/*/{node,coordinator}.toml; do quietly quorate audit verify --config "$config"; done
+same "$(find /var/lib/quorate -mindepth 1 -user root)" ""
 
 say "remove and purge leave settings, stores and logs"
 quietly apt-get remove -y quorate

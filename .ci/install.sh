@@ -3,11 +3,13 @@
 #
 #   .ci/install.sh QUORATE
 #
-# Needs root, mmdebstrap and systemd-container. The root is of this machine's Debian release, from its apt sources. What happens inside is in
-# install.guest.sh. Leaves nothing behind.
+# Needs root, mmdebstrap and systemd-container. The root is of this machine's Debian release, from its apt sources, and lies in memory. What
+# happens inside is in install.guest.sh. Leaves nothing behind.
 set -euo pipefail
+umask 022
 binary=$(realpath "${1:?name the program}")
-cd "$(dirname "$0")/.."
+script=$(realpath "$0")
+cd "$(dirname "$script")/.."
 
 say() { printf '%4ss  %s\n' "$SECONDS" "$*"; }
 
@@ -21,7 +23,11 @@ for program in mmdebstrap systemd-nspawn; do
   command -v $program >/dev/null || fail "$program is missing: install mmdebstrap and systemd-container"
 done
 
+# What is mounted here is seen by nobody else.
+if [ "${2:-}" != --unshared ]; then exec unshare --mount bash "$script" "$binary" --unshared; fi
+
 work=$(mktemp -d /var/tmp/quorate-install-XXXXXX)
+mount -t tmpfs -o mode=700 tmpfs "$work"
 root=$work/root
 # The container's processes are kept in control groups below ours: systemd-nspawn would rearrange those in which it is started.
 groups=()
@@ -46,7 +52,8 @@ finish() {
   for group in "${groups[@]}"; do
     if [ -d "$group" ]; then find "$group" -depth -type d -delete; fi
   done
-  rm -rf --one-file-system "$work"
+  umount --lazy "$work"
+  rmdir "$work"
 }
 trap finish EXIT
 
@@ -97,12 +104,12 @@ done
 inside timeout 120 systemctl is-system-running --wait >/dev/null || inside systemctl --failed --no-pager
 inside bash /srv/install.guest.sh "$SECONDS"
 
-say "the tarball, on a machine that has nothing but the C library"
+say "the receipt, on a machine that has the tarball, the C library and no network"
 other=$work/other
 mkdir -p "$other/usr/local"
 tar -xzf "$work"/dist/quorate-1-linux-*.tar.gz -C "$other/usr/local"
 grep -q '^ExecStart=/usr/local/bin/quorate ' "$other/usr/local/lib/systemd/system/quorate-node@.service"
 ldd "$binary" | grep -o '/[^ ]*' | xargs cp --parents -t "$other"
-elsewhere() { unshare --net chroot --userspec=65534:65534 "$other" /usr/local/bin/quorate "$@"; }
-elsewhere --version
+install -m 644 -t "$other" "$root"/srv/{payment.receipt,custody/cluster.toml}
+unshare --net chroot --userspec=65534:65534 "$other" /usr/local/bin/quorate receipt verify payment.receipt --cluster cluster.toml
 say "done"
