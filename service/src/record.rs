@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 
 pub use self::{
     cosign::MESSAGE_BYTES,
-    open::{OpenError, Start, coordinator_seed},
+    open::{OpenError, Start, coordinator_seed, coordinator_seed_file},
     settings::Settings,
 };
 use crate::sinks::Sinks;

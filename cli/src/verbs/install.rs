@@ -14,6 +14,7 @@ use std::{
 };
 
 use proto::settings::sync_folder_of;
+use rustix::fs::OFlags;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -77,6 +78,8 @@ fn lock(store: &Path) -> Result<File, Fail> {
     let path = store.with_added_extension("lock");
     let mut options = File::options();
     options.write(true).create(true).truncate(false).mode(0o600);
+    // Root must not be led to make a file elsewhere.
+    options.custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
     let file = options.open(&path).map_err(|e| Fail::write(&path, &e))?;
     match file.try_lock() {
         Ok(()) => Ok(file),

@@ -126,6 +126,10 @@ fn installed_services_run_from_their_two_folders_and_tell_systemd() {
     assert!(!home.join("etc").exists() && home.join("c/node-2/node.db").exists());
     let node = ok(&install(&home, "c/node-2", &[]));
     assert_eq!(node["unit"], "quorate-node@2.service");
+    // It has a log then, whose key has to move with it.
+    let before = Supervised::start("coordinator", &home.join("c/coordinator/coordinator.toml"));
+    before.runs();
+    before.stop();
     let coordinator = ok(&install(&home, "c/coordinator", &["--name", "main"]));
     assert_eq!(coordinator["unit"], "quorate-coordinator@main.service");
     assert!(!home.join("c/node-2/node.db").exists(), "never two stores");
@@ -187,6 +191,23 @@ fn under_systemd_the_exit_code_says_whether_another_start_can_help() {
     assert_eq!(Supervised::start("node", &config).code(), Some(3));
     let by_hand = ["node", "run", "--config", "c/node-1/node.toml"];
     refused(&quorate(home.path(), &by_hand), 1, "does not unlock");
+}
+
+#[test]
+fn a_folder_has_no_file_from_elsewhere_read_or_made() {
+    let home = cluster();
+    let home = home.path();
+    let config = home.join("c/node-1/node.toml");
+    let text = fs::read_to_string(&config).expect("a configuration");
+    for public in ["\"cluster.toml\"", "\"ca.pem\"", "\"crl.pem\""] {
+        fs::write(&config, text.replace(public, "\"../ca/ca.key\"")).expect("written");
+        refused(&install(home, "c/node-1", &[]), 3, "is not the public file");
+    }
+    let lock = home.join("c/node-2/node.db.lock");
+    let _absent = fs::remove_file(&lock);
+    symlink(home.join("elsewhere"), lock).expect("a link");
+    assert!(!install(home, "c/node-2", &[]).status.success());
+    assert!(!home.join("elsewhere").exists());
 }
 
 #[test]

@@ -184,6 +184,12 @@ impl Recorder {
     }
 }
 
+/// Where [`coordinator_seed`] is kept: whoever removes `coordinator.db*` must not take it along.
+#[must_use]
+pub fn coordinator_seed_file(store: &Path) -> PathBuf {
+    store.with_extension("log-key")
+}
+
 /// The secret behind a coordinator's log key: `coordinator.log-key` beside `coordinator.db`, made if there is none. It lies outside the log's folder, which auditors get.
 ///
 /// # Errors
@@ -192,8 +198,7 @@ pub fn coordinator_seed(
     store: &Path,
     fill: impl FnOnce(&mut [u8; 32]) -> io::Result<()>,
 ) -> Result<Zeroizing<[u8; 32]>, OpenError> {
-    // Who removes `coordinator.db*` must not take it along.
-    let path = store.with_extension("log-key");
+    let path = coordinator_seed_file(store);
     let failed =
         |why: &dyn core::fmt::Display| OpenError::Key(format!("{}: {why}", path.display()));
     let mut seed = Zeroizing::new([0; 32]);

@@ -5,6 +5,7 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
+use policy::cluster::ClusterFile;
 use proto::settings::read_text;
 use zeroize::Zeroizing;
 
@@ -90,6 +91,22 @@ impl Paths {
     }
 }
 
+/// Root copies it to where the service's user reads, and whoever wrote the configuration may have named any file.
+fn check_public(key: &str, path: &Path) -> Result<(), Fail> {
+    let text = Zeroizing::new(read_text(path).unwrap_or_default());
+    let is_only = |label| text.contains(label) && !text.contains("PRIVATE KEY-----");
+    let is_public = match key {
+        "cluster" => ClusterFile::parse(text.as_bytes()).is_ok(),
+        "tls.ca" => is_only("-----BEGIN CERTIFICATE-----"),
+        _ => is_only("-----BEGIN X509 CRL-----"),
+    };
+    if is_public {
+        return Ok(());
+    }
+    Err(Fail::invalid(format_args!("{} is not the public file that {key} stands for", path.display()))
+        .hint("name the cluster file, the authority's certificate and its revocation list, each without any key"))
+}
+
 fn of_log(audit: &service::record::Settings) -> impl Iterator<Item = Named> {
     let folder = audit.folder.clone();
     let folder = folder.map(|folder| ("audit.folder".to_owned(), folder));
@@ -150,6 +167,7 @@ impl Plan {
             let is_read = |read: &PathBuf| read.starts_with(&path);
             // A folder that is taken for state by mistake is missed at once; the other way round a service would forget something.
             if name.starts_with(&store)
+                || path == service::record::coordinator_seed_file(&paths.store)
                 || name.ends_with(PIN_TRIES)
                 || moved.iter().any(|(_, inner)| inner.starts_with(&name))
                 || (path.is_dir() && !paths.read.as_ref().is_some_and(is_read))
@@ -164,6 +182,7 @@ impl Plan {
             // Also where the name is a neighbour's and the copy stands in for it.
             let ours = leads_out(&path) || path.parent() == Some(&folder);
             if let Some(name) = name_of(&path).filter(|_| ours) {
+                check_public(&key, &path)?;
                 settings.insert(name.clone(), path);
                 copied.push((key, name));
             }
