@@ -1,5 +1,6 @@
 //! All records of one party, and what follows from them: the policy in force, whether signing is stopped, whose word does not count.
 
+mod guardians;
 mod restricting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,6 +124,8 @@ impl Entry {
 struct Outcome {
     policies: Option<Policies>,
     versions: Vec<Version>,
+    /// Name and key of the guardians of all versions.
+    guardians: BTreeSet<(String, [u8; 32])>,
     freezes: Freezes,
     suspended: Vec<Suspension>,
     /// Those that are lifted too.
@@ -439,6 +442,9 @@ impl Outcome {
                     .clone()
             }
         };
+        let guardians = installed.document().guardians();
+        self.guardians
+            .extend(guardians.map(|one| (one.id.to_string(), one.key)));
         let issued = signed.signatures.iter();
         let issued = issued.map(|one| one.statement().common().issued_ms);
         self.versions.push(Version {
@@ -478,8 +484,7 @@ impl Outcome {
                 if way == Way::FirstHand && self.freezes.is_lifted(&freeze) {
                     return Err(RecordError::Lifted);
                 }
-                let is_own = |one: &&Freeze| one.by == freeze.by;
-                let own = self.freezes.lasting().filter(is_own).count();
+                let own = self.freezes.lasting_of(&freeze.by);
                 let is_bounded = way == Way::FirstHand && document.guardian(&freeze.by).is_some();
                 if self.freezes.lasting().count() >= MAX_STANDING
                     || is_bounded && own >= MAX_OF_GUARDIAN

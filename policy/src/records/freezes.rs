@@ -80,6 +80,11 @@ impl Freezes {
         self.freezes.iter().filter(|one| !self.is_lifted(one))
     }
 
+    /// How many of those one signer has ordered.
+    pub(super) fn lasting_of(&self, by: &str) -> usize {
+        self.lasting().filter(|one| one.by == by).count()
+    }
+
     /// Those that no order to resume has lifted yet.
     pub(super) fn standing<'a>(&'a self, now: &'a Moment) -> impl Iterator<Item = &'a Freeze> {
         let lifted = |freeze: &Freeze| {

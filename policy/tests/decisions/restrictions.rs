@@ -1,6 +1,6 @@
 //! Guardians and restrictions: what a machine key can do, and what whoever steals it cannot.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 use quorate_policy::document::restriction::Restriction;
@@ -10,7 +10,7 @@ use quorate_policy::governance::{
     Change, FreezeError, GovernanceError, Installed, Phase, SignedDocument, classify,
 };
 use quorate_policy::records::{
-    Book, Moment, ROOM, Record, RecordError, RecordId, RestrictionError,
+    Book, Moment, ROOM, Record, RecordError, RecordId, RestrictionError, Testimony, moment_of,
 };
 use quorate_policy::statement::{
     Common, PolicyConsent, SignedStatement, Statement, Suspend, Unfreeze,
@@ -267,6 +267,82 @@ fn who_comes_late_ends_with_the_same_restrictions_in_any_order() {
     }
     let forged = Record::Policy(restriction(LIMIT, "svc:payout"));
     assert!(book(&text).learn([(forged, at(NOW))]).new.is_empty());
+}
+
+/// Which of these records a party takes when so many nodes testify, of whom two are the threshold.
+fn heard(book: &Book, records: &[Record], nodes: u16, now_ms: u64) -> Vec<Record> {
+    let testimony = |node| Testimony {
+        node,
+        said_ms: now_ms,
+        entries: records
+            .iter()
+            .map(|one| (one.id(), one.signed_ms()))
+            .collect(),
+        signature: [0; 64],
+    };
+    let said: BTreeMap<_, _> = (1..=nodes).map(|node| (node, testimony(node))).collect();
+    let dated = records.iter().filter_map(|one| {
+        let at_ms = moment_of(one, &one.id(), &said, 2, now_ms)?;
+        Some((one.clone(), at(at_ms)))
+    });
+    let learnt = book.learn_from_nodes(dated, &[&said], 2, &at(now_ms));
+    assert_eq!(learnt.left_out, []);
+    learnt.new.into_iter().map(|(record, _)| record).collect()
+}
+
+/// A freeze that has expired by `NOW`.
+fn old_freeze(name: &str, credential: &str, number: u64) -> Record {
+    Record::order(vec![freeze(name, credential, NOW - HOUR - number)]).unwrap()
+}
+
+#[test]
+fn one_node_brings_in_nothing_of_a_guardian_that_is_suspended_removed_or_has_a_new_key() {
+    let text = guarded(PAY);
+    let (open, later) = (book(&text), NOW + 49 * HOUR);
+    let suspend = suspension(SIEM, "key", "erin");
+    let next = draft::successor(text.as_bytes()).unwrap();
+    let version = |text: String| Record::Policy(signed_document(&text, &LOOSEN, NOW));
+    let key = |name| hex::encode(public(name, "key"));
+    let stop = [old_freeze(SIEM, "key", 0)];
+    assert_eq!(heard(&open, &stop, 1, later), stop);
+    for end in [
+        suspend.clone(),
+        version(next.replace(&guardian(SIEM), "")),
+        version(next.replace(&key(SIEM), &key("svc:new"))),
+    ] {
+        let after = open.with(end, at(NOW)).unwrap();
+        assert_eq!(heard(&after, &stop, 1, later), []);
+        assert_eq!(heard(&after, &stop, 2, later), stop);
+        let limit = [Record::Policy(restriction(LIMIT, SIEM))];
+        assert_eq!(heard(&after, &limit, 1, later), []);
+    }
+    let together = [stop[0].clone(), suspend.clone()];
+    assert_eq!(heard(&open, &together, 1, later), [suspend]);
+
+    let held = open.with(suspension("frank", "laptop", "erin"), at(NOW));
+    let of_person = [old_freeze("frank", "laptop", 0)];
+    assert_eq!(heard(&held.unwrap(), &of_person, 1, later), of_person);
+}
+
+#[test]
+fn one_node_brings_in_no_freeze_of_a_guardian_that_is_lifted_or_one_too_many() {
+    let mut book = book(&guarded(PAY));
+    let flood: Vec<Record> = (0..300).map(|n| old_freeze(SIEM, "key", n)).collect();
+    let of_people: Vec<Record> = (0..6).map(|n| old_freeze("erin", "laptop", n)).collect();
+    let taken = heard(&book, &[&flood[..], &of_people].concat(), 1, NOW);
+    assert_eq!(taken.len(), 4 + of_people.len());
+    assert!(of_people.iter().all(|one| taken.contains(one)));
+    book.take(taken.into_iter().map(|one| (one, at(NOW))));
+    let more = [old_freeze(SIEM, "key", 300)];
+    assert_eq!(heard(&book, &more, 1, NOW), []);
+    assert_eq!(heard(&book, &more, 2, NOW), more);
+
+    let resume = Record::order(LOOSEN.map(|name| unfreeze(name, NOW + 1)).to_vec());
+    let book = book.with(resume.unwrap(), at(NOW + 1)).unwrap();
+    assert_eq!(heard(&book, &more, 1, NOW + 2), []);
+    assert_eq!(heard(&book, &more, 2, NOW + 2), more);
+    let of_person = [old_freeze("erin", "laptop", 300)];
+    assert_eq!(heard(&book, &of_person, 1, NOW + 2), of_person);
 }
 
 #[test]
