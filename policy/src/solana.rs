@@ -52,6 +52,7 @@ use crate::transaction::Transfer;
 
 pub(crate) use self::derive::is_possible_key;
 pub use self::derive::{TokenProgram, associated_token_account};
+pub(crate) use self::known::NATIVE_MINTS;
 pub use self::nonce::{NonceAccount, NonceAccountError};
 pub use self::open::{OPEN, blockhash_of, is_open, with_blockhash};
 pub use self::refusal::Refusal;

@@ -7,6 +7,7 @@ use super::request::Request;
 use crate::chain::{Address, Asset, Misspelt};
 use crate::document::Document;
 use crate::document::restriction::Blocked;
+use crate::solana::NATIVE_MINTS;
 
 /// How many listed addresses of one request are named.
 const MAX_NAMED: usize = 16;
@@ -29,15 +30,22 @@ pub(super) fn check(document: &Document, request: &Request<'_>, denials: &mut Ve
         let to = transfer.to;
         note(&|| "the destination".to_owned(), lists.blocked(to));
         note(&|| "the sender".to_owned(), lists.blocked(transfer.from));
+        let owner = || format!("token account {to}: its owner");
         let token = match transfer.asset {
             Asset::Erc20(contract) => Address::Ethereum(contract),
             Asset::SplMint(mint) => Address::from_bytes(mint),
-            Asset::Native => continue,
+            Asset::Native => {
+                if is_allowed && to.solana().is_some() {
+                    for mint in NATIVE_MINTS {
+                        note(&owner, lists.blocked_owner(to, mint));
+                    }
+                }
+                continue;
+            }
         };
         note(&|| "the token".to_owned(), lists.blocked(token));
         if is_allowed && token.solana().is_some() {
-            let role = || format!("token account {to}: its owner");
-            note(&role, lists.blocked_owner(to, token));
+            note(&owner, lists.blocked_owner(to, token));
         }
     }
     if let Some(typed) = &request.remarks.typed {

@@ -70,6 +70,12 @@ pub(super) const SYSTEM: Address = Address::from_bytes([0; 32]);
 const TOKEN: Address = known("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA");
 const TOKEN_2022: Address = known("TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb");
 
+/// The mints of wrapped SOL, of Token and of Token-2022: lamports that are sent to one of their accounts are its owner's.
+pub(crate) const NATIVE_MINTS: [Address; 2] = [
+    known("So11111111111111111111111111111111111111112"),
+    known("9pan9bMn5HatX4EJdBwg9VgCa7Uz5HL8N1m5D3NdXejP"),
+];
+
 /// The clock, as an account.
 pub(super) const CLOCK: Address = known("SysvarC1ock11111111111111111111111111111111");
 /// The last block hashes, as an account.
@@ -88,6 +94,7 @@ const fn known(base58: &str) -> Address {
 
 #[cfg(test)]
 mod tests {
+    use sha2::{Digest as _, Sha256};
     use solana_sdk_ids as ids;
 
     use super::*;
@@ -116,6 +123,19 @@ mod tests {
             assert_eq!(Program::find(&published), Some(program));
         }
         assert_eq!(Program::find(&Address::from_bytes([1; 32])), None);
+    }
+
+    #[test]
+    fn native_mints_are_the_published_ones() {
+        use spl_generic_token::{token, token_2022};
+        // Token-2022 publishes the seeds from which its own follows.
+        let derived = Sha256::new()
+            .chain_update(b"native-mint")
+            .chain_update([255])
+            .chain_update(token_2022::ID.to_bytes())
+            .chain_update(b"ProgramDerivedAddress");
+        let published = [token::native_mint::ID.to_bytes(), derived.finalize().into()];
+        assert_eq!(NATIVE_MINTS, published.map(Address::from_bytes));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use quorate_policy::document::restriction::{MAX_ADDRESSES, Restriction};
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::records::RestrictionError;
-use quorate_policy::solana::TokenProgram;
+use quorate_policy::solana::{TokenProgram, associated_token_account};
 use serde_json::json;
 
 use crate::restrictions::{SIEM, at, book, guardian, policy, restrict, restriction};
@@ -54,6 +54,29 @@ fn a_solana_owner_stands_for_its_token_accounts() {
         assert!(is_approved(&case.decide(&to(place(1)), &[])));
         let said = refusal(&case.decide(&to(place(3)), &[]));
         assert!(said.contains(&format!("its owner {}", place(3))), "{said}");
+    }
+}
+
+#[test]
+fn lamports_do_not_reach_a_listed_owner_as_wrapped_sol() {
+    let open = book(&(document(ALL) + &guardian(SIEM)));
+    let closed = restrict(&open, &list(&[place(2)]));
+    let case = Case::new(policy(&closed));
+    for (mint, program) in [
+        (
+            "So11111111111111111111111111111111111111112",
+            TokenProgram::Token,
+        ),
+        (
+            "9pan9bMn5HatX4EJdBwg9VgCa7Uz5HL8N1m5D3NdXejP",
+            TokenProgram::Token2022,
+        ),
+    ] {
+        let mint = Address::read(mint).unwrap();
+        let to = |owner| pay(associated_token_account(&owner, &mint, program).unwrap(), 1);
+        assert!(is_approved(&case.decide(&to(place(1)), &[])));
+        let said = refusal(&case.decide(&to(place(2)), &[]));
+        assert!(said.contains(&format!("its owner {}", place(2))), "{said}");
     }
 }
 
