@@ -23,6 +23,10 @@ const DOMAIN: &str = "quorate/gate/v1";
 /// What stands before the answer in the first line of an envelope.
 const ANSWER: &str = "risk gate: ";
 
+/// What an envelope has in the place of a policy's hash. A coordinator takes a vote only with the hash of the policy in force, so nobody
+/// can hand in an envelope as one.
+const NO_POLICY: [u8; 32] = [0; 32];
+
 /// The most characters of a gate's reason that are kept.
 pub const MAX_REASON: usize = 200;
 
@@ -133,12 +137,17 @@ impl Said {
     /// What a statement in the name of this gate says about this request.
     #[must_use]
     pub fn read(gate: &Gate, request: &[u8; 32], signed: &SignedStatement) -> Option<Self> {
+        Self::enclosed(request, signed).filter(|_| signed.person() == gate.id().as_str())
+    }
+
+    /// What an envelope in any name says about this request.
+    pub(crate) fn enclosed(request: &[u8; 32], signed: &SignedStatement) -> Option<Self> {
         let (Statement::Approval(envelope), Signature::Ed25519(signature)) =
             (signed.statement(), signed.signature())
         else {
             return None;
         };
-        if signed.person() != gate.id().as_str() || envelope.request != *request {
+        if envelope.policy != NO_POLICY || envelope.request != *request {
             return None;
         }
         let answer = Answer::parse(envelope.lines.first()?.strip_prefix(ANSWER)?)?;
@@ -176,7 +185,7 @@ impl Said {
         };
         let mut lines = vec![format!("{ANSWER}{}", self.answer)];
         lines.extend((!self.reason.is_empty()).then(|| self.reason.clone()));
-        let envelope = Approval::new(common, intent, [0; 32], decision, lines);
+        let envelope = Approval::new(common, intent, NO_POLICY, decision, lines);
         let body = Statement::Approval(envelope).render();
         SignedStatement::new(body, Signature::Ed25519(self.signature))
     }

@@ -36,7 +36,7 @@ pub(super) fn check<'d>(
         return Gated::No;
     };
     let (id, silence) = (gate.id(), gate.silence());
-    let said = strictest(gate, intent, request, statements);
+    let (said, outdated) = strictest(document, gate, intent, request, statements);
     let (answer, why) = match said {
         // A suspension must not take a refusal away: one person can order it.
         Some(said)
@@ -69,6 +69,15 @@ pub(super) fn check<'d>(
             (silence, why)
         }
     };
+    // Its signature cannot be checked any more, so it ends no request: people decide.
+    let (answer, why) = match outdated {
+        Some(before) if before > Answer::Go && answer == Answer::Go => {
+            let why =
+                format!("a risk gate said {before} under another name or key, which counts as ask");
+            (Answer::Ask, why)
+        }
+        _ => (answer, why),
+    };
     match answer {
         Answer::Go => Gated::No,
         Answer::Ask => {
@@ -83,18 +92,33 @@ pub(super) fn check<'d>(
     }
 }
 
-/// The strictest of the answers that the gate has signed.
+/// The strictest of the answers that the gate has signed, and of those that do not verify under its present name and key.
 fn strictest(
+    document: &Document,
     gate: &Gate,
     intent: &Intent,
     request: &Request<'_>,
     statements: &[SignedStatement],
-) -> Option<Said> {
+) -> (Option<Said>, Option<Answer>) {
     let digest = intent.digest();
-    let read = |signed| Said::read(gate, &digest, signed);
+    let read = |signed| Some((signed, Said::enclosed(&digest, signed)?));
     let mut all = statements.iter().filter_map(read).peekable();
-    all.peek()?;
+    if all.peek().is_none() {
+        return (None, None);
+    }
     let question = question(intent, &request.transaction);
-    all.filter(|said| said.verifies(gate, &question))
-        .max_by_key(|said| said.answer)
+    let (valid, others): (Vec<_>, Vec<_>) = all.partition(|(signed, said)| {
+        signed.person() == gate.id().as_str() && said.verifies(gate, &question)
+    });
+    // What a voter has signed is no gate's answer, whatever its form.
+    let is_by_voter = |signed: &SignedStatement| {
+        let voter = document.enrolled(signed.person(), signed.credential());
+        voter.is_some_and(|(_, key)| signed.verify(&key).is_ok())
+    };
+    let outdated = others.iter().filter(|(signed, _)| !is_by_voter(signed));
+    let valid = valid.into_iter().map(|(_, said)| said);
+    (
+        valid.max_by_key(|said| said.answer),
+        outdated.map(|(_, said)| said.answer).max(),
+    )
 }

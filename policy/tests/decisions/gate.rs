@@ -7,7 +7,7 @@ use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::gate::{Answer, Said, question};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::statement::SignedStatement;
+use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::decode;
 use serde_json::{Value, json};
 
@@ -143,6 +143,42 @@ fn silence_and_what_the_gate_did_not_sign_count_as_the_policy_says() {
             }
         }
     }
+}
+
+#[test]
+fn a_new_key_or_name_of_the_gate_turns_no_objection_into_a_go() {
+    let (text, intent) = (gated("go"), pay(place(1), 1));
+    let before = installed(&text);
+    let key = |name| hex::encode(public(name, "key"));
+    for changed in [
+        text.replace(&key("risk-1"), &key("risk-2")),
+        text.replace("\"risk-1\"", "\"risk-2\""),
+    ] {
+        let after = installed(&changed);
+        let go = says(&before, &intent, Answer::Go);
+        assert!(is_approved(&late(&after, &intent, &[go])));
+        for answer in [Answer::Ask, Answer::Refuse] {
+            let stored = says(&before, &intent, answer);
+            let verdict = late(&after, &intent, core::slice::from_ref(&stored));
+            assert!(needs(&verdict).contains(&Code::ApprovalsMissing));
+            let why = format!("said {answer} under another name or key");
+            assert!(sentences(&verdict).concat().contains(&why));
+            let dave = approve(&intent, &after, "dave");
+            assert!(is_approved(&late(&after, &intent, &[stored, dave])));
+        }
+    }
+}
+
+#[test]
+fn a_voter_cannot_speak_as_an_earlier_gate() {
+    let (policy, intent) = (installed(&gated("go")), pay(place(1), 1));
+    let Statement::Approval(mut copy) = says(&policy, &intent, Answer::Ask).statement().clone()
+    else {
+        panic!("no envelope")
+    };
+    copy.common = common("alice", "laptop", NOW);
+    let planted = sign(&Statement::Approval(copy));
+    assert!(is_approved(&late(&policy, &intent, &[planted])));
 }
 
 #[test]
