@@ -14,7 +14,9 @@ use client::{Order, Prepared, State, Status};
 use ed25519_dalek::{Signer as _, SigningKey};
 use policy::{
     approval::Decision,
-    document::draft,
+    document::{Document, draft},
+    gate::{Answer, Said},
+    intent::SignedIntent,
     token::{Call, Token},
 };
 use serde_json::{Value, json};
@@ -224,7 +226,9 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     )
     .await;
     people::write_key(&file(&world, "siem.key"), &key).expect("a new file");
+    world.cluster.crash_node(2).expect("it ran");
     world.cluster.crash_node(3).expect("it ran");
+    world.cluster.connected(1).await.expect("one node");
 
     let listed = [0xba; 32];
     let owner = bs58::encode(listed).into_string();
@@ -235,12 +239,25 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
         format!("blocklist import list.csv --name sdn --source ministry --date 2026-11-30 {SIEM}");
     assert!(ends(&world, &import, 3).contains("list.csv:3: TBD;later"));
     let import = import + " --skip-invalid";
-    let first = json(&world, &import);
+    let first = ends(&world, &format!("--json {import}"), 11);
+    let first: Value = serde_json::from_str(&first).expect("JSON");
     assert_eq!(
         (&first["new"], &first["skipped"][0]["line"]),
         (&json!(21), &json!(3))
     );
-    assert_eq!(json(&world, &import)["new"], 0);
+    assert!(ends(&world, &import, 11).contains("only 1 of the 2 nodes"));
+    world.cluster.start_node(2).expect("it starts");
+    world.cluster.connected(2).await.expect("two nodes");
+    let again = json(&world, &import);
+    let part = &again["restrictions"][0];
+    assert_eq!(again["new"], 0);
+    assert_eq!(part["record"], first["restrictions"][0]["record"]);
+    assert_eq!(part["nodes"].as_array().map(Vec::len), Some(2));
+    // What a guardian has listed is no part of the people's list of that name.
+    assert_eq!(
+        json(&world, &import.replace(SIEM, "--out sdn.toml"))["new"],
+        21
+    );
     let limit =
         format!("tighten limit --wallet hot --window 1h --max 60000 --reason alert-7 {SIEM}");
     ends(&world, &limit, 0);
@@ -314,9 +331,28 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     assert!(ends(&world, &format!("tighten delay 1h {SIEM}"), 4).contains("suspended"));
     ends(&world, &format!("freeze {thief}"), 7);
     is_refused(&world, &submit(&world, "e", listed, 1).await, &blocked).await;
-    ends(&world, "blocklist remove sdn --draft three.toml", 0);
-    let lifted = json(&world, "tighten lift --by siem --draft three.toml");
+    let text = |name: &str| std::fs::read_to_string(file(&world, name)).expect("a draft");
+    let sdn = part["record"].as_str().expect("a record");
+    let told = ends(&world, "tighten lift --by siem --draft three.toml", 0);
+    assert!(
+        told.contains("block lists out") && told.contains(sdn),
+        "{told}"
+    );
+    assert!(!text("three.toml").contains(sdn));
+    let lifted = json(
+        &world,
+        "tighten lift --by siem --block-lists --draft all.toml",
+    );
     assert_eq!(lifted["restrictions"].as_array().map(Vec::len), Some(3));
+    ends(&world, "blocklist remove sdn --draft three.toml", 0);
+    let lift = |record: &str| format!("tighten lift {record} --draft three.toml");
+    ends(&world, &lift(&"ab".repeat(31)), 3);
+    let of_a_node = "ab".repeat(32);
+    assert_eq!(
+        json(&world, &lift(&of_a_node))["unknown"],
+        json!([of_a_node])
+    );
+    assert!(text("three.toml").contains(&of_a_node));
     activate(&world, "three");
     assert_eq!(json(&world, "blocklist list")["lists"], json!([]));
     assert!(ends(&world, "tighten list", 0).contains("deny; kind stake; by people"));
@@ -410,6 +446,19 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     let explained = ends(&world, "request explain --intent held.intent", 5);
     assert!(explained.contains("said ask: \"score 87\""), "{explained}");
     let review = world.client.review(held.id()).await.expect("a review");
+    // An answer that does not verify would hold a request back, so no client may hand one in.
+    let policy = std::fs::read(file(&world, "two.toml")).expect("the policy");
+    let policy = Document::parse(&policy).expect("a policy");
+    let intent = SignedIntent::decode(held.as_bytes()).expect("an intent");
+    let planted = Said::new(Answer::Ask, "", [0; 64])
+        .statement(policy.gate().expect("a gate"), intent.intent());
+    let planted = planted.expect("an envelope");
+    let refusal = world
+        .client
+        .decide(held.id(), &planted)
+        .await
+        .expect_err("no vote");
+    assert!(refusal.to_string().contains("policy differs"), "{refusal}");
     let common = people::common(world.cluster.id(), "alice", sample::CREDENTIAL).expect("a nonce");
     let vote = world
         .cluster

@@ -44,7 +44,12 @@ pub(super) async fn run(context: &Context, verb: &BlocklistVerbs) -> Result<Repl
         BlocklistVerbs::Remove(args) => {
             let session = Session::open(context).await?;
             let all = session.client.restrictions().await?;
-            tighten::lift(&session, &known(&all, &args.name)?, &args.draft)
+            tighten::lift(
+                &session,
+                &known(&all, &args.name)?,
+                &BTreeSet::new(),
+                &args.draft,
+            )
         }
     }
 }
@@ -127,13 +132,27 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     }
     let session = Session::open(context).await?;
     let all = session.client.restrictions().await?;
-    let listed = addresses(parts(&all, &args.name));
+    // What another signer has listed may be lifted without this one's list.
+    let signer = args.order.guardian.as_ref();
+    let guardian = signer.and_then(|name| session.policy.guardian(name.as_str()));
+    let guardian = guardian.map(|guardian| &guardian.id);
+    let own: Vec<Listed> = all
+        .into_iter()
+        .filter(|one| one.guardian.as_ref() == guardian)
+        .collect();
+    let before = parts(&own, &args.name);
+    let listed = addresses(before.clone());
     let new: Vec<Address> = found.addresses.difference(&listed).copied().collect();
     let texts = new
         .chunks(MAX_ADDRESSES)
         .map(|part| session.write(&args.order, &measure(args, part)));
-    let texts: Vec<Text> = texts.collect::<Result<_, _>>()?;
-    check_room(&session, args, &all, &texts)?;
+    let mut texts: Vec<Text> = texts.collect::<Result<_, _>>()?;
+    if !texts.is_empty() {
+        // Who signs what is only written is not known here.
+        check_room(if signer.is_some() { &own } else { &[] }, &texts)?;
+    }
+    // A node that was away when too few took a part accepts it only with a fresh consent.
+    texts.extend(before.into_iter().map(Text::again));
 
     let mut reply = session.order(&args.order, &texts).await?;
     let (total, stay) = (
@@ -196,23 +215,12 @@ fn measure(args: &ImportArgs, addresses: &[Address]) -> String {
 }
 
 /// So that a list is not imported by half.
-fn check_room(
-    session: &Session,
-    args: &ImportArgs,
-    all: &[Listed],
-    texts: &[Text],
-) -> Result<(), Fail> {
-    let signer = args.order.guardian.as_ref();
-    let guardian = signer.and_then(|name| session.policy.guardian(name.as_str()));
-    let guardian = guardian.map(|guardian| &guardian.id);
-    // Who signs what is only written is not known here.
-    let own = all
-        .iter()
-        .filter(|one| signer.is_some() && one.guardian.as_ref() == guardian);
+fn check_room(own: &[Listed], texts: &[Text]) -> Result<(), Fail> {
     let new = texts
         .iter()
         .map(|text| Room::of(&text.restriction, text.bytes.len()));
     let taken = own
+        .iter()
         .map(|one| one.takes)
         .chain(new)
         .fold(Room::default(), Room::and);

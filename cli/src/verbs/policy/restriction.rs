@@ -28,9 +28,20 @@ use crate::{
 pub(super) struct Text {
     pub(super) bytes: Vec<u8>,
     pub(super) restriction: Restriction,
+    /// Whether the coordinator is known to have it, so that it is signed only for the nodes that have not.
+    is_again: bool,
 }
 
 impl Text {
+    /// One that is in force, to be handed in again.
+    pub(super) fn again(listed: &Listed) -> Self {
+        Self {
+            bytes: listed.document.clone(),
+            restriction: listed.restriction.clone(),
+            is_again: true,
+        }
+    }
+
     /// `None` for a file that is not meant as a restriction.
     pub(super) fn read(path: &Path) -> Result<Option<Self>, Fail> {
         let bytes = disk::read(path)?;
@@ -38,7 +49,11 @@ impl Text {
             return Ok(None);
         }
         let restriction = Restriction::parse(&bytes).map_err(|error| faults(path, &error))?;
-        Ok(Some(Self { bytes, restriction }))
+        Ok(Some(Self {
+            bytes,
+            restriction,
+            is_again: false,
+        }))
     }
 }
 
@@ -87,7 +102,11 @@ impl Session {
             let each = each.map(|problem| format!("{} {}", problem.path, problem.message));
             Fail::invalid(each.collect::<Vec<_>>().join("\n").trim_start())
         })?;
-        Ok(Text { bytes, restriction })
+        Ok(Text {
+            bytes,
+            restriction,
+            is_again: false,
+        })
     }
 
     /// Signs restrictions and hands them in one after the other, or writes them to files.
@@ -112,7 +131,7 @@ impl Session {
                 ),
                 (0, _) => fail,
                 (done, _) => fail.hint(format_args!(
-                    "{done} of {} parts are in force; the same command adds the rest",
+                    "{done} of {} parts are handed in; the same command adds the rest",
                     texts.len()
                 )),
             })?;
@@ -126,7 +145,8 @@ impl Session {
 pub(super) struct Taken {
     human: String,
     objects: Vec<Value>,
-    is_refused: bool,
+    /// A node has refused one, or too few have taken it.
+    is_short: bool,
 }
 
 impl Taken {
@@ -146,17 +166,19 @@ impl Taken {
         self.objects.push(
             json!({"record": record.to_string(), "measure": measure.to_string(), "nodes": nodes}),
         );
-        let mut nodes = added.nodes.iter();
-        self.is_refused |= added.nodes.is_empty() || nodes.any(|node| node.failure.is_some());
-        if added.nodes.is_empty() {
-            self.human
-                .push_str("no node is connected; each is given it when it comes back\n");
+        let took = added.nodes.iter().filter(|node| node.failure.is_none());
+        let (took, needed) = (took.count(), usize::from(client.cluster().threshold));
+        self.is_short |= took < needed || took < added.nodes.len();
+        if took < needed {
+            self.human.push_str(&format!(
+                "only {took} of the {needed} nodes that it takes to hand it on have it, so the others may never learn it: order or import it again when they are back\n"
+            ));
         }
         Ok(())
     }
 
     pub(super) fn reply(self) -> Reply {
-        let exit = if self.is_refused {
+        let exit = if self.is_short {
             Exit::CheckFailed
         } else {
             Exit::Done
@@ -177,8 +199,13 @@ fn write_files(out: &Path, texts: &[Text]) -> Result<Reply, Fail> {
         }
         disk::write_new(&path, &text.bytes)?;
         let (file, it) = (path.display(), &text.restriction);
+        let state = if text.is_again {
+            "it is in force; only if a node lacks it"
+        } else {
+            "it does not hold yet; next"
+        };
         human.push_str(&format!(
-            "wrote {file}: {}\nit does not hold yet; next:\n  quorate policy sign {file} --person …\n",
+            "wrote {file}: {}\n{state}:\n  quorate policy sign {file} --person …\n",
             it.measure
         ));
         objects.push(json!({

@@ -43,8 +43,7 @@ pub(in crate::verbs) async fn run(context: &Context, verb: &DefenceVerbs) -> Res
         TightenVerbs::Deny(args) => (&args.order, deny(args)),
         TightenVerbs::List => return Ok(list(&session.client.restrictions().await?)),
         TightenVerbs::Lift(args) => {
-            let all = session.client.restrictions().await?;
-            return lift(&session, &chosen(&all, args)?, &args.draft);
+            return lift_chosen(&session, &session.client.restrictions().await?, args);
         }
     };
     session
@@ -111,37 +110,73 @@ fn list(all: &[Listed]) -> Reply {
     Reply::new(human, json!({"restrictions": objects}))
 }
 
-/// The restrictions that are named; each name must fit one.
-fn chosen<'a>(all: &'a [Listed], args: &LiftArgs) -> Result<Vec<&'a Listed>, Fail> {
-    let unknown =
-        |message| Fail::invalid(message).hint("`quorate tighten list` shows those in force");
-    let mut records = BTreeSet::new();
-    for name in &args.records {
-        let digits = name.trim_start_matches("restriction:").to_ascii_lowercase();
-        let fits =
-            |record: &RecordId| digits.len() >= SHORT && record.to_string().starts_with(&digits);
-        let fitting = all.iter().map(|one| one.restriction.record).filter(fits);
-        let [record] = Vec::from_iter(fitting)[..] else {
-            let name = printable(name);
-            return Err(unknown(format!(
-                "{name} is not the record of one restriction in force, or at least {SHORT} digits of it"
-            )));
-        };
-        records.insert(record);
-    }
-    if let Some(by) = &args.by {
-        let mut own = all.iter().filter(|one| one.guardian == args.by).peekable();
-        if own.peek().is_none() {
-            return Err(unknown(format!("no restriction by {by} is in force")));
-        }
-        records.extend(own.map(|one| one.restriction.record));
-    }
-    let is_chosen = |one: &&Listed| records.contains(&one.restriction.record);
-    Ok(all.iter().filter(is_chosen).collect())
+fn not_in_force(message: String) -> Fail {
+    Fail::invalid(message).hint(
+        "`quorate tighten list` shows those in force; one that only a node holds takes all 64 digits, from that node's log",
+    )
 }
 
-/// Has the draft of the next version end these restrictions.
-pub(super) fn lift(session: &Session, ended: &[&Listed], args: &DraftArgs) -> Result<Reply, Fail> {
+/// The record that a name stands for. A whole one need not be known here: a node may hold what the coordinator does not.
+fn named(all: &[Listed], name: &str) -> Result<RecordId, Fail> {
+    let digits = name.trim_start_matches("restriction:").to_ascii_lowercase();
+    let mut whole = [0; 32];
+    if hex::decode_to_slice(&digits, &mut whole).is_ok() {
+        return Ok(RecordId::from_bytes(whole));
+    }
+    let fits = |record: &RecordId| digits.len() >= SHORT && record.to_string().starts_with(&digits);
+    let fitting = all.iter().map(|one| one.restriction.record).filter(fits);
+    let [record] = Vec::from_iter(fitting)[..] else {
+        let name = printable(name);
+        return Err(not_in_force(format!(
+            "{name} is not the record of one restriction in force, or at least {SHORT} digits of it"
+        )));
+    };
+    Ok(record)
+}
+
+/// `quorate tighten lift`. The way out after a theft must not end a sanctions list in passing.
+fn lift_chosen(session: &Session, all: &[Listed], args: &LiftArgs) -> Result<Reply, Fail> {
+    let records = args.records.iter().map(|name| named(all, name));
+    let mut unknown: BTreeSet<RecordId> = records.collect::<Result<_, _>>()?;
+    let (mut ended, mut kept) = (Vec::new(), Vec::new());
+    for one in all {
+        let is_own = args.by.is_some() && one.guardian == args.by;
+        let is_spared = one.restriction.block_list().is_some() && !args.block_lists;
+        if unknown.remove(&one.restriction.record) || is_own && !is_spared {
+            ended.push(one);
+        } else if is_own {
+            kept.push(one);
+        }
+    }
+    let how = "--block-lists ends them all, and its record ends one";
+    if let Some(by) = &args.by {
+        if kept.is_empty() && !ended.iter().any(|one| one.guardian == args.by) {
+            return Err(not_in_force(format!("no restriction by {by} is in force")));
+        }
+        if ended.is_empty() && unknown.is_empty() {
+            let message = format!("{by} has only block lists in force, which --by leaves out");
+            return Err(Fail::invalid(message).hint(how));
+        }
+    }
+    let mut reply = lift(session, &ended, &unknown, &args.draft)?;
+    if !kept.is_empty() {
+        reply = reply.line(&format!(
+            "--by leaves these parts of block lists out; {how}:"
+        ));
+    }
+    for one in &kept {
+        reply = reply.line(&format!("  {}  {}", one.restriction.record, words(one)));
+    }
+    Ok(reply.field("kept", kept.into_iter().map(object).collect()))
+}
+
+/// Has the draft of the next version end these restrictions, and those of which the coordinator knows nothing.
+pub(super) fn lift(
+    session: &Session,
+    ended: &[&Listed],
+    unknown: &BTreeSet<RecordId>,
+    args: &DraftArgs,
+) -> Result<Reply, Fail> {
     let version = session.policy.version().saturating_add(1);
     let path = args.draft.clone();
     let path = path.unwrap_or_else(|| format!("policy-{version}.toml").into());
@@ -156,17 +191,20 @@ pub(super) fn lift(session: &Session, ended: &[&Listed], args: &DraftArgs) -> Re
                 .hint("the file stays as it is; name a new one with --draft"));
         }
     };
-    let records = ended.iter().map(|one| one.restriction.record).collect();
+    let records = ended.iter().map(|one| one.restriction.record);
+    let records = records.chain(unknown.iter().copied()).collect();
     let text = draft::with_lifts(&text, &records).map_err(Fail::invalid)?;
     disk::replace(&path, text.as_bytes())?;
     let lines: String = ended
         .iter()
         .map(|one| format!("  {}\n", words(one)))
+        .chain(unknown.iter().map(|record| format!("  {record}, which is not in force at the coordinator: compare it with the node's log\n")))
         .collect();
     let human = format!(
         "{file} is version {version}, which ends\n{lines}all of it holds until that loosening is in force; next:\n  quorate policy sign {file} --person …"
     );
     let objects: Vec<Value> = ended.iter().copied().map(object).collect();
-    let json = json!({"file": path.to_string_lossy(), "version": version, "restrictions": objects});
+    let unknown: Vec<String> = unknown.iter().map(RecordId::to_string).collect();
+    let json = json!({"file": path.to_string_lossy(), "version": version, "restrictions": objects, "unknown": unknown});
     Ok(Reply::new(human, json))
 }
