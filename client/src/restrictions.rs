@@ -21,6 +21,8 @@ const MOST: usize = ROOM.restrictions * MAX_GUARDIANS * 8;
 pub struct Listed {
     /// What it says. Its record is the hash of that, computed on this side.
     pub restriction: Restriction,
+    /// Its exact text, which can be signed and handed in again.
+    pub document: Vec<u8>,
     /// The guardian that signed it; `None` where people did.
     pub guardian: Option<MachineId>,
     /// Since when it counts at the coordinator, in Unix milliseconds.
@@ -40,6 +42,7 @@ impl TryFrom<v1::RestrictionInfo> for Listed {
         Ok(Self {
             takes: Room::of(&restriction, wire.document.len()),
             restriction,
+            document: wire.document.to_vec(),
             guardian: guardian.map_err(|_| Error::wrong_answer("a guardian without a name"))?,
             since_ms: wire.since_ms,
         })

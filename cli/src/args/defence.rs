@@ -174,12 +174,15 @@ pub(crate) struct DraftArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("which").required(true).multiple(true))]
 pub(crate) struct LiftArgs {
-    /// The records of the restrictions, or at least their first 16 digits
+    /// The records of the restrictions, or at least their first 16 digits; all 64 of one that only a node holds
     #[arg(value_name = "RECORD", group = "which")]
     pub(crate) records: Vec<String>,
-    /// All that this guardian has signed, its block lists too
+    /// All that this guardian has signed but its block lists
     #[arg(long, value_name = "ID", group = "which")]
     pub(crate) by: Option<MachineId>,
+    /// With --by: that guardian's block lists too
+    #[arg(long, requires = "by")]
+    pub(crate) block_lists: bool,
     #[command(flatten)]
     pub(crate) draft: DraftArgs,
 }

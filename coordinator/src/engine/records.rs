@@ -221,7 +221,9 @@ impl Engine {
             let at_ms = at_ms.or_else(|| moment_of(&record, &id, &said, needed, now_ms));
             new.extend(at_ms.map(|at_ms| (record, Moment::of_wall(at_ms))));
         }
-        let learnt = after.learn(new);
+        let heard = self.heard().clone();
+        let learnt =
+            after.learn_from_nodes(new, &[&heard, &said], needed, &Moment::of_wall(now_ms));
         for (record, error) in &learnt.left_out {
             // Nodes have read it; where this build cannot, it must not go on as if there were none.
             if let RecordError::Policy(GovernanceError::Document(error)) = error {

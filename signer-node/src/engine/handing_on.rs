@@ -171,7 +171,12 @@ impl Engine {
                 };
                 Some((record, at))
             });
-            let learnt = state.policies.book().learn(new.collect::<Vec<_>>());
+            let learnt = state.policies.book().learn_from_nodes(
+                new,
+                &[&state.heard.testimonies, &said],
+                needed,
+                &now.into(),
+            );
             for (record, error) in &learnt.left_out {
                 tracing::warn!(%record, %error, "what other nodes say that people decided is not followed here");
             }
