@@ -314,7 +314,7 @@ impl Engine {
     /// # Errors
     /// [`Refusal`] with the reason the time is not believed or not stored.
     pub async fn tick(&self) -> Result<(), Refusal> {
-        self.tend_record();
+        self.tend_record().await;
         self.settle_clock().await;
         let pending = {
             let mut state = self.state();

@@ -93,7 +93,7 @@ fn serve(
         tracing::info!(node = %engine.node(), index = config.index, software = engine::SOFTWARE, "node started");
         let engine = running.get_or_init(|| engine);
         // Seals that were changed while it was down come first.
-        engine.tend_record();
+        engine.tend_record().await;
         engine.seals().record_start(engine.recorder());
         let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
         let watched = engine.clone();

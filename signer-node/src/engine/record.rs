@@ -151,9 +151,9 @@ impl Engine {
     }
 
     /// Writes counts that are due, and what commands have left.
-    pub(crate) fn tend_record(&self) {
+    pub(crate) async fn tend_record(&self) {
         self.recorder().tick();
-        self.take_left_entries();
+        self.take_left_entries().await;
     }
 }
 

@@ -90,7 +90,11 @@ async fn a_share_is_attested_and_refusals_are_folded() {
     signer_node::backup::export(&config).unwrap();
     let forged = Entry::new(Kind::SHARE, NOW).request(signed.digest());
     signer_node::host::leave_entry(&config.store, &forged).unwrap();
+    let log = cluster.engine(0).recorder().log().unwrap().clone();
+    let before = log.statistics().entries;
     cluster.engine(0).tick().await.unwrap();
+    assert!(log.statistics().durable > before, "before their files go");
+    drop(log);
     cluster.engine(0).close().await;
     cluster.restart(0).await;
 

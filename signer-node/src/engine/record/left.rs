@@ -111,21 +111,26 @@ fn read(path: &Path) -> Result<Entry, String> {
 }
 
 impl Engine {
-    pub(super) fn take_left_entries(&self) {
-        if self.recorder().is_failing() {
+    /// A file goes when its entry is on disk: after a crash an entry may come twice, and none is lost.
+    pub(super) async fn take_left_entries(&self) {
+        let (folder, recorder) = (&self.0.left_entries, self.recorder());
+        // A file that cannot be removed would be taken for ever.
+        if recorder.is_failing()
+            || rustix::fs::access(folder, rustix::fs::Access::WRITE_OK).is_err()
+        {
             return;
         }
-        let mut files = host::files(&self.0.left_entries, ENDING);
+        let mut files = host::files(folder, ENDING);
+        files.retain(|path| !path.is_dir());
         files.sort();
         for path in files {
-            let entry = read(&path);
-            // First, or a file that stays would be taken for ever.
-            if let Err(error) = fs::remove_file(&path) {
-                tracing::error!(file = %path.display(), %error, "an entry for the audit log cannot be taken");
-                continue;
+            let entry = read(&path).unwrap_or_else(|why| recorder.refused(Kind::LOSS, why));
+            if recorder.promise(entry).kept().await.is_err() {
+                return;
             }
-            let refused = |why| self.recorder().refused(Kind::LOSS, why);
-            self.recorder().note(entry.unwrap_or_else(refused));
+            if let Err(error) = fs::remove_file(&path) {
+                tracing::error!(file = %path.display(), %error, "an entry that the audit log has taken cannot be removed");
+            }
         }
     }
 }
