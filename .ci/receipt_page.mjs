@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { createHash, generateKeyPairSync, sign } from "node:crypto";
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
@@ -82,6 +83,55 @@ test("it says of every receipt what the command says", async () => {
     assert.equal(await choose({ ...receipt, release: null, signatures: [forged, ...others], signed_tx }), "refused", file);
     assert.match(await page.innerText("#meaning"), /signatures: a signature does not verify/, file);
   }
+});
+
+test("the word of a distrusted node counts for nothing", async () => {
+  const good = vector("solana");
+  const verdicts = [];
+  for (const typed of ["1", "2", "3", "one", ""]) {
+    await page.fill("#distrust", typed);
+    verdicts.push(await choose({ ...good, attestations: good.attestations.slice(0, 2) }));
+  }
+  assert.deepEqual(verdicts.slice(0, 3).sort(), ["refused", "refused", "verified"]);
+  assert.deepEqual(verdicts.slice(3), ["refused", "verified"]);
+});
+
+/** The receipt as two nodes of our own attest it, of which the second has these details in its entry. */
+function attestedAnew(receipt, details) {
+  const bytes = (...parts) => Buffer.concat(parts.map((part) => Buffer.from(part)));
+  const sha256 = (...parts) => createHash("sha256").update(bytes(...parts)).digest();
+  const unhex = (text) => Buffer.from(text, "hex");
+  const sized = (field) => bytes(unhex(Buffer.byteLength(field).toString(16).padStart(16, "0")), field);
+  const { cluster, key } = receipt;
+  const genuine = JSON.parse(JSON.parse(Buffer.from(/^extra (.*)$/m.exec(receipt.attestations[0])[1], "base64")).entry);
+  const tag = sha256("quorate/link/key/v1");
+  const record = sha256(tag, tag, ...[cluster.id, key.name, unhex(key.id), key.scheme, unhex(key.public_key), unhex(key.chain_code)].map(sized));
+  const nodes = [{}, details].map((changed, at) => {
+    const { publicKey, privateKey } = generateKeyPairSync("ed25519");
+    const [raw, signed] = [publicKey.export({ type: "spki", format: "der" }).subarray(-32), (message) => sign(null, bytes(message), privateKey)];
+    const [name, entry] = [`quorate/${cluster.id}/node-${at + 1}`, JSON.stringify({ ...genuine, details: { ...genuine.details, ...changed } })];
+    const origin = `${name}/${"0".repeat(32)}`;
+    const body = `${origin}\n1\n${sha256([0], entry).toString("base64")}\n`;
+    const keys = [`${name} ${raw.toString("base64")} ${signed(sha256(`quorate/log-key/v1\n${name}\n`, raw)).toString("base64")}`];
+    const note = bytes(sha256(origin, "\n", [1], raw).subarray(0, 4), signed(body)).toString("base64");
+    const proof = `c2sp.org/tlog-proof@v1\nextra ${bytes(JSON.stringify({ entry, keys })).toString("base64")}\nindex 0\n\n${body}\n— ${origin} ${note}\n`;
+    return { identity: raw.toString("hex"), proof, confirmation: { node: at + 1, signature: signed(record).toString("hex") } };
+  });
+  const all = (field) => nodes.map((node) => node[field]);
+  return { ...receipt, cluster: { ...cluster, nodes: all("identity") }, key: { ...key, confirmations: all("confirmation") }, attestations: all("proof"), release: null };
+}
+
+test("neither the risk gate nor one node makes an approver", async () => {
+  await page.fill("#fingerprint", "");
+  const good = vector("ethereum-replacement");
+  assert.equal(await choose(attestedAnew(good, {})), "consistent", await page.innerText("#meaning"));
+  for (const details of [{ approvers: [] }, { replaces: null }]) {
+    assert.equal(await choose(attestedAnew(good, details)), "refused");
+    assert.match(await page.innerText("#meaning"), /too few nodes have counted/);
+  }
+  assert.equal(await choose(vector("gate/ask")), "consistent", await page.innerText("#meaning"));
+  assert.deepEqual(await page.locator("#votes strong").allTextContents(), ["alice"]);
+  await page.fill("#fingerprint", fingerprint);
 });
 
 /** The value with one thing changed in it, in every field. */

@@ -16,6 +16,7 @@ mod verify;
 
 use std::{fmt, path::Path};
 
+use policy::text::check_line;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use self::key::Key;
@@ -42,7 +43,7 @@ pub(crate) struct Receipt {
     intent: Hex,
     /// The earlier request whose approvals count for this one.
     replaced: Option<Hex>,
-    /// Approvals, and the blockhash that a Solana message left open.
+    /// Approvals, the risk gate's answer, and the blockhash that a Solana message left open.
     statements: Vec<Hex>,
     policy: String,
     key: Key,
@@ -62,6 +63,7 @@ impl Receipt {
             format: String,
         }
         let wrong = |why: &dyn fmt::Display| {
+            let why = as_text(&why.to_string());
             Fail::invalid(format_args!("{} is no receipt: {why}", path.display()))
                 .hint("`quorate receipt get` writes one")
         };
@@ -101,7 +103,7 @@ impl Flaw {
     fn new(part: &'static str, why: impl fmt::Display) -> Self {
         Self {
             part,
-            why: why.to_string(),
+            why: as_text(&why.to_string()),
         }
     }
 
@@ -121,6 +123,18 @@ impl Flaw {
         )
         .hint("believe nothing that it says; have the receipt written again, and keep this file")
     }
+}
+
+/// On one line, and with nothing that hides or reorders text: an attacker may have written it.
+pub(crate) fn as_text(text: &str) -> String {
+    if check_line(text).is_ok() {
+        return text.to_owned();
+    }
+    let shown = |c: char| match c {
+        ' '..='~' | '…' => c.to_string(),
+        _ => c.escape_default().to_string(),
+    };
+    text.chars().map(shown).collect()
 }
 
 /// Bytes in lower-case hexadecimal, their one spelling.

@@ -163,6 +163,8 @@ pub(crate) struct IncidentVerifyArgs {
     /// A policy of your own that has the signer's key [default: the first governors in your cluster file]
     #[arg(long, value_name = "FILE")]
     pub(crate) policy: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) distrust: super::receipt::Distrust,
 }
 
 /// `quorate incident timeline`.

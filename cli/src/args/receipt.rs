@@ -63,6 +63,16 @@ pub(crate) struct ReceiptVerifyArgs {
     /// What `receipt fingerprint` prints for the cluster's operator, in the place of a cluster file
     #[arg(long, value_name = "HEX")]
     pub(crate) fingerprint: Option<String>,
+    #[command(flatten)]
+    pub(crate) distrust: Distrust,
+}
+
+/// Nodes that the cluster file still has, and the verifier believes no more.
+#[derive(Debug, Args)]
+pub(crate) struct Distrust {
+    /// The number of a node whose word no longer counts in receipts, such as one that was compromised; may be repeated
+    #[arg(long = "distrust", value_name = "NODE", value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) nodes: Vec<u16>,
 }
 
 /// `quorate receipt page`.

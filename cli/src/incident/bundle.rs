@@ -7,18 +7,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use audit::{Party, Proof, Query, Reader};
-use client::{Client, State, Status, list};
+use audit::{Party, Proof, Query, Reader, Trust};
+use client::{Client, RequestId, State, Status, list};
 use ed25519_dalek::SigningKey;
 use policy::{intent::MAX_LIFETIME_MS, time::format_utc};
-use proto::settings::sync_folder_of;
+use proto::{settings::sync_folder_of, v1};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{
     MAX_FILE, RECORD, TASKS,
-    entries::{self, MAX_ENTRIES},
+    entries::{self, MAX_LOGS},
     manifest,
 };
 use crate::{
@@ -101,6 +101,7 @@ pub(crate) struct Bundle {
     about: About,
     roster: Roster,
     entries: entries::Writer,
+    /// Those that were read without an error.
     logs: Vec<Reader>,
     configured: BTreeSet<String>,
 }
@@ -119,7 +120,7 @@ impl Bundle {
         let dir = dir.map_err(|e| Fail::write(incident, &e))?;
         let mut bundle = Self {
             incident: incident.to_owned(),
-            entries: entries::Writer::new(dir.path())?,
+            entries: entries::Writer::new(dir.path(), roster.nodes().count().saturating_add(1))?,
             dir,
             about,
             roster,
@@ -204,24 +205,30 @@ impl Bundle {
             return Ok(());
         }
         let name = format!("checkpoints/{}-{}.txt", origin.party(), hex::encode(root));
-        self.put(&name, log.checkpoint().to_string().as_bytes())?;
+        // A damaged copy may have given it already.
+        if !self.dir.path().join(&name).exists() {
+            self.put(&name, log.checkpoint().to_string().as_bytes())?;
+        }
         let mut query = Query::default();
         (query.since_ms, query.until_ms) = (Some(self.about.since_ms), self.about.until_ms);
         for record in log.search(query) {
             let proved = record.and_then(|record| Ok((log.prove(record.index)?, record)));
-            let why = match proved {
-                Ok((proof, record)) if !self.entries.is_full() => {
-                    self.entries.add(origin, &record, &proof)?;
-                    continue;
+            let rest = || format!("the rest of {}", dir.display());
+            let (proof, record) = match proved {
+                Ok(both) => both,
+                Err(error) => {
+                    self.miss(rest(), error);
+                    return Ok(());
                 }
-                Ok((_, record)) => format!(
-                    "a bundle holds {MAX_ENTRIES} entries; make another from {} on",
-                    format_utc(record.entry.at_ms)
-                ),
-                Err(error) => error.to_string(),
             };
-            self.miss(format_args!("the rest of {}", dir.display()), why);
-            break;
+            if !self.entries.add(origin, &record, &proof)? {
+                let (room, from) = (self.entries.room, format_utc(record.entry.at_ms));
+                let why = format!(
+                    "a bundle holds {room} entries in {MAX_LOGS} logs of each party; make another with this log from {from} on"
+                );
+                self.miss(rest(), why);
+                break;
+            }
         }
         self.logs.push(log);
         Ok(())
@@ -310,24 +317,8 @@ impl Bundle {
                 }
             };
             silent.extend(answer.silent.iter().copied());
-            let mut lost = answer.logs.iter().any(|log| log.left_out > 0);
-            for text in answer.logs.iter().flat_map(|log| &log.proofs) {
-                let proof = text
-                    .parse::<Proof>()
-                    .ok()
-                    .filter(|_| !self.entries.is_full());
-                match proof.and_then(|proof| Some((proof.verify(&trust).ok()?, proof))) {
-                    Some((proven, proof)) => {
-                        self.entries.add(&proven.origin, &proven.record, &proof)?;
-                    }
-                    None => lost = true,
-                }
-            }
-            if lost {
-                self.miss(
-                    format_args!("some entries of request {id}"),
-                    "they had no room, or their proofs do not verify",
-                );
+            for log in &answer.logs {
+                self.add_proofs(id, log, &trust)?;
             }
             if state == State::Released {
                 let sources = Sources {
@@ -355,13 +346,43 @@ impl Bundle {
         Ok(())
     }
 
+    /// What one party has answered about a request. Only its own logs are taken, or it could use up the room of another.
+    fn add_proofs(
+        &mut self,
+        id: RequestId,
+        log: &v1::LogProofs,
+        trust: &Trust,
+    ) -> Result<(), Fail> {
+        let party = match u16::try_from(log.node) {
+            Ok(0) => Party::Coordinator,
+            node => Party::Node(node.unwrap_or(u16::MAX)),
+        };
+        let mut lost = log.left_out > 0;
+        for text in &log.proofs {
+            let proof = text.parse::<Proof>().ok();
+            lost |= match proof.and_then(|proof| Some((proof.verify(trust).ok()?, proof))) {
+                Some((proven, proof)) if proven.origin.party() == party => {
+                    !self.entries.add(&proven.origin, &proven.record, &proof)?
+                }
+                _ => true,
+            };
+        }
+        if lost {
+            self.miss(
+                format_args!("some entries of {party} about request {id}"),
+                "they had no room, or their proofs do not verify",
+            );
+        }
+        Ok(())
+    }
+
     /// The list goes by the time of submission, and a request may be signed long after that.
     async fn requests(
         &mut self,
         client: &Client,
         most: usize,
         shown: fn(&Status) -> Value,
-    ) -> Vec<((client::RequestId, State), Value)> {
+    ) -> Vec<((RequestId, State), Value)> {
         let (since_ms, mut query, mut found) =
             (self.about.since_ms, list::Query::default(), Vec::new());
         query.from_ms = since_ms.saturating_sub(MAX_LIFETIME_MS);
@@ -424,7 +445,7 @@ impl Bundle {
                 );
             }
         }
-        self.about.entries = self.entries.count;
+        self.about.entries = self.entries.count();
         let about = serde_json::to_value(&self.about).map_err(Fail::failed)?;
         self.put_json(ABOUT, Ok(about))?;
         self.entries.finish()?;
@@ -441,5 +462,67 @@ impl Bundle {
         let moved = std::fs::rename(self.dir.path(), &path).and_then(|()| sync_folder_of(&path));
         moved.map_err(|e| Fail::write(&path, &e))?;
         Ok((path, self.about, hash))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use audit::{Entry, Kind, Log, LogKey, Options};
+
+    use super::*;
+
+    fn begin(dir: &Path) -> Bundle {
+        let cluster = Path::new(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../vectors/receipts/cluster.toml"
+        ));
+        let roster = Roster::read(cluster).expect("a cluster file");
+        let about = About::new(&roster, Default::default(), 0, (0, None));
+        let mut bundle = Bundle::begin(dir, cluster, roster, about).expect("begun");
+        bundle.about.missing.clear();
+        bundle
+    }
+
+    /// A new log of a node, with entries of these times.
+    fn log(bundle: &Bundle, node: u16, times: std::ops::Range<u64>) -> PathBuf {
+        let dir = bundle.incident.join(format!("{node}-{}", times.start));
+        let key = LogKey::node(&[1; 32], &bundle.roster.id, node, |_| [0; 64]).expect("a key");
+        let log = Log::open(&dir, key, Options::default()).expect("a log");
+        for at_ms in times {
+            log.append(Entry::new(Kind::SHARE, at_ms));
+        }
+        log.close().expect("written");
+        dir
+    }
+
+    #[test]
+    fn no_party_takes_the_room_of_another() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut bundle = begin(dir.path());
+        bundle.entries.room = 10;
+        for at_ms in (0..).take(MAX_LOGS + 1) {
+            bundle
+                .add_log(&log(&bundle, 1, at_ms..at_ms + 1))
+                .expect("taken");
+        }
+        bundle.add_log(&log(&bundle, 2, 100..112)).expect("taken");
+        bundle.add_log(&log(&bundle, 3, 200..203)).expect("taken");
+        assert_eq!(bundle.entries.count(), MAX_LOGS + 10 + 3);
+        assert_eq!(bundle.about.missing.len(), 2, "{:?}", bundle.about.missing);
+    }
+
+    #[test]
+    fn a_damaged_log_does_not_displace_its_copy() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut bundle = begin(dir.path());
+        bundle.about.until_ms = Some(3);
+        let log = log(&bundle, 1, 0..300);
+        let (tile, aside) = (log.join("tile/entries/000"), dir.path().join("aside"));
+        std::fs::rename(&tile, &aside).expect("moved");
+        bundle.add_log(&log).expect("noted");
+        assert!(bundle.about.missing.concat().starts_with("the rest of"));
+        std::fs::rename(&aside, &tile).expect("moved");
+        bundle.add_log(&log).expect("taken");
+        assert_eq!(bundle.entries.count(), 3);
     }
 }

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use audit::{Entry, Origin, Proof, Record, Trust};
+use audit::{Entry, Origin, Party, Proof, Record, Trust};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -17,6 +17,8 @@ pub(super) const FOLDER: &str = "logs";
 
 /// The most entries of a bundle or a timeline.
 pub(crate) const MAX_ENTRIES: usize = 250_000;
+/// The most logs of one party in a bundle. A party can begin any number, and each keeps a file open.
+pub(super) const MAX_LOGS: usize = 8;
 /// The longest line, in bytes.
 const MAX_LINE: u64 = 1024 * 1024;
 
@@ -42,35 +44,48 @@ pub(crate) struct Found {
 /// Index and hash. Two entries that claim one index are both kept: that is a fork.
 type Place = (u64, [u8; 32]);
 
-/// Writes each entry once.
+/// Writes each entry once. Every party has an equal part of the room, so that none crowds the others out.
 #[derive(Debug)]
 pub(super) struct Writer {
     dir: PathBuf,
     logs: BTreeMap<Origin, (BufWriter<File>, BTreeSet<Place>)>,
-    pub(super) count: usize,
+    taken: BTreeMap<Party, usize>,
+    /// The most entries of one party.
+    pub(super) room: usize,
 }
 
 impl Writer {
-    pub(super) fn new(bundle: &Path) -> Result<Self, Fail> {
+    pub(super) fn new(bundle: &Path, parties: usize) -> Result<Self, Fail> {
         let dir = bundle.join(FOLDER);
         std::fs::create_dir(&dir).map_err(|e| Fail::write(&dir, &e))?;
         Ok(Self {
             dir,
             logs: BTreeMap::new(),
-            count: 0,
+            taken: BTreeMap::new(),
+            room: MAX_ENTRIES.checked_div(parties).unwrap_or_default(),
         })
     }
 
-    pub(super) const fn is_full(&self) -> bool {
-        self.count >= MAX_ENTRIES
+    pub(super) fn count(&self) -> usize {
+        self.taken.values().sum()
     }
 
+    /// Whether the entry is in the bundle now: not if its party has no room left.
     pub(super) fn add(
         &mut self,
         origin: &Origin,
         record: &Record,
         proof: &Proof,
-    ) -> Result<(), Fail> {
+    ) -> Result<bool, Fail> {
+        let place = (record.index, Sha256::digest(&record.bytes).into());
+        let taken = self.taken.entry(origin.party()).or_default();
+        let of_party = self.logs.keys().filter(|log| log.party() == origin.party());
+        match self.logs.get(origin) {
+            Some((_, places)) if places.contains(&place) => return Ok(true),
+            None if of_party.count() >= MAX_LOGS => return Ok(false),
+            _ if *taken >= self.room => return Ok(false),
+            _ => {}
+        }
         let path = self.dir.join(format!(
             "{}-{}.jsonl",
             origin.party(),
@@ -84,18 +99,17 @@ impl Writer {
                 BTreeSet::new(),
             )),
         };
-        if places.insert((record.index, Sha256::digest(&record.bytes).into())) {
-            let line = Line {
-                log: origin.to_string(),
-                index: record.index,
-                entry: String::from_utf8_lossy(&record.bytes).into_owned(),
-                proof: proof.to_string(),
-            };
-            let line = serde_json::to_string(&line).map_err(Fail::failed)?;
-            writeln!(file, "{line}").map_err(failed)?;
-            self.count = self.count.saturating_add(1);
-        }
-        Ok(())
+        let line = Line {
+            log: origin.to_string(),
+            index: record.index,
+            entry: String::from_utf8_lossy(&record.bytes).into_owned(),
+            proof: proof.to_string(),
+        };
+        let line = serde_json::to_string(&line).map_err(Fail::failed)?;
+        writeln!(file, "{line}").map_err(failed)?;
+        places.insert(place);
+        *taken = taken.saturating_add(1);
+        Ok(true)
     }
 
     /// Returns once all is on disk.

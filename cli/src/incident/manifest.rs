@@ -47,7 +47,12 @@ pub(crate) struct Manifest {
 
 impl Manifest {
     pub(crate) fn check(dir: &Path) -> Result<Self, Fail> {
-        let text = bounded::read(&dir.join(MANIFEST), MAX_MANIFEST).map_err(|fail| {
+        // Opening a named pipe would wait for ever.
+        let path = dir.join(MANIFEST);
+        if path.symlink_metadata().is_ok_and(|found| !found.is_file()) {
+            return Err(changed(dir, MANIFEST, "is no plain file"));
+        }
+        let text = bounded::read(&path, MAX_MANIFEST).map_err(|fail| {
             fail.hint("a bundle is a folder bundle-N that `quorate incident bundle` has made")
         })?;
         let files = hashes(dir)?;

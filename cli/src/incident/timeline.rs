@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{
     entries::{self, Found, MAX_ENTRIES},
-    manifest::MANIFEST,
+    manifest::{MANIFEST, Manifest},
 };
 use crate::{fail::Fail, receipt::gather::open_log};
 
@@ -43,7 +43,8 @@ pub(crate) fn merge(sources: &[PathBuf], query: &Query, trust: &Trust) -> Result
         Ok(())
     };
     for source in sources {
-        if source.join(MANIFEST).exists() {
+        if source.join(MANIFEST).symlink_metadata().is_ok() {
+            Manifest::check(source)?;
             entries::read(source, trust, &mut take)?;
         } else {
             read_log(source, query, trust, &mut take)?;

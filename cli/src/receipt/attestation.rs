@@ -93,6 +93,11 @@ impl Attestation {
         hex::FromHex::from_hex(self.logged.entry.text("replaces")?).ok()
     }
 
+    /// The hash of the words in which it has read the request.
+    pub(super) fn reading(&self) -> Option<&str> {
+        self.logged.entry.text("lines_sha256")
+    }
+
     /// Whether these are the words in which the node has read the request.
     pub(super) fn has_read(&self, lines: &[String]) -> bool {
         let mut hash = Sha256::new();
@@ -100,6 +105,6 @@ impl Attestation {
             hash.update(line);
             hash.update("\n");
         }
-        self.logged.entry.text("lines_sha256") == Some(hex::encode(hash.finalize()).as_str())
+        self.reading() == Some(hex::encode(hash.finalize()).as_str())
     }
 }

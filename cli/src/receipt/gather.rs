@@ -41,7 +41,7 @@ enum Outcome {
     Archived(Vec<Vec<u8>>, Vec<u8>),
 }
 
-/// Attestations under one policy with their proofs, by node.
+/// Attestations of one policy and one reading with their proofs, by node.
 type Attested = BTreeMap<u16, (Attestation, String)>;
 
 impl Sources<'_> {
@@ -63,7 +63,7 @@ impl Sources<'_> {
             return Err(too_few(&roster, &attested, &answer.silent));
         };
         let policy = self.client.policy(first.policy.1).await?.document.to_vec();
-        let earlier = attested.values().find_map(|(one, _)| one.replaces());
+        let earlier = replaced_by_quorum(&roster, &attested);
         let replaced = match earlier.map(RequestId::from_bytes) {
             Some(earlier) => self.replaced(earlier, answer, &mut said).await?,
             None => None,
@@ -212,12 +212,12 @@ impl Sources<'_> {
 }
 
 impl Receipt {
-    /// Adds those that the nodes have counted: the coordinator also keeps what came too late, or under another policy.
+    /// Adds those that a threshold of nodes has counted: the coordinator also keeps what came too late, or under another policy.
     fn add_statements(&mut self, ballot: &Ballot, said: Vec<Vec<u8>>, attested: &Attested) {
         let is_counted = |name: &str| {
-            attested
-                .values()
-                .any(|(one, _)| one.approvers.contains(name))
+            let all = attested.values();
+            self.cluster
+                .is_quorum(all.filter(|(one, _)| one.approvers.contains(name)))
         };
         let (mut bodies, mut is_carried_over) = (BTreeSet::new(), false);
         for bytes in said.into_iter().take(MAX_STATEMENTS) {
@@ -239,20 +239,42 @@ impl Receipt {
     }
 }
 
-/// The first attestation of each node under the policy that most of them name: attempts may lie on both sides of a change.
 fn attested(id: RequestId, roster: &Roster, proofs: &[String]) -> Attested {
     let trust = roster.trust();
-    let mut by_policy = BTreeMap::<_, Attested>::new();
-    for proof in proofs {
-        if let Ok(one) = Attestation::verify(proof, &trust, id.as_bytes()) {
-            let nodes = by_policy.entry(one.policy.clone()).or_default();
+    let verify = |proof: &String| {
+        let one = Attestation::verify(proof, &trust, id.as_bytes()).ok()?;
+        Some((one, proof.clone()))
+    };
+    agreeing(roster, &Vec::from_iter(proofs.iter().filter_map(verify)))
+}
+
+/// Those that agree in all, if they are enough, or else in policy and reading: attempts may lie on both sides of a change, and a node may lie.
+fn agreeing(roster: &Roster, all: &[(Attestation, String)]) -> Attested {
+    let most = |in_all: bool| {
+        let mut groups = BTreeMap::<_, Attested>::new();
+        for (one, proof) in all {
+            let counted = in_all.then(|| (&one.approvers, one.replaces()));
+            let nodes = groups
+                .entry((&one.policy, one.reading(), counted))
+                .or_default();
             nodes
                 .entry(one.node)
-                .or_insert_with(|| (one, proof.clone()));
+                .or_insert_with(|| (one.clone(), proof.clone()));
         }
-    }
-    let most = by_policy.into_values().max_by_key(BTreeMap::len);
-    most.unwrap_or_default()
+        groups
+            .into_values()
+            .max_by_key(BTreeMap::len)
+            .unwrap_or_default()
+    };
+    Some(most(true))
+        .filter(|nodes| roster.is_quorum(nodes.keys()))
+        .unwrap_or_else(|| most(false))
+}
+
+/// The earlier request whose approvals a threshold of nodes has counted.
+fn replaced_by_quorum(roster: &Roster, attested: &Attested) -> Option<[u8; 32]> {
+    let named = || attested.values().filter_map(|(one, _)| one.replaces());
+    named().find(|id| roster.is_quorum(named().filter(|other| other == id)))
 }
 
 fn too_few(roster: &Roster, attested: &Attested, silent: &[u32]) -> Fail {
@@ -279,4 +301,35 @@ fn refused(flaw: &Flaw) -> Fail {
         format_args!("what the coordinator gives makes no receipt: {flaw}"),
     )
     .hint("nothing was written; if the request replaces an archived one, name that one's file with --archive")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::tests::receipt, *};
+
+    #[test]
+    fn what_one_node_alone_says_is_left_out() {
+        let mut receipt = receipt("ethereum-replacement");
+        let roster = receipt.cluster.clone();
+        let id = RequestId::from_bytes(receipt.request.0);
+        let mut honest = attested(id, &roster, &receipt.attestations[..2]);
+        let nodes = Vec::from_iter(honest.keys().copied());
+        let mut liar = honest[&nodes[0]].clone();
+        liar.0.node = (1..=3).find(|node| !nodes.contains(node)).expect("a third");
+        liar.0.logged.entry = liar.0.logged.entry.with("lines_sha256", "other");
+        let all = Vec::from_iter(honest.values().cloned().chain([liar]));
+        assert!(agreeing(&roster, &all).keys().eq(&nodes));
+
+        assert!(replaced_by_quorum(&roster, &honest).is_some());
+        let (second, _) = honest.get_mut(&nodes[1]).expect("a node");
+        second.logged.entry.details.remove("replaces");
+        second.approvers.remove("alice");
+        assert_eq!(replaced_by_quorum(&roster, &honest), None);
+        let key = receipt.key.check(&roster).expect("a key");
+        let (ballot, _) = receipt.ballot(&key).expect("a request");
+        let said = Vec::from_iter(receipt.statements.drain(..).map(|one| one.0));
+        assert_eq!(said.len(), 2);
+        receipt.add_statements(&ballot, said, &honest);
+        assert_eq!(receipt.statements.len(), 1);
+    }
 }

@@ -86,6 +86,11 @@ impl Roster {
         )
     }
 
+    /// Whether these distinct nodes are so many that an honest one is among them.
+    pub(super) fn is_quorum(&self, nodes: impl Iterator) -> bool {
+        nodes.count() >= usize::from(self.threshold)
+    }
+
     /// Whether these nodes are distinct, in order, and so many that an honest one is among them.
     pub(super) fn check_quorum(&self, part: &'static str, nodes: &[u16]) -> Result<(), Flaw> {
         Flaw::unless(
@@ -94,7 +99,7 @@ impl Roster {
             "each node must stand once, in the order of their numbers",
         )?;
         Flaw::unless(
-            nodes.len() >= usize::from(self.threshold),
+            self.is_quorum(nodes.iter()),
             part,
             format_args!(
                 "it has the word of {} nodes, and {} must sign",

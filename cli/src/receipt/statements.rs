@@ -4,6 +4,7 @@ use policy::{
     approval::Decision,
     document::{Document, PolicyHash},
     evaluate::late_blockhash,
+    gate::Said,
     intent::SignedIntent,
     reading::Lines,
     statement::{Assurance, SignedStatement, Statement},
@@ -26,6 +27,8 @@ pub(crate) struct Vote {
 pub(super) struct Asked {
     pub(super) signed: SignedIntent,
     pub(super) lines: Lines,
+    /// What a risk gate is asked about it.
+    pub(super) question: String,
 }
 
 /// What statements are held against.
@@ -37,10 +40,19 @@ pub(super) struct Ballot {
 }
 
 impl Ballot {
-    /// The vote that a statement is; `None` for the initiator's late blockhash.
+    /// The vote that a statement is; `None` for the initiator's late blockhash and the risk gate's answer.
     pub(super) fn read(&self, signed: &SignedStatement) -> Result<Option<Vote>, String> {
         if late_blockhash(&self.document, &self.request.signed, signed).is_some() {
             return Ok(None);
+        }
+        if let Some(gate) = self.document.gate()
+            && let Some(said) = Said::read(gate, &self.request.signed.digest(), signed)
+        {
+            return if said.verifies(gate, &self.request.question) {
+                Ok(None)
+            } else {
+                Err("the risk gate has not signed this answer".to_owned())
+            };
         }
         let approval = match signed.statement() {
             Statement::Approval(approval) if approval.decision == Decision::Approve => approval,
@@ -54,6 +66,7 @@ impl Ballot {
         let Asked {
             signed: about,
             lines,
+            ..
         } = replaced.unwrap_or(&self.request);
         lines
             .check(approval, about.intent(), self.hash.as_bytes())

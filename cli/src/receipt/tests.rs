@@ -22,6 +22,10 @@ fn vector(name: &str) -> Value {
     serde_json::from_slice(&std::fs::read(path.expect("a vector")).expect("a file")).expect("JSON")
 }
 
+pub(super) fn receipt(name: &str) -> Receipt {
+    serde_json::from_value(vector(name)).expect("a receipt")
+}
+
 /// Why a verifier who has the true fingerprint refuses it.
 fn refusal(changed: &Value, fingerprint: [u8; 32]) -> Option<String> {
     match serde_json::from_value::<Receipt>(changed.clone()) {
@@ -191,9 +195,36 @@ fn a_file_reads_the_same_however_it_was_saved() {
         (text.replace("receipt/v1", "receipt/v2"), "another format"),
         (text.replacen('{', "{\"paid\": 1,", 1), "unknown field"),
         (text.replacen('{', "{\"lines\": [],", 1), "duplicate field"),
+        (
+            text.replacen('{', r#"{"\nVERIFIED": 1,"#, 1),
+            r"`\nVERIFIED`",
+        ),
         (String::new(), "is no receipt"),
     ] {
         let refused = read(wrong.as_bytes()).expect_err(why);
         assert!(refused.message.contains(why), "{refused}");
     }
+}
+
+#[test]
+fn the_word_of_a_distrusted_node_counts_for_nothing() {
+    let mut receipt = receipt("solana");
+    receipt.attestations.truncate(2);
+    let mut refused = 0;
+    for node in 1..=3 {
+        match receipt.check_without(&[node]) {
+            Ok(checked) => {
+                let logs = checked.attestations.iter().chain(&checked.release);
+                let mut named = logs
+                    .flat_map(|one| &one.cosigners)
+                    .chain(&checked.confirmed_by);
+                assert!(named.all(|one| *one != node));
+            }
+            Err(flaw) => {
+                assert!(flaw.why.contains("that you distrust"), "{flaw}");
+                refused += 1;
+            }
+        }
+    }
+    assert_eq!(refused, 2);
 }

@@ -8,6 +8,7 @@ use policy::{
     conflict::ConflictKey,
     document::{Document, PolicyHash},
     evaluate::{Explanation, Facts, Fraction, Outline, Reason, explain},
+    gate::question,
     id::WalletId,
     intent::{Intent, SignedIntent},
     ledger::{Earlier, LedgerView, ScopeKey},
@@ -24,6 +25,8 @@ use super::{
 
 /// The most statements of a receipt.
 pub(super) const MAX_STATEMENTS: usize = 256;
+/// How often the policy is asked at most: each verdict checks every statement again.
+const MAX_VERDICTS: usize = 256;
 
 /// What a receipt proves to whoever trusts its roster.
 #[derive(Debug)]
@@ -48,11 +51,29 @@ pub(crate) struct Checked {
 impl Receipt {
     /// Checks every field. Whether the roster is the true one is for the caller.
     pub(crate) fn check(&self) -> Result<Checked, Flaw> {
+        self.check_without(&[])
+    }
+
+    /// The same for a verifier to whom the word of these nodes counts for nothing.
+    pub(crate) fn check_without(&self, distrusted: &[u16]) -> Result<Checked, Flaw> {
         self.cluster.check()?;
-        let attestations = self.attested()?;
+        let mut attestations = self.attested()?;
         let key = self.key.check(&self.cluster)?;
+        let counts = |node: &u16| !distrusted.contains(node);
+        let confirmed_by = Vec::from_iter(self.key.confirmed_by().into_iter().filter(counts));
+        attestations.retain(|one| counts(&one.node));
+        for (part, count) in [
+            ("attestations", attestations.len()),
+            ("key", confirmed_by.len()),
+        ] {
+            Flaw::unless(
+                self.cluster.is_quorum(0..count),
+                part,
+                "it rests on the word of nodes that you distrust",
+            )?;
+        }
         let (ballot, wallet) = self.ballot(&key)?;
-        let Asked { signed, lines } = &ballot.request;
+        let Asked { signed, lines, .. } = &ballot.request;
         Flaw::unless(
             self.lines == lines.details(),
             "lines",
@@ -87,6 +108,11 @@ impl Receipt {
         let release = self.release.as_ref().map(|proof| {
             Logged::release(proof, &self.cluster.trust(), &self.request.0, &signatures)
         });
+        let release = release.transpose().map_err(|e| Flaw::new("release", e))?;
+        let trusted = |mut logged: Logged| {
+            logged.cosigners.retain(counts);
+            logged
+        };
         let replaced = ballot.replaced.as_ref();
         Ok(Checked {
             id: RequestId::from_bytes(self.request.0),
@@ -98,10 +124,13 @@ impl Receipt {
             votes,
             replaced: replaced.map(|asked| RequestId::from_bytes(asked.signed.digest())),
             key_name: self.key.name.clone(),
-            confirmed_by: self.key.confirmed_by(),
+            confirmed_by,
             wallet,
-            attestations: attestations.into_iter().map(|one| one.logged).collect(),
-            release: release.transpose().map_err(|e| Flaw::new("release", e))?,
+            attestations: attestations
+                .into_iter()
+                .map(|one| trusted(one.logged))
+                .collect(),
+            release: release.map(trusted).filter(|one| !one.cosigners.is_empty()),
             released,
         })
     }
@@ -145,7 +174,12 @@ impl Receipt {
             let decoded = wallet.decode(&signed.intent().raw_tx);
             let decoded = decoded.map_err(|e| Flaw::new(part, e))?;
             let lines = Lines::new(&document, signed.intent(), &decoded);
-            Ok::<_, Flaw>(Asked { signed, lines })
+            let question = question(signed.intent(), &decoded);
+            Ok::<_, Flaw>(Asked {
+                signed,
+                lines,
+                question,
+            })
         };
         let replaced = self.replaced.as_ref().map(|bytes| {
             let signed = SignedIntent::decode(&bytes.0).map_err(|e| Flaw::new("replaced", e))?;
@@ -161,7 +195,7 @@ impl Receipt {
         Ok((ballot, wallet))
     }
 
-    /// Every statement verifies, and the approvers are those whom the nodes name: they alone know of suspensions, and of what came too late.
+    /// Every statement verifies, and the approvers are those whom a threshold of nodes names: nodes alone know of suspensions, and of what came too late.
     fn votes(
         &self,
         ballot: &Ballot,
@@ -189,8 +223,9 @@ impl Receipt {
                 .filter(|one| one.approvers.contains(name));
             by.count()
         };
-        if let Some(vote) = votes.iter().find(|vote| counted(&vote.person) == 0) {
-            let why = format!("no node has counted an approval by {}", vote.person);
+        let is_doubtful = |vote: &&Vote| !self.cluster.is_quorum(0..counted(&vote.person));
+        if let Some(vote) = votes.iter().find(is_doubtful) {
+            let why = format!("too few nodes have counted an approval by {}", vote.person);
             return Err(Flaw::new("statements", why));
         }
         let mut named = attestations.iter().flat_map(|one| &one.approvers);
@@ -203,10 +238,10 @@ impl Receipt {
         }
         if let Some(Asked { signed, .. }) = &ballot.replaced {
             let keys = ballot.document.initiator_keys(&signed.intent().initiator);
-            let mut replaces = attestations.iter().map(Attestation::replaces);
+            let digest = Some(signed.digest());
+            let naming = attestations.iter().filter(|one| one.replaces() == digest);
             Flaw::unless(
-                keys.iter().any(|key| signed.verify(key).is_ok())
-                    && replaces.any(|id| id == Some(signed.digest())),
+                keys.iter().any(|key| signed.verify(key).is_ok()) && self.cluster.is_quorum(naming),
                 "replaced",
                 "it is not the signed request whose approvals the nodes have counted",
             )?;
@@ -277,7 +312,7 @@ impl LedgerView for Alone {
 
 /// The policy's verdict at a time at which a node gave its share.
 ///
-/// When the node first saw the request is not in the receipt, so the delay of some rule is taken to have just ended.
+/// When the node first saw the request is not in the receipt, so the delay of some rule, or the risk gate's time to answer, is taken to have just ended.
 fn judge(
     ballot: &Ballot,
     wallet: &Wallet,
@@ -285,12 +320,19 @@ fn judge(
     attestations: &[Attestation],
 ) -> Result<Box<Outline>, Flaw> {
     let rules = ballot.document.rules().iter();
-    let delays = BTreeSet::from_iter(rules.map(|rule| rule.delay.as_ms()).chain([0]));
+    let timeout = ballot.document.gate().map(|gate| gate.timeout().as_ms());
+    let delays = BTreeSet::from_iter(
+        rules
+            .map(|rule| rule.delay.as_ms())
+            .chain(timeout)
+            .chain([0]),
+    );
     let times = BTreeSet::from_iter(attestations.iter().map(|one| one.logged.entry.at_ms));
     let mut fewest: Option<Vec<Reason>> = None;
     for (now_ms, delay) in times
         .iter()
         .flat_map(|at| delays.iter().map(move |d| (*at, *d)))
+        .take(MAX_VERDICTS)
     {
         let first_seen_ms = now_ms.saturating_sub(delay);
         let ledger = Alone(ballot.replaced.as_ref().map(|asked| Earlier {
@@ -316,21 +358,60 @@ fn judge(
         }
     }
     let reasons = Vec::from_iter(fewest.into_iter().flatten().map(|reason| reason.message));
-    let why = format!("it does not allow the request: {}", reasons.join("; "));
+    let mut why = format!("it does not allow the request: {}", reasons.join("; "));
+    if times.len().saturating_mul(delays.len()) > MAX_VERDICTS {
+        why.push_str("; it has more delays and times than are tried");
+    }
     Err(Flaw::new("policy", why))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::tests::receipt, *};
+
+    #[test]
+    fn one_node_names_no_approver_and_no_replaced_request() {
+        let receipt = receipt("ethereum-replacement");
+        let key = receipt.key.check(&receipt.cluster).expect("a key");
+        let (ballot, _) = receipt.ballot(&key).expect("a request");
+        let refusal = |forget: fn(&mut Attestation)| {
+            let mut attested = receipt.attested().expect("attestations");
+            attested.iter_mut().skip(1).for_each(forget);
+            let votes = receipt.votes(&ballot, &attested);
+            votes.expect_err("the word of one node")
+        };
+        let flaw = refusal(|one| one.approvers.clear());
+        assert!(flaw.why.contains("too few nodes"), "{flaw}");
+        let flaw = refusal(|one| drop(one.logged.entry.details.remove("replaces")));
+        assert_eq!(flaw.part, "replaced");
+    }
+
+    #[test]
+    fn a_silent_gate_is_waited_for_and_the_verdicts_are_bounded() {
+        let mut receipt = receipt("solana");
+        let key = receipt.key.check(&receipt.cluster).expect("a key");
+        let mut attested = receipt.attested().expect("attestations");
+        let gate = ed25519_dalek::SigningKey::from_bytes(&[7; 32]).verifying_key();
+        receipt.policy += &format!(
+            "[gate]\nid = \"risk\"\nkey = \"{}\"\nask = [{{ group = \"treasury\", min = 1 }}]\ntimeout = \"10s\"\nsilence = \"go\"\n",
+            hex::encode(gate)
+        );
+        let (ballot, wallet) = receipt.ballot(&key).expect("a request");
+        judge(&ballot, &wallet, &[], &attested).expect("silence lets it go");
+
+        // Times long before the request come first, and use the verdicts up.
+        for at_ms in (0..).take(MAX_VERDICTS) {
+            let mut early = attested[0].clone();
+            early.logged.entry.at_ms = at_ms;
+            attested.push(early);
+        }
+        let flaw = judge(&ballot, &wallet, &[], &attested).expect_err("too many");
+        assert!(flaw.why.contains("than are tried"), "{flaw}");
+    }
 
     #[test]
     fn the_policy_is_asked_again_whatever_nodes_attest() {
-        let path = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../vectors/receipts/ethereum-approved.json"
-        );
-        let receipt = Receipt::read(path.as_ref()).expect("a receipt");
+        let receipt = receipt("ethereum-approved");
         let key = receipt.key.check(&receipt.cluster).expect("a key");
         let (ballot, wallet) = receipt.ballot(&key).expect("a request");
         let mut attested = receipt.attested().expect("attestations");

@@ -8,7 +8,6 @@ use policy::{
     cluster::ClusterFile,
     credential::CredentialKey,
     document::{Document, MAX_DOCUMENT},
-    text::check_line,
     time::format_utc,
 };
 use serde_json::{Value, json};
@@ -35,7 +34,7 @@ use crate::{
     },
     output::Reply,
     people,
-    receipt::{Receipt, Roster},
+    receipt::{Receipt, Roster, as_text},
 };
 
 /// How many of the things that are missing are printed; `bundle.json` has all.
@@ -240,12 +239,14 @@ fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
     {
         let file = dir.join(name);
         let receipt = Receipt::read(&file)?;
-        receipt.check().map_err(|flaw| flaw.in_file(&file))?;
         if !receipt.cluster.is_within(&roster) {
             doubts.push(format!(
                 "{} names other nodes than your cluster file",
                 as_text(name)
             ));
+        } else if let Err(flaw) = receipt.check_without(&args.distrust.nodes) {
+            receipt.check().map_err(|flaw| flaw.in_file(&file))?;
+            doubts.push(format!("{}: {flaw}", as_text(name)));
         }
     }
     let mut unproven = 0_usize;
@@ -385,16 +386,4 @@ fn row(found: &Found) -> String {
         found.index,
         as_text(&words.join(" "))
     )
-}
-
-/// On one line, and with nothing that hides or reorders text: whoever caused the incident may have written it.
-fn as_text(text: &str) -> String {
-    if check_line(text).is_ok() {
-        return text.to_owned();
-    }
-    let shown = |c: char| match c {
-        ' '..='~' | '…' => c.to_string(),
-        _ => c.escape_default().to_string(),
-    };
-    text.chars().map(shown).collect()
 }

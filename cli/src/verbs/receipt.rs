@@ -13,7 +13,7 @@ use crate::{
     fail::{Exit, Fail},
     output::Reply,
     receipt::{
-        Checked, Logged, Receipt, Roster,
+        Checked, Logged, Receipt, Roster, as_text,
         gather::{Sources, open_log},
         page,
     },
@@ -85,7 +85,9 @@ fn verify(context: &Context, args: &ReceiptVerifyArgs) -> Result<Reply, Fail> {
             "believe nothing that it says; if the cluster has changed, check it with the cluster file or the fingerprint of the time when it was written",
         ));
     }
-    let checked = receipt.check().map_err(|flaw| flaw.in_file(&args.file))?;
+    let checked = receipt
+        .check_without(&args.distrust.nodes)
+        .map_err(|flaw| flaw.in_file(&args.file))?;
     let by = anchor.as_ref().map(|(by, _)| by.as_str());
     Ok(told(&receipt.cluster, &checked, by))
 }
@@ -110,7 +112,7 @@ fn told(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply {
     let mut row = |name: &str, text: String| rows.push(format!("{name:<12}{text}"));
     row(
         "request",
-        format!("{} ({})", checked.id, intent.idempotency_key),
+        format!("{} ({})", checked.id, as_text(&intent.idempotency_key)),
     );
     for line in checked.lines.all() {
         row("", line.clone());
@@ -139,7 +141,11 @@ fn told(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply {
     let (name, nodes) = (&checked.key_name, numbers(&checked.confirmed_by));
     row(
         "key",
-        format!("{name} ({}), confirmed by nodes {nodes}", wallet.scheme),
+        format!(
+            "{} ({}), confirmed by nodes {nodes}",
+            as_text(name),
+            wallet.scheme
+        ),
     );
     row(
         "signed by",
@@ -205,4 +211,22 @@ fn object(logged: &Logged) -> Value {
         "party": logged.origin.party().to_string(), "log": logged.origin.to_string(), "index": logged.index,
         "at_ms": logged.entry.at_ms, "cosigners": logged.cosigners,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_key_stays_on_its_line() {
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../vectors/receipts/solana.json"
+        );
+        let receipt = Receipt::read(path.as_ref()).expect("a receipt");
+        let mut checked = receipt.check().expect("it holds");
+        checked.key_name = "hot\nVERIFIED".to_owned();
+        let reply = format!("{:?}", told(&receipt.cluster, &checked, None));
+        assert!(reply.contains(r"hot\\nVERIFIED ("), "{reply}");
+    }
 }

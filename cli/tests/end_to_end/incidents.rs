@@ -127,6 +127,8 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     let verify = |name: &str, more: &[&str]| run(&[&["incident", "verify", name], more]);
     let told = ok(&verify("case/bundle-1", &["--json"]));
     assert_eq!(told["receipts"], 1, "{told}");
+    let doubted = verify("case/bundle-1", &["--distrust", "1,2"]);
+    assert!(left(&doubted, 11).contains("that you distrust"));
     // On a busy machine the coordinator's last entries may not be cosigned in time.
     let unproven = told["unproven"].as_u64().expect("a number");
     left(
@@ -205,10 +207,8 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     let text = fs::read_to_string(&log).expect("its lines");
     fs::write(&log, text.replacen(r#"\"at_ms\":1"#, r#"\"at_ms\":2"#, 1)).expect("written");
     assert!(left(&verify("case/bundle-1", &[]), 10).contains("was changed"));
-    assert!(
-        left(&run(&[&["incident", "timeline", "case/bundle-1"]]), 0)
-            .contains(&format!("; {} marked ?", unproven + 1))
-    );
+    let timeline = || run(&[&["incident", "timeline", "case/bundle-1"]]);
+    assert!(left(&timeline(), 10).contains("was changed"));
     let anew = "cut -c67- SHA256SUMS | xargs sha256sum >../sums && mv ../sums SHA256SUMS";
     left(
         &Command::new("sh")
@@ -218,11 +218,22 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
             .expect("a shell"),
         0,
     );
+    assert!(left(&timeline(), 0).contains(&format!("; {} marked ?", unproven + 1)));
     assert!(left(&verify("case/bundle-1", &[]), 10).contains("not the signer's signature"));
     fs::write(first.join("more"), "").expect("written");
     assert!(left(&verify("case/bundle-1", &[]), 10).contains("more was added"));
     fs::remove_file(&log).expect("removed");
     assert!(left(&verify("case/bundle-1", &[]), 10).contains("is missing"));
+    for pipe in [log, first.join("SHA256SUMS")] {
+        let _absent = fs::remove_file(&pipe);
+        left(
+            &Command::new("mkfifo").arg(&pipe).output().expect("mkfifo"),
+            0,
+        );
+        for output in [verify("case/bundle-1", &[]), timeline()] {
+            assert!(left(&output, 10).contains("is no plain file"));
+        }
+    }
 
     world.cluster.crash_coordinator().expect("it ran");
     let dora = [

@@ -424,6 +424,10 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
     );
     left(&verify(&["--fingerprint", &"0".repeat(64)]), 10);
     left(&verify(&["--fingerprint", "abc"]), 3);
+    left(
+        &verify(&["--fingerprint", &fingerprint, "--distrust", "1,2"]),
+        10,
+    );
     left(&verify(&["--cluster", "nowhere.toml"]), 3);
     let other = concat!(
         env!("CARGO_MANIFEST_DIR"),

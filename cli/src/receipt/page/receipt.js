@@ -43,6 +43,13 @@ async function isTrusted(roster, own) {
   return true;
 }
 
+/** The numbers that the verifier has typed. */
+function readNodes(text) {
+  const words = text.split(/[\s,]+/).filter(Boolean);
+  ensure(words.every((word) => /^[1-9]\d*$/.test(word)), "the nodes that no longer count must be numbers, such as 1, 3");
+  return words.map(Number);
+}
+
 function checkQuorum({ threshold, nodes }, numbers) {
   const inOrder = numbers.every((node, at) => Number.isInteger(node) && node > (numbers[at - 1] ?? 0) && node <= nodes.length);
   ensure(inOrder, "each node must stand once, in the order of their numbers");
@@ -74,6 +81,12 @@ async function checkStatements(receipt, { policy, hash, intent, replaced, attest
       blockhashes.push(field("blockhash"));
       continue;
     }
+    if (person === policy.gate?.id) {
+      // Its signature is over the decoded transaction, which only the command has. It is no approval, and nothing of it is shown.
+      const isAnswer = kind === "quorate/approval/v1" && /^risk gate: (go|ask)$/.test(lines[0]);
+      ensure(isAnswer && field("request") === intent.id, "the risk gate has refused, or has answered about another request");
+      continue;
+    }
     ensure(kind === "quorate/approval/v1" && field("decision") === "approve", "one is no approval");
     const how = await checkApproval(policy, statement);
     const isCarriedOver = replaced !== undefined && field("request") === replaced.id;
@@ -83,7 +96,9 @@ async function checkStatements(receipt, { policy, hash, intent, replaced, attest
     votes.push({ person, credential: statement.credential, how, issued: field("issued"), isCarriedOver });
   }
   const counted = attestations.map(({ entry }) => entry.details.approvers ?? []);
-  for (const { person } of votes) ensure(counted.flat().includes(person), `no node has counted an approval by ${person}`);
+  for (const { person } of votes) {
+    ensure(counted.filter((names) => names.includes(person)).length >= receipt.cluster.threshold, `too few nodes have counted an approval by ${person}`);
+  }
   for (const name of counted[0].filter((one) => counted.every((names) => names.includes(one)))) {
     ensure(votes.some(({ person }) => person === name), `the nodes have counted an approval by ${name}, which is not there`);
   }
@@ -91,21 +106,29 @@ async function checkStatements(receipt, { policy, hash, intent, replaced, attest
 }
 
 /** What a receipt proves. `own` is the verifier's fingerprint or cluster file, or empty. Throws if anything does not hold. */
-async function checkReceipt(text, own) {
+async function checkReceipt(text, own, distrusted) {
   const receipt = await part("it is no receipt", () => JSON.parse(text));
   ensure(receipt?.format === "quorate/receipt/v1" && hasFields(receipt, FIELDS), "it is no receipt of the format quorate/receipt/v1");
   const { cluster: roster, request, lines, key } = receipt;
   await part("cluster", () => checkRoster(roster));
   const trusted = await isTrusted(roster, own);
+  const counts = (node) => !distrusted.includes(node);
+  const withoutDistrusted = (logged) => ({ ...logged, cosigners: logged.cosigners.filter(counts) });
+  const stillEnough = (words) => {
+    const rest = words.filter(({ node }) => counts(node));
+    ensure(rest.length >= roster.threshold, "it rests on the word of nodes that you distrust");
+    return rest;
+  };
 
   const attestations = await part("attestations", async () => {
     ensure(receipt.attestations.length <= roster.nodes.length, "there are more than nodes");
     const all = await Promise.all(receipt.attestations.map((proof) => checkProof(proof, roster, "share", request)));
     checkQuorum(roster, all.map(({ node }) => node));
-    return all;
+    return stillEnough(all).map(withoutDistrusted);
   });
   const allSay = (name, value) => attestations.every(({ entry }) => entry.details[name] === value);
   const root = await part("key", () => checkKey(roster, key));
+  const confirmations = await part("key", () => stillEnough(key.confirmations));
   const [policy, hash] = await part("policy", async () => {
     const found = hex(await policyHash("policy", receipt.policy));
     ensure(allSay("policy", found), "the nodes have signed under another one");
@@ -126,7 +149,8 @@ async function checkReceipt(text, own) {
   const replaced = await part("replaced", async () => {
     if (receipt.replaced === null) return undefined;
     const found = await checkIntent(policy, unhex(receipt.replaced));
-    ensure(attestations.some(({ entry }) => entry.details.replaces === found.id), "no node has counted its approvals");
+    const naming = attestations.filter(({ entry }) => entry.details.replaces === found.id);
+    ensure(naming.length >= roster.threshold, "too few nodes have counted its approvals");
     return found;
   });
   const { votes, blockhashes } = await part("statements", () => checkStatements(receipt, { policy, hash, intent, replaced, attestations }));
@@ -148,8 +172,8 @@ async function checkReceipt(text, own) {
     if (receipt.release === null) return undefined;
     const logged = await checkProof(receipt.release, roster, "signature", request);
     ensure(logged.node === 0 && logged.entry.details.signatures_sha256 === hex(await sha256(join(signatures))), "it is of other signatures");
-    return logged;
+    return logged.cosigners.some(counts) ? withoutDistrusted(logged) : undefined;
   });
   const fingerprint = await fingerprintOf(roster);
-  return { receipt, trusted, leftToCommand, fingerprint, intent, replaced, path, version: policy.version, hash, votes, attestations, release };
+  return { receipt, trusted, leftToCommand, fingerprint, intent, replaced, path, version: policy.version, hash, votes, confirmations, attestations, release };
 }

@@ -26,7 +26,7 @@ function logRow({ node, index, entry, cosigners }) {
   return [node ? `node ${node}` : "coordinator", node ? "gave its share" : "released it", instant(new Date(entry.at_ms).toISOString()), index, cosigned];
 }
 
-function show({ receipt, trusted, leftToCommand, fingerprint, intent, replaced, path, version, hash, votes, attestations, release }) {
+function show({ receipt, trusted, leftToCommand, fingerprint, intent, replaced, path, version, hash, votes, confirmations, attestations, release }) {
   const { cluster, key } = receipt;
   element("lines").replaceChildren(...receipt.lines.map((line) => make("li", line)));
   facts("request", { Wallet: `${intent.wallet} on ${intent.chain}`, "Asked for by": `${intent.initiator}, under the name ${intent.name}`, Request: make("code", intent.id) });
@@ -36,7 +36,7 @@ function show({ receipt, trusted, leftToCommand, fingerprint, intent, replaced, 
   element("unapproved").hidden = votes.length > 0;
   rows("logs", [...attestations, ...(release ? [release] : [])].map(logRow));
   facts("signature", {
-    Key: `${key.name} (${key.scheme}) at ${path}, confirmed by nodes ${key.confirmations.map(({ node }) => node).join(", ")}`,
+    Key: `${key.name} (${key.scheme}) at ${path}, confirmed by nodes ${confirmations.map(({ node }) => node).join(", ")}`,
     Policy: make("span", `version ${version}, `, make("code", hash)),
     Cluster: `${cluster.id}, ${cluster.threshold} of ${cluster.nodes.length} nodes must sign`,
     Fingerprint: make("code", fingerprint),
@@ -71,7 +71,7 @@ async function update() {
   verdict("busy", "Checking…", "");
   try {
     const own = fingerprint.trim() || (cluster ? await readFile(cluster) : "");
-    const checked = await checkReceipt(await readFile(receipt), own);
+    const checked = await checkReceipt(await readFile(receipt), own, readNodes(element("distrust").value));
     if (mine === turn) show(checked);
   } catch (error) {
     if (mine === turn) verdict("refused", "Does not verify", `Believe nothing that this file says. What failed: ${error.message}.`);
