@@ -466,6 +466,10 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     let decided = world.client.decide(held.id(), &vote.expect("signed")).await;
     decided.expect("counted");
     is_signed(&world, &held).await;
+    let get = format!("receipt get {} --out held.json", held.id());
+    ends(&world, &get, 0);
+    let approvals = &json(&world, "receipt verify held.json")["approvals"];
+    assert_eq!(approvals.as_array().map(Vec::len), Some(1));
 
     let mut asked = asked.lock().expect("no panic").clone();
     asked.sort();
