@@ -32,6 +32,8 @@ use core::future::Future;
 use core::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
+use tokio::sync::oneshot;
+
 pub use codec::Malformed;
 pub use config::{Config, ConfigError};
 pub use engine::{Engine, OpenError, backup, export, host};
@@ -63,10 +65,15 @@ pub enum RunError {
 /// [`RunError`] if the node cannot start; a lost connection is not an error.
 pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(), RunError> {
     let running = Arc::new(OnceLock::new());
+    let (started, start) = oneshot::channel();
+    // A start is not broken off: a node that cannot start says so, and one that can has it in its log.
+    let shutdown = async {
+        let _failed = start.await;
+        shutdown.await;
+    };
     let ended = tokio::select! {
-        // First, so that a node that cannot start says so whatever `shutdown` does.
         biased;
-        ended = serve(config, Arc::clone(&running)) => ended,
+        ended = serve(config, Arc::clone(&running), started) => ended,
         () = shutdown => Ok(()),
     };
     if let Some(engine) = running.get() {
@@ -81,6 +88,7 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
 fn serve(
     config: Config,
     running: Arc<OnceLock<Engine>>,
+    started: oneshot::Sender<()>,
 ) -> Pin<Box<dyn Future<Output = Result<(), RunError>> + Send>> {
     Box::pin(async move {
         for missing in harden::harden() {
@@ -96,6 +104,7 @@ fn serve(
         engine.tend_record().await;
         engine.seals().record_start(engine.recorder());
         let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
+        let _awaited = started.send(());
         let watched = engine.clone();
         service::systemd::ready(move || watched.clone().answers());
         tokio::select! {
