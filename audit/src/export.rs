@@ -18,7 +18,7 @@ const COLUMNS: [&str; 12] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Format {
-    /// [`json`].
+    /// [`json()`].
     Json,
     /// [`ocsf`].
     Ocsf,

@@ -41,7 +41,8 @@ async fn a_link_speaks_the_highest_version_that_both_sides_know() {
     for (said, chosen, shown) in [
         ((0, 0), 1, (1, 1)),
         ((1, 2), 2, (1, 2)),
-        ((2, 4), 3, (2, 4)),
+        ((1, 3), 3, (1, 3)),
+        ((2, 5), 4, (2, 5)),
     ] {
         let hello = v1::Hello {
             lowest_version: said.0,
@@ -57,10 +58,10 @@ async fn a_link_speaks_the_highest_version_that_both_sides_know() {
         assert_eq!(asked.version, chosen, "after the greeting");
         let node = connected(&cluster, &running, true).await;
         assert_eq!((node.lowest_version, node.highest_version), shown);
-        assert_eq!(node.behind.is_empty(), chosen == 3, "{:?}", node.behind);
+        assert_eq!(node.behind.is_empty(), chosen == 4, "{:?}", node.behind);
         // A frame of another version than the agreed one ends the link.
         let frame = NodeFrame {
-            version: chosen % 3 + 1,
+            version: chosen % 4 + 1,
             call_id: 0,
             body: Some(Answer::Status(v1::NodeStatus::default())),
         };
@@ -80,21 +81,21 @@ async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
         };
         greet_with(&cluster, &running, &cluster.identities[0], hello)
     };
-    let refused = greeting((4, 5)).await.expect_err("too new");
+    let refused = greeting((5, 6)).await.expect_err("too new");
     let failure = Failure::from(&refused);
     assert_eq!(failure.code(), FailureCode::Version);
     assert_eq!(
         failure.message,
-        "node 1 speaks versions 4 to 5 of the frames, this coordinator versions 1 to 3"
+        "node 1 speaks versions 5 to 6 of the frames, this coordinator versions 1 to 4"
     );
     assert_eq!(failure.hint, "upgrade the coordinator");
     let node = first_node(&cluster, &running).await;
     assert!(!node.connected);
-    assert_eq!((node.lowest_version, node.highest_version), (4, 5));
+    assert_eq!((node.lowest_version, node.highest_version), (5, 6));
     assert_eq!(
         node.behind,
         [
-            "it speaks versions 4 to 5 of the frames and the coordinator versions 1 to 3",
+            "it speaks versions 5 to 6 of the frames and the coordinator versions 1 to 4",
             "upgrade the coordinator"
         ]
     );
