@@ -100,9 +100,9 @@ async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
         ]
     );
     // The node comes back with a build that has a version in common.
-    let _link = greeting((1, 3)).await.expect("greets");
+    let _link = greeting((1, 4)).await.expect("greets");
     let node = connected(&cluster, &running, true).await;
-    assert_eq!((node.highest_version, node.behind), (3, Vec::new()));
+    assert_eq!((node.highest_version, node.behind), (4, Vec::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

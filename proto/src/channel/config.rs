@@ -135,7 +135,8 @@ pub enum ConfigError {
 
 /// Own certificate and key.
 pub struct Credential {
-    certified: Arc<CertifiedKey>,
+    /// Released programs may count on unwind safety, and nothing here changes a key.
+    certified: std::panic::AssertUnwindSafe<Arc<CertifiedKey>>,
     leaf: Leaf,
 }
 
@@ -177,7 +178,7 @@ impl Credential {
         if SpkiPin::of_spki(&spki) != leaf.pin {
             return Err(ConfigError::KeyMismatch);
         }
-        let certified = Arc::new(CertifiedKey::new(chain, signer));
+        let certified = std::panic::AssertUnwindSafe(Arc::new(CertifiedKey::new(chain, signer)));
         Ok(Self { certified, leaf })
     }
 
