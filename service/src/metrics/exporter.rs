@@ -2,7 +2,6 @@
 
 use std::{
     future::pending,
-    io,
     net::SocketAddr,
     sync::{
         Arc,
@@ -33,12 +32,12 @@ const PUSH_FAILURES: Figure = Figure::counter(
 #[non_exhaustive]
 pub enum StartError {
     /// The address is taken, or none of this host.
-    #[error("metrics.listen: cannot listen on {address}")]
+    #[error("metrics.listen: cannot listen on {address}: {reason}")]
     Listen {
         /// The address of the configuration.
         address: SocketAddr,
         /// What the system says.
-        source: io::Error,
+        reason: String,
     },
     /// The authority of the receiver cannot be read.
     #[error("metrics.otlp_ca: {0}")]
@@ -92,8 +91,10 @@ impl Exporter {
         };
         if let Some(address) = settings.listen {
             let listener = TcpListener::bind(address).await;
-            exporter.listener =
-                Some(listener.map_err(|source| StartError::Listen { address, source })?);
+            exporter.listener = Some(listener.map_err(|error| StartError::Listen {
+                address,
+                reason: error.to_string(),
+            })?);
         }
         if let Some(address) = exporter.address() {
             tracing::info!(%address, "metrics served");
