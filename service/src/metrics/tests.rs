@@ -108,7 +108,8 @@ async fn a_port_that_is_taken_is_named() {
     let address = start("", fill).await;
     let again = Exporter::bind(&read(&format!("listen = '{address}'")).unwrap()).await;
     let said = again.unwrap_err().to_string();
-    assert_eq!(said, format!("metrics.listen: cannot listen on {address}"));
+    let named = format!("metrics.listen: cannot listen on {address}: Address already in use");
+    assert!(said.starts_with(&named), "{said}");
 }
 
 #[tokio::test]
