@@ -288,13 +288,26 @@ impl Client {
         }
     }
 
-    /// Gives records that were kept to the coordinator and its nodes; the policy in force afterwards.
+    /// Imports exported records into the coordinator and its nodes, page by page. Returns the policy in force afterwards.
+    ///
+    /// Pages go oldest first. After an error the cluster may follow an older policy and lack later freezes, so import again: that is safe.
     ///
     /// # Errors
     /// [`Error::Ask`] when no policy follows from them: too few nodes testify to it.
     pub async fn import_records(&self, records: v1::Records) -> Result<v1::PolicyInfo, Error> {
-        self.call_operator(|mut api| async move { api.import_records(records).await })
-            .await
+        let pages = proto::limits::record_pages(&records);
+        // A record may depend on one in a later page, because clocks differ. The second pass accepts it.
+        let passes = if pages.len() > 1 { 2 } else { 1 };
+        let mut answer = Err(Error::wrong_answer("no records were sent"));
+        for page in core::iter::repeat_n(pages, passes).flatten() {
+            answer = self
+                .call_operator(|mut api| async move { api.import_records(page).await })
+                .await;
+            if !matches!(answer, Ok(_) | Err(Error::Ask(_))) {
+                break;
+            }
+        }
+        answer
     }
 
     /// Installs a signed policy on the coordinator and every node.

@@ -213,6 +213,41 @@ pub fn coordinator_frame(frame: &v1::CoordinatorFrame) -> Result<(), FrameError>
     }
 }
 
+/// The most records that a node reads from one message.
+const RECORDS_PER_PAGE: usize = 1_024;
+
+/// Splits exported records into messages, in their order.
+///
+/// Every page carries all attestations: a node that lost its store has replaced its own by a shorter one, so they count only beside the
+/// records. A page fits [`REQUEST`], which older coordinators require, unless the attestations take half of that or one record does not
+/// fit beside them. It always fits [`RECORDS`] if the export's own messages did.
+#[must_use]
+pub fn record_pages(all: &v1::Records) -> Vec<v1::Records> {
+    let empty = v1::Records {
+        records: Vec::new(),
+        testimonies: all.testimonies.clone(),
+    };
+    let fixed = empty.encoded_len();
+    let limit = if fixed <= REQUEST / 2 {
+        REQUEST
+    } else {
+        RECORDS
+    };
+    let (mut pages, mut page, mut size) = (Vec::new(), empty.clone(), fixed);
+    for record in &all.records {
+        let added = prost::encoding::message::encoded_len(1, record);
+        let is_full = size.saturating_add(added) > limit || page.records.len() >= RECORDS_PER_PAGE;
+        if is_full && !page.records.is_empty() {
+            pages.push(std::mem::replace(&mut page, empty.clone()));
+            size = fixed;
+        }
+        size = size.saturating_add(added);
+        page.records.push(record.clone());
+    }
+    pages.push(page);
+    pages
+}
+
 fn tunnel(body: &v1::Tunnel) -> Result<(), FrameError> {
     check("tunnel data", body.data.len(), TUNNEL_DATA)?;
     check("tunnel", body.encoded_len(), TUNNEL)
@@ -247,6 +282,32 @@ mod tests {
             ..key(1)
         };
         assert!(refused(status(vec![prepared], 0)));
+    }
+
+    #[test]
+    fn pages_of_records_fit_their_messages_and_keep_the_order() {
+        let attestation = 8_192 * 40;
+        for (count, bytes, attestations, limit) in [
+            (11, 704 << 10, vec![500; 3], REQUEST),
+            (8_192, 400, vec![500; 3], REQUEST),
+            (8_192, 400, vec![attestation; 9], RECORDS),
+            (3, REQUEST, vec![attestation; 3], RECORDS),
+        ] {
+            let record = |number: usize| v1::Record {
+                document: vec![0; bytes].into(),
+                statements: vec![number.to_be_bytes().to_vec().into()],
+            };
+            let all = v1::Records {
+                records: (0..count).map(record).collect(),
+                testimonies: attestations.iter().map(|n| vec![0; *n].into()).collect(),
+            };
+            let pages = record_pages(&all);
+            for page in &pages {
+                assert!(page.encoded_len() <= limit && page.records.len() <= RECORDS_PER_PAGE);
+                assert!(page.testimonies == all.testimonies);
+            }
+            assert!(pages.iter().flat_map(|page| &page.records).eq(&all.records));
+        }
     }
 
     #[test]

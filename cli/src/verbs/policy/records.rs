@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use policy::records::Record;
-use prost::Message as _;
+use prost::{Message as _, bytes::Bytes};
 use proto::v1::Records;
 use serde_json::json;
 
@@ -12,7 +12,7 @@ use crate::{
     args::{PolicyExportArgs, PolicyImportArgs},
     context::Context,
     disk,
-    fail::Fail,
+    fail::{Exit, Fail},
     output::Reply,
 };
 
@@ -38,7 +38,18 @@ pub(super) async fn export(context: &Context, args: &PolicyExportArgs) -> Result
 pub(super) async fn import(context: &Context, args: &PolicyImportArgs) -> Result<Reply, Fail> {
     let records = read(&args.file)?;
     let client = context.connect("operator").await?;
-    Ok(told(&client.import_records(records).await?))
+    let _progress = context.output.spinner("importing the records");
+    let info = client.import_records(records).await.map_err(|error| {
+        let fail = Fail::from(error);
+        match fail.exit {
+            Exit::Unavailable => fail.hint(
+                "the import may be incomplete, with an older policy in force and later freezes missing: \
+                 keep the backends stopped and run the same command again",
+            ),
+            _ => fail,
+        }
+    })?;
+    Ok(told(&info))
 }
 
 /// Reads what `policy export` wrote.
@@ -50,7 +61,8 @@ pub(crate) fn read(path: &Path) -> Result<Records, Fail> {
         Fail::invalid(format_args!("{}: {why}", path.display()))
             .hint("give a file that `quorate policy export` wrote")
     };
-    let records = Records::decode(&*disk::read(path)?).map_err(|error| refuse(&error))?;
+    let bytes = Bytes::from(disk::read(path)?);
+    let records = Records::decode(bytes).map_err(|error| refuse(&error))?;
     if records.records.is_empty() {
         return Err(refuse(&"it holds no records"));
     }
