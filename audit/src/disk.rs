@@ -56,10 +56,11 @@ pub(crate) fn parse<T: FromStr<Err = Invalid>>(path: &Path) -> Result<Option<T>,
     parsed.transpose().map_err(damaged)
 }
 
-/// The group may read: auditors need not be the service's user.
+/// The group may read: auditors need not be the service's user. A symbolic link is refused.
 pub(crate) fn writable() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.write(true).create(true).mode(0o640);
+    options.custom_flags(OFlags::NOFOLLOW.bits().cast_signed());
     options
 }
 

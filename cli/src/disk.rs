@@ -1,6 +1,11 @@
 //! Whole files, read and written durably.
 
-use std::path::Path;
+use std::{
+    fs::File,
+    io::{self, Write as _},
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
 
 use proto::settings::sync_folder_of;
 
@@ -19,8 +24,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, Fail> {
 /// # Errors
 /// It exists, or it cannot be written.
 pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
-    use std::io::Write as _;
-    std::fs::File::options()
+    File::options()
         .write(true)
         .create_new(true)
         .open(path)
@@ -47,10 +51,41 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
         let mut file = tempfile::Builder::new()
             .permissions(mode)
             .tempfile_in(folder)?;
-        std::io::Write::write_all(&mut file, bytes)?;
+        file.write_all(bytes)?;
         file.as_file().sync_all()?;
         file.persist(path).map_err(|error| error.error)?;
         sync_folder_of(path)
+    };
+    write().map_err(|e| Fail::write(path, &e))
+}
+
+/// Writes a new world-readable file for a service, whatever the umask. Creates its folder if needed, and refuses a link in its place.
+///
+/// # Errors
+/// The file exists or cannot be written, or its folder is a link.
+pub(crate) fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
+    use rustix::fs::{Mode, OFlags, fchmod, open, openat};
+    // `components` drops a trailing slash, with which a link would be followed.
+    let folder: PathBuf = path.with_file_name("").components().collect();
+    let write = || {
+        let is_new = folder.symlink_metadata().is_err();
+        std::fs::create_dir_all(&folder)?;
+        if folder.is_symlink() {
+            return Err(io::Error::other("its folder is a symbolic link; remove it"));
+        }
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let folder = File::from(open(&folder, flags, Mode::empty())?);
+        let metadata = folder.metadata()?;
+        if is_new && metadata.uid() == rustix::process::geteuid().as_raw() {
+            fchmod(&folder, Mode::from(metadata.mode() | 0o055))?;
+        }
+        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+        let name = path.file_name().unwrap_or_default();
+        let mut file = File::from(openat(&folder, name, flags, Mode::empty())?);
+        fchmod(&file, Mode::from(0o644))?;
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        folder.sync_all()
     };
     write().map_err(|e| Fail::write(path, &e))
 }

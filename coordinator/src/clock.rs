@@ -7,7 +7,6 @@ use std::{
     ffi::OsString,
     fs,
     io::{self, Read as _, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
     time::{Duration, Instant},
@@ -183,13 +182,7 @@ fn read(path: &Path) -> io::Result<Option<Mark>> {
 
 fn write(path: &Path, mark: &Mark) -> io::Result<()> {
     let draft = path.with_extension("part");
-    let mut options = fs::OpenOptions::new();
-    let mut file = options
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&draft)?;
+    let mut file = keystore::create_draft(&draft)?;
     file.write_all(&mark.encode())?;
     file.sync_all()?;
     fs::rename(&draft, path)

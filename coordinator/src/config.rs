@@ -250,12 +250,17 @@ impl Config {
     /// Does the same and gives the configuration also where only the files that it names are not in order.
     #[must_use]
     pub fn examine(path: &Path) -> (Option<Self>, Vec<Problem>) {
-        let text = match read_text(path) {
-            Ok(text) => text,
-            Err(problem) => return (None, vec![problem]),
-        };
+        match read_text(path) {
+            Ok(text) => Self::examine_text(path, &text),
+            Err(problem) => (None, vec![problem]),
+        }
+    }
+
+    /// Like [`Self::examine`], for a text that the caller has already read from `path`.
+    #[must_use]
+    pub fn examine_text(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
         let base = path.parent().unwrap_or_else(|| Path::new(""));
-        let (config, mut problems) = Self::parse(&text, base);
+        let (config, mut problems) = Self::parse(text, base);
         let config = config.map(|config| config.find_files(path));
         if let Some(config) = &config {
             config.check_files(&mut problems);

@@ -16,6 +16,12 @@ use crate::{Cause, DeviceError};
 /// The largest PIN, token, credential or key file, in bytes.
 pub(crate) const MAX_BYTES: usize = 64 << 10;
 
+/// Flags for `OpenOptionsExt::custom_flags` that refuse a symbolic link and do not block on a named pipe.
+pub const NO_FOLLOW: i32 = OFlags::NOFOLLOW
+    .union(OFlags::NONBLOCK)
+    .bits()
+    .cast_signed();
+
 pub(crate) fn unusable(path: &Path, error: &io::Error) -> DeviceError {
     Cause::File.error(format_args!("{}: {error}", path.display()))
 }
@@ -131,6 +137,37 @@ pub fn create_private(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
+/// Opens a file for writing, or creates it with [`create_private`]. A symbolic link is refused; a hard link, as some backup tools make,
+/// is not.
+///
+/// # Errors
+/// The file cannot be opened or created, or is a symbolic link.
+pub fn open_or_create(path: &Path) -> io::Result<File> {
+    match create_private(path) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            if path.is_symlink() {
+                return Err(io::Error::other("it is a symbolic link; remove it"));
+            }
+            File::options()
+                .write(true)
+                .custom_flags(NO_FOLLOW)
+                .open(path)
+        }
+        made => made,
+    }
+}
+
+/// Creates a temporary file with [`create_private`]. A leftover file or link of that name is removed, never written through.
+///
+/// # Errors
+/// The leftover cannot be removed, or the file cannot be created.
+pub fn create_draft(path: &Path) -> io::Result<File> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => create_private(path),
+    }
+}
+
 /// Opens a file to read and write that is nowhere but at this path. Root writes in the folders of services, whose users can put a link to
 /// any file there.
 ///
@@ -139,11 +176,10 @@ pub fn create_private(path: &Path) -> io::Result<File> {
 pub fn open_in_place(path: &Path) -> io::Result<File> {
     let elsewhere =
         || io::Error::other("it is a link or no regular file, so it is not written; remove it");
-    let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
     let opened = File::options()
         .read(true)
         .write(true)
-        .custom_flags(flags)
+        .custom_flags(NO_FOLLOW)
         .open(path);
     // Asked of the name: a second one may have been taken away again since the file was opened.
     let named = path.symlink_metadata()?;

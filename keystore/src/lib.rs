@@ -20,7 +20,10 @@ mod transit;
 
 pub use device::{Device, Issued, Key, Places};
 pub use error::{Cause, DeviceError};
-pub use files::{create_private, is_same_file, open_in_place, write_private};
+pub use files::{
+    NO_FOLLOW, create_draft, create_private, is_same_file, open_in_place, open_or_create,
+    write_private,
+};
 pub use initiator::Initiator;
 pub use key_file::{DeviceFile, KeyFile};
 pub use signing::{Curve, PublicKey, Signer};

@@ -83,10 +83,11 @@ impl EvidenceFiles {
         sync_folder_of(&self.folder)?;
         let name = format!("node-{node}-{}.evidence", digest(bytes));
         let draft = self.folder.join(format!("{name}.part"));
+        // A leftover draft is replaced, not written through: it may be a link.
+        let _absent = fs::remove_file(&draft);
         let mut file = fs::OpenOptions::new()
             .write(true)
-            .create(true)
-            .truncate(true)
+            .create_new(true)
             .mode(0o600)
             .open(&draft)?;
         file.write_all(bytes)?;

@@ -11,7 +11,7 @@ use policy::{cluster::ClusterFile, time};
 use rand_core::UnwrapErr;
 use serde_json::{Value, json};
 use signer_node::{
-    Config, OpenError,
+    OpenError,
     backup::{RestoreError, Secrets},
     seal::SealError,
     store::StoreError,
@@ -35,7 +35,7 @@ use crate::{
     fail::{Exit, Fail},
     output::Reply,
     people::write_secret,
-    verbs::services::config_error,
+    service_config::ConfigFile,
 };
 
 /// Backups with where they are.
@@ -130,7 +130,7 @@ pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
 
 fn create(context: &Context, args: &BackupCreateArgs) -> Result<Reply, Fail> {
     crate::device_key::forbid_core_files()?;
-    let config = Config::load(&args.config).map_err(config_error)?;
+    let config = ConfigFile::trusted(&args.config)?.node()?;
     let mut recipients = args
         .recipients
         .iter()
@@ -346,7 +346,7 @@ async fn verify(context: &Context, args: &BackupVerifyArgs) -> Result<Reply, Fai
 
 async fn restore(context: &Context, args: &BackupRestoreArgs) -> Result<Reply, Fail> {
     crate::device_key::forbid_core_files()?;
-    let config = Config::load(&args.config).map_err(config_error)?;
+    let config = ConfigFile::trusted(&args.config)?.node()?;
     let cluster = cluster(&config.cluster)?;
     let recovery = match &args.recovery_key {
         Some(path) => recovery::read(path, args.passphrase.as_deref())?,

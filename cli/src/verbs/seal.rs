@@ -22,7 +22,8 @@ use crate::{
     fail::{Exit, Fail},
     output::{Reply, printable},
     people::write_secret,
-    verbs::{backup::opened, order::ask, services::config_error},
+    service_config::ConfigFile,
+    verbs::{backup::opened, order::ask},
 };
 
 pub(super) fn run(context: &Context, verb: &SealVerb) -> Result<Reply, Fail> {
@@ -37,8 +38,7 @@ pub(super) fn run(context: &Context, verb: &SealVerb) -> Result<Reply, Fail> {
 
 /// Whatever is wrong with the files that it names: these verbs are how a node gets a seal whose file is there.
 fn load(node: &NodeConfig) -> Result<Config, Fail> {
-    let (config, problems) = Config::examine(&node.config);
-    config.ok_or_else(|| config_error(signer_node::ConfigError::new(&node.config, problems)))
+    ConfigFile::trusted(&node.config)?.node_settings()
 }
 
 impl From<ChangeError> for Fail {

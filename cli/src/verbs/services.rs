@@ -4,7 +4,7 @@ mod lasting;
 
 use std::{io, path::Path, time::Duration};
 
-use coordinator::{ConfigError, store::Sqlite};
+use coordinator::store::Sqlite;
 use proto::settings::sync_folder_of;
 use serde_json::json;
 use service::systemd::{self, Supervision};
@@ -19,6 +19,7 @@ use crate::{
     args::{CoordinatorCopyArgs, ServiceCommand, ServiceRunArgs},
     fail::Fail,
     output::Reply,
+    service_config::ConfigFile,
 };
 
 /// How long a service may take to close its store and its connections.
@@ -29,7 +30,7 @@ const CLOSING: Duration = Duration::from_secs(60);
 /// # Errors
 /// The configuration is wrong, or the service stopped for another reason than being asked to.
 pub async fn node(args: &ServiceRunArgs) -> Result<Reply, Fail> {
-    let config = signer_node::Config::load(&args.config).map_err(config_error)?;
+    let config = ConfigFile::trusted(&args.config)?.node()?;
     log(&config.log)?;
     let stop = stop(args.stop_on_eof, CLOSING)?;
     let supervision = Supervision::begin();
@@ -47,7 +48,7 @@ pub async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
         ServiceCommand::Run(args) => args,
         ServiceCommand::Copy(args) => return copy(&args),
     };
-    let config = coordinator::Config::load(&args.config).map_err(config_error)?;
+    let config = ConfigFile::trusted(&args.config)?.coordinator()?;
     log(&config.log)?;
     let stop = stop(
         args.stop_on_eof,
@@ -67,8 +68,7 @@ pub async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
 /// `quorate coordinator copy`: the whole store at one moment, or no file of this name.
 fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     // Only the place of the store matters here: whoever copies may have no access to the keys.
-    let (config, problems) = coordinator::Config::examine(&args.config);
-    let config = config.ok_or_else(|| config_error(ConfigError::new(&args.config, problems)))?;
+    let config = ConfigFile::trusted(&args.config)?.coordinator_settings()?;
     if !config.postgres.is_empty() {
         return Err(
             Fail::invalid("this coordinator keeps everything in a PostgreSQL database")

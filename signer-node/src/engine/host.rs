@@ -5,16 +5,18 @@
 //! left that could testify: whoever can write there can change the cluster file as well. A `.clock` is a
 //! [`Settlement`](crate::clock::Settlement).
 
+mod inbox;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use policy::records::{Moment, Record, RecordError, RecordId};
 use prost::Message as _;
-use proto::settings::check_secret_file;
 use proto::v1::{self, InstallPolicy, Order, Records};
 
+pub use self::inbox::Submission;
+pub(super) use self::inbox::{answer, files, open_folder, put, read};
 use super::Engine;
 pub use super::record::leave_entry;
 use crate::failure::Refusal;
@@ -25,11 +27,6 @@ pub const JUDGED: &str = "records";
 pub const VOUCHED: &str = "vouched";
 /// The ending of the node's answer, one line for each thing that was handed in.
 pub const ANSWER: &str = "answer";
-
-/// The largest file that is read.
-const MAX_FILE: u64 = 8 << 20;
-/// The most files that one tick reads.
-const MAX_FILES: usize = 16;
 
 /// The folder of a node with this store.
 #[must_use]
@@ -144,37 +141,6 @@ impl Engine {
 
 fn name(record: &Record) -> String {
     format!("{} {}", record.kind().first_line(), record.id())
-}
-
-/// The files in the folder with this ending, as many as one tick reads.
-pub(super) fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
-    let Ok(files) = fs::read_dir(folder) else {
-        return Vec::new();
-    };
-    let files = files.flatten().map(|file| file.path());
-    let files = files.filter(|path| path.extension().is_some_and(|it| it == ending));
-    files.take(MAX_FILES).collect()
-}
-
-/// Removes a file that was carried out or refused, and writes beside it what became of it.
-pub(super) fn answer(path: &Path, lines: &[String]) {
-    let answer = path.with_extension(ANSWER);
-    // Removed first: an answer that cannot be written must not have the file carried out for ever.
-    if let Err(error) = fs::remove_file(path) {
-        tracing::error!(file = %path.display(), %error, "a file of this host's operator cannot be removed");
-    } else if let Err(error) = fs::write(&answer, lines.join("\n") + "\n") {
-        tracing::error!(file = %answer.display(), %error, "an answer cannot be written");
-    }
-}
-
-/// Reads a file whole that its owner alone can read and write.
-pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
-    check_secret_file(path)?;
-    let size = fs::metadata(path).map_err(|error| error.to_string())?.len();
-    if size > MAX_FILE {
-        return Err(format!("{size} bytes; at most {MAX_FILE} are read"));
-    }
-    fs::read(path).map_err(|error| error.to_string())
 }
 
 fn records(path: &Path) -> Result<Records, String> {

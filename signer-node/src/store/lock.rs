@@ -6,11 +6,10 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::ErrorKind;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use proto::settings::sync_folder_of;
-use rustix::fs::{FlockOperation, OFlags};
+use rustix::fs::FlockOperation;
 
 use super::StoreError;
 
@@ -54,9 +53,7 @@ impl Lock {
             return Err(StoreError::Exists(path.to_path_buf()));
         }
         let own = lock(path)?;
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create_new(true).mode(0o600);
-        let database = options.open(path).map_err(failed)?;
+        let database = keystore::create_private(path).map_err(failed)?;
         hold(path, &database)?;
         sync_folder_of(path).map_err(failed)?;
         Ok(Self {
@@ -69,17 +66,7 @@ impl Lock {
 fn lock(path: &Path) -> Result<File, StoreError> {
     let mut name = path.as_os_str().to_owned();
     name.push(".lock");
-    let file = match keystore::create_private(Path::new(&name)) {
-        // Nothing is written to it, so a second name, as some backups give it, does no harm.
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
-            OpenOptions::new()
-                .write(true)
-                .custom_flags(flags)
-                .open(&name)
-        }
-        made => made,
-    };
+    let file = keystore::open_or_create(Path::new(&name));
     let file = file.map_err(|error| StoreError::Missing {
         path: name.into(),
         reason: error.to_string(),

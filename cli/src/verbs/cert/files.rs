@@ -1,9 +1,9 @@
 //! The files of a cluster's directory that certificates are about.
 
 use std::{
-    fs::{self, OpenOptions},
+    fs,
     io::{ErrorKind, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -35,10 +35,10 @@ pub(crate) struct Place {
 fn replace(path: &Path, bytes: &[u8], secret: bool) -> Result<(), Fail> {
     let new = path.with_extension("new");
     let write = || {
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true);
-        options.mode(if secret { 0o600 } else { 0o644 });
-        let mut file = options.open(&new)?;
+        let mut file = keystore::create_draft(&new)?;
+        if !secret {
+            file.set_permissions(fs::Permissions::from_mode(0o644))?;
+        }
         file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(&new, path)?;

@@ -19,10 +19,11 @@ use crate::{
     args::{KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs, KeyExportOpenArgs},
     backup::recovery,
     context::Context,
-    disk::{read, write_new},
+    disk::{read, write_new, write_public},
     fail::{Exit, Fail},
     output::Reply,
     people,
+    service_config::ConfigFile,
     verbs::{backup, order},
 };
 
@@ -63,7 +64,7 @@ fn exportation(matter: Matter) -> Result<Exportation, Fail> {
 
 /// One operator's consent, for one node and one order, written into the folder where the node looks for it.
 pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> Result<Reply, Fail> {
-    let config = signer_node::Config::load(&args.config).map_err(Fail::invalid)?;
+    let config = ConfigFile::trusted(&args.config)?.node()?;
     let cluster = read(&config.cluster)?;
     let cluster = policy::cluster::ClusterFile::parse(&cluster).map_err(Fail::invalid)?;
     let node = cluster.node(config.index);
@@ -116,9 +117,7 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
     let seed = Zeroizing::new(key.to_bytes());
     let digest = matter.consent_digest(cluster.cluster_id.as_str(), node.as_bytes());
     let signature = IdentityKey::from_seed(seed).sign(&digest);
-    std::fs::create_dir_all(&config.export_consents)
-        .map_err(|error| Fail::write(&config.export_consents, &error))?;
-    write_new(&path, format!("{}\n", hex::encode(signature)).as_bytes())?;
+    write_public(&path, format!("{}\n", hex::encode(signature)).as_bytes())?;
     let human = format!(
         "wrote {}; the node gives its share once two of its operators have done so",
         path.display()

@@ -9,13 +9,14 @@ use signer_node::{
     engine::clock::look,
 };
 
-use super::records::deliver;
 use crate::{
     args::NodeClockArgs,
     context::Context,
     fail::{Exit, Fail},
+    node_inbox::deliver,
     output::{Reply, printable},
-    verbs::{backup::opened, order::ask, services::config_error},
+    service_config::ConfigFile,
+    verbs::{backup::opened, order::ask},
 };
 
 fn read() -> Result<Reading, Fail> {
@@ -25,7 +26,7 @@ fn read() -> Result<Reading, Fail> {
 
 pub(super) async fn run(context: &Context, args: &NodeClockArgs) -> Result<Reply, Fail> {
     crate::device_key::forbid_core_files()?;
-    let config = Config::load(&args.config).map_err(config_error)?;
+    let config = ConfigFile::trusted(&args.config)?.node()?;
     let reading = read()?;
     let (node, clock) = look(&config, reading).map_err(opened)?;
     if !args.settle {
@@ -40,7 +41,7 @@ pub(super) async fn run(context: &Context, args: &NodeClockArgs) -> Result<Reply
         node,
         reading: read()?,
     };
-    let answer = deliver(context, &config, Settlement::ENDING, &said.encode()).await?;
+    let answer = deliver(context, &args.config, Settlement::ENDING, &said.encode()).await?;
     let settled = !answer.starts_with("refused");
     let exit = if settled { Exit::Done } else { Exit::Denied };
     let json = json!({

@@ -1,30 +1,20 @@
 //! `quorate node order` and `accept`: records for a node on this host, past every coordinator.
 
-use std::{
-    fs,
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
-    path::{Path, PathBuf},
-    time::Duration,
-};
-
 use policy::records::Record;
-use prost::Message as _;
 use proto::v1::{self, Records};
 use serde_json::json;
-use signer_node::{Config, host};
+use signer_node::host;
 
 use crate::{
     args::NodeRecordArgs,
     context::Context,
     disk,
     fail::{Exit, Fail},
+    node_inbox::deliver_records,
     output::Reply,
     people,
     verbs::{order::ask, policy::records::read},
 };
-
-/// How long the node may take: it looks at every heartbeat.
-const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) async fn order(context: &Context, args: &NodeRecordArgs) -> Result<Reply, Fail> {
     hand_in(context, args, host::JUDGED).await
@@ -74,64 +64,9 @@ fn names(records: &Records) -> Result<Vec<String>, Fail> {
 async fn hand_in(context: &Context, args: &NodeRecordArgs, ending: &str) -> Result<Reply, Fail> {
     let records = gather(args)?;
     names(&records)?;
-    let config = Config::load(&args.config).map_err(|error| Fail::invalid(error.to_string()))?;
-    let text = deliver(context, &config, ending, &records.encode_to_vec()).await?;
+    let text = deliver_records(context, &args.config, ending, &records).await?;
     let lines: Vec<&str> = text.lines().collect();
     let refused = lines.iter().any(|line| line.starts_with("refused"));
     let exit = if refused { Exit::Denied } else { Exit::Done };
     Ok(Reply::new(text.trim_end(), json!({"records": lines})).exit(exit))
-}
-
-/// Hands something to the node on this host, and waits for its answer.
-pub(super) async fn deliver(
-    context: &Context,
-    config: &Config,
-    ending: &str,
-    bytes: &[u8],
-) -> Result<String, Fail> {
-    let folder = host::folder(&config.store);
-    let mut name = [0; 16];
-    getrandom::fill(&mut name)
-        .map_err(|error| Fail::failed(format_args!("no randomness from this machine: {error}")))?;
-    let name = hex::encode(name);
-    let file = write(&folder, &name, ending, bytes)?;
-    let progress = context.output.spinner("waiting for the node");
-    let answer = folder.join(&name).with_extension(host::ANSWER);
-    let begun = std::time::Instant::now();
-    while !answer.exists() && begun.elapsed() < PATIENCE {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    drop(progress);
-    let Ok(text) = fs::read_to_string(&answer) else {
-        let message = format!("the node has not answered; {} waits for it", file.display());
-        return Err(Fail::new(Exit::Unavailable, message)
-            .hint("start the node: it looks there when it starts. Or remove the file"));
-    };
-    // It has been read; what is left behind does no harm.
-    let _ = fs::remove_file(&answer);
-    Ok(text)
-}
-
-/// Writes a file whole, readable by its owner alone, into a folder that belongs to the same user as the store.
-fn write(folder: &Path, name: &str, ending: &str, bytes: &[u8]) -> Result<PathBuf, Fail> {
-    let failed = |error: std::io::Error| {
-        Fail::new(Exit::Unavailable, format!("{}: {error}", folder.display()))
-            .hint("run this as the user that the node runs as")
-    };
-    let made = fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(folder);
-    made.map_err(failed)?;
-    let (draft, file) = (folder.join(name), folder.join(name).with_extension(ending));
-    let mut options = fs::OpenOptions::new();
-    let mut open = options
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&draft)
-        .map_err(failed)?;
-    std::io::Write::write_all(&mut open, bytes).map_err(failed)?;
-    fs::rename(&draft, &file).map_err(failed)?;
-    Ok(file)
 }

@@ -71,6 +71,7 @@ fn append(path: &Path, text: &[u8]) -> io::Result<()> {
         .read(true)
         .write(true)
         .mode(0o600)
+        .custom_flags(keystore::NO_FOLLOW)
         .open(path)?;
     // A crash may have cut the last line short. What it was about is still in the store, and written again.
     let end = end_of_lines(&mut file)?;

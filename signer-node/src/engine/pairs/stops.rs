@@ -8,9 +8,8 @@
 //! 32 slots of 128 bytes, by the peer's number: peer 32 | u32 generation | u64 at | session 32 | zeros; all zeros if there is nothing
 //! ```
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use mpc_core::id::{MAX_PARTIES, NodeId, PartyIndex};
@@ -42,17 +41,13 @@ impl Stops {
     }
 
     fn lay_out(&self) -> io::Result<()> {
-        let mut options = OpenOptions::new();
-        let mut file = options
-            .create(true)
-            .append(true)
-            .mode(0o600)
-            .open(&self.0)?;
+        let mut file = keystore::open_or_create(&self.0)?;
         let whole = SLOT.saturating_mul(usize::from(MAX_PARTIES));
         let length = usize::try_from(file.metadata()?.len()).unwrap_or(whole);
         if length >= whole {
             return Ok(());
         }
+        file.seek(SeekFrom::End(0))?;
         // Written, not only made longer: a hole would need room later.
         file.write_all(&vec![0; whole.saturating_sub(length)])?;
         file.sync_all()?;
@@ -79,7 +74,7 @@ impl Stops {
     }
 
     fn write(&self, number: PartyIndex, slot: &[u8]) -> io::Result<()> {
-        let mut file = OpenOptions::new().write(true).open(&self.0)?;
+        let mut file = keystore::open_or_create(&self.0)?;
         let before = usize::from(number.get()).saturating_sub(1);
         let place = u64::try_from(before.saturating_mul(SLOT)).unwrap_or(u64::MAX);
         file.seek(SeekFrom::Start(place))?;

@@ -1,13 +1,10 @@
 //! Entries that commands leave for the node, which alone writes its log: they wait as files in a folder beside the store.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, fchown};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use audit::{Entry, Kind};
-use rustix::fs::{AtFlags, Dir, Mode, OFlags, mkdirat, openat, renameat, statat};
-use rustix::io::Errno;
 
 use crate::clock::Reading;
 use crate::engine::backup::Secrets;
@@ -31,63 +28,11 @@ pub(in crate::engine) fn folder(store: &Path) -> PathBuf {
 /// # Errors
 /// What the system says of the folder beside the store; or it is a link, or somebody else's.
 pub fn leave_entry(store: &Path, entry: &Entry) -> io::Result<()> {
-    let folder = open_folder(store)?;
-    let owner = folder.metadata()?;
+    let folder = host::open_folder(store, &folder(store), None)?;
     let mut name = [0; 8];
     random(&mut name).map_err(io::Error::other)?;
-    let draft = format!("{:020}-{}", entry.at_ms, hex::encode(name));
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
-    let mut file = File::from(openat(&folder, &draft, flags, Mode::RUSR | Mode::WUSR)?);
-    if file.metadata()?.uid() != owner.uid() {
-        fchown(&file, Some(owner.uid()), Some(owner.gid()))?;
-    }
-    file.write_all(&entry.to_bytes())?;
-    file.sync_all()?;
-    renameat(&folder, &draft, &folder, format!("{draft}.{ENDING}"))?;
-    folder.sync_all()
-}
-
-/// The folder, made if there is none, and the store's owner's.
-///
-/// Root runs this among names that the service's user can change at any moment. So no link is followed to the folder, and every step starts
-/// from what is already open: otherwise that user would be given a file wherever it points.
-fn open_folder(store: &Path) -> io::Result<File> {
-    let path = folder(store);
-    let refused = |why: &str| {
-        let path = path.display();
-        io::Error::other(format!(
-            "{path} {why}; find out who put it there, and move it away"
-        ))
-    };
-    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let home = store.parent().filter(|home| !home.as_os_str().is_empty());
-    let home = rustix::fs::open(home.unwrap_or_else(|| Path::new(".")), flags, Mode::empty())?;
-    let owner = statat(
-        &home,
-        store.file_name().unwrap_or_default(),
-        AtFlags::empty(),
-    )?;
-    let name = path.file_name().unwrap_or_default();
-    match mkdirat(&home, name, Mode::RWXU) {
-        Ok(()) | Err(Errno::EXIST) => {}
-        Err(error) => return Err(error.into()),
-    }
-    let folder = match openat(&home, name, flags | OFlags::NOFOLLOW, Mode::empty()) {
-        Err(Errno::LOOP | Errno::NOTDIR) => {
-            return Err(refused("is a link or a file, not a folder"));
-        }
-        other => File::from(other?),
-    };
-    if folder.metadata()?.uid() != owner.st_uid {
-        // Another folder may have been given the name of the one that was just made. Only an empty one is handed over.
-        for file in Dir::read_from(&folder)? {
-            if ![c".", c".."].contains(&file?.file_name()) {
-                return Err(refused("does not belong to the owner of the store"));
-            }
-        }
-        fchown(&folder, Some(owner.st_uid), Some(owner.st_gid))?;
-    }
-    Ok(folder)
+    let name = format!("{:020}-{}", entry.at_ms, hex::encode(name));
+    host::put(&folder, &name, ENDING, &entry.to_bytes())
 }
 
 /// Says that secrets were read out of a store or put into one. A backup can be made of a store that is read-only, so this may fail.

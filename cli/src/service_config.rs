@@ -1,0 +1,87 @@
+//! Loads `node.toml` and `coordinator.toml` for subcommands that act on them.
+//!
+//! A configuration chooses the PKCS#11 module to load, the secrets to send and the files to write. Root therefore refuses one that
+//! another user owns.
+
+use std::{
+    fs::File,
+    io::{self, Read as _},
+    os::unix::fs::MetadataExt as _,
+    path::Path,
+};
+
+use proto::settings::{ConfigError, MAX_FILE_BYTES, Problem};
+
+use crate::{fail::Fail, verbs::services::config_error};
+
+/// The text of a configuration file, and the owner of the file it was read from.
+pub(crate) struct ConfigFile<'a> {
+    path: &'a Path,
+    text: String,
+    pub(crate) owner: u32,
+}
+
+impl<'a> ConfigFile<'a> {
+    /// Reads the file, and refuses it if root runs this process and another user owns it.
+    pub(crate) fn trusted(path: &'a Path) -> Result<Self, Fail> {
+        let file = Self::read(path)?;
+        let (shown, owner) = (path.display(), file.owner);
+        if owner == 0 || !rustix::process::geteuid().is_root() {
+            return Ok(file);
+        }
+        Err(Fail::invalid(format_args!(
+            "{shown} belongs to user {owner}, who would choose what root loads, sends and writes"
+        ))
+        .hint(format_args!(
+            "run the command as that user: sudo -u '#{owner}' quorate …; or review the file and make root its owner"
+        )))
+    }
+
+    /// Reads the file, whoever owns it.
+    pub(crate) fn read(path: &'a Path) -> Result<Self, Fail> {
+        let read = || {
+            let mut text = String::new();
+            let file = File::open(path)?;
+            let owner = file.metadata()?.uid();
+            let mut file = file.take(MAX_FILE_BYTES.saturating_add(1));
+            file.read_to_string(&mut text)?;
+            if file.limit() == 0 {
+                let message = format!("larger than {MAX_FILE_BYTES} bytes");
+                return Err(io::Error::other(message));
+            }
+            Ok(Self { path, text, owner })
+        };
+        read().map_err(|error| invalid(path, vec![Problem::of_file(error.to_string())]))
+    }
+
+    /// A node's configuration, with every file that it names in order.
+    pub(crate) fn node(&self) -> Result<signer_node::Config, Fail> {
+        self.strict(signer_node::Config::examine_text(self.path, &self.text))
+    }
+
+    /// A node's configuration, even if files that it names are missing.
+    pub(crate) fn node_settings(&self) -> Result<signer_node::Config, Fail> {
+        let (config, problems) = signer_node::Config::examine_text(self.path, &self.text);
+        config.ok_or_else(|| invalid(self.path, problems))
+    }
+
+    /// A coordinator's configuration, with every file that it names in order.
+    pub(crate) fn coordinator(&self) -> Result<coordinator::Config, Fail> {
+        self.strict(coordinator::Config::examine_text(self.path, &self.text))
+    }
+
+    /// A coordinator's configuration, even if files that it names are missing.
+    pub(crate) fn coordinator_settings(&self) -> Result<coordinator::Config, Fail> {
+        let (config, problems) = coordinator::Config::examine_text(self.path, &self.text);
+        config.ok_or_else(|| invalid(self.path, problems))
+    }
+
+    fn strict<T>(&self, (config, problems): (Option<T>, Vec<Problem>)) -> Result<T, Fail> {
+        let config = config.filter(|_| problems.is_empty());
+        config.ok_or_else(|| invalid(self.path, problems))
+    }
+}
+
+fn invalid(path: &Path, problems: Vec<Problem>) -> Fail {
+    config_error(ConfigError::new(path, problems))
+}
