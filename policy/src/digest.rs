@@ -19,6 +19,8 @@ const PREFIX: &[u8] = b"quorate/policy/v1/";
 pub struct Tag(&'static str);
 
 impl Tag {
+    /// The entry of a governance attestation that says that it lists applied records only.
+    pub(crate) const APPLIED_ONLY: Self = Self("testimony/applied-only");
     /// What a transaction uses up on its chain.
     pub const CONFLICT_KEY: Self = Self("conflict-key");
     /// Lines a person was shown before deciding.
@@ -53,6 +55,8 @@ impl Tag {
     pub const TESTIMONY: Self = Self("testimony");
     /// A key, a message and a signature that verified; never leaves the process.
     pub(crate) const VERIFIED: Self = Self("verified");
+    /// The entry under which a governance attestation reports a record that still waits.
+    pub(crate) const WAITING: Self = Self("testimony/waiting");
 
     /// The tag's own text, without the prefix.
     #[must_use]

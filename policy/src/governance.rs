@@ -22,9 +22,10 @@ pub(crate) use self::freeze::{check_freezer, check_stopper, resuming_quorum};
 pub use self::install::{
     Installed, MAX_SIGNATURES, Policies, SignedDocument, check_keepers, install,
 };
-pub(crate) use self::install::{Succession, check_tighteners};
+pub(crate) use self::install::{Succession, check_tighteners, install_after};
+pub(crate) use self::order::authorise_under;
 pub use self::order::{
     MAX_STATEMENTS, Matter, NotDue, OrderError, REFRESH_SLACK_MS, STANDING_ATTEMPTS, authorise,
     refresh_every, standing_refresh,
 };
-pub(crate) use self::quorum::check as check_statement;
+pub(crate) use self::quorum::{SignatureCheck, check as check_statement};

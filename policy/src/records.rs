@@ -1,23 +1,33 @@
-//! What people have decided, as every party keeps it and hands it on.
+//! The replicated set of governance records.
 //!
-//! A [`Record`] is a policy document or a restriction with its consents, or one order: a freeze, an unfreeze, a suspension of a credential, a retirement of a
-//! key. Records are a set without an order of their own. A party judges one when it first sees it, by its own clock, and then keeps it for
-//! ever with that [`Moment`]; what is in force follows from the set alone ([`Book`]).
+//! A [`Record`] is a policy version or a restriction with its consents, a freeze, an unfreeze, a
+//! suspension of a credential, or a key retirement. A party evaluates a record once. If it accepts
+//! it, it stores the record with an [`Acceptance`] and applies it after its wait. The [`Book`] holds
+//! the accepted records and the state that follows from them.
 //!
-//! People's signatures are too old for whoever comes late: a new node, one that was away, a new coordinator. They take a record on the
-//! word of enough nodes that have judged it ([`Testimony`]), as of the moment that these name, and nobody signs again.
+//! Signatures have expired by the time a new or returning node sees them. Such a node accepts a
+//! record on the attestations ([`Testimony`]) of a threshold of nodes. SECURITY.md states the
+//! invariants, and `tests/decisions/search.rs` checks them.
 
+mod acceptance;
 mod book;
+mod chain;
+mod error;
 mod freezes;
 mod restrictions;
 mod testimony;
 
 use core::fmt;
 
-pub use self::book::{Book, Learnt, RecordError, Suspension, Version};
+pub use self::acceptance::Acceptance;
+pub use self::book::{Book, Disagreement, Learnt, Origin, Replication, Role, Suspension};
+pub use self::chain::Version;
+pub use self::error::RecordError;
 pub use self::freezes::Standing;
 pub use self::restrictions::{ROOM, Restricted, RestrictionError, Room};
-pub use self::testimony::{MAX_ENTRIES, Testimony, moment_of};
+#[expect(deprecated, reason = "released programs import it from here")]
+pub use self::testimony::moment_of;
+pub use self::testimony::{MAX_ENTRIES, Testimony};
 
 use crate::digest::{self, Tag};
 use crate::document::PolicyHash;
@@ -169,7 +179,17 @@ impl Record {
         }
     }
 
-    fn statements(&self) -> &[SignedStatement] {
+    /// The document and its consents, if it is a policy version.
+    fn version(&self) -> Option<&SignedDocument> {
+        match self {
+            Self::Policy(signed) if !Restriction::is_one(&signed.document) => Some(signed),
+            Self::Policy(_) | Self::Order(_) => None,
+        }
+    }
+
+    /// Its signed statements.
+    #[must_use]
+    pub fn statements(&self) -> &[SignedStatement] {
         let (Self::Policy(SignedDocument { signatures, .. }) | Self::Order(signatures)) = self;
         signatures
     }
@@ -189,35 +209,9 @@ impl Record {
         expires.min().unwrap_or_default().saturating_sub(1)
     }
 
-    /// As of when its signatures are judged if it counts from a moment on.
-    fn judged(&self, at: Moment) -> Moment {
-        match self.statements() {
-            [one] if self.only_stops() => judged(one, at),
-            _ => at,
-        }
-    }
-
     /// Whether it can only stop something: then the word of one node is enough, because to stop is cheap.
     #[must_use]
     pub fn only_stops(&self) -> bool {
         matches!(self.kind(), StatementKind::Freeze | StatementKind::Suspend)
-    }
-}
-
-/// An order to stop may count from a moment on at which it had expired, for somebody who heard of it late: it is judged as of its last
-/// moment then.
-fn judged(one: &SignedStatement, at: Moment) -> Moment {
-    let stops = matches!(
-        one.statement(),
-        Statement::Freeze(_) | Statement::Suspend(_)
-    );
-    let last_ms = one.statement().common().expires_ms.saturating_sub(1);
-    if !stops || at.wall_ms <= last_ms {
-        return at;
-    }
-    let late_ms = at.wall_ms.saturating_sub(last_ms);
-    Moment {
-        wall_ms: last_ms,
-        witnessed_ms: at.witnessed_ms.saturating_sub(late_ms),
     }
 }

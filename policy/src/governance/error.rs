@@ -91,8 +91,10 @@ pub enum GovernanceError {
 /// Why a freeze or an unfreeze is refused. The state stays as it was.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FreezeError {
-    /// The signer is in none of the groups that may freeze.
-    #[error("{name} is in none of the groups that may freeze")]
+    /// The signer is in none of the groups that may freeze, or is a machine and suspends another key.
+    #[error(
+        "{name} is in none of the groups that may freeze, or is a machine and may suspend only itself"
+    )]
     NotEntitled {
         /// The name.
         name: String,

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::error::FreezeError;
-use super::quorum::Consent;
+use super::quorum::{Consent, SignatureCheck};
 use crate::codec::{CodecError, Reader, Writer};
 use crate::credential::CredentialKey;
 use crate::document::Document;
-use crate::evaluate::MAX_SKEW_MS;
 use crate::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement, signed_hash};
 use crate::time::format_utc;
 
@@ -44,7 +43,7 @@ pub enum Phase {
 pub(crate) fn check_stopper(
     document: &Document,
     signed: &SignedStatement,
-    now_ms: u64,
+    when: SignatureCheck,
 ) -> Result<(), FreezeError> {
     let common = signed.statement().common();
     if common.cluster != document.cluster_id().as_str() {
@@ -65,8 +64,7 @@ pub(crate) fn check_stopper(
             name: signed.person().to_owned(),
         });
     }
-    common.check_time(now_ms, MAX_SKEW_MS)?;
-    Ok(())
+    Ok(when.check_time(common)?)
 }
 
 /// The same for a freeze, which a guardian may order too.
@@ -76,10 +74,10 @@ pub(crate) fn check_stopper(
 pub(crate) fn check_freezer(
     document: &Document,
     signed: &SignedStatement,
-    now_ms: u64,
+    when: SignatureCheck,
 ) -> Result<(), FreezeError> {
     if document.guardian(signed.person()).is_none() {
-        return check_stopper(document, signed, now_ms);
+        return check_stopper(document, signed, when);
     }
     let common = signed.statement().common();
     if common.cluster != document.cluster_id().as_str() {
@@ -89,7 +87,7 @@ pub(crate) fn check_freezer(
     let key = key.filter(|_| signed.credential() == MACHINE_CREDENTIAL);
     let key = key.ok_or_else(|| unknown_signer(signed))?;
     signed.verify(&CredentialKey::Ed25519(key))?;
-    Ok(common.check_time(now_ms, MAX_SKEW_MS)?)
+    Ok(when.check_time(common)?)
 }
 
 fn unknown_signer(signed: &SignedStatement) -> FreezeError {
@@ -108,7 +106,7 @@ pub(crate) fn resuming_quorum(
     document: &Document,
     signatures: &[SignedStatement],
     since_ms: Option<u64>,
-    now_ms: u64,
+    when: SignatureCheck,
 ) -> Result<u64, FreezeError> {
     let about = |statement: &Statement| {
         let (Statement::Unfreeze(_) | Statement::Lift(_)) = statement else {
@@ -120,12 +118,12 @@ pub(crate) fn resuming_quorum(
                 "it was issued before the freeze of {}",
                 format_utc(since_ms)
             )),
-            _ if issued_ms > now_ms => Err("it is issued in the future".to_owned()),
+            _ if issued_ms > when.now_ms() => Err("it is issued in the future".to_owned()),
             _ => Ok(()),
         }
     };
     let clause = &document.authority().unfreeze.quorum;
-    let all = Consent::count(document, signatures, now_ms, about).for_quorum(document, clause);
+    let all = Consent::count(document, signatures, when, about).for_quorum(document, clause);
     let missing = all.missing(document, clause);
     if !missing.is_empty() {
         return Err(FreezeError::Quorum {
@@ -145,7 +143,7 @@ pub(crate) fn resuming_quorum(
             let is_later = statement.common().issued_ms >= *from_ms;
             is_later.then_some(()).ok_or_else(String::new)
         };
-        let consent = Consent::count(document, signatures, now_ms, later);
+        let consent = Consent::count(document, signatures, when, later);
         consent.missing(document, clause).is_empty()
     };
     // The earliest of all is enough: that was just found.
@@ -201,7 +199,7 @@ impl FreezeState {
         let Statement::Freeze(freeze) = signed.statement() else {
             return Err(FreezeError::WrongKind { expected: "freeze" });
         };
-        check_freezer(document, signed, now_ms)?;
+        check_freezer(document, signed, SignatureCheck::Fresh(now_ms))?;
         let id = signed_hash(signed.body());
         if self.followed.contains_key(&id) {
             return Err(FreezeError::Replayed);
@@ -236,7 +234,12 @@ impl FreezeState {
             Phase::Thawing { resumes_ms, .. } => return Err(FreezeError::Thawing { resumes_ms }),
             Phase::Frozen { since_ms } => since_ms,
         };
-        resuming_quorum(document, signatures, Some(since_ms), now_ms)?;
+        resuming_quorum(
+            document,
+            signatures,
+            Some(since_ms),
+            SignatureCheck::Fresh(now_ms),
+        )?;
         let delay_ms = document.authority().unfreeze.delay.as_ms();
         let resumes_ms = now_ms.saturating_add(delay_ms);
         Ok(Self {

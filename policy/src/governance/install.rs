@@ -1,14 +1,12 @@
 //! Installing documents, one after the other.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use super::classify::{Change, classify};
 use super::error::GovernanceError;
-use super::quorum::{self, Consent};
+use super::quorum::{self, Consent, SignatureCheck, UNSUSPENDED_GOVERNOR};
 use crate::cluster::ClusterFile;
 use crate::codec::{CodecError, Reader, Writer};
-use crate::document::restriction::InForce;
 use crate::document::{Document, DocumentError, MAX_DOCUMENT, PolicyHash, Problem};
 use crate::id::PersonId;
 use crate::records::RecordId;
@@ -87,17 +85,54 @@ impl SignedDocument {
 /// A document whose signatures were found sufficient, and from when on it is in force. Only [`install`] makes one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Installed {
-    document: Document,
-    hash: PolicyHash,
-    change: Change,
-    effective_ms: u64,
+    pub(crate) document: Document,
+    pub(crate) hash: PolicyHash,
+    pub(crate) change: Change,
+    pub(crate) effective_ms: u64,
     /// The suspensions that this document or one before it has ended.
-    reinstated: BTreeSet<RecordId>,
+    pub(crate) reinstated: BTreeSet<RecordId>,
     /// The restrictions that it or one before it has ended.
-    lifted: BTreeSet<RecordId>,
+    pub(crate) lifted: BTreeSet<RecordId>,
 }
 
 impl Installed {
+    /// An accepted document, after the one that it replaces.
+    pub(crate) fn after(
+        before: Option<&Self>,
+        document: Document,
+        hash: PolicyHash,
+        change: Change,
+        effective_ms: u64,
+    ) -> Self {
+        let mut reinstated = document.reinstates().clone();
+        reinstated.extend(before.iter().flat_map(|before| &before.reinstated));
+        let mut lifted = document.lifts().clone();
+        lifted.extend(before.iter().flat_map(|before| &before.lifted));
+        Self {
+            document,
+            hash,
+            change,
+            effective_ms,
+            reinstated,
+            lifted,
+        }
+    }
+
+    /// Checks that `next` may take the place of this waiting document; see [`Policies::install`].
+    pub(crate) fn check_veto(&self, next: &Self) -> Result<(), GovernanceError> {
+        let tighter_still = || {
+            next.effective_ms <= self.effective_ms
+                && classify(&self.document, &next.document).change == Change::Tighten
+        };
+        if next.change == Change::Tighten && (self.change == Change::Loosen || tighter_still()) {
+            return Ok(());
+        }
+        Err(GovernanceError::Pending {
+            version: self.document.version(),
+            effective_ms: self.effective_ms,
+        })
+    }
+
     /// The document.
     #[must_use]
     pub const fn document(&self) -> &Document {
@@ -156,15 +191,18 @@ pub fn install(
     signed: &SignedDocument,
     now_ms: u64,
 ) -> Result<Installed, GovernanceError> {
-    install_after(current, cluster, signed, Succession::Next, now_ms)
+    let when = SignatureCheck::Fresh(now_ms);
+    install_after(current, cluster, signed, Succession::Next, when, now_ms)
 }
 
-fn install_after(
+/// As [`install`], under other rules of succession and for signatures. The delay runs from `from_ms`.
+pub(crate) fn install_after(
     current: Option<&Installed>,
     cluster: &ClusterFile,
     signed: &SignedDocument,
     succession: Succession,
-    now_ms: u64,
+    when: SignatureCheck,
+    from_ms: u64,
 ) -> Result<Installed, GovernanceError> {
     let document = Document::parse(&signed.document)?;
     let hash = PolicyHash::of(&signed.document);
@@ -176,8 +214,8 @@ fn install_after(
     }
     let (change, ready_ms) = match current {
         None => {
-            check_first(&document, &hash, cluster, signed, now_ms)?;
-            (Change::Loosen, now_ms)
+            check_first(&document, &hash, cluster, signed, when)?;
+            (Change::Loosen, from_ms)
         }
         Some(current) => {
             let follows = check_succession(current, &document, &hash);
@@ -189,12 +227,8 @@ fn install_after(
             if !elsewhere {
                 follows?;
             }
-            let consent = Consent::count(
-                before,
-                &signed.signatures,
-                now_ms,
-                consents(&document, &hash),
-            );
+            let consent =
+                Consent::count(before, &signed.signatures, when, consents(&document, &hash));
             let only_suspended = match check_any_governor(before, &consent) {
                 Ok(()) => false,
                 Err(_) if consent.has_needed_governor(before) => true,
@@ -204,11 +238,11 @@ fn install_after(
                 true => classify(before, &document).change,
                 false => Change::Loosen,
             };
-            let ready_ms = check_quorum(before, change, consent, now_ms)?;
+            let ready_ms = check_quorum(before, change, consent, from_ms)?;
             if only_suspended {
                 return Err(GovernanceError::Quorum {
                     change,
-                    missing: vec!["1 governor whose credential is not suspended".to_owned()],
+                    missing: vec![UNSUSPENDED_GOVERNOR.to_owned()],
                     ignored: Vec::new(),
                 });
             }
@@ -216,18 +250,13 @@ fn install_after(
         }
     };
     let effective_ms = ready_ms.max(document.not_before_ms());
-    let mut reinstated = document.reinstates().clone();
-    reinstated.extend(current.iter().flat_map(|current| &current.reinstated));
-    let mut lifted = document.lifts().clone();
-    lifted.extend(current.iter().flat_map(|current| &current.lifted));
-    Ok(Installed {
-        reinstated,
-        lifted,
+    Ok(Installed::after(
+        current,
         document,
         hash,
         change,
         effective_ms,
-    })
+    ))
 }
 
 /// Whether the nodes that a document names as keepers of the limits are there, and as many as must sign.
@@ -286,24 +315,20 @@ fn check_first(
     hash: &PolicyHash,
     cluster: &ClusterFile,
     signed: &SignedDocument,
-    now_ms: u64,
+    when: SignatureCheck,
 ) -> Result<(), GovernanceError> {
     if document.version() != 1 {
         return Err(GovernanceError::NotFirst {
             version: document.version(),
         });
     }
-    governors(
-        cluster,
-        &signed.signatures,
-        now_ms,
-        consents(document, hash),
+    governors(cluster, &signed.signatures, when, consents(document, hash)).map_err(
+        |(missing, ignored)| GovernanceError::Quorum {
+            change: Change::Loosen,
+            missing,
+            ignored,
+        },
     )
-    .map_err(|(missing, ignored)| GovernanceError::Quorum {
-        change: Change::Loosen,
-        missing,
-        ignored,
-    })
 }
 
 /// Whether enough governors of the cluster file signed statements that `about` accepts.
@@ -313,7 +338,7 @@ fn check_first(
 pub(super) fn governors(
     cluster: &ClusterFile,
     signatures: &[SignedStatement],
-    now_ms: u64,
+    when: SignatureCheck,
     about: impl Fn(&Statement) -> Result<(), String>,
 ) -> Result<(), (Vec<String>, Vec<String>)> {
     let governors = &cluster.genesis.governors;
@@ -323,8 +348,8 @@ pub(super) fn governors(
             governor.person.as_str() == statement.person()
                 && governor.credential.as_str() == statement.credential()
         });
-        let counted = quorum::check(statement, cluster.cluster_id.as_str(), now_ms, &about)
-            .and_then(|()| {
+        let counted =
+            quorum::check(statement, cluster.cluster_id.as_str(), when, &about).and_then(|()| {
                 let governor = key.ok_or("the cluster file names no such governor")?;
                 let assurance = statement
                     .authenticate(&governor.key)
@@ -421,12 +446,12 @@ fn check_any_governor(before: &Document, consent: &Consent) -> Result<(), Govern
 pub(crate) fn check_tighteners(
     document: &Document,
     signatures: &[SignedStatement],
-    now_ms: u64,
+    when: SignatureCheck,
     about: impl Fn(&Statement) -> Result<(), String>,
 ) -> Result<(), GovernanceError> {
-    let consent = Consent::count(document, signatures, now_ms, about);
+    let consent = Consent::count(document, signatures, when, about);
     check_any_governor(document, &consent)?;
-    check_quorum(document, Change::Tighten, consent, now_ms).map(drop)
+    check_quorum(document, Change::Tighten, consent, when.now_ms()).map(drop)
 }
 
 /// The end of the delay, if the clause for this sort of change is fulfilled by people of the document in force.
@@ -512,73 +537,16 @@ impl Policies {
         signed: &SignedDocument,
         now_ms: u64,
     ) -> Result<&Installed, GovernanceError> {
-        self.install_after(cluster, signed, Succession::Next, now_ms)
-    }
-
-    /// As [`Self::install`], under another rule of succession.
-    pub(crate) fn install_after(
-        &mut self,
-        cluster: &ClusterFile,
-        signed: &SignedDocument,
-        succession: Succession,
-        now_ms: u64,
-    ) -> Result<&Installed, GovernanceError> {
-        let waiting = self.pending(now_ms).cloned();
-        if let Some(waiting) = &waiting
-            && waiting.hash == PolicyHash::of(&signed.document)
-        {
+        let waiting = self.pending(now_ms);
+        if let Some(waiting) = waiting.filter(|it| it.hash == PolicyHash::of(&signed.document)) {
             return Err(GovernanceError::AlreadyInstalled {
                 version: waiting.document.version(),
             });
         }
-        let current = Some(self.in_force(now_ms));
-        let next = install_after(current, cluster, signed, succession, now_ms)?;
-        if let Some(waiting) = waiting {
-            let tighter_still = || {
-                next.effective_ms <= waiting.effective_ms
-                    && classify(&waiting.document, &next.document).change == Change::Tighten
-            };
-            let takes_its_place = next.change == Change::Tighten
-                && (waiting.change == Change::Loosen || tighter_still());
-            if !takes_its_place {
-                return Err(GovernanceError::Pending {
-                    version: waiting.document.version(),
-                    effective_ms: waiting.effective_ms,
-                });
-            }
-        }
+        let next = install(Some(self.in_force(now_ms)), cluster, signed, now_ms)?;
+        waiting.map_or(Ok(()), |waiting| waiting.check_veto(&next))?;
         self.active = self.in_force(now_ms).clone();
         Ok(self.pending.insert(next))
-    }
-
-    /// Goes on from what was in force at this time, whatever a clock that was put back says later.
-    pub(crate) fn advance(&mut self, now_ms: u64) {
-        let due = self.pending.take_if(|one| now_ms >= one.effective_ms);
-        if let Some(due) = due {
-            self.active = due;
-        }
-    }
-
-    /// From here on these credentials do not count, each by its record and what [`CredentialKey::material`] says of its key, but where a
-    /// document has reinstated it.
-    ///
-    /// [`CredentialKey::material`]: crate::credential::CredentialKey::material
-    pub(crate) fn suspend(&mut self, all: &[(RecordId, String)]) {
-        for installed in core::iter::once(&mut self.active).chain(&mut self.pending) {
-            let keys = all
-                .iter()
-                .filter(|(record, _)| !installed.reinstated.contains(record));
-            let keys = keys.map(|(_, key)| key.clone()).collect();
-            installed.document.suspend(keys);
-        }
-    }
-
-    /// Gives each document the restrictions that hold under it.
-    pub(crate) fn restrict(&mut self, mut under: impl FnMut(&Installed) -> Arc<InForce>) {
-        for installed in core::iter::once(&mut self.active).chain(&mut self.pending) {
-            let restrictions = under(installed);
-            installed.document.restrict(restrictions);
-        }
     }
 
     /// The document in force. Before the first one comes into force it is that one, and nothing is signed under it yet.

@@ -15,7 +15,7 @@
 
 use super::error::listed;
 use super::install;
-use super::quorum::Consent;
+use super::quorum::{Consent, SignatureCheck};
 use crate::cluster::ClusterFile;
 use crate::document::{Document, Requirement};
 use crate::statement::{
@@ -149,6 +149,16 @@ pub fn authorise(
     signatures: &[SignedStatement],
     now_ms: u64,
 ) -> Result<Matter, OrderError> {
+    authorise_under(document, cluster, signatures, SignatureCheck::Fresh(now_ms))
+}
+
+/// As [`authorise`], under other rules for signatures.
+pub(crate) fn authorise_under(
+    document: Option<&Document>,
+    cluster: &ClusterFile,
+    signatures: &[SignedStatement],
+    when: SignatureCheck,
+) -> Result<Matter, OrderError> {
     if signatures.len() > MAX_STATEMENTS {
         return Err(OrderError::TooMany {
             count: signatures.len(),
@@ -173,12 +183,12 @@ pub fn authorise(
         if matches!(matter, Matter::Export(_)) {
             return Err(OrderError::Never);
         }
-        install::governors(cluster, signatures, now_ms, about)
+        install::governors(cluster, signatures, when, about)
             .map_err(|(missing, ignored)| quorum(missing, ignored))?;
         return Ok(matter);
     };
     let clause = clause(document, &matter).ok_or(OrderError::Never)?;
-    let consent = Consent::count(document, signatures, now_ms, about).for_quorum(document, clause);
+    let consent = Consent::count(document, signatures, when, about).for_quorum(document, clause);
     let mut missing = consent.missing(document, clause);
     if matches!(matter, Matter::Export(_)) && consent.people.len() < EXPORT_PEOPLE {
         missing.push(format!("at least {EXPORT_PEOPLE} people"));

@@ -6,7 +6,36 @@ use crate::credential::CredentialKey;
 use crate::document::{Document, Requirement, Voter};
 use crate::evaluate::MAX_SKEW_MS;
 use crate::id::{GroupId, PersonId};
-use crate::statement::{Assurance, SignedStatement, Statement};
+use crate::statement::{Assurance, Common, SignedStatement, Statement, TimingError};
+
+/// The rules under which signatures are checked, with the time of the check in Unix milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SignatureCheck {
+    /// Every statement must be valid now.
+    Fresh(u64),
+    /// Statements may have expired.
+    ExpiredOrNot(u64),
+    /// As earlier releases checked what they stored: suspended keys alone could form a quorum.
+    Legacy(u64),
+}
+
+impl SignatureCheck {
+    pub(crate) const fn now_ms(self) -> u64 {
+        let (Self::Fresh(now_ms) | Self::ExpiredOrNot(now_ms) | Self::Legacy(now_ms)) = self;
+        now_ms
+    }
+
+    pub(super) fn check_time(self, common: &Common) -> Result<(), TimingError> {
+        let at_ms = match self {
+            Self::ExpiredOrNot(now_ms) => now_ms.min(common.expires_ms.saturating_sub(1)),
+            Self::Fresh(now_ms) | Self::Legacy(now_ms) => now_ms,
+        };
+        common.check_time(at_ms, MAX_SKEW_MS)
+    }
+}
+
+/// Missing from a quorum that only suspended keys have signed.
+pub(super) const UNSUSPENDED_GOVERNOR: &str = "1 governor whose credential is not suspended";
 
 /// People, each with how they signed: one may have signed with several credentials.
 type Signers = BTreeMap<PersonId, BTreeSet<Assurance>>;
@@ -23,6 +52,8 @@ pub(crate) struct Consent {
     pub(super) ignored: Vec<String>,
     /// The positions in `ignored` whose only fault is a suspension.
     only_suspended: BTreeMap<usize, (PersonId, Assurance)>,
+    /// Set under [`SignatureCheck::Legacy`].
+    suspended_suffice: bool,
 }
 
 impl Consent {
@@ -30,13 +61,16 @@ impl Consent {
     pub(super) fn count(
         document: &Document,
         signatures: &[SignedStatement],
-        now_ms: u64,
+        when: SignatureCheck,
         about: impl Fn(&Statement) -> Result<(), String>,
     ) -> Self {
-        let mut consent = Self::default();
+        let mut consent = Self {
+            suspended_suffice: matches!(when, SignatureCheck::Legacy(_)),
+            ..Self::default()
+        };
         for signed in signatures {
             let counted =
-                check(signed, document.cluster_id().as_str(), now_ms, &about).and_then(|()| {
+                check(signed, document.cluster_id().as_str(), when, &about).and_then(|()| {
                     match document.enrolled(signed.person(), signed.credential()) {
                         Some((Voter::Person(person), key)) => {
                             let assurance = signed
@@ -125,7 +159,31 @@ impl Consent {
                 ));
             }
         }
+        if missing.is_empty() && self.is_only_suspended(document, quorum) {
+            missing.push(UNSUSPENDED_GOVERNOR.to_owned());
+        }
         missing
+    }
+
+    /// Whether suspended keys have signed, and no other key that counts in this quorum or in one
+    /// for policies. Otherwise whoever steals a quorum's keys would keep its power once they are
+    /// suspended.
+    fn is_only_suspended(&self, document: &Document, quorum: &[Requirement]) -> bool {
+        let authority = document.authority();
+        let governing = authority
+            .loosen
+            .quorum
+            .iter()
+            .chain(&authority.tighten.quorum);
+        let has_signed = |one: &Requirement| {
+            let members = document.people_of(&one.group);
+            members
+                .iter()
+                .any(|id| counts_in(document, &one.group, &self.people, id))
+        };
+        !self.suspended_suffice
+            && !self.suspended.is_empty()
+            && !quorum.iter().chain(governing).any(has_signed)
     }
 
     /// Whether somebody whom a quorum for policies needs has signed with a suspended credential.
@@ -214,7 +272,7 @@ fn counts_in(document: &Document, group: &GroupId, signers: &Signers, id: &Perso
 pub(crate) fn check(
     signed: &SignedStatement,
     cluster: &str,
-    now_ms: u64,
+    when: SignatureCheck,
     about: impl Fn(&Statement) -> Result<(), String>,
 ) -> Result<(), String> {
     let common = signed.statement().common();
@@ -222,7 +280,5 @@ pub(crate) fn check(
         return Err("the statement is for another cluster".to_owned());
     }
     about(signed.statement())?;
-    common
-        .check_time(now_ms, MAX_SKEW_MS)
-        .map_err(|error| error.to_string())
+    when.check_time(common).map_err(|error| error.to_string())
 }

@@ -18,8 +18,8 @@ pub struct Standing {
 pub(super) struct Freeze {
     pub(super) record: RecordId,
     pub(super) by: String,
-    /// By the clock of whoever ordered it, Unix milliseconds.
-    pub(super) issued_ms: u64,
+    /// An unfreeze that names no freezes lifts it if it was signed after this time, Unix milliseconds.
+    pub(super) dated_ms: u64,
     pub(super) at: Moment,
 }
 
@@ -27,13 +27,14 @@ pub(super) struct Freeze {
 pub(super) enum Lifted {
     /// These.
     Named(Vec<RecordId>),
-    /// All that were ordered, or known here, before a quorum signed, Unix milliseconds.
+    /// All that were accepted or attested before a quorum signed, Unix milliseconds.
     Before(u64),
 }
 
 /// An order to resume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Lift {
+    pub(super) record: RecordId,
     pub(super) lifted: Lifted,
     pub(super) at: Moment,
     /// When its wait is over, Unix milliseconds.
@@ -44,9 +45,7 @@ impl Lift {
     fn covers(&self, freeze: &Freeze) -> bool {
         match &self.lifted {
             Lifted::Named(records) => records.contains(&freeze.record),
-            Lifted::Before(before_ms) => {
-                freeze.issued_ms < *before_ms || freeze.at.wall_ms < *before_ms
-            }
+            Lifted::Before(before_ms) => freeze.dated_ms < *before_ms,
         }
     }
 
@@ -62,16 +61,39 @@ pub(super) struct Freezes {
 }
 
 impl Freezes {
+    /// Adds a freeze, or replaces it after a change of its date.
     pub(super) fn freeze(&mut self, freeze: Freeze) {
+        self.freezes.retain(|one| one.record != freeze.record);
         self.freezes.push(freeze);
     }
 
+    /// Adds an unfreeze, or replaces it after a change of its date.
     pub(super) fn lift(&mut self, lift: Lift) {
+        self.lifts.retain(|one| one.record != lift.record);
         self.lifts.push(lift);
     }
 
+    /// The unfreezes whose wait is not over.
+    pub(super) fn waiting<'a>(&'a self, now: &'a Moment) -> impl Iterator<Item = RecordId> {
+        let waiting = self.lifts.iter().filter(|lift| !lift.is_over(now));
+        waiting.map(|lift| lift.record)
+    }
+
+    /// Whether an unfreeze names this freeze.
+    pub(super) fn is_named(&self, freeze: &RecordId) -> bool {
+        let names =
+            |lift: &Lift| matches!(&lift.lifted, Lifted::Named(all) if all.contains(freeze));
+        self.lifts.iter().any(names)
+    }
+
+    /// Whether an unfreeze that names no freezes lifts one of this date.
+    pub(super) fn lifts_date(&self, dated_ms: u64) -> bool {
+        let lifts = |lift: &Lift| matches!(lift.lifted, Lifted::Before(ms) if dated_ms < ms);
+        self.lifts.iter().any(lifts)
+    }
+
     /// Whether an order to resume that is known here lifts it, now or when its wait is over.
-    pub(super) fn is_lifted(&self, freeze: &Freeze) -> bool {
+    fn is_lifted(&self, freeze: &Freeze) -> bool {
         self.lifts.iter().any(|lift| lift.covers(freeze))
     }
 

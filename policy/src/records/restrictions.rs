@@ -9,7 +9,9 @@ use super::{RecordError, RecordId};
 use crate::credential::CredentialKey;
 use crate::document::restriction::{BlockList, Restriction, VERSION};
 use crate::document::{Document, DocumentError, Problem};
-use crate::governance::{GovernanceError, SignedDocument, check_statement, check_tighteners};
+use crate::governance::{
+    GovernanceError, SignatureCheck, SignedDocument, check_statement, check_tighteners,
+};
 use crate::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement};
 use crate::time::Period;
 
@@ -153,7 +155,7 @@ pub(super) fn signer(
     document: &Document,
     record: &RecordId,
     signed: &SignedDocument,
-    now_ms: u64,
+    when: SignatureCheck,
 ) -> Result<Option<String>, GovernanceError> {
     let about = |statement: &Statement| match statement {
         Statement::Policy(consent)
@@ -166,7 +168,7 @@ pub(super) fn signer(
         _ => Err("it is no consent to this restriction".to_owned()),
     };
     let by_guardian = |one: &SignedStatement| {
-        check_statement(one, document.cluster_id().as_str(), now_ms, about)?;
+        check_statement(one, document.cluster_id().as_str(), when, about)?;
         let key = document.guardian_key(one.person());
         let key = key.ok_or("the guardian's key is suspended")?;
         if one.credential() != MACHINE_CREDENTIAL {
@@ -183,7 +185,7 @@ pub(super) fn signer(
                 ignored: vec![format!("{} ({why})", one.person())],
             }),
         },
-        all => check_tighteners(document, all, now_ms, about).map(|()| None),
+        all => check_tighteners(document, all, when, about).map(|()| None),
     }
 }
 

@@ -1,11 +1,11 @@
-//! What a node says of the records that it knows: which it has found good, and from when on each counts.
+//! The governance attestation: a node's signed list of the records that it has applied.
 
 use std::collections::BTreeMap;
 
 use super::{Record, RecordId};
 use crate::cluster::ClusterFile;
 use crate::codec::{CodecError, Reader, Writer};
-use crate::digest::{Hasher, Tag};
+use crate::digest::{self, Hasher, Tag};
 use crate::ed25519::verify_ed25519;
 
 /// The most records of one testimony.
@@ -14,20 +14,46 @@ pub const MAX_ENTRIES: usize = 8_192;
 /// The version byte of the encoding.
 const VERSION: u8 = 1;
 
-/// A node's signed list of all records that it has found good, followed or not.
+/// A governance attestation: a node's signed list of the records that it has applied, made from
+/// [`Book::attestation`](super::Book::attestation).
+///
+/// Earlier releases also list records that wait or were vetoed. Later ones therefore add a marker
+/// entry, and report a waiting record under a derived name. Earlier releases ignore both.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Testimony {
     /// The node's number in the cluster file.
     pub node: u16,
     /// When it said so, by its own clock, Unix milliseconds.
     pub said_ms: u64,
-    /// From when on each record counts, Unix milliseconds.
+    /// When the node accepted each record, Unix milliseconds.
     pub entries: BTreeMap<RecordId, u64>,
     /// Ed25519 by the node's identity key over [`Testimony::digest`], 64 bytes.
     pub signature: [u8; 64],
 }
 
+/// The entry that marks a list of applied records only.
+pub(super) fn marker() -> RecordId {
+    RecordId::from_bytes(digest::hash(Tag::APPLIED_ONLY, &[]))
+}
+
+/// The name under which a waiting record is reported.
+pub(super) fn waiting(record: &RecordId) -> RecordId {
+    RecordId::from_bytes(digest::hash(Tag::WAITING, &[record.as_bytes()]))
+}
+
 impl Testimony {
+    /// Whether the node has the record, applied or waiting.
+    #[must_use]
+    pub fn mentions(&self, record: &RecordId) -> bool {
+        self.entries.contains_key(record) || self.entries.contains_key(&waiting(record))
+    }
+
+    /// Whether it lists applied records only, which those of earlier releases do not.
+    #[must_use]
+    pub fn is_applied_only(&self) -> bool {
+        self.entries.contains_key(&marker())
+    }
+
     /// What the node signs.
     #[must_use]
     pub fn digest(&self, cluster: &str) -> [u8; 32] {
@@ -125,6 +151,7 @@ impl Testimony {
 ///
 /// The testimonies must be verified, and by one node each the newest.
 #[must_use]
+#[deprecated(note = "signers' dates can shorten a wait; use `Book::replicate`")]
 pub fn moment_of(
     record: &Record,
     id: &RecordId,

@@ -34,6 +34,7 @@ mod records;
 mod replacements;
 mod restrictions;
 mod rules;
+mod search;
 mod security_key;
 mod solana;
 mod support;

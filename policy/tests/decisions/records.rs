@@ -1,5 +1,7 @@
 //! What people decided is handed on: who comes late, in whatever order, ends where the others are (attack A94).
 
+#![expect(deprecated, reason = "released programs still use that interface")]
+
 use std::collections::BTreeMap;
 
 use ed25519_dalek::{Signer as _, SigningKey};

@@ -1,5 +1,7 @@
 //! Guardians and restrictions: what a machine key can do, and what whoever steals it cannot.
 
+#![expect(deprecated, reason = "released programs still use that interface")]
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;

@@ -1,17 +1,16 @@
-//! The restrictions of a book: taking one in, and which of them hold.
+//! The restrictions of a book: accepting one at first hand, and which of them hold.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Book, Outcome, RecordError};
-use crate::document::Document;
+use super::Book;
+use super::evaluate::{Basis, Origin};
 use crate::document::restriction::{InForce, Restriction};
 use crate::governance::{GovernanceError, SignedDocument};
-use crate::records::restrictions::{check_chain, check_new, signer};
-use crate::records::{Moment, Record, RecordId, Restricted, RestrictionError, Room};
+use crate::records::restrictions::{check_chain, check_new};
+use crate::records::{Moment, Record, RecordError, RecordId, Restricted, RestrictionError, Room};
 
 impl Book {
-    /// The book with one more restriction, which this party judges now.
+    /// The book with a restriction that this party receives at first hand.
     ///
     /// # Errors
     /// [`RestrictionError`]; one that is in force already is no error and changes nothing.
@@ -26,14 +25,17 @@ impl Book {
             return Err(RestrictionError::Lifted);
         }
         let mut after = self.clone();
-        if self.follows(&id) {
+        if self.restricted.contains_key(&id) {
             return Ok(after);
         }
-        let new = judge(installed.document(), signed, now)?;
-        check_new(installed.document(), &new, self.restrictions(&now))?;
-        after.outcome.left_out.remove(&id);
-        after.outcome.restricted.insert(id, new);
-        after.insert(id, Record::Policy(signed.clone()), now);
+        let record = Arc::new(Record::Policy(signed.clone()));
+        if record.restriction().is_none() {
+            Restriction::parse(&signed.document).map_err(GovernanceError::from)?;
+        }
+        after.accept(id, &record, Basis::FirstHand(Origin::Coordinator), now)?;
+        if let Some(new) = after.restricted.get(&id) {
+            check_new(installed.document(), new, self.restrictions(&now))?;
+        }
         after.index();
         Ok(after)
     }
@@ -41,71 +43,45 @@ impl Book {
     /// The restrictions that hold under the policy in force, in the order of their records.
     pub fn restrictions(&self, now: &Moment) -> impl Iterator<Item = &Restricted> + use<'_> {
         let installed = self.in_force(now);
-        let all = self.outcome.restricted.iter();
+        let all = self.restricted.iter();
         all.filter(move |(id, _)| installed.is_none_or(|installed| !installed.has_lifted(id)))
             .map(|(_, one)| one)
     }
 
-    /// Has every document know the restrictions that hold under it.
+    /// Parses and adds a restriction whose signatures were checked. No long list is parsed before that.
+    pub(super) fn restrict(
+        &mut self,
+        record: &Record,
+        guardian: Option<String>,
+        at: Moment,
+    ) -> Result<(), RecordError> {
+        let (Some(signed), Some(policy)) = (record.restriction(), self.newest()) else {
+            return Err(RecordError::NoPolicy);
+        };
+        let restriction = Restriction::parse(&signed.document).map_err(GovernanceError::from)?;
+        check_chain(policy.document(), &restriction)?;
+        let new = Restricted {
+            takes: Room::of(&restriction, signed.document.len()),
+            restriction: Arc::new(restriction),
+            guardian,
+            since_ms: at.wall_ms,
+        };
+        self.restricted.insert(new.restriction.record, new);
+        Ok(())
+    }
+
+    /// Gives the version in force and the one that waits the restrictions that hold under them.
     pub(super) fn index(&mut self) {
         let before = core::mem::take(&mut self.indexed);
-        let Some(policies) = &mut self.outcome.policies else {
-            return;
-        };
-        policies.restrict(|installed| {
-            let all = self.outcome.restricted.values().map(|one| &one.restriction);
+        for installed in self.chain.parsed_mut() {
+            let all = self.restricted.values().map(|one| &one.restriction);
             let all = all.filter(|one| !installed.has_lifted(&one.record));
             let all: Vec<Arc<Restriction>> = all.cloned().collect();
             let mut known = self.indexed.iter().chain(&before);
             let same = known.find(|known| known.records().eq(all.iter().map(|one| one.record)));
             let index = same.map_or_else(|| Arc::new(InForce::new(all)), Arc::clone);
             self.indexed.push(Arc::clone(&index));
-            index
-        });
+            installed.document.restrict(index);
+        }
     }
-}
-
-impl Outcome {
-    /// Follows a restriction that an honest node has taken. So its signer was not suspended there, and no suspension that is dated
-    /// earlier here takes it away.
-    pub(super) fn hand_on(
-        &mut self,
-        signed: &SignedDocument,
-        at: Moment,
-    ) -> Result<(), RecordError> {
-        let in_force = self.document(&at)?;
-        // The wait of the version that names its signer may have ended earlier at that node.
-        let newest = self.policies.as_ref().map(|all| all.in_force(u64::MAX));
-        let newest = newest.map_or(in_force, |newest| newest.document());
-        let under = |document: &Document| {
-            let mut document = document.clone();
-            document.suspend(BTreeSet::new());
-            judge(&document, signed, at)
-        };
-        let new = under(in_force).or_else(|error| under(newest).or(Err(error)))?;
-        self.restricted.insert(new.restriction.record, new);
-        Ok(())
-    }
-}
-
-/// Reads a restriction whose signatures suffice under a document. No long list is read on the word of strangers.
-fn judge(
-    document: &Document,
-    signed: &SignedDocument,
-    at: Moment,
-) -> Result<Restricted, GovernanceError> {
-    let guardian = signer(
-        document,
-        &RecordId::of_text(&signed.document),
-        signed,
-        at.wall_ms,
-    )?;
-    let restriction = Restriction::parse(&signed.document)?;
-    check_chain(document, &restriction)?;
-    Ok(Restricted {
-        takes: Room::of(&restriction, signed.document.len()),
-        restriction: Arc::new(restriction),
-        guardian,
-        since_ms: at.wall_ms,
-    })
 }

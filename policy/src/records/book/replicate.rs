@@ -1,0 +1,334 @@
+//! Accepting governance records on the attestations of nodes.
+
+mod attestations;
+mod disagreement;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use self::attestations::Attestations;
+pub use self::disagreement::Disagreement;
+use super::Book;
+use super::evaluate::Basis;
+use crate::document::Document;
+use crate::records::acceptance::Effect;
+use crate::records::chain::id_of;
+use crate::records::{Acceptance, Moment, Record, RecordError, RecordId, Testimony};
+
+/// The party that replicates records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Role {
+    /// A signer node.
+    Node,
+    /// A signer node whose operator vouches for the records. One that lacks a threshold of
+    /// attestations is evaluated as if it came from the host now, expired or not. A node without any
+    /// policy takes the history that one attestation gives it.
+    Operator,
+    /// A coordinator. It is trusted for liveness only, so it follows the nodes: it ignores its own
+    /// suspensions, learns what waits at the nodes, and gives up versions that they do not attest
+    /// for one that they do.
+    Coordinator,
+}
+
+/// The result of [`Book::replicate`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Replication {
+    /// The book afterwards.
+    pub book: Book,
+    /// The records to store with their [`Book::accepted`] decisions, in this order. A record that
+    /// waited here is listed again when attestations end its wait.
+    pub accepted: Vec<RecordId>,
+    /// The records that were evaluated and refused.
+    pub refused: Vec<(RecordId, RecordError)>,
+    /// The records that another node has applied and this party has not.
+    pub disagreements: Vec<Disagreement>,
+}
+
+/// A record that may be accepted.
+struct Candidate {
+    id: RecordId,
+    record: Arc<Record>,
+    /// The number and the parent of a policy version.
+    version: Option<(u64, Option<RecordId>)>,
+}
+
+struct Replicator<'a> {
+    result: Replication,
+    attestations: Attestations<'a>,
+    role: Role,
+    now: Moment,
+    /// The records that are known or shown, with the numbers of policy versions.
+    visible: BTreeMap<RecordId, Option<u64>>,
+}
+
+impl Book {
+    /// Accepts the records that a threshold of nodes attest, and freezes and suspensions that any
+    /// node attests if their signer's key counts here now.
+    ///
+    /// The caller has verified the signatures of `attestations`. Several may be by one node. Nothing
+    /// that a node has applied is undone.
+    #[must_use]
+    pub fn replicate<'a>(
+        &self,
+        shown: impl IntoIterator<Item = Record>,
+        attestations: impl IntoIterator<Item = &'a Testimony>,
+        role: Role,
+        now: Moment,
+    ) -> Replication {
+        let threshold = match role {
+            Role::Operator if self.newest().is_none() => 1,
+            _ => usize::from(self.cluster.threshold),
+        };
+        let attestations = Attestations::new(attestations, threshold, role, now);
+        let mut records = self.unsettled(&now);
+        let shown = shown
+            .into_iter()
+            .map(|record| (record.id(), Arc::new(record)));
+        records.extend(shown.filter(|(id, _)| !self.follows(id)));
+        let mut visible: BTreeMap<_, _> = self.entries.keys().map(|id| (*id, None)).collect();
+        visible.extend(
+            self.versions()
+                .iter()
+                .map(|it| (id_of(&it.hash), Some(it.version))),
+        );
+        let mut candidates = Vec::new();
+        for (id, record) in records {
+            // Nothing is parsed that no node vouches for.
+            if role == Role::Operator || attestations.earliest(&id).is_some() {
+                let document = record
+                    .version()
+                    .and_then(|it| Document::parse(&it.document).ok());
+                let version = document.map(|it| (it.version(), it.prev_hash().map(id_of)));
+                visible.insert(id, version.map(|(number, _)| number));
+                candidates.push(Candidate {
+                    id,
+                    record,
+                    version,
+                });
+            }
+        }
+        let replicator = Replicator {
+            result: Replication {
+                book: self.clone(),
+                accepted: Vec::new(),
+                refused: Vec::new(),
+                disagreements: Vec::new(),
+            },
+            attestations,
+            role,
+            now,
+            visible,
+        };
+        replicator.run(&candidates)
+    }
+
+    /// The known records on which attestations can still have an effect or raise a disagreement.
+    fn unsettled(&self, now: &Moment) -> BTreeMap<RecordId, Arc<Record>> {
+        let in_force = self.in_force(now).map_or(0, |it| it.document().version());
+        let vetoed = self.vetoed();
+        let recent = self.versions().iter().filter(|it| it.version >= in_force);
+        let vetoed = recent
+            .map(|it| id_of(&it.hash))
+            .filter(|id| vetoed.contains(id));
+        let mut ids: BTreeSet<RecordId> = self.waiting(now);
+        ids.extend(vetoed.chain(self.left_out().map(|(id, _)| *id)));
+        ids.extend(self.freezes.lasting().map(|freeze| freeze.record));
+        let record = |id| Some((id, Arc::clone(&self.entries.get(&id)?.record)));
+        ids.into_iter().filter_map(record).collect()
+    }
+}
+
+impl Replicator<'_> {
+    fn run(mut self, candidates: &[Candidate]) -> Replication {
+        let (mut attested, mut unconfirmed, mut known) = (Vec::new(), Vec::new(), Vec::new());
+        for candidate in candidates {
+            match self.attestations.time(&candidate.id, |_, _| true) {
+                Some(at) if self.result.book.follows(&candidate.id) => known.push((candidate, at)),
+                Some(at) => attested.push((candidate, at)),
+                None if self.result.book.follows(&candidate.id) => {}
+                None => unconfirmed.push(candidate),
+            }
+        }
+        // A version that waits here may have a successor among the attested ones.
+        for (candidate, at) in known.iter().filter(|(it, _)| it.version.is_some()) {
+            self.end_wait(candidate, *at);
+        }
+        // Versions come first, because every other record is evaluated under one.
+        attested.sort_by_key(|(it, at)| (it.version.map_or(u64::MAX, |(number, _)| number), *at));
+        for (candidate, at) in attested {
+            match self.evaluate_attested(candidate, at).transpose() {
+                Some(outcome) => self.conclude(candidate, outcome),
+                None => unconfirmed.push(candidate),
+            }
+        }
+        for (candidate, at) in known.iter().filter(|(it, _)| it.version.is_none()) {
+            self.end_wait(candidate, *at);
+        }
+        self.accept_unconfirmed(unconfirmed);
+        self.finish(candidates)
+    }
+
+    fn evaluate(&self, candidate: &Candidate, at: Moment) -> Result<Acceptance, RecordError> {
+        let (book, Candidate { id, record, .. }) = (&self.result.book, candidate);
+        if self.role != Role::Coordinator {
+            return book.evaluate(*id, record, Basis::Attested(at), self.now);
+        }
+        let basis = Basis::Mirrored(at);
+        match self.abandoned_base(candidate) {
+            Some(base) => book.evaluate_after(&base, (*id, record), basis, self.now),
+            None => book.evaluate(*id, record, basis, self.now),
+        }
+    }
+
+    /// The parent of a version that the nodes have applied, if a coordinator has continued that
+    /// parent with versions that the nodes do not attest. This happens when nodes get a veto on
+    /// their hosts while the coordinator is down.
+    fn abandoned_base(&self, candidate: &Candidate) -> Option<RecordId> {
+        let (chain, parent) = (&self.result.book.chain, candidate.version?.1?);
+        let mut own = chain.ids().rev();
+        let last_shared = own.find(|id| *id == parent || self.attestations.is_applied(id));
+        let is_applied = self.attestations.is_applied(&candidate.id);
+        last_shared.filter(|id| *id == parent && is_applied)
+    }
+
+    /// `None` if too few attestations show that the wait of a version ended without a veto.
+    fn evaluate_attested(
+        &self,
+        candidate: &Candidate,
+        at: Moment,
+    ) -> Result<Option<Acceptance>, RecordError> {
+        let acceptance = self.evaluate(candidate, at)?;
+        match self.confirmed_time(candidate, &acceptance) {
+            Some(confirmed) if confirmed == at => Ok(Some(acceptance)),
+            Some(later) => self.evaluate(candidate, later).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The attested time of a record, without attestations of earlier releases that leave open
+    /// whether a version was vetoed. Such a node lists a version from its acceptance on, and also
+    /// lists the veto. So it counts only if it signed after the wait, and if every record that it
+    /// accepted during the wait is at hand and is no veto.
+    fn confirmed_time(&self, candidate: &Candidate, acceptance: &Acceptance) -> Option<Moment> {
+        let wait_ms = match acceptance.effect {
+            Effect::Version {
+                base: Some(_),
+                effective_ms,
+                ..
+            } => effective_ms.saturating_sub(acceptance.at.wall_ms),
+            _ => 0,
+        };
+        let number = candidate.version.map(|(number, _)| number);
+        self.attestations.time(&candidate.id, |said, from_ms| {
+            let wait = from_ms..from_ms.saturating_add(wait_ms);
+            let is_no_veto = |(id, at_ms): (&RecordId, &u64)| {
+                *id == candidate.id
+                    || !wait.contains(at_ms)
+                    || self
+                        .visible
+                        .get(id)
+                        .is_some_and(|version| *version != number)
+            };
+            let is_over = wait.end <= said.said_ms || self.attestations.reports_waiting(said);
+            wait_ms == 0 || said.is_applied_only() || is_over && said.entries.iter().all(is_no_veto)
+        })
+    }
+
+    /// Dates a known record back to its attested time, if that ends its wait here or lets an
+    /// unfreeze that names no freezes lift it.
+    fn end_wait(&mut self, candidate: &Candidate, at: Moment) {
+        let (book, now) = (&self.result.book, self.now);
+        let Some((_, before)) = book.accepted(&candidate.id) else {
+            return;
+        };
+        let earlier = |ms: u64| {
+            let wait_ms = ms.saturating_sub(before.at.wall_ms);
+            at.wall_ms.saturating_add(wait_ms)
+        };
+        let effect = match before.effect {
+            Effect::Freeze { .. } if book.freezes.lifts_date(at.wall_ms) => Effect::Freeze {
+                dated_ms: at.wall_ms,
+            },
+            _ if !book.waiting(&now).contains(&candidate.id) => return,
+            Effect::Unfreeze {
+                before_ms,
+                resumes_ms,
+            } if earlier(resumes_ms) <= now.wall_ms => Effect::Unfreeze {
+                before_ms,
+                resumes_ms: earlier(resumes_ms),
+            },
+            Effect::Version {
+                base,
+                change,
+                effective_ms,
+            } => {
+                let floor_ms = book.pending(&now).map(|it| it.document().not_before_ms());
+                let floor_ms = floor_ms.max(book.in_force(&now).map(|it| it.effective_ms()));
+                let effective_ms = earlier(effective_ms).max(floor_ms.unwrap_or_default());
+                if effective_ms > now.wall_ms {
+                    return;
+                }
+                Effect::Version {
+                    base,
+                    change,
+                    effective_ms,
+                }
+            }
+            _ => return,
+        };
+        let acceptance = Acceptance {
+            at,
+            decided: now,
+            effect,
+        };
+        if self.confirmed_time(candidate, &acceptance) == Some(at) {
+            self.conclude(candidate, Ok(acceptance));
+        }
+    }
+
+    fn accept_unconfirmed(&mut self, mut candidates: Vec<&Candidate>) {
+        candidates.retain(|it| self.role == Role::Operator || it.record.only_stops());
+        // In the order in which an honest peer accepted them, each signer's key still counts.
+        candidates.sort_by_key(|it| {
+            let at_ms = self.attestations.earliest(&it.id);
+            let number = it.version.map_or(u64::MAX, |(number, _)| number);
+            (number, at_ms.unwrap_or_else(|| it.record.signed_ms()))
+        });
+        for candidate in candidates {
+            let (book, Candidate { id, record, .. }) = (&self.result.book, candidate);
+            let outcome = book.evaluate(*id, record, Basis::Unconfirmed, self.now);
+            // More attestations may follow, so only an operator's request is refused for good.
+            if outcome.is_ok() || self.role == Role::Operator {
+                self.conclude(candidate, outcome);
+            }
+        }
+    }
+
+    fn conclude(&mut self, candidate: &Candidate, outcome: Result<Acceptance, RecordError>) {
+        let Candidate { id, record, .. } = candidate;
+        match outcome.and_then(|acceptance| self.result.book.apply(*id, record, acceptance)) {
+            Ok(()) => self.result.accepted.push(*id),
+            Err(error) => self.result.refused.push((*id, error)),
+        }
+    }
+
+    fn finish(mut self, candidates: &[Candidate]) -> Replication {
+        let result = &mut self.result;
+        if !result.accepted.is_empty() {
+            result.book.index();
+        }
+        for candidate in candidates {
+            let node = self.attestations.applied_by(&candidate.id).next();
+            let number = candidate.version.map(|(number, _)| number);
+            let disagreement =
+                node.map(|node| Disagreement::new(candidate.id, &candidate.record, number, node));
+            let is_open =
+                |disagreement: &Disagreement| !result.book.has_settled(disagreement, &self.now);
+            let open = disagreement.filter(is_open);
+            result.disagreements.extend(open);
+        }
+        self.result
+    }
+}

@@ -1,0 +1,96 @@
+//! Counting the attestations of a governance record.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Role;
+use crate::records::{Moment, RecordId, Testimony, testimony};
+
+/// For how long after it was signed a coordinator trusts a report that a record waits, in
+/// milliseconds. The record may have been vetoed since.
+const REPORT_LIFE_MS: u64 = 10 * 60_000;
+
+pub(super) struct Attestations<'a> {
+    all: Vec<&'a Testimony>,
+    threshold: usize,
+    role: Role,
+    now: Moment,
+}
+
+impl<'a> Attestations<'a> {
+    pub(super) fn new(
+        all: impl IntoIterator<Item = &'a Testimony>,
+        threshold: usize,
+        role: Role,
+        now: Moment,
+    ) -> Self {
+        Self {
+            all: all.into_iter().collect(),
+            threshold,
+            role,
+            now,
+        }
+    }
+
+    /// Whether this party accepts records of which the attestation says that they wait.
+    pub(super) fn reports_waiting(&self, said: &Testimony) -> bool {
+        self.role == Role::Coordinator
+            && self.now.wall_ms <= said.said_ms.saturating_add(REPORT_LIFE_MS)
+    }
+
+    /// The time at which each node accepted a record, ascending, by the attestations that count.
+    fn times(&self, id: &RecordId, counts: impl Fn(&Testimony, u64) -> bool) -> Vec<u64> {
+        let waiting = testimony::waiting(id);
+        let mut by_node: BTreeMap<u16, u64> = BTreeMap::new();
+        for said in &self.all {
+            let reported = said
+                .entries
+                .get(&waiting)
+                .filter(|_| self.reports_waiting(said));
+            let named = said.entries.get(id).or(reported).copied();
+            if let Some(at_ms) = named.filter(|at_ms| counts(said, *at_ms)) {
+                let earliest = by_node.entry(said.node).or_insert(at_ms);
+                *earliest = at_ms.min(*earliest);
+            }
+        }
+        let mut times: Vec<u64> = by_node.into_values().collect();
+        times.sort_unstable();
+        times
+    }
+
+    /// The earliest time that any node names.
+    pub(super) fn earliest(&self, id: &RecordId) -> Option<u64> {
+        self.times(id, |_, _| true).first().copied()
+    }
+
+    /// The `threshold`-th earliest attested time, and at the latest now. Fewer nodes than the
+    /// threshold lie, so an honest node had accepted the record by then. No date in a statement
+    /// moves it.
+    pub(super) fn time(
+        &self,
+        id: &RecordId,
+        counts: impl Fn(&Testimony, u64) -> bool,
+    ) -> Option<Moment> {
+        let at_ms = *self
+            .times(id, counts)
+            .get(self.threshold.saturating_sub(1))?;
+        let ago_ms = self.now.wall_ms.saturating_sub(at_ms);
+        Some(Moment {
+            wall_ms: self.now.wall_ms.saturating_sub(ago_ms),
+            witnessed_ms: self.now.witnessed_ms.saturating_sub(ago_ms),
+        })
+    }
+
+    /// The nodes that have certainly applied a record, if they are honest.
+    pub(super) fn applied_by(&self, id: &RecordId) -> impl Iterator<Item = u16> {
+        let all = self.all.iter();
+        let all = all.filter(|said| said.entries.contains_key(id) && said.is_applied_only());
+        all.map(|said| said.node)
+    }
+
+    /// Whether a threshold of nodes list a record, and not as one that waits.
+    pub(super) fn is_applied(&self, id: &RecordId) -> bool {
+        let listing = self.all.iter().filter(|said| said.entries.contains_key(id));
+        let nodes: BTreeSet<u16> = listing.map(|said| said.node).collect();
+        nodes.len() >= self.threshold
+    }
+}

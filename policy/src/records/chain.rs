@@ -1,0 +1,169 @@
+//! The policy versions that a party has accepted, in the order in which they come into force.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{Moment, Record, RecordError, RecordId};
+use crate::document::{Document, PolicyHash};
+use crate::governance::{Change, GovernanceError, Installed};
+
+/// A policy document that was accepted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Version {
+    /// When this party accepted it.
+    pub at: Moment,
+    /// From when on it is in force, Unix milliseconds. Before `at`, if it was accepted on attestations.
+    pub effective_ms: u64,
+    /// Its number.
+    pub version: u64,
+    /// Its hash.
+    pub hash: PolicyHash,
+    /// The nodes that it names as keepers of the limits.
+    pub keepers: Option<BTreeSet<u16>>,
+    /// When the first of its consents was signed, Unix milliseconds.
+    pub signed_ms: Option<u64>,
+}
+
+/// An [`Installed`] without its parsed document, which is large and rarely needed again.
+#[derive(Debug)]
+struct Link {
+    id: RecordId,
+    record: Arc<Record>,
+    change: Change,
+    effective_ms: u64,
+    reinstated: BTreeSet<RecordId>,
+    lifted: BTreeSet<RecordId>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Chain {
+    /// Every accepted version, vetoed ones too.
+    versions: Vec<Version>,
+    /// Those that were not vetoed.
+    links: Vec<Arc<Link>>,
+    newest: Option<Arc<Installed>>,
+    /// The version that stays in force while the newest one waits.
+    previous: Option<Arc<Installed>>,
+}
+
+/// The record of a policy version.
+pub(super) const fn id_of(hash: &PolicyHash) -> RecordId {
+    RecordId::from_bytes(*hash.as_bytes())
+}
+
+fn parse(record: &Record) -> Result<Document, RecordError> {
+    let signed = record.version().ok_or(RecordError::NoPolicy)?;
+    Ok(Document::parse(&signed.document).map_err(GovernanceError::from)?)
+}
+
+impl Chain {
+    pub(super) fn versions(&self) -> &[Version] {
+        &self.versions
+    }
+
+    pub(super) const fn newest(&self) -> Option<&Arc<Installed>> {
+        self.newest.as_ref()
+    }
+
+    /// The time that has certainly come since the newest version was accepted.
+    pub(super) fn reached(&self, now: &Moment) -> u64 {
+        let newest = self.versions.last();
+        newest.map_or(now.wall_ms, |newest| newest.at.reached(now))
+    }
+
+    /// The version in force once this time has been reached.
+    pub(super) fn in_force(&self, reached_ms: u64) -> Option<&Arc<Installed>> {
+        match self.pending(reached_ms) {
+            Some(_) => self.previous.as_ref(),
+            None => self.newest.as_ref(),
+        }
+    }
+
+    /// The version that still waits then.
+    pub(super) fn pending(&self, reached_ms: u64) -> Option<&Arc<Installed>> {
+        let waits = |it: &&Arc<Installed>| self.previous.is_some() && reached_ms < it.effective_ms;
+        self.newest.as_ref().filter(waits)
+    }
+
+    /// Makes the newest version stay in force, whatever an earlier time would say.
+    pub(super) fn advance(&mut self, reached_ms: u64) {
+        if self.pending(reached_ms).is_none() {
+            self.previous = None;
+        }
+    }
+
+    /// The versions that were not vetoed, oldest first.
+    pub(super) fn ids(&self) -> impl DoubleEndedIterator<Item = RecordId> {
+        self.links.iter().map(|link| link.id)
+    }
+
+    /// The version that was in force at a past time; before the first one, that one.
+    pub(super) fn id_at(&self, at_ms: u64) -> Option<RecordId> {
+        let mut links = self.links.iter();
+        let link = links.rfind(|link| link.effective_ms <= at_ms);
+        link.or_else(|| self.links.first()).map(|link| link.id)
+    }
+
+    /// A version that was not vetoed. An old one is parsed again.
+    pub(super) fn installed(&self, id: &RecordId) -> Result<Arc<Installed>, RecordError> {
+        let mut parsed = self.newest.iter().chain(&self.previous);
+        if let Some(installed) = parsed.find(|it| id_of(&it.hash) == *id) {
+            return Ok(Arc::clone(installed));
+        }
+        let link = self.links.iter().rfind(|link| link.id == *id);
+        let link = link.ok_or(RecordError::NoPolicy)?;
+        Ok(Arc::new(Installed {
+            document: parse(&link.record)?,
+            hash: PolicyHash::from_bytes(*id.as_bytes()),
+            change: link.change,
+            effective_ms: link.effective_ms,
+            reinstated: link.reinstated.clone(),
+            lifted: link.lifted.clone(),
+        }))
+    }
+
+    /// Appends a version to `base`. Versions that followed `base` until now are vetoed.
+    pub(super) fn push(
+        &mut self,
+        (id, record): (RecordId, &Arc<Record>),
+        base: Option<RecordId>,
+        change: Change,
+        effective_ms: u64,
+        decided: Moment,
+    ) -> Result<(), RecordError> {
+        let document = parse(record)?;
+        let previous = base.map(|base| self.installed(&base)).transpose()?;
+        let hash = PolicyHash::from_bytes(*id.as_bytes());
+        let newest = Installed::after(previous.as_deref(), document, hash, change, effective_ms);
+        let position = self.links.iter().rposition(|link| Some(link.id) == base);
+        self.links
+            .truncate(position.map_or(0, |at| at.saturating_add(1)));
+        self.links.push(Arc::new(Link {
+            id,
+            record: Arc::clone(record),
+            change,
+            effective_ms,
+            reinstated: newest.reinstated.clone(),
+            lifted: newest.lifted.clone(),
+        }));
+        let issued = record.statements().iter();
+        // A version whose wait attestations have ended is pushed a second time.
+        self.versions.retain(|version| version.hash != hash);
+        self.versions.push(Version {
+            at: decided,
+            effective_ms,
+            version: newest.document.version(),
+            hash,
+            keepers: newest.document.keepers().cloned(),
+            signed_ms: issued.map(|one| one.statement().common().issued_ms).min(),
+        });
+        (self.previous, self.newest) = (previous, Some(Arc::new(newest)));
+        Ok(())
+    }
+
+    /// The newest version and the one before, to give them their suspensions and restrictions.
+    pub(super) fn parsed_mut(&mut self) -> impl Iterator<Item = &mut Installed> {
+        let parsed = self.previous.iter_mut().chain(&mut self.newest);
+        parsed.map(Arc::make_mut)
+    }
+}

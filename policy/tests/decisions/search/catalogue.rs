@@ -1,0 +1,232 @@
+//! The governance records that the search delivers, signed with real keys.
+
+use quorate_policy::document::PolicyHash;
+use quorate_policy::records::{Moment, Record, RecordId};
+use quorate_policy::statement::{Lift, SignedStatement, Statement, Suspend};
+
+use crate::restrictions::restriction;
+use crate::support::{self, HOUR, MINUTE, NOW, common, consent, document_of, sign};
+
+/// One step of time. Every wait lasts one tick, and a statement signed at tick 0 expires before
+/// tick 2.
+pub(super) const TICK_MS: u64 = 40 * MINUTE;
+/// When all nodes accepted the first policy.
+pub(super) const FOUNDED_MS: u64 = NOW - 5 * HOUR;
+/// The date of back-dated statements, which have expired at tick 0.
+const BACK_DATED_MS: u64 = NOW - 3 * HOUR;
+
+pub(super) const MACHINE: &str = "svc:payout";
+
+const GOVERNANCE: &str = r#"[governance]
+tighten = { quorum = [{ group = "security", min = 1 }] }
+loosen = { quorum = [{ group = "security", min = 2 }], delay = "40m" }
+freeze = { any_of = ["security", "bots"] }
+unfreeze = { quorum = [{ group = "security", min = 2 }], delay = "40m" }
+"#;
+
+pub(super) const fn moment(tick: u8) -> Moment {
+    Moment::of_wall(NOW + tick as u64 * TICK_MS)
+}
+
+pub(super) fn credential(name: &str) -> &'static str {
+    if name == MACHINE { "key" } else { "laptop" }
+}
+
+/// The contents of a policy version that vary.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Terms {
+    pub(super) version: u64,
+    pub(super) parent: Option<RecordId>,
+    pub(super) max_fee: u64,
+    pub(super) has_grace: bool,
+    pub(super) reinstates: Option<RecordId>,
+}
+
+impl Terms {
+    /// Whether these terms continue `before` and allow nothing new.
+    pub(super) fn tightens(&self, before: &Item) -> bool {
+        let old = before.terms();
+        self.parent == Some(before.id)
+            && self.max_fee <= old.max_fee
+            && self.has_grace == old.has_grace
+            && self.reinstates.is_none()
+    }
+
+    fn text(&self) -> String {
+        let names = ["erin", "frank", "grace"].into_iter();
+        let people: String = names
+            .filter(|name| self.has_grace || *name != "grace")
+            .map(|name| support::person(name, "\"security\"", &["laptop"]))
+            .collect();
+        let reinstate = self
+            .reinstates
+            .map(|id| format!("reinstate = [\"{id}\"]\n"));
+        let parent = self.parent.map(|id| PolicyHash::from_bytes(*id.as_bytes()));
+        let parts = [
+            &reinstate.unwrap_or_default(),
+            GOVERNANCE,
+            &people,
+            &support::machine(MACHINE, "\"bots\""),
+            &support::wallet().replace("100000", &self.max_fee.to_string()),
+        ];
+        document_of(self.version, parent.as_ref(), &parts)
+    }
+}
+
+/// The meaning of a record, as the invariants see it.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Action {
+    Version(Terms),
+    Freeze,
+    /// Names the freeze that it lifts.
+    Unfreeze(RecordId),
+    /// The old statement that names no freeze.
+    UnfreezeByDate,
+    Suspend(&'static str),
+    Restrict,
+}
+
+/// A record of a scenario.
+#[derive(Clone, Debug)]
+pub(super) struct Item {
+    pub(super) name: String,
+    pub(super) id: RecordId,
+    pub(super) record: Record,
+    pub(super) action: Action,
+    pub(super) signers: &'static [&'static str],
+    /// Whether node operators also submit it with `--despite-suspension`.
+    pub(super) is_recovery: bool,
+}
+
+impl Item {
+    fn new(action: Action, signers: &'static [&'static str], record: Record) -> Self {
+        let what = match action {
+            Action::Version(terms) => format!("version {} (fee {})", terms.version, terms.max_fee),
+            Action::Unfreeze(_) => "Unfreeze".to_owned(),
+            other => format!("{other:?}"),
+        };
+        Self {
+            name: format!("{what} by {signers:?}"),
+            id: record.id(),
+            record,
+            action,
+            signers,
+            is_recovery: false,
+        }
+    }
+
+    fn order(
+        action: Action,
+        signers: &'static [&'static str],
+        statement: impl Fn(&str) -> SignedStatement,
+    ) -> Self {
+        let statements = signers.iter().map(|name| statement(name)).collect();
+        Self::new(action, signers, Record::order(statements).unwrap())
+    }
+
+    fn version(terms: Terms, signers: &'static [&'static str], issued_ms: u64) -> Self {
+        let signed = support::signed_document(&terms.text(), signers, issued_ms);
+        Self::new(Action::Version(terms), signers, Record::Policy(signed))
+    }
+
+    pub(super) fn terms(&self) -> Terms {
+        let Action::Version(terms) = self.action else {
+            panic!("{} is not a policy version", self.name)
+        };
+        terms
+    }
+
+    pub(super) fn first() -> Self {
+        let terms = Terms {
+            version: 1,
+            parent: None,
+            max_fee: 5_000,
+            has_grace: true,
+            reinstates: None,
+        };
+        Self::version(terms, &["erin", "frank"], FOUNDED_MS)
+    }
+
+    /// The next version after this one.
+    pub(super) fn next(
+        &self,
+        signers: &'static [&'static str],
+        issued_ms: u64,
+        change: impl FnOnce(&mut Terms),
+    ) -> Self {
+        let mut terms = Terms {
+            version: self.terms().version + 1,
+            parent: Some(self.id),
+            reinstates: None,
+            ..self.terms()
+        };
+        change(&mut terms);
+        Self::version(terms, signers, issued_ms)
+    }
+
+    /// A loosening whose consents are older than its wait. An expired statement by an unknown
+    /// party lies beside them.
+    pub(super) fn back_dated_loosening(&self) -> Self {
+        let issued_ms = NOW - 50 * MINUTE;
+        let mut item = self.next(&["erin", "frank"], issued_ms, |next| next.max_fee = 9_000);
+        if let Record::Policy(signed) = &mut item.record {
+            let text = String::from_utf8(signed.document.clone()).unwrap();
+            let stray = consent(&text, "nobody", issued_ms - 55 * MINUTE);
+            signed.signatures.push(stray);
+        }
+        item
+    }
+
+    pub(super) fn freeze(by: &'static [&'static str], issued_ms: u64) -> Self {
+        Self::order(Action::Freeze, by, |name| {
+            support::freeze(name, credential(name), issued_ms)
+        })
+    }
+
+    pub(super) fn back_dated_freeze(by: &'static [&'static str]) -> Self {
+        Self::freeze(by, BACK_DATED_MS)
+    }
+
+    pub(super) fn unfreeze(&self, by: &'static [&'static str]) -> Self {
+        Self::order(Action::Unfreeze(self.id), by, |name| {
+            sign(&Statement::Lift(Lift {
+                common: common(name, "laptop", NOW),
+                freezes: vec![self.id],
+            }))
+        })
+    }
+
+    pub(super) fn unfreeze_by_date(by: &'static [&'static str], issued_ms: u64) -> Self {
+        Self::order(Action::UnfreezeByDate, by, |name| {
+            support::unfreeze(name, issued_ms)
+        })
+    }
+
+    pub(super) fn suspend(holder: &'static str, by: &'static [&'static str]) -> Self {
+        Self::suspend_at(holder, by, NOW)
+    }
+
+    pub(super) fn back_dated_suspend(holder: &'static str, by: &'static [&'static str]) -> Self {
+        Self::suspend_at(holder, by, BACK_DATED_MS)
+    }
+
+    fn suspend_at(holder: &'static str, by: &'static [&'static str], issued_ms: u64) -> Self {
+        Self::order(Action::Suspend(holder), by, |name| {
+            sign(&Statement::Suspend(Suspend {
+                common: common(name, credential(name), issued_ms),
+                holder: holder.to_owned(),
+                suspended: credential(holder).to_owned(),
+            }))
+        })
+    }
+
+    pub(super) fn restrict(by: &'static [&'static str]) -> Self {
+        let signed = restriction("deny = {}", by[0]);
+        Self::new(Action::Restrict, by, Record::Policy(signed))
+    }
+
+    pub(super) const fn recovery(mut self) -> Self {
+        self.is_recovery = true;
+        self
+    }
+}

@@ -1,0 +1,360 @@
+//! Breadth-first enumeration of every state that a scenario can reach.
+//!
+//! The coordinator and one node are hostile, so they have no state: any record can reach any honest
+//! node at any time, at first hand, from its host, or with any attestations that exist. Results of
+//! the real code are cached per node state, and states that differ only in the order of nodes are one.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::rc::Rc;
+
+use quorate_policy::records::RecordId;
+
+use super::catalogue::{Item, credential, moment};
+use super::invariants::{self, Violation};
+use super::replica::{Delivery, Mutation, Replica};
+
+/// The first policy and up to five more records.
+const MAX_ITEMS: usize = 6;
+
+/// A set of records, by their positions in the scenario.
+pub(super) type Items = u8;
+
+pub(super) const fn has(items: Items, item: usize) -> bool {
+    items & (1 << item) != 0
+}
+
+/// The records and the bounds of one search.
+#[derive(Clone, Debug)]
+pub(super) struct Scenario {
+    /// The first policy, which all nodes have, and then the records to deliver.
+    pub(super) items: Vec<Item>,
+    /// 2 for a cluster of 2 of 3, 3 for one of 2 of 4.
+    pub(super) honest: usize,
+    /// Whether one node may lose its store.
+    pub(super) loses_store: bool,
+    /// Records are delivered at ticks 0 to this one. One more tick lets the last waits end.
+    pub(super) last_tick: u8,
+}
+
+/// The observable state of a node at one tick.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct View {
+    pub(super) policy: Option<usize>,
+    pub(super) pending: Option<usize>,
+    pub(super) accepted: Items,
+    /// Freezes, suspensions and restrictions in force.
+    pub(super) in_force: Items,
+    /// Records with at least one, and with only, signers whose key does not count.
+    pub(super) some_revoked: Items,
+    pub(super) all_revoked: Items,
+    pub(super) attested: [Option<u64>; MAX_ITEMS],
+}
+
+impl View {
+    pub(super) fn of(replica: &Replica, items: &[Item], tick: u8) -> Self {
+        let (book, now) = (replica.book(), moment(tick));
+        let find = |hash: &[u8; 32]| items.iter().position(|item| item.id.as_bytes() == hash);
+        let policy = book.in_force(&now);
+        let mut in_force: Vec<RecordId> = book.standing(&now).iter().map(|it| it.record).collect();
+        in_force.extend(book.suspended(&now).map(|it| it.record));
+        in_force.extend(book.restrictions(&now).map(|it| it.restriction.record));
+        let is_revoked = |name: &&str| {
+            policy.is_some_and(|it| it.document().credential(name, credential(name)).is_none())
+        };
+        let set = |test: &dyn Fn(&Item) -> bool| {
+            let members = items.iter().enumerate().filter(|(_, item)| test(item));
+            members.map(|(at, _)| 1 << at).sum()
+        };
+        let attestation = replica.attestation(now);
+        Self {
+            policy: policy.and_then(|it| find(it.hash().as_bytes())),
+            pending: book.pending(&now).and_then(|it| find(it.hash().as_bytes())),
+            accepted: set(&|item| book.follows(&item.id)),
+            in_force: set(&|item| in_force.contains(&item.id)),
+            some_revoked: set(&|item| item.signers.iter().any(is_revoked)),
+            all_revoked: set(&|item| item.signers.iter().all(is_revoked)),
+            attested: core::array::from_fn(|at| attestation.get(&items.get(at)?.id).copied()),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Node {
+    replica: u16,
+    /// Records whose signers it had all revoked before any honest node accepted them.
+    pub(super) barred: Items,
+    /// Versions that waited here and were replaced.
+    pub(super) vetoed: Items,
+    /// The store that it lost and the tick of the loss: its attestations are still around.
+    lost: Option<(u16, u8)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct State {
+    pub(super) tick: u8,
+    pub(super) nodes: Vec<Node>,
+    /// The tick at which an honest node first accepted each record.
+    pub(super) first_accepted: [Option<u8>; MAX_ITEMS],
+}
+
+/// The result of a delivery: the node's next state if it accepted, and whether it alerts.
+type Response = (Option<u16>, bool);
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    Tick,
+    LoseStore,
+    Deliver(u16, usize, Delivery),
+}
+
+/// The result of a search.
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    pub(super) states: usize,
+    pub(super) evaluations: usize,
+    /// The shortest trace to each invariant that was violated.
+    pub(super) violations: BTreeMap<Violation, String>,
+}
+
+pub(super) struct Search<'a> {
+    scenario: &'a Scenario,
+    mutation: Option<Mutation>,
+    replicas: Vec<Replica>,
+    known: HashMap<Vec<u8>, u16>,
+    views: HashMap<(u16, u8), Rc<View>>,
+    responses: HashMap<(u16, u8, usize, Delivery), Response>,
+    /// Every state, with the one that it was reached from.
+    states: Vec<(State, Option<(usize, Step)>)>,
+    seen: HashMap<State, usize>,
+    queue: VecDeque<usize>,
+    current: usize,
+    violations: BTreeMap<Violation, String>,
+}
+
+impl<'a> Search<'a> {
+    /// Visits all states, or stops at the first violation of `wanted`.
+    pub(super) fn run(
+        scenario: &'a Scenario,
+        mutation: Option<Mutation>,
+        wanted: Option<Violation>,
+    ) -> Report {
+        let mut search = Self {
+            scenario,
+            mutation,
+            replicas: Vec::new(),
+            known: HashMap::new(),
+            views: HashMap::new(),
+            responses: HashMap::new(),
+            states: Vec::new(),
+            seen: HashMap::new(),
+            queue: VecDeque::new(),
+            current: 0,
+            violations: BTreeMap::new(),
+        };
+        let node = search.node(Replica::founded(&scenario.items[0], mutation));
+        let start = State {
+            tick: 0,
+            nodes: vec![node; scenario.honest],
+            first_accepted: [None; MAX_ITEMS],
+        };
+        search.visit(start, None);
+        while let Some(next) = search.queue.pop_front() {
+            search.current = next;
+            search.expand(&search.states[next].0.clone());
+            if wanted.is_some_and(|wanted| search.violations.contains_key(&wanted)) {
+                break;
+            }
+        }
+        Report {
+            states: search.states.len(),
+            evaluations: search.responses.len(),
+            violations: search.violations,
+        }
+    }
+
+    fn node(&mut self, replica: Replica) -> Node {
+        Node {
+            replica: self.intern(replica),
+            barred: 0,
+            vetoed: 0,
+            lost: None,
+        }
+    }
+
+    fn intern(&mut self, replica: Replica) -> u16 {
+        let number = u16::try_from(self.replicas.len()).unwrap();
+        *self.known.entry(replica.key()).or_insert_with(|| {
+            self.replicas.push(replica);
+            number
+        })
+    }
+
+    /// The view of a node state that `step` leads to. The invariants that concern one node are
+    /// checked when it is new.
+    fn view(&mut self, replica: u16, tick: u8, step: Option<Step>) -> Rc<View> {
+        if let Some(view) = self.views.get(&(replica, tick)) {
+            return Rc::clone(view);
+        }
+        let (node, items) = (&self.replicas[usize::from(replica)], &self.scenario.items);
+        let view = Rc::new(View::of(node, items, tick));
+        let found = invariants::of_node(node, &view, items, tick);
+        self.note(found, step);
+        self.views.insert((replica, tick), Rc::clone(&view));
+        view
+    }
+
+    fn deliver(&mut self, replica: u16, tick: u8, item: usize, delivery: Delivery) -> Response {
+        let key = (replica, tick, item, delivery);
+        if let Some(response) = self.responses.get(&key) {
+            return *response;
+        }
+        let node = &self.replicas[usize::from(replica)];
+        let (after, alerts) = node.deliver(&self.scenario.items[item], delivery, moment(tick));
+        let after = after.map(|after| self.intern(after));
+        let response = (after.filter(|after| *after != replica), alerts);
+        self.responses.insert(key, response);
+        response
+    }
+
+    fn visit(&mut self, mut state: State, step: Option<Step>) {
+        state.nodes.sort_unstable();
+        if !self.seen.contains_key(&state) {
+            self.seen.insert(state.clone(), self.states.len());
+            self.queue.push_back(self.states.len());
+            let origin = step.map(|step| (self.current, step));
+            self.states.push((state, origin));
+        }
+    }
+
+    fn expand(&mut self, state: &State) {
+        let tick = state.tick;
+        let views = state
+            .nodes
+            .iter()
+            .map(|it| self.view(it.replica, tick, None));
+        let views: Vec<Rc<View>> = views.collect();
+        for (node, before) in state.nodes.iter().zip(&views) {
+            let after = self.view(node.replica, tick + 1, Some(Step::Tick));
+            let items = &self.scenario.items;
+            let found = invariants::of_change(state, node, before, &after, items, tick + 1);
+            self.note(found, Some(Step::Tick));
+        }
+        if tick < self.scenario.last_tick {
+            let mut next = state.clone();
+            next.tick += 1;
+            self.visit(next, Some(Step::Tick));
+        }
+        let may_lose = self.scenario.loses_store && state.nodes.iter().all(|it| it.lost.is_none());
+        for at in 0..state.nodes.len() {
+            self.deliver_all(state, &views, at);
+            if may_lose {
+                let mut next = state.clone();
+                next.nodes[at] = Node {
+                    lost: Some((state.nodes[at].replica, tick)),
+                    ..self.node(Replica::empty(self.mutation))
+                };
+                self.visit(next, Some(Step::LoseStore));
+            }
+        }
+    }
+
+    /// Tries every delivery of every record to one node.
+    fn deliver_all(&mut self, state: &State, views: &[Rc<View>], at: usize) {
+        let (replica, tick) = (state.nodes[at].replica, state.tick);
+        let peers = (0..views.len()).filter(|peer| *peer != at);
+        let lost = peers.clone().filter_map(|peer| state.nodes[peer].lost);
+        let lost: Vec<Rc<View>> = lost
+            .map(|(store, tick)| self.view(store, tick, None))
+            .collect();
+        // The response to all that honest peers attest, for each record that one of them attests.
+        let mut exchanged = Vec::new();
+        for item in 0..self.scenario.items.len() {
+            let honest = peers.clone().filter_map(|peer| views[peer].attested[item]);
+            let honest: Vec<u64> = honest.collect();
+            let mut deliveries = vec![
+                Delivery::Coordinator,
+                Delivery::Host,
+                Delivery::Attested(0, None),
+            ];
+            if self.scenario.items[item].is_recovery {
+                deliveries.push(Delivery::DespiteSuspension);
+            }
+            let old = lost.iter().filter_map(|view| view.attested[item]);
+            for time in honest.iter().copied().chain(old) {
+                // The hostile node adds nothing, a time long ago, or one far ahead.
+                let lies = [None, Some(0), Some(u64::MAX)];
+                deliveries.extend(lies.map(|lie| Delivery::Attested(time, lie)));
+            }
+            if let Some(time) = honest.first() {
+                let delivery = Delivery::Attested(*time, honest.get(1).copied());
+                let (after, alerts) = self.deliver(replica, tick, item, delivery);
+                exchanged.push((item, honest.len(), after.is_some(), alerts));
+                deliveries.push(delivery);
+            }
+            for delivery in deliveries {
+                if let (Some(after), _) = self.deliver(replica, tick, item, delivery) {
+                    self.accept(state, views, at, (item, delivery), after);
+                }
+            }
+        }
+        if exchanged.iter().all(|(_, _, accepts, _)| !accepts) {
+            for (item, peers, _, alerts) in exchanged {
+                let items = &self.scenario.items;
+                let (node, view) = (&state.nodes[at], &views[at]);
+                let found = invariants::of_exchange(node, view, items, item, peers, alerts);
+                self.note(found, None);
+            }
+        }
+    }
+
+    fn accept(
+        &mut self,
+        state: &State,
+        views: &[Rc<View>],
+        at: usize,
+        (item, delivery): (usize, Delivery),
+        replica: u16,
+    ) {
+        let step = Some(Step::Deliver(state.nodes[at].replica, item, delivery));
+        let (before, after) = (&views[at], self.view(replica, state.tick, step));
+        let items = &self.scenario.items;
+        let found = invariants::of_acceptance(state, views, at, items, item, delivery);
+        self.note(found, step);
+        let mut next = state.clone();
+        if item != 0 && next.first_accepted[item].is_none() {
+            next.first_accepted[item] = Some(state.tick);
+            for (node, view) in next.nodes.iter_mut().zip(views) {
+                node.barred |= view.all_revoked & (1 << item);
+            }
+        }
+        let node = &mut next.nodes[at];
+        node.replica = replica;
+        let waits = |pending: &usize| [after.pending, after.policy].contains(&Some(*pending));
+        if let Some(replaced) = before.pending.filter(|pending| !waits(pending)) {
+            node.vetoed |= 1 << replaced;
+        }
+        let found = invariants::of_change(&next, &next.nodes[at], before, &after, items, next.tick);
+        self.note(found, step);
+        self.visit(next, step);
+    }
+
+    fn note(&mut self, found: Result<(), Violation>, last: Option<Step>) {
+        let Some(violation) = found.err().filter(|it| !self.violations.contains_key(it)) else {
+            return;
+        };
+        let origin = |at: usize| self.states.get(at).and_then(|(_, origin)| *origin);
+        let earlier = core::iter::successors(origin(self.current), |(at, _)| origin(*at));
+        let steps = last.into_iter().chain(earlier.map(|(_, step)| step));
+        let mut lines: Vec<String> = steps
+            .map(|step| match step {
+                Step::Deliver(replica, item, delivery) => format!(
+                    "a node in state {replica} accepts {}: {delivery:?}",
+                    self.scenario.items[item].name
+                ),
+                other => format!("{other:?}"),
+            })
+            .collect();
+        lines.reverse();
+        self.violations.insert(violation, lines.join("\n"));
+    }
+}

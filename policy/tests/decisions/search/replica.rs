@@ -1,0 +1,199 @@
+//! One honest node: a real [`Book`] and the rows that the node would store.
+//!
+//! A [`Mutation`] breaks one rule by feeding the real code wrong inputs, to show that the search
+//! notices.
+
+use std::collections::BTreeMap;
+
+use quorate_policy::records::{
+    Acceptance, Book, Moment, Origin, Record, RecordId, Role, Testimony,
+};
+
+use super::catalogue::{FOUNDED_MS, Item, credential};
+use crate::support::cluster;
+
+/// A deliberately broken rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mutation {
+    /// A restart evaluates all records again, sorted by time.
+    EvaluateAgain,
+    /// A freeze is dated by its signer.
+    FreezeDatedBySigner,
+    /// Waiting records are attested, and the earliest expiry of a statement caps the attested time.
+    WaitFromSignersDate,
+    /// One attestation is enough for every record.
+    OneAttestation,
+    /// A node keeps quiet about records that it refuses.
+    NoAlert,
+    /// A node's operator cannot override suspensions.
+    NoRecovery,
+    /// Records on attestations are evaluated without the node's own suspensions.
+    SuspensionsIgnored,
+    /// A freeze on one attestation is accepted if its key ever counted.
+    RevokedKeyFreezes,
+}
+
+/// The way in which a record reaches a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Delivery {
+    Coordinator,
+    Host,
+    DespiteSuspension,
+    /// With one or two attestations, which name these times.
+    Attested(u64, Option<u64>),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Replica {
+    book: Book,
+    /// The stored records, each with its encoded decision.
+    rows: Vec<(Record, Moment, Vec<u8>)>,
+    mutation: Option<Mutation>,
+}
+
+impl Replica {
+    pub(super) fn empty(mutation: Option<Mutation>) -> Self {
+        Self {
+            book: Book::new(cluster()),
+            rows: Vec::new(),
+            mutation,
+        }
+    }
+
+    pub(super) fn founded(first: &Item, mutation: Option<Mutation>) -> Self {
+        let then = Moment::of_wall(FOUNDED_MS);
+        let (node, _) = Self::empty(mutation).deliver(first, Delivery::Coordinator, then);
+        node.unwrap()
+    }
+
+    fn breaks(&self, rule: Mutation) -> bool {
+        self.mutation == Some(rule)
+    }
+
+    pub(super) const fn book(&self) -> &Book {
+        &self.book
+    }
+
+    pub(super) fn attestation(&self, now: Moment) -> BTreeMap<RecordId, u64> {
+        if self.breaks(Mutation::WaitFromSignersDate) {
+            return self
+                .book
+                .records()
+                .map(|(id, _, at)| (*id, at.wall_ms))
+                .collect();
+        }
+        self.book.attestation(&now)
+    }
+
+    /// Identifies the state: the decisions, and the order of the policy versions.
+    pub(super) fn key(&self) -> Vec<u8> {
+        let decisions = self.book.records().flat_map(|(id, ..)| {
+            let (_, acceptance) = self.book.accepted(id).unwrap();
+            [id.as_bytes().to_vec(), acceptance.encode()].concat()
+        });
+        let order = self
+            .book
+            .versions()
+            .iter()
+            .flat_map(|it| *it.hash.as_bytes());
+        decisions.chain(order).collect()
+    }
+
+    pub(super) fn restarted(&self) -> Self {
+        let mut rows = self.rows.clone();
+        // A store has one table for documents and one for orders.
+        rows.sort_by_key(|(record, ..)| matches!(record, Record::Order(_)));
+        let rows = rows.into_iter().map(|(record, at, decision)| {
+            let decision = Acceptance::decode(&decision).unwrap();
+            (
+                record,
+                at,
+                decision.filter(|_| !self.breaks(Mutation::EvaluateAgain)),
+            )
+        });
+        Self {
+            book: Book::restore(cluster(), rows),
+            ..self.clone()
+        }
+    }
+
+    /// The node after a delivery, if it stores anything, and whether it alerts about the record.
+    pub(super) fn deliver(&self, item: &Item, how: Delivery, now: Moment) -> (Option<Self>, bool) {
+        let origin = match how {
+            Delivery::Attested(one, other) => return self.replicate(item, one, other, now),
+            Delivery::Coordinator => Origin::Coordinator,
+            Delivery::Host => Origin::Host,
+            Delivery::DespiteSuspension if self.breaks(Mutation::NoRecovery) => Origin::Host,
+            Delivery::DespiteSuspension => Origin::HostDespiteSuspension,
+        };
+        let after = self.book.submit(item.record.clone(), origin, now).ok();
+        let after = after.filter(|_| !self.book.follows(&item.id));
+        (after.map(|book| self.stored(book, &[item.id])), false)
+    }
+
+    fn replicate(
+        &self,
+        item: &Item,
+        one: u64,
+        mut other: Option<u64>,
+        now: Moment,
+    ) -> (Option<Self>, bool) {
+        let is_freeze = item.record.only_stops();
+        let policy = self.book.in_force(&now).map(|it| it.document());
+        let signer = item.signers[0];
+        let is_revoked =
+            policy.is_some_and(|it| it.credential(signer, credential(signer)).is_none());
+        if self.breaks(Mutation::OneAttestation)
+            || self.breaks(Mutation::RevokedKeyFreezes) && is_freeze && is_revoked
+        {
+            other = other.or(Some(one));
+        }
+        let expiries = item.record.statements().iter();
+        let expiries = expiries.map(|it| it.statement().common().expires_ms - 1);
+        let cap_ms = match self.mutation {
+            Some(Mutation::WaitFromSignersDate) => expiries.min().unwrap(),
+            Some(Mutation::FreezeDatedBySigner) if is_freeze => item.record.signed_ms(),
+            _ => u64::MAX,
+        };
+        let attest = |(at_ms, node): (u64, u16)| {
+            let mut entries = Book::new(cluster()).attestation(&now);
+            entries.insert(item.id, at_ms.min(cap_ms));
+            Testimony {
+                node,
+                said_ms: now.wall_ms,
+                entries,
+                signature: [0; 64],
+            }
+        };
+        let said: Vec<Testimony> = other
+            .into_iter()
+            .chain([one])
+            .zip(1..)
+            .map(attest)
+            .collect();
+        let role = match self.mutation {
+            Some(Mutation::SuspensionsIgnored) => Role::Coordinator,
+            _ => Role::Node,
+        };
+        let result = self.book.replicate([item.record.clone()], &said, role, now);
+        let alerts = !result.disagreements.is_empty() && !self.breaks(Mutation::NoAlert);
+        let is_changed = !result.accepted.is_empty();
+        (
+            is_changed.then(|| self.stored(result.book, &result.accepted)),
+            alerts,
+        )
+    }
+
+    fn stored(&self, book: Book, accepted: &[RecordId]) -> Self {
+        let mut rows = self.rows.clone();
+        rows.extend(accepted.iter().map(|id| {
+            let (record, acceptance) = book.accepted(id).unwrap();
+            (record.clone(), acceptance.at(), acceptance.encode())
+        }));
+        Self {
+            book,
+            rows,
+            mutation: self.mutation,
+        }
+    }
+}
