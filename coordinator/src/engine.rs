@@ -170,7 +170,7 @@ impl Engine {
         let today = cluster.nodes.iter().map(|node| node.index).collect();
         let nodes = store.node_sets(today, clock::now_ms()).await?;
         let history = keepers::History::new(nodes);
-        let (documents, decided) = (store.policies().await?, store.orders().await?);
+        let (documents, decided) = (store.accepted_policies().await?, store.orders().await?);
         let policies = policy_book::Book::load(&cluster, documents, &decided, history)?;
         let live = store.live().await?;
         let engine = Arc::new(Self {

@@ -460,6 +460,19 @@ pub trait Store: Send + Sync + fmt::Debug {
     /// Every accepted policy document, in the order of acceptance.
     fn policies(&self) -> Answer<'_, Vec<PolicyRow>>;
 
+    /// Keeps a policy document with the encoded [`Acceptance`](policy::records::Acceptance) of it, which replaces an earlier one.
+    fn accept_policy(&self, row: PolicyRow, _acceptance: Bytes) -> Answer<'_, ()> {
+        self.add_policy(row)
+    }
+
+    /// As [`Store::policies`], each with its encoded acceptance; that is empty if an earlier release stored the document.
+    fn accepted_policies(&self) -> Answer<'_, Vec<(PolicyRow, Bytes)>> {
+        Box::pin(async {
+            let rows = self.policies().await?.into_iter();
+            Ok(rows.map(|row| (row, Bytes::new())).collect())
+        })
+    }
+
     /// Changes what waits for the rest of its quorum, and forgets what has expired. It decides nothing, so the audit trail does not have it.
     fn gather_consent(&self, _step: proposals::Step, _now_ms: u64) -> Answer<'_, ()> {
         let none = StoreError::Unavailable("this store keeps no proposals".into());

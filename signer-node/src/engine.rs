@@ -15,6 +15,7 @@ mod ecdsa;
 mod evidence;
 pub mod export;
 mod freeze;
+mod governance;
 mod handing_on;
 pub mod host;
 mod image;
@@ -56,6 +57,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use ::policy::cluster::ClusterFile;
+use ::policy::records::{Origin, Role};
 use mpc_core::id::{NodeId, PartyIndex};
 use mpc_core::identity::IdentityKey;
 use mpc_core::roster::Roster;
@@ -274,9 +276,11 @@ impl Engine {
             Call::AttestQuery(call) => Answer::Attestation(self.attest(&call)?),
             Call::CatchUp(call) => Answer::Status(Box::pin(self.catch_up(call)).await?),
             Call::InstallPolicy(call) => {
-                Answer::PolicyState(Box::pin(self.install_policy(call)).await?)
+                Answer::PolicyState(Box::pin(self.install_policy(call, Origin::Coordinator)).await?)
             }
-            Call::Order(call) => Answer::FreezeState(Box::pin(self.order(call)).await?),
+            Call::Order(call) => {
+                Answer::FreezeState(Box::pin(self.order(call, Origin::Coordinator)).await?)
+            }
             Call::StatusQuery(_) => Answer::Status(self.status()),
             Call::Withdraw(call) => {
                 Box::pin(self.withdraw(&call)).await?;
@@ -300,7 +304,7 @@ impl Engine {
             Call::RoomQuery(call) => Answer::Booked(self.booked(&call)?),
             Call::RecordsQuery(call) => Answer::Records(self.records_for(&call)?),
             Call::Records(call) => {
-                Box::pin(self.take_records(&call)).await?;
+                Box::pin(self.take_records(&call, Role::Node)).await?;
                 Answer::Status(self.status())
             }
             Call::FillPool(call) => Answer::PoolEntries(self.fill_pool(&call)?),

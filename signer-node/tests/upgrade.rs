@@ -92,7 +92,7 @@ async fn a_store_of_layout_3_is_brought_up_to_date_with_every_key_and_row() {
             assert_eq!(share.unwrap().public().key_id().as_bytes(), &id(key));
         }
         store.close().await;
-        assert_eq!(layout(&path), 4);
+        assert_eq!(layout(&path), 5);
     }
     let text = std::fs::read_to_string(folder.join("node.toml")).unwrap();
     let (config, problems) = Config::parse(&text, &folder);
@@ -118,15 +118,15 @@ fn a_store_of_a_newer_build_is_refused_with_the_layout_that_it_has() {
     let path = dir.path().join("node.db");
     let (secret, owner) = new_store(&path);
     let raise = Connection::open(&path).unwrap();
-    raise.pragma_update(None, "user_version", 5).unwrap();
+    raise.pragma_update(None, "user_version", 6).unwrap();
     drop(raise);
     let newer = StoreError::Newer {
         path: path.clone(),
-        found: 5,
-        known: 4,
+        found: 6,
+        known: 5,
     };
     let said = newer.to_string();
-    assert!(said.contains("has layout 5, and this software reads up to 4"));
+    assert!(said.contains("has layout 6, and this software reads up to 5"));
     assert_eq!(Store::open(&path, &secret, owner).unwrap_err(), newer);
 }
 

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use policy::{
-    governance::{FreezeState, Phase},
+    governance::Phase,
     records::{Moment, Record, RecordId},
     statement::{SignedStatement, StatementKind},
     time::format_utc,
@@ -12,7 +12,7 @@ use prost::bytes::Bytes;
 use proto::v1::{self, Failure, FailureCode, coordinator_frame};
 
 use super::{Engine, approve, expiry::Wake};
-use crate::{clock, error::from_store, links::Link, store::OrderRow};
+use crate::{clock, links::Link};
 
 /// Statements in one order at most.
 const STATEMENTS_BOUND: usize = 64;
@@ -25,16 +25,6 @@ const ORDER_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn name(record: &RecordId) -> Bytes {
     Bytes::copy_from_slice(record.as_bytes())
-}
-
-/// The row of an order, as of the moment from which it counts. What follows from it is worked out from all rows together.
-pub(super) fn order_row(statements: &[SignedStatement], at_ms: u64) -> OrderRow {
-    let statements = statements.iter().map(|one| one.encode().into());
-    OrderRow {
-        accepted_ms: at_ms,
-        statements: statements.collect(),
-        state: FreezeState::new().encode().into(),
-    }
 }
 
 /// The word for an order in the audit trail.
@@ -157,8 +147,8 @@ impl Engine {
         })?;
         let _one_at_a_time = self.admin.lock().await;
         let now_ms = clock::now_ms();
-        let kind = record.kind();
-        if self.policies.records().follows(&record.id()) {
+        let (id, kind) = (record.id(), record.kind());
+        if self.policies.records().follows(&id) {
             let failure = Failure::new(FailureCode::Replayed, "this order was followed before");
             return Err(failure.hint("sign a new one"));
         }
@@ -171,14 +161,9 @@ impl Engine {
         }
         let after = self.policies.with(record, now_ms)?;
         self.note_sign_counts(&signed).await?;
-        let row = order_row(&signed, now_ms);
-        self.store
-            .add_order(row, word(kind))
-            .await
-            .map_err(from_store)?;
+        self.keep_records(after, &[id]).await?;
         let by = signed.first().map(SignedStatement::person);
         tracing::warn!(order = word(kind), by, "order followed");
-        self.policies.replace(after, None);
         let resumes_ms = self.freeze_state().lifts_ms;
         // Whoever waits for an approval hears that one of them counts no more.
         self.deadlines.add(resumes_ms.max(now_ms), Wake::Everything);
@@ -222,7 +207,7 @@ impl Engine {
     }
 }
 
-async fn give_order(link: &Link, statements: Vec<Bytes>) {
+pub(super) async fn give_order(link: &Link, statements: Vec<Bytes>) {
     if statements.is_empty() {
         return;
     }

@@ -108,9 +108,16 @@ impl Engine {
 
     async fn follow_records(self: &Arc<Self>) -> Result<(), Failure> {
         let _one_at_a_time = self.admin.lock().await;
-        let documents = self.store.policies().await.map_err(from_store)?;
+        self.reload_records().await
+    }
+
+    /// Goes on with the governance records that are stored. The caller holds the lock for administration.
+    pub(super) async fn reload_records(self: &Arc<Self>) -> Result<(), Failure> {
+        let documents = self.store.accepted_policies().await.map_err(from_store)?;
         let decided = self.store.orders().await.map_err(from_store)?;
-        self.policies.reload(&self.cluster, documents, &decided)?;
+        let engine = Arc::clone(self);
+        let reload = move || engine.policies.reload(&engine.cluster, documents, &decided);
+        super::policy_book::off_runtime(reload).await?;
         self.schedule_policy();
         let resumes_ms = self.freeze_state().lifts_ms;
         let now_ms = clock::now_ms();

@@ -18,7 +18,7 @@ use policy::{
         check_keepers, classify,
     },
     keepers::Keepers,
-    records::{self, Moment, Record, RecordError},
+    records::{self, Acceptance, Moment, Record, RecordError, RecordId},
     time::format_utc,
 };
 use prost::bytes::Bytes;
@@ -27,7 +27,7 @@ use proto::{
     versions,
 };
 
-use super::{Engine, approve, expiry::Wake, keepers::History};
+use super::{Engine, approve, expiry::Wake, freeze, keepers::History};
 use crate::{
     clock,
     error::{RunError, from_store, unknown},
@@ -117,7 +117,7 @@ fn refused(error: &RecordError) -> Failure {
 }
 
 /// The row of a policy document, as of the moment from which it counts.
-pub(super) fn policy_row(signed: &SignedDocument, version: u64, at_ms: u64) -> PolicyRow {
+fn policy_row(signed: &SignedDocument, version: u64, at_ms: u64) -> PolicyRow {
     let signatures = signed.signatures.iter().map(|one| one.encode().into());
     PolicyRow {
         version,
@@ -126,16 +126,6 @@ pub(super) fn policy_row(signed: &SignedDocument, version: u64, at_ms: u64) -> P
         signatures: signatures.collect(),
         installed_ms: at_ms,
     }
-}
-
-/// The version under which a document is stored; `None` if it does not read.
-pub(super) fn version_of(signed: &SignedDocument) -> Option<u64> {
-    if Restriction::is_one(&signed.document) {
-        return Some(restriction::VERSION);
-    }
-    Document::parse(&signed.document)
-        .ok()
-        .map(|it| it.version())
 }
 
 fn check_is_version(request: &v1::InstallPolicy) -> Result<(), Failure> {
@@ -153,16 +143,22 @@ impl Book {
     /// [`RunError::Mismatch`] if no policy follows from the cluster file, or one does not read any more.
     pub(super) fn load(
         cluster: &ClusterFile,
-        rows: Vec<PolicyRow>,
+        rows: Vec<(PolicyRow, Bytes)>,
         orders: &[OrderRow],
         history: History,
     ) -> Result<Self, RunError> {
         let mismatch = |message: String| RunError::Mismatch(format!("its policies: {message}"));
+        let acceptance = |bytes: &Bytes| {
+            let decoded = Acceptance::decode(bytes);
+            decoded
+                .map_err(|error| mismatch(format!("a stored acceptance does not decode: {error}")))
+        };
         let mut known = Vec::new();
-        for row in &rows {
+        for (row, decision) in &rows {
             let signed = signed_document(&row.document, &row.signatures);
             let signed = signed.map_err(|failure| mismatch(failure.message))?;
-            known.push((Record::Policy(signed), Moment::of_wall(row.installed_ms)));
+            let at = Moment::of_wall(row.installed_ms);
+            known.push((Record::Policy(signed), at, acceptance(decision)?));
         }
         for row in orders {
             let statements = row.statements.iter().map(|bytes| approve::decode(bytes));
@@ -172,11 +168,14 @@ impl Book {
                 let message = "a stored order does not decode";
                 return Err(RunError::Mismatch(message.to_owned()));
             }
-            let at = Moment::of_wall(row.accepted_ms);
-            known.extend(orders.into_iter().map(|order| (order, at)));
+            let (at, decision) = (Moment::of_wall(row.accepted_ms), acceptance(&row.state)?);
+            known.extend(
+                orders
+                    .into_iter()
+                    .map(|order| (order, at, decision.clone())),
+            );
         }
-        let mut records = records::Book::new(cluster.clone());
-        records.take(known);
+        let records = records::Book::restore(cluster.clone(), known);
         // Who cannot read a document any more must not go on under the one before, which may permit more.
         let lost = records.left_out().find(|(_, error)| match error {
             RecordError::Policy(GovernanceError::Document(_)) => true,
@@ -186,10 +185,19 @@ impl Book {
         if let Some((_, error)) = lost {
             return Err(mismatch(error.to_string()));
         }
+        let found = records
+            .newest()
+            .map(|newest| newest.document().cluster_id());
+        if let Some(found) = found.filter(|found| **found != cluster.cluster_id) {
+            let expected = &cluster.cluster_id;
+            return Err(mismatch(format!(
+                "they are for cluster {found}, this is {expected}"
+            )));
+        }
         let mut pages = Pages {
             records,
             current: None,
-            rows,
+            rows: rows.into_iter().map(|(row, _)| row).collect(),
             history,
             keepers: Arc::default(),
         };
@@ -204,7 +212,7 @@ impl Book {
     pub(super) fn reload(
         &self,
         cluster: &ClusterFile,
-        rows: Vec<PolicyRow>,
+        rows: Vec<(PolicyRow, Bytes)>,
         orders: &[OrderRow],
     ) -> Result<(), Failure> {
         let history = self.pages().history.of_nodes();
@@ -253,7 +261,9 @@ impl Book {
 
     /// One hash over them; nodes that agree have the same.
     pub(super) fn summary(&self) -> [u8; 32] {
-        self.pages().records.summary()
+        self.pages()
+            .records
+            .digest(&Moment::of_wall(clock::now_ms()))
     }
 
     /// What the records would be with one that somebody hands in now.
@@ -261,19 +271,17 @@ impl Book {
     /// # Errors
     /// What is wrong with it.
     pub(super) fn with(&self, record: Record, now_ms: u64) -> Result<records::Book, Failure> {
-        let records = &self.pages().records;
-        let after = records.with(record, Moment::of_wall(now_ms));
+        let after = self.records().with(record, Moment::of_wall(now_ms));
         after.map_err(|error| refused(&error))
     }
 
     /// Goes on with these records.
-    pub(super) fn replace(
-        &self,
-        records: records::Book,
-        rows: impl IntoIterator<Item = PolicyRow>,
-    ) {
+    fn replace(&self, records: records::Book, rows: Vec<PolicyRow>) {
         let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
         pages.records = records;
+        pages
+            .rows
+            .retain(|old| rows.iter().all(|new| new.hash != old.hash));
         pages.rows.extend(rows);
         pages.follow();
     }
@@ -294,7 +302,62 @@ impl Pages {
     }
 }
 
+/// Runs a long computation, such as parsing or comparing policies, where it does not delay heartbeats.
+pub(super) async fn off_runtime<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
+) -> Result<T, Failure> {
+    tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| {
+        let failure = Failure::new(FailureCode::NotYet, "the coordinator is stopping");
+        Err(failure.hint("try again"))
+    })
+}
+
 impl Engine {
+    /// Stores the records that `after` has accepted, in this order, and goes on with `after`. The
+    /// caller holds the lock for administration.
+    ///
+    /// # Errors
+    /// Those of the store. The coordinator then goes on with what is stored.
+    pub(super) async fn keep_records(
+        self: &Arc<Self>,
+        after: records::Book,
+        accepted: &[RecordId],
+    ) -> Result<(), Failure> {
+        let mut rows = Vec::new();
+        for (done, id) in accepted.iter().enumerate() {
+            let Some((record, acceptance)) = after.accepted(id) else {
+                continue;
+            };
+            let (at_ms, decision) = (acceptance.at().wall_ms, acceptance.encode().into());
+            let stored = match record {
+                Record::Policy(signed) => {
+                    let mut versions = after.versions().iter();
+                    let version = versions.rfind(|it| it.hash.as_bytes() == id.as_bytes());
+                    let version = version.map_or(restriction::VERSION, |it| it.version);
+                    let row = policy_row(signed, version, at_ms);
+                    rows.push(row.clone());
+                    self.store.accept_policy(row, decision).await
+                }
+                Record::Order(statements) => {
+                    let row = OrderRow {
+                        accepted_ms: at_ms,
+                        statements: statements.iter().map(|one| one.encode().into()).collect(),
+                        state: decision,
+                    };
+                    self.store.add_order(row, freeze::word(record.kind())).await
+                }
+            };
+            if let Err(error) = stored {
+                if done > 0 {
+                    self.reload_records().await?;
+                }
+                return Err(from_store(error));
+            }
+        }
+        self.policies.replace(after, rows);
+        Ok(())
+    }
+
     /// The policy in force, for the interface.
     ///
     /// # Errors
@@ -364,12 +427,12 @@ impl Engine {
         Ok(info(row, effective_ms, is_active && now_ms >= effective_ms))
     }
 
-    /// What the records would be with a document, its row, and what is to be said about the change.
+    /// The records with a document, and a description of the change.
     fn prepare(
         &self,
         request: &v1::InstallPolicy,
         now_ms: u64,
-    ) -> Result<(records::Book, PolicyRow, v1::PolicyInfo), Failure> {
+    ) -> Result<(records::Book, v1::PolicyInfo), Failure> {
         let signed = signed_document(&request.document, &request.signatures)?;
         let hash = PolicyHash::of(&signed.document);
         let now = Moment::of_wall(now_ms);
@@ -386,7 +449,7 @@ impl Engine {
         let mut info = info(&row, installed.effective_ms(), false);
         info.change = installed.change().to_string();
         info.waits = waits(before.as_ref(), installed, now_ms);
-        Ok((after, row, info))
+        Ok((after, info))
     }
 
     /// Refuses a document that a connected node could not read, since that node would go on under the one before. Once such a document is
@@ -440,7 +503,7 @@ impl Engine {
         request: &v1::InstallPolicy,
     ) -> Result<v1::PolicyInfo, Failure> {
         check_is_version(request)?;
-        let (_, _, info) = self.prepare(request, clock::now_ms())?;
+        let (_, info) = self.prepare(request, clock::now_ms())?;
         Ok(info)
     }
 
@@ -458,22 +521,25 @@ impl Engine {
         let hash = PolicyHash::of(&request.document);
         let known = {
             let pages = self.policies.pages();
-            let mut rows = pages.rows.iter();
-            rows.find(|row| row.hash.as_ref() == hash.as_bytes())
-                .map(|row| row.version)
+            let mut versions = pages.records.versions().iter();
+            versions.find(|it| it.hash == hash).map(|it| it.version)
         };
+        let record = RecordId::from_bytes(*hash.as_bytes());
+        if let Some(version) = known.filter(|_| self.policies.records().vetoed().contains(&record))
+        {
+            let message = format!("this document of version {version} was vetoed while it waited");
+            let hint = "draft the next version with `quorate policy edit`, and have it signed";
+            return Err(Failure::new(FailureCode::Conflict, message).hint(hint));
+        }
         let mut info = if let Some(version) = known {
             self.policy_info(version)?
         } else {
-            let (after, row, told) = self.prepare(&request, now_ms)?;
-            let signed = signed_document(&row.document, &row.signatures)?;
+            let (engine, document) = (Arc::clone(self), request.clone());
+            let (after, told) = off_runtime(move || engine.prepare(&document, now_ms)).await?;
+            let signed = signed_document(&request.document, &request.signatures)?;
             self.note_sign_counts(&signed.signatures).await?;
-            self.store
-                .add_policy(row.clone())
-                .await
-                .map_err(from_store)?;
-            let version = row.version;
-            self.policies.replace(after, Some(row));
+            self.keep_records(after, &[record]).await?;
+            let version = told.version;
             let effective_ms = told.effective_ms;
             tracing::info!(version, effective_ms, "policy installed");
             self.deadlines.add(effective_ms, Wake::Everything);
@@ -516,15 +582,23 @@ impl Engine {
         told.collect()
     }
 
-    /// Hands a node that knows of no records the documents that it does not have, oldest first, and then fresh restrictions.
+    /// Hands a node that knows of no records the documents that it does not have, oldest first.
     pub(super) async fn send_policies(&self, link: &Arc<Link>) {
         let known = link
             .status()
             .and_then(|status| status.policy.clone())
             .unwrap_or_default();
         let have = known.version.max(known.pending_version);
-        let rows = self.policies.pages().rows.clone();
-        for row in rows.into_iter().filter(|row| row.version > have) {
+        let (rows, vetoed) = (
+            self.policies.pages().rows.clone(),
+            self.policies.records().vetoed(),
+        );
+        let is_vetoed =
+            |row: &PolicyRow| vetoed.iter().any(|id| row.hash.as_ref() == id.as_bytes());
+        for row in rows
+            .into_iter()
+            .filter(|row| row.version > have && !is_vetoed(row))
+        {
             let install = v1::InstallPolicy {
                 document: row.document,
                 signatures: row.signatures,
@@ -543,7 +617,6 @@ impl Engine {
                 }
             }
         }
-        self.send_restrictions(link).await;
     }
 }
 

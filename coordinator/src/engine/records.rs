@@ -1,21 +1,23 @@
-//! Records between the coordinator and its nodes: each side gives the other what it lacks, with what nodes testify about it. So a coordinator
-//! whose store is lost learns again what is in force, and a node that was away too.
+//! Replication of governance records between the coordinator and its nodes. Each side gives the other what it lacks, with the nodes'
+//! attestations. So a coordinator whose store is lost learns again what is in force, and a node that was away too.
 
-use std::{collections::BTreeMap, collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use policy::{
     evaluate::MAX_SKEW_MS,
     governance::GovernanceError,
-    records::{Moment, Record, RecordError, Testimony, moment_of},
+    records::{Disagreement, Moment, Record, RecordError, RecordId, Role, Testimony},
+    statement::StatementKind,
 };
 use prost::{Message as _, bytes::Bytes};
 use proto::{
     convert::records::testimonies,
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
+    versions,
 };
 
 use super::{Engine, expiry::Wake, freeze, policy_book};
-use crate::{clock, error::from_store, links::Link};
+use crate::{clock, links::Link};
 
 /// How long a node may take to judge and store records.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,8 +31,22 @@ const ROOM: usize = 3 << 20;
 /// Messages to one node at a time; the rest follows at the next look.
 const ROUNDS: usize = 8;
 
-/// What nodes have testified, of each the newest.
-pub(super) type Heard = std::sync::Mutex<BTreeMap<u16, Testimony>>;
+/// The most disagreements that are remembered.
+const MAX_DISAGREEMENTS: usize = 1_024;
+
+/// Of them so many are named for one node.
+const MAX_NAMED: usize = 8;
+
+/// The coordinator's knowledge of the nodes' records.
+#[derive(Debug, Default)]
+pub(super) struct ReplicationState {
+    /// The newest attestation of each node.
+    attestations: BTreeMap<u16, Testimony>,
+    /// The records that a node has applied and the coordinator has not.
+    disagreements: BTreeMap<RecordId, Disagreement>,
+}
+
+pub(super) type Heard = std::sync::Mutex<ReplicationState>;
 
 /// Whether a node keeps records; earlier builds say nothing of them.
 fn keeps_records(status: &v1::NodeStatus) -> bool {
@@ -38,7 +54,7 @@ fn keeps_records(status: &v1::NodeStatus) -> bool {
 }
 
 impl Engine {
-    pub(super) fn heard(&self) -> std::sync::MutexGuard<'_, BTreeMap<u16, Testimony>> {
+    fn heard(&self) -> std::sync::MutexGuard<'_, ReplicationState> {
         self.heard
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner)
@@ -85,9 +101,53 @@ impl Engine {
                 }
             }
         }
-        // Where too few nodes can testify, what people have signed may still be fresh.
-        self.send_policies(link).await;
-        self.send_orders(link).await;
+        self.send_fresh_records(link).await;
+    }
+
+    /// Gives a node at first hand the records that it lacks and can still evaluate itself: they may
+    /// still wait, or too few nodes may attest them.
+    async fn send_fresh_records(&self, link: &Link) {
+        let (own, now_ms) = (self.policies.records(), clock::now_ms());
+        let (said, vetoed) = (self.attestation_of(link.index()), own.vetoed());
+        let is_due = |id: &RecordId, record: &Record| {
+            let mut statements = record.statements().iter();
+            let is_fresh = statements.any(|one| now_ms < one.statement().common().expires_ms);
+            let is_readable = record.restriction().is_none() || link.version() >= versions::DEFENCE;
+            own.follows(id)
+                && !vetoed.contains(id)
+                && !said.as_ref().is_some_and(|said| said.mentions(id))
+                // An order about a key takes its own way.
+                && record.kind() != StatementKind::Retire
+                && is_fresh
+                && is_readable
+        };
+        let mut due: Vec<_> = own
+            .records()
+            .filter(|(id, record, _)| is_due(id, record))
+            .collect();
+        due.sort_by_key(|(.., at)| at.wall_ms);
+        for (id, record, _) in due {
+            let v1::Record {
+                document,
+                statements,
+            } = record.into();
+            if document.is_empty() {
+                freeze::give_order(link, statements).await;
+                continue;
+            }
+            let install = v1::InstallPolicy {
+                document,
+                signatures: statements,
+            };
+            let frame = coordinator_frame::Body::InstallPolicy(install);
+            if let Err(error) = link.call(frame, RECORDS_TIMEOUT).await {
+                tracing::warn!(node = link.index(), record = %id, %error, "policy not taken by the node");
+            }
+        }
+    }
+
+    fn attestation_of(&self, node: u16) -> Option<Testimony> {
+        self.heard().attestations.get(&node).cloned()
     }
 
     /// Has a node that knows the same testify to all of it, for those who are late and believe only nodes.
@@ -109,13 +169,20 @@ impl Engine {
         }
     }
 
-    /// Whether a node has testified to every record that is known here.
+    /// Whether a node's newest attestation has every record that is applied here, and mentions those that wait.
     fn has_testified(&self, node: u16) -> bool {
-        let own = self.policies.records();
-        let heard = self.heard();
-        heard
-            .get(&node)
-            .is_some_and(|said| own.records().all(|(id, ..)| said.entries.contains_key(id)))
+        let (own, said) = (self.policies.records(), self.attestation_of(node));
+        let (applied, vetoed) = (
+            own.attestation(&Moment::of_wall(clock::now_ms())),
+            own.vetoed(),
+        );
+        let mut ids = own.records().map(|(id, ..)| id);
+        said.is_some_and(|said| {
+            ids.all(|id| match applied.contains_key(id) {
+                true => said.entries.contains_key(id),
+                false => said.mentions(id) || vetoed.contains(id) || !own.follows(id),
+            })
+        })
     }
 
     /// One question and one answer; what the node says of its records afterwards.
@@ -134,13 +201,8 @@ impl Engine {
         };
         let learnt = self.take_records(&told).await;
         learnt.map_err(|failure| failure.message)?;
-        let known = self.heard().get(&link.index()).cloned();
-        let known: BTreeSet<_> = known
-            .iter()
-            .flat_map(|said| said.entries.keys())
-            .copied()
-            .collect();
-        let records = self.bundle(|id| !known.contains(id));
+        let said = self.attestation_of(link.index());
+        let records = self.bundle(|id| !said.as_ref().is_some_and(|said| said.mentions(id)));
         let give = coordinator_frame::Body::Records(records);
         let answer = link.call(give, RECORDS_TIMEOUT).await;
         match answer.map_err(|error| error.to_string())? {
@@ -153,16 +215,22 @@ impl Engine {
         }
     }
 
-    /// The records that are wanted, oldest first and as many as fit, with all testimonies that are known here.
-    fn bundle(&self, wanted: impl Fn(&policy::records::RecordId) -> bool) -> v1::Records {
+    /// The wanted records, oldest first and as many as fit, with all attestations that are known here. A vetoed version is never among
+    /// them: whoever got it without its veto might apply it.
+    fn bundle(&self, wanted: impl Fn(&RecordId) -> bool) -> v1::Records {
         let own = self.policies.records();
+        let vetoed = own.vetoed();
         let mut wanted: Vec<(&Moment, &Record)> = own
             .records()
-            .filter(|(id, ..)| wanted(id))
+            .filter(|(id, ..)| own.follows(id) && !vetoed.contains(id) && wanted(id))
             .map(|(_, record, at)| (at, record))
             .collect();
         wanted.sort_unstable_by_key(|(at, _)| at.wall_ms);
-        let mut left = ROOM;
+        let said = self.heard().attestations.clone();
+        let testimonies: Vec<Bytes> = said.values().map(|said| said.encode().into()).collect();
+        // The oldest record always fits, or replication would stop at it.
+        let used: usize = testimonies.iter().map(Bytes::len).sum();
+        let mut left = ROOM.saturating_sub(used).max(ROOM / 2);
         let mut records = Vec::new();
         for (_, record) in wanted {
             let record = v1::Record::from(record);
@@ -172,10 +240,9 @@ impl Engine {
             left = rest;
             records.push(record);
         }
-        let said = self.heard();
         v1::Records {
             records,
-            testimonies: said.values().map(|said| said.encode().into()).collect(),
+            testimonies,
         }
     }
 
@@ -191,81 +258,67 @@ impl Engine {
         let mut said = testimonies(told, &self.cluster);
         // One that a wrong clock has dated ahead would hide all later ones.
         said.retain(|_, said| said.said_ms <= latest_ms);
-        for (node, said) in said.clone() {
-            let mut heard = self.heard();
-            let known = heard.get(&node);
-            if known.is_none_or(|known| known.said_ms < said.said_ms) {
-                heard.insert(node, said);
+        let attestations: Vec<Testimony> = {
+            let newest = &mut self.heard().attestations;
+            for (node, said) in &said {
+                if newest
+                    .get(node)
+                    .is_none_or(|known| known.said_ms <= said.said_ms)
+                {
+                    newest.insert(*node, said.clone());
+                }
             }
-        }
-        let _one_at_a_time = self.admin.lock().await;
-        let now_ms = clock::now_ms();
-        let mut after = self.policies.records();
-        let needed = usize::from(self.cluster.threshold);
+            // A node that has lost its store attests less than it did. Its older attestations stay true.
+            newest.values().cloned().chain(said.into_values()).collect()
+        };
         let shown = told.records.iter().map(Record::try_from);
         let shown = shown.filter_map(|record| {
-            record
-                .inspect_err(|failure| {
-                    tracing::warn!(
-                        reason = failure.message,
-                        "a record that does not read is left out"
-                    );
-                })
-                .ok()
+            let warn = |failure: &Failure| {
+                tracing::warn!(
+                    reason = failure.message,
+                    "a record that does not read is left out"
+                );
+            };
+            record.inspect_err(warn).ok()
         });
-        let mut new = Vec::new();
-        for record in shown {
-            let id = record.id();
-            let at_ms = moment_of(&record, &id, &self.heard(), needed, now_ms);
-            // A node that has lost its store testifies to less than it did. What it said before is true all the same.
-            let at_ms = at_ms.or_else(|| moment_of(&record, &id, &said, needed, now_ms));
-            new.extend(at_ms.map(|at_ms| (record, Moment::of_wall(at_ms))));
-        }
-        let heard = self.heard().clone();
-        let learnt =
-            after.learn_from_nodes(new, &[&heard, &said], needed, &Moment::of_wall(now_ms));
-        for (record, error) in &learnt.left_out {
+        let shown: Vec<Record> = shown.collect();
+        let _one_at_a_time = self.admin.lock().await;
+        let (before, now_ms) = (self.policies.records(), clock::now_ms());
+        let now = Moment::of_wall(now_ms);
+        let replicate = move || Ok(before.replicate(shown, &attestations, Role::Coordinator, now));
+        let result = policy_book::off_runtime(replicate).await?;
+        for (record, error) in &result.refused {
             // Nodes have read it; where this build cannot, it must not go on as if there were none.
             if let RecordError::Policy(GovernanceError::Document(error)) = error {
                 let message = format!("a policy of the nodes does not read here: {error}");
                 let failure = Failure::new(FailureCode::Version, message);
                 return Err(failure.hint("upgrade the coordinator"));
             }
-            tracing::debug!(%record, %error, "a record of the nodes is not followed here");
+            tracing::warn!(%record, %error, "a governance record of the nodes is refused");
         }
-        let (mut stored, mut rows, mut outcome) = (Vec::new(), Vec::new(), Ok(()));
-        for (record, at) in learnt.new {
-            let added = match &record {
-                Record::Policy(signed) => {
-                    let Some(version) = policy_book::version_of(signed) else {
-                        continue;
-                    };
-                    let row = policy_book::policy_row(signed, version, at.wall_ms);
-                    rows.push(row.clone());
-                    self.store.add_policy(row).await
-                }
-                Record::Order(statements) => {
-                    let row = freeze::order_row(statements, at.wall_ms);
-                    self.store.add_order(row, freeze::word(record.kind())).await
-                }
-            };
-            if let Err(error) = added {
-                // What is stored already counts, or it would be stored again.
-                rows.retain(|row| row.hash.as_ref() != record.id().as_bytes());
-                outcome = Err(from_store(error));
-                break;
-            }
-            tracing::warn!(kind = ?record.kind(), record = %record.id(), at_ms = at.wall_ms, "learnt from the nodes what people had decided");
-            stored.push((record, at));
+        {
+            let known = &mut self.heard().disagreements;
+            let room = MAX_DISAGREEMENTS.saturating_sub(known.len());
+            known.extend(
+                result
+                    .disagreements
+                    .into_iter()
+                    .take(room)
+                    .map(|one| (one.record, one)),
+            );
         }
-        let count = stored.len();
-        if count > 0 {
-            after.take(stored);
-            self.policies.replace(after, rows);
-            self.schedule_policy();
-            self.deadlines.add(now_ms, Wake::Everything);
+        if result.accepted.is_empty() {
+            return Ok(0);
         }
-        outcome.map(|()| count)
+        self.keep_records(result.book, &result.accepted).await?;
+        for record in &result.accepted {
+            tracing::warn!(%record, "governance record learnt from the nodes");
+        }
+        self.schedule_policy();
+        self.deadlines.add(now_ms, Wake::Everything);
+        self.deadlines
+            .add(self.freeze_state().lifts_ms.max(now_ms), Wake::Everything);
+        Ok(result.accepted.len())
     }
 
     /// All records with what nodes testify, as many as fit; the caller says what it has.
@@ -335,10 +388,41 @@ impl Engine {
             }
             _ => {}
         }
+        for ours in self.suspended() {
+            if status
+                .suspended
+                .iter()
+                .all(|theirs| theirs.record != ours.record)
+                && keeps_records(status)
+            {
+                behind.push(format!("it lacks a suspension of {}", ours.person));
+            }
+        }
+        behind.extend(self.disagreements_with(status.index));
         if !behind.is_empty() {
-            let next = "it learns within a minute from enough other nodes; if not, `quorate policy export` here and `quorate node accept` on its host";
+            let next = "nodes exchange records once a minute; if this lasts, see docs/runbooks/governance-disagreement.md";
             behind.push(next.to_owned());
         }
         behind
+    }
+
+    /// The records that a node has applied and the coordinator has not, one sentence each.
+    fn disagreements_with(&self, node: u32) -> Vec<String> {
+        let (own, now) = (self.policies.records(), Moment::of_wall(clock::now_ms()));
+        let mut heard = self.heard();
+        heard
+            .disagreements
+            .retain(|_, one| !own.has_settled(one, &now));
+        let said = u16::try_from(node)
+            .ok()
+            .and_then(|node| heard.attestations.get(&node));
+        let all = heard.disagreements.values();
+        all.filter(|one| said.is_some_and(|said| said.entries.contains_key(&one.record)))
+            .take(MAX_NAMED)
+            .map(|one| {
+                let (kind, record) = (one.kind.first_line(), one.record);
+                format!("it has applied {kind} {record}, which the coordinator has not accepted")
+            })
+            .collect()
     }
 }

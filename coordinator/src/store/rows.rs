@@ -29,7 +29,7 @@ pub struct OrderRow {
     pub accepted_ms: u64,
     /// Encoded signed statements.
     pub statements: Vec<Bytes>,
-    /// The encoded freeze state after it.
+    /// The encoded [`Acceptance`](policy::records::Acceptance). Earlier releases stored the freeze state after the order.
     pub state: Bytes,
 }
 

@@ -216,12 +216,23 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn add_policy(&self, row: PolicyRow) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| rows::add_policy(db, row))
-            .boxed()
+        self.accept_policy(row, Bytes::new())
     }
 
     fn policies(&self) -> Answer<'_, Vec<PolicyRow>> {
+        let without_acceptance = |rows: Vec<_>| rows.into_iter().map(|(row, _)| row).collect();
+        self.runner()
+            .read(move |db| rows::policies(db).map(without_acceptance))
+            .boxed()
+    }
+
+    fn accept_policy(&self, row: PolicyRow, acceptance: Bytes) -> Answer<'_, ()> {
+        self.runner()
+            .write(move |db| rows::add_policy(db, row, acceptance))
+            .boxed()
+    }
+
+    fn accepted_policies(&self) -> Answer<'_, Vec<(PolicyRow, Bytes)>> {
         self.runner().read(rows::policies).boxed()
     }
 

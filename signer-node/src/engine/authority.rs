@@ -1,14 +1,12 @@
-//! What people have decided, as this node keeps it: the policy in force, whether signing is stopped, whose word does not count.
+//! The node's governance state: the policy in force, freezes and suspended credentials.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use policy::cluster::ClusterFile;
-use policy::governance::{Installed, Phase, SignedDocument};
-use policy::records::{Book, Moment, Record, RecordError, RecordId, RestrictionError};
-use policy::statement::SignedStatement;
+use policy::governance::{Installed, Phase};
+use policy::records::{Book, RecordError, RecordId, RestrictionError};
 use proto::v1::{self, FailureCode, FreezeState, PolicyState};
 
-use super::{freeze, policy as documents};
 use crate::clock::Now;
 use crate::failure::Refusal;
 use crate::store::Change;
@@ -16,64 +14,38 @@ use crate::store::Change;
 /// The most freezes that a status names.
 const MAX_STANDING: usize = 32;
 
-/// The records of this node.
-#[derive(Clone, Debug)]
+/// The governance records of this node.
+#[derive(Debug)]
 pub(crate) struct Authority {
-    book: Book,
-    /// Orders to stop that the disk has not taken yet. They hold all the same.
-    pub(super) unwritten: Vec<(Record, Moment)>,
+    book: Arc<Book>,
+    /// The rows of urgent records that the disk has not taken yet. They hold all the same.
+    pub(super) unwritten: Vec<Change>,
 }
 
 impl Authority {
-    pub(super) fn new(cluster: ClusterFile) -> Self {
+    pub(super) fn new(book: Book) -> Self {
         Self {
-            book: Book::new(cluster),
+            book: Arc::new(book),
             unwritten: Vec::new(),
         }
     }
 
-    pub(super) const fn book(&self) -> &Book {
+    pub(super) fn book(&self) -> &Book {
         &self.book
     }
 
-    /// Takes records that were found good before.
-    pub(super) fn take(&mut self, records: Vec<(Record, Moment)>) {
-        if !records.is_empty() {
-            self.book.take(records);
-        }
+    /// The book, for use without the lock of the state.
+    pub(super) fn shared(&self) -> Arc<Book> {
+        Arc::clone(&self.book)
     }
 
-    /// With a record that somebody hands in now.
-    pub(super) fn with(&self, record: Record, now: Now) -> Result<Self, Refusal> {
-        let book = self.book.with(record, now.into());
-        let book = book.map_err(|error| refused(&error))?;
-        Ok(Self {
-            book,
-            unwritten: self.unwritten.clone(),
-        })
+    /// One hash over the records, to compare with other parties.
+    pub(super) fn digest(&self, now: Option<Now>) -> [u8; 32] {
+        now.map_or_else(|| self.book.summary(), |now| self.book.digest(&now.into()))
     }
 
-    /// With a restriction that somebody hands in now.
-    pub(super) fn with_restriction(
-        &self,
-        signed: &SignedDocument,
-        now: Now,
-    ) -> Result<Self, Refusal> {
-        let book = self.book.with_restriction(signed, now.into());
-        let book = book.map_err(|error| {
-            let (code, hint) = match error {
-                RestrictionError::Record(_) => (
-                    FailureCode::NotAuthorised,
-                    "a guardian signs a restriction alone, people as for a tightening",
-                ),
-                _ => (FailureCode::Denied, "what is in force stays"),
-            };
-            Refusal::new(code, error.to_string(), hint)
-        })?;
-        Ok(Self {
-            book,
-            unwritten: self.unwritten.clone(),
-        })
+    pub(super) fn replace(&mut self, book: Book) {
+        self.book = Arc::new(book);
     }
 
     /// The policy in force.
@@ -97,8 +69,8 @@ impl Authority {
         for version in self.book.versions() {
             // What waited and was not in force yet has lost its place to this one.
             keepers.retain(|(from, _)| *from <= version.at.witnessed_ms);
-            let wait_ms = version.effective_ms.saturating_sub(version.at.wall_ms);
-            let from_ms = version.at.witnessed_ms.saturating_add(wait_ms);
+            let accepted = Now::new(version.at.wall_ms, version.at.witnessed_ms);
+            let from_ms = accepted.witnessed(version.effective_ms);
             keepers.push((from_ms, version.keepers.clone()));
         }
         keepers
@@ -122,19 +94,6 @@ impl Authority {
     pub(super) fn names_ms(&self, now: Now) -> u64 {
         let active = self.active(&now);
         active.map_or(u64::MAX, |active| active.document().names().as_ms())
-    }
-
-    /// Whether a statement was part of an order that is followed here.
-    pub(super) fn has_used(&self, statement: &SignedStatement) -> bool {
-        let orders = self
-            .book
-            .records()
-            .filter_map(|(id, record, _)| match record {
-                Record::Order(statements) => self.book.follows(id).then_some(statements),
-                Record::Policy(_) => None,
-            });
-        let mut known = orders.flatten();
-        known.any(|one| one.body() == statement.body())
     }
 
     pub(super) fn policy_state(&self, now: Now) -> PolicyState {
@@ -199,15 +158,18 @@ fn name(record: &RecordId) -> tonic::codegen::Bytes {
     record.as_bytes().to_vec().into()
 }
 
-/// The row that keeps a record, with the moment from which it counts.
-pub(super) fn append(record: &Record, at: Moment) -> Change {
-    match record {
-        Record::Policy(signed) => documents::append(signed, at),
-        Record::Order(statements) => freeze::append(&record.id(), statements, at),
-    }
+pub(super) fn restriction_refused(error: &RestrictionError) -> Refusal {
+    let (code, hint) = match error {
+        RestrictionError::Record(_) => (
+            FailureCode::NotAuthorised,
+            "a guardian signs a restriction alone, people as for a tightening",
+        ),
+        _ => (FailureCode::Denied, "what is in force stays"),
+    };
+    Refusal::new(code, error.to_string(), hint)
 }
 
-fn refused(error: &RecordError) -> Refusal {
+pub(super) fn refused(error: &RecordError) -> Refusal {
     let (code, hint) = match error {
         RecordError::Policy(_) => (
             FailureCode::NotAuthorised,

@@ -1,33 +1,32 @@
-//! Orders of people: stopping and resuming, and suspending a credential. How they are kept, and carrying one out.
+//! Freezes, unfreezes and suspensions: their rows in the store, and accepting one at first hand.
 
-use policy::governance::FreezeState as Switch;
-use policy::records::{Moment, Record, RecordId};
-use policy::statement::{SignedStatement, StatementKind};
+use policy::records::{Book, Moment, Origin, Record};
+use policy::statement::SignedStatement;
 use proto::v1::{FailureCode, FreezeState, Order};
 
+use super::governance::{Decision, Source};
 use super::{Engine, authority};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::failure::Refusal;
-use crate::store::{Change, Table};
 
 /// The most statements of one order.
 const MAX_STATEMENTS: usize = 64;
 
-/// A row of the log of orders: the moment from which an order counts, and its statements. Earlier builds kept the state that followed
-/// beside them; it follows from all rows together, and is empty in new ones.
-pub(super) fn encode(statements: &[SignedStatement], at: Moment, state: &Switch) -> Vec<u8> {
+/// A row of the log of orders: the moment from which an order counts, its statements, and the encoded
+/// [`Acceptance`](policy::records::Acceptance). Earlier releases stored a freeze state in its place.
+pub(super) fn encode(statements: &[SignedStatement], at: Moment, decision: &[u8]) -> Vec<u8> {
     let statements = statements.iter().map(SignedStatement::encode);
     let statements: Vec<Vec<u8>> = statements.collect();
     Writer::new()
         .u64(at.wall_ms)
         .u64(at.witnessed_ms)
         .list(&statements)
-        .bytes(&state.encode())
+        .bytes(decision)
         .finish()
 }
 
 /// Reads a row back.
-pub(super) fn decode(bytes: &[u8]) -> Result<(Vec<SignedStatement>, Moment, Switch), Malformed> {
+pub(super) fn decode(bytes: &[u8]) -> Result<(Vec<SignedStatement>, Moment, &[u8]), Malformed> {
     const BAD: Malformed = Malformed("order");
     let mut reader = Reader::new("order", bytes);
     let at = Moment {
@@ -39,47 +38,22 @@ pub(super) fn decode(bytes: &[u8]) -> Result<(Vec<SignedStatement>, Moment, Swit
         .into_iter()
         .map(|bytes| SignedStatement::decode(bytes).map_err(|_| BAD));
     let statements = statements.collect::<Result<_, _>>()?;
-    let state = Switch::decode(reader.bytes()?).map_err(|_| BAD)?;
+    let decision = reader.bytes()?;
     reader.finish()?;
-    Ok((statements, at, state))
+    Ok((statements, at, decision))
 }
 
-pub(super) fn append(order: &RecordId, statements: &[SignedStatement], at: Moment) -> Change {
-    Change::Append {
-        table: Table::Freezes,
-        key: order.as_bytes().to_vec(),
-        body: encode(statements, at, &Switch::new()),
-    }
+/// Whether a statement is part of an accepted order.
+fn is_used(book: &Book, statement: &SignedStatement) -> bool {
+    let orders = book.records().filter_map(|(id, record, _)| match record {
+        Record::Order(statements) => book.follows(id).then_some(statements),
+        Record::Policy(_) => None,
+    });
+    orders.flatten().any(|one| one.body() == statement.body())
 }
 
 impl Engine {
-    /// Writes the orders to stop that the disk has not taken before.
-    pub(super) async fn write_orders(&self) -> Result<(), Refusal> {
-        if self.state().policies.unwritten.is_empty() {
-            return Ok(());
-        }
-        let _turn = self.0.governance.lock().await;
-        self.write_unwritten_orders().await
-    }
-
-    /// The same for whoever holds the turn.
-    async fn write_unwritten_orders(&self) -> Result<(), Refusal> {
-        let pending = {
-            let state = self.state();
-            let unwritten = state.policies.unwritten.iter();
-            let rows: Vec<_> = unwritten
-                .map(|(record, at)| authority::append(record, *at))
-                .collect();
-            (!rows.is_empty()).then(|| self.commit(&state, rows))
-        };
-        if let Some(pending) = pending {
-            pending.durable().await?;
-            self.state().policies.unwritten.clear();
-        }
-        Ok(())
-    }
-
-    pub(super) async fn order(&self, call: Order) -> Result<FreezeState, Refusal> {
+    pub(super) async fn order(&self, call: Order, origin: Origin) -> Result<FreezeState, Refusal> {
         if call.statements.is_empty() || call.statements.len() > MAX_STATEMENTS {
             return Err(Refusal::malformed("an order has 1 to 64 statements"));
         }
@@ -88,58 +62,30 @@ impl Engine {
             .iter()
             .map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed));
         let statements: Vec<_> = statements.collect::<Result<_, _>>()?;
-        let record = Record::order(statements.clone()).ok_or_else(|| {
+        let record = Record::order(statements).ok_or_else(|| {
             Refusal::malformed(
                 "an order is one freeze, one suspension, or the unfreezes of a quorum",
             )
         })?;
-        // Orders and policies follow one another: each is on disk before the next is judged.
-        let _turn = self.0.governance.lock().await;
-        let written = self.write_unwritten_orders().await;
-        let (after, now, pending) = {
-            let mut state = self.state();
-            let now = self.now(&mut state)?;
-            let used = |statement: &SignedStatement| state.policies.has_used(statement);
-            if statements.iter().all(used) {
-                // The answer to a repeated order is the state as it is; nothing is done again.
-                written?;
-                return Ok(state.policies.freeze_state(now));
+        let evaluate = move |book: &Book, now| {
+            let used = |statement| is_used(book, statement);
+            // The answer to a repeated order is the present state; nothing is done again.
+            if record.statements().iter().all(used) {
+                let (book, accepted) = (book.clone(), Vec::new());
+                return Ok((Decision { book, accepted }, ()));
             }
-            if statements.iter().any(used) {
+            if record.statements().iter().any(used) {
                 let message = "a statement of this order was used before";
                 let hint = "have fresh statements signed";
                 return Err(Refusal::new(FailureCode::Replayed, message, hint));
             }
-            let after = state.policies.with(record.clone(), now)?;
-            let row = authority::append(&record, now.into());
-            let pending = self.commit(&state, vec![row]);
-            if record.only_stops() {
-                // It holds from here on, even if the disk fails.
-                state.policies = after.clone();
-                self.note_decision(&record, false);
-            }
-            (after, now, pending)
+            let after = book.submit(record.clone(), origin, now);
+            let after = after.map_err(|error| authority::refused(&error))?;
+            Ok((Decision::of(book, after, record.id()), ()))
         };
-        let stored = pending.durable().await;
-        let answer = {
-            let mut state = self.state();
-            if let Err(error) = stored {
-                if record.only_stops() {
-                    state.policies.unwritten.push((record, now.into()));
-                }
-                return Err(error.into());
-            }
-            if !record.only_stops() {
-                self.note_decision(&record, false);
-            }
-            state.policies = after;
-            state.policies.freeze_state(now)
-        };
-        if record.kind() == StatementKind::Retire {
-            self.retire_known().await?;
-        }
-        self.decisions_changed();
-        tracing::warn!(order = ?record.kind(), frozen = answer.frozen, by = ?answer.by, "an order was carried out");
-        Ok(answer)
+        self.govern(Source::FirstHand(origin), evaluate).await?;
+        let mut state = self.state();
+        let now = self.now(&mut state)?;
+        Ok(state.policies.freeze_state(now))
     }
 }

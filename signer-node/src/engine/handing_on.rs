@@ -1,28 +1,28 @@
-//! Handing records on: who comes late learns from the others what people have decided, though their signatures are too old for it.
+//! Replication of governance records to nodes that were away or are new.
 //!
-//! Nodes compare their sets when a session between them begins and once a minute, and send what the other lacks; a coordinator does the same
-//! with each of them and is not believed. With the records go testimonies: signed lists of what a node has found good, and from when on. As
-//! many as must sign have to name a record, so that an honest one is among them; what can only stop is taken on the word of one.
+//! Nodes compare digests of their records when a session between them begins and once a minute, and send what the other lacks. A
+//! coordinator does the same with each node and is not trusted. Attestations travel with the records, and
+//! [`Book::replicate`] decides what they are enough for.
 //!
 //! ```text
 //! 4 | 1 | hash 32 | u64 time ms       the sender's records, as one hash, and its clock, if it believes it
 //! 4 | 2 | RecordsQuery                asks for those that the sender does not have
-//! 4 | 3 | Records                     records and testimonies
+//! 4 | 3 | Records                     records and attestations
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use mpc_core::id::NodeId;
 use policy::evaluate::MAX_SKEW_MS;
-use policy::records::{Moment, Record, RecordId, Testimony, moment_of};
-use policy::statement::StatementKind;
+use policy::records::{Book, Disagreement, Moment, Record, RecordError, RecordId, Role, Testimony};
 use prost::Message as _;
 use proto::channel::nested::MAX_MESSAGE;
 use proto::convert::records::{record_names, testimonies};
 use proto::v1::{Records, RecordsQuery};
 use tonic::codegen::Bytes;
 
-use super::{Engine, State, authority, names};
+use super::governance::{Decision, Source};
+use super::{Engine, State, names};
 use crate::clock::Now;
 use crate::failure::Refusal;
 
@@ -56,23 +56,54 @@ pub(crate) struct Heard {
     speakers: BTreeSet<NodeId>,
     /// Those that were asked for records and have not answered.
     asked: BTreeSet<NodeId>,
-    /// Records that were shown and are not followed here.
-    refused: BTreeSet<RecordId>,
+    /// The records that each peer has shown and this node has refused. Kept by peer, so that a bad
+    /// copy from one does not hide a good one from another.
+    refused: BTreeMap<NodeId, BTreeSet<RecordId>>,
+    /// The records that other nodes have applied and this one has not.
+    disagreements: BTreeMap<RecordId, Disagreement>,
     /// Until when they are not asked for, by the boot clock.
     refused_until_ms: u64,
     /// When the others were last asked, by the boot clock.
     compared_ms: Option<u64>,
 }
 
+impl Heard {
+    /// Has refused records asked for again: they may rest on what was accepted since.
+    pub(super) fn forget_refused(&mut self) {
+        self.refused.clear();
+    }
+
+    /// The number of records that another node's newest attestation lists and this node does not follow.
+    pub(super) fn disagreements(&mut self, book: &Book, now: &Moment) -> usize {
+        let testimonies = &self.testimonies;
+        self.disagreements.retain(|id, disagreement| {
+            testimonies
+                .values()
+                .any(|said| said.entries.contains_key(id))
+                && !book.has_settled(disagreement, now)
+        });
+        self.disagreements.len()
+    }
+
+    fn note(&mut self, disagreements: Vec<Disagreement>) {
+        let room = MAX_RECORDS.saturating_sub(self.disagreements.len());
+        for one in disagreements.into_iter().take(room) {
+            let (record, kind, node) = (one.record, one.kind, one.node);
+            if self.disagreements.insert(record, one).is_none() {
+                tracing::warn!(%record, ?kind, node, "another node has applied a governance record that this node has not accepted");
+            }
+        }
+    }
+}
+
 impl Engine {
-    /// What this node testifies, signed.
+    /// This node's signed attestation.
     fn testimony(&self, state: &State, now: Now) -> Testimony {
         let who = &self.0.who;
-        let records = state.policies.book().records();
         let mut testimony = Testimony {
             node: who.index.get(),
             said_ms: now.wall_ms,
-            entries: records.map(|(id, _, at)| (*id, at.wall_ms)).collect(),
+            entries: state.policies.book().attestation(&now.into()),
             signature: [0; 64],
         };
         let digest = testimony.digest(who.cluster.cluster_id.as_str());
@@ -90,18 +121,19 @@ impl Engine {
         let have: BTreeSet<RecordId> = have.into_iter().collect();
         let mut state = self.state();
         let now = self.now(&mut state)?;
-        let missing = state.policies.book().records();
-        let mut missing: Vec<(&Moment, &Record)> = missing
-            .filter(|(id, ..)| !have.contains(id))
+        let (own, book) = (self.testimony(&state, now), state.policies.shared());
+        let others: Vec<Testimony> = state.heard.testimonies.values().cloned().collect();
+        drop(state);
+        let mut missing: Vec<(&Moment, &Record)> = book
+            .records()
+            .filter(|(id, ..)| !have.contains(id) && own.mentions(id))
             .map(|(_, record, at)| (at, record))
             .collect();
         // What is older first: the later rests on it.
         missing.sort_unstable_by_key(|(at, _)| at.wall_ms);
-        let own = self.testimony(&state, now);
-        let others = state.heard.testimonies.values();
         let (mut left, for_records) = (room, room.saturating_sub(TESTIMONIES));
         let mut said: Vec<Bytes> = Vec::new();
-        for one in core::iter::once(&own).chain(others) {
+        for one in core::iter::once(&own).chain(&others) {
             let one = one.encode();
             let rest = left.saturating_sub(one.len().saturating_add(FRAMING));
             // The others hand on their own.
@@ -125,8 +157,12 @@ impl Engine {
         })
     }
 
-    /// Takes the records that enough nodes testify to, as of the moment that they name. How many were new.
-    pub(super) async fn take_records(&self, call: &Records) -> Result<usize, Refusal> {
+    /// Accepts the records that enough nodes attest. Returns those that it refused.
+    pub(super) async fn take_records(
+        &self,
+        call: &Records,
+        role: Role,
+    ) -> Result<BTreeMap<RecordId, RecordError>, Refusal> {
         let who = &self.0.who;
         let mut said = testimonies(call, &who.cluster);
         said.remove(&who.index.get());
@@ -142,84 +178,35 @@ impl Engine {
             }
         });
         let shown: Vec<Record> = shown.collect();
-        let _turn = self.0.governance.lock().await;
-        let due = {
+        let attestations: Vec<Testimony> = {
             let mut state = self.state();
             let now = self.now(&mut state)?;
             // One that a wrong clock has dated ahead would hide all later ones.
             said.retain(|_, said| said.said_ms <= now.wall_ms.saturating_add(MAX_SKEW_MS));
-            for (node, said) in said.clone() {
-                let known = state.heard.testimonies.get(&node);
-                if known.is_none_or(|known| known.said_ms < said.said_ms) {
-                    state.heard.testimonies.insert(node, said);
+            for (node, said) in &said {
+                let known = state.heard.testimonies.get(node);
+                if known.is_none_or(|known| known.said_ms <= said.said_ms) {
+                    state.heard.testimonies.insert(*node, said.clone());
                 }
             }
-            let needed = usize::from(who.cluster.threshold);
-            let new = shown.into_iter().filter_map(|record| {
-                let id = record.id();
-                // A node that has lost its store testifies to less than it did. What it said before is true all the same.
-                let named = [&state.heard.testimonies, &said]
-                    .into_iter()
-                    .find_map(|said| moment_of(&record, &id, said, needed, now.wall_ms));
-                let Some(wall_ms) = named else {
-                    tracing::debug!(record = %id, "too few nodes testify to a record");
-                    return None;
-                };
-                let at = Moment {
-                    wall_ms,
-                    witnessed_ms: now.witnessed(wall_ms),
-                };
-                Some((record, at))
-            });
-            let learnt = state.policies.book().learn_from_nodes(
-                new,
-                &[&state.heard.testimonies, &said],
-                needed,
-                &now.into(),
-            );
-            for (record, error) in &learnt.left_out {
-                tracing::warn!(%record, %error, "what other nodes say that people decided is not followed here");
-            }
-            let refused = learnt.left_out.iter().map(|(id, _)| *id);
-            let refused = refused.take(MAX_RECORDS.saturating_sub(state.heard.refused.len()));
-            state.heard.refused.extend(refused);
-            learnt.new
+            // A node that has lost its store attests less than it did. Its older attestations stay true.
+            let newest = state.heard.testimonies.values().cloned();
+            newest.chain(said.into_values()).collect()
         };
-        self.keep_records(due).await
-    }
-
-    /// Stores records that were found good, and follows them. The caller holds the turn for orders and policies.
-    pub(super) async fn keep_records(&self, due: Vec<(Record, Moment)>) -> Result<usize, Refusal> {
-        if due.is_empty() {
-            return Ok(0);
-        }
-        let pending = {
-            let state = self.state();
-            let rows = due
-                .iter()
-                .map(|(record, at)| authority::append(record, *at));
-            self.commit(&state, rows.collect())
+        let evaluate = move |book: &Book, now| {
+            let result = book.replicate(shown.iter().cloned(), &attestations, role, now);
+            let (book, accepted) = (result.book, result.accepted);
+            Ok((
+                Decision { book, accepted },
+                (result.refused, result.disagreements),
+            ))
         };
-        pending.durable().await?;
-        let count = due.len();
-        for (record, at) in &due {
-            tracing::warn!(kind = ?record.kind(), record = %record.id(), at_ms = at.wall_ms, "learnt from other nodes what people had decided");
-            self.note_decision(record, true);
+        let (refused, disagreements) = self.govern(Source::Replicated, evaluate).await?;
+        for (record, error) in &refused {
+            tracing::warn!(%record, %error, "a replicated governance record is refused");
         }
-        let mut kinds = due.iter().map(|(record, _)| record.kind());
-        let retires = kinds.any(|kind| kind == StatementKind::Retire);
-        {
-            let mut state = self.state();
-            state.policies.take(due);
-            // They may rest on what is known now.
-            state.heard.refused.clear();
-            super::keepers::follow(&mut state);
-        }
-        if retires {
-            self.retire_known().await?;
-        }
-        self.decisions_changed();
-        Ok(count)
+        self.state().heard.note(disagreements);
+        Ok(refused.into_iter().collect())
     }
 
     /// Compares records with the other nodes once a minute.
@@ -251,9 +238,9 @@ impl Engine {
     /// This node's records as one hash and its time, for another node.
     pub(super) fn summary(&self) -> Vec<u8> {
         let mut state = self.state();
-        let clock = self.now(&mut state);
-        let clock = clock.map_or_else(|_| Vec::new(), |now| now.wall_ms.to_be_bytes().to_vec());
-        let summary = state.policies.book().summary();
+        let now = self.now(&mut state).ok();
+        let clock = now.map_or_else(Vec::new, |now| now.wall_ms.to_be_bytes().to_vec());
+        let summary = state.policies.digest(now);
         [&[RECORDS, SUMMARY], summary.as_slice(), &clock].concat()
     }
 
@@ -269,12 +256,13 @@ impl Engine {
                     self.heard_time(from, u64::from_be_bytes(said_ms));
                 }
                 let mut state = self.state();
-                if *summary == state.policies.book().summary() {
+                let now = self.now(&mut state).ok();
+                if *summary == state.policies.digest(now) {
                     return;
                 }
                 state.heard.asked.insert(from);
                 let known = state.policies.book().records().map(|(id, ..)| id);
-                let have = known.chain(&state.heard.refused);
+                let have = known.chain(state.heard.refused.get(&from).into_iter().flatten());
                 let have = have.map(|id| id.as_bytes().to_vec().into());
                 let query = RecordsQuery {
                     have: have.collect(),
@@ -301,8 +289,16 @@ impl Engine {
                 };
                 let engine = self.clone();
                 tokio::spawn(async move {
-                    if let Err(refusal) = engine.take_records(&records).await {
-                        tracing::warn!(peer = %from, %refusal, "records of a peer were not taken");
+                    match engine.take_records(&records, Role::Node).await {
+                        Ok(refused) => {
+                            let mut state = engine.state();
+                            let known = state.heard.refused.entry(from).or_default();
+                            let room = MAX_RECORDS.saturating_sub(known.len());
+                            known.extend(refused.into_keys().take(room));
+                        }
+                        Err(refusal) => {
+                            tracing::warn!(peer = %from, %refusal, "records of a peer were not taken");
+                        }
                     }
                 });
                 return;

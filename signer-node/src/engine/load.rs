@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use ::policy::cluster::{ClusterFile, MIN_THRESHOLD};
 use ::policy::governance::GovernanceError;
-use ::policy::records::{self as decided, Moment, RecordError};
+use ::policy::records::{self as decided, Acceptance, Book, RecordError};
 use mpc_core::id::{NodeId, PartyIndex};
 use mpc_core::identity::{IdentityKey, IdentityPublic};
 use mpc_core::roster::{Member, Roster};
@@ -108,7 +108,7 @@ impl Engine {
         let state = State {
             clock,
             image: super::image::Image::new(&config.snapshots)?,
-            policies: super::authority::Authority::new(who.cluster.clone()),
+            policies: super::authority::Authority::new(book(&contents, &who.cluster)?),
             heard: super::handing_on::Heard::default(),
             copying: super::names::Copying::default(),
             intents: super::intents::Intents::default(),
@@ -230,35 +230,42 @@ pub(super) fn bad(table: Table, row: &Row) -> impl Fn(Malformed) -> StoreError {
     }
 }
 
-/// All that people have decided, each with the moment from which it counts here.
-fn records(contents: &Contents) -> Result<Vec<(decided::Record, Moment)>, StoreError> {
+/// The stored governance records, applied as they were decided.
+fn book(contents: &Contents, cluster: &ClusterFile) -> Result<Book, StoreError> {
+    let acceptance = |bytes| Acceptance::decode(bytes).map_err(|_| Malformed("acceptance"));
     let mut records = Vec::new();
     for row in contents.rows(Table::Policies) {
-        let (signed, at) = super::policy::decode(&row.body).map_err(bad(Table::Policies, row))?;
-        records.push((decided::Record::Policy(signed), at));
+        let damaged = bad(Table::Policies, row);
+        let (signed, at, decision) = super::policy::decode(&row.body).map_err(&damaged)?;
+        let decision = acceptance(decision).map_err(damaged)?;
+        records.push((decided::Record::Policy(signed), at, decision));
     }
     for row in contents.rows(Table::Freezes) {
-        let (statements, at, _) =
-            super::freeze::decode(&row.body).map_err(bad(Table::Freezes, row))?;
+        let damaged = bad(Table::Freezes, row);
+        let (statements, at, decision) = super::freeze::decode(&row.body).map_err(&damaged)?;
+        let decision = acceptance(decision).map_err(&damaged)?;
         let orders = decided::Record::stored(statements);
         if orders.is_empty() {
-            return Err(bad(Table::Freezes, row)(Malformed("order")));
+            return Err(damaged(Malformed("order")));
         }
-        records.extend(orders.into_iter().map(|order| (order, at)));
+        records.extend(
+            orders
+                .into_iter()
+                .map(|order| (order, at, decision.clone())),
+        );
     }
     for row in contents.rows(Table::Sharings) {
         let record = Record::decode(&row.body).map_err(bad(Table::Sharings, row))?;
-        records.extend(super::retire::order_of(&record));
+        records.extend(super::retire::order_of(&record).map(|(order, at)| (order, at, None)));
     }
-    Ok(records)
+    let book = Book::restore(cluster.clone(), records);
+    check_policies(&book, contents)?;
+    Ok(book)
 }
 
 /// Software that cannot read a document any more must not go on under the one before, which may permit more.
-fn check_policies(
-    policies: &super::authority::Authority,
-    contents: &Contents,
-) -> Result<(), StoreError> {
-    let mut left_out = policies.book().left_out();
+fn check_policies(book: &Book, contents: &Contents) -> Result<(), StoreError> {
+    let mut left_out = book.left_out();
     let unreadable = left_out.find_map(|(id, error)| match error {
         RecordError::Policy(GovernanceError::Document(_)) => Some((id, error)),
         _ => None,
@@ -276,8 +283,6 @@ fn check_policies(
 }
 
 fn fill(mut state: State, contents: &Contents, vault: &Vault) -> Result<State, StoreError> {
-    state.policies.take(records(contents)?);
-    check_policies(&state.policies, contents)?;
     for row in contents.rows(Table::Intents) {
         state
             .intents

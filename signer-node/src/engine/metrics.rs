@@ -41,6 +41,10 @@ const CATCHING_UP: Figure = Figure::gauge(
     "catching_up",
     "1 while this node has come out of a backup and waits for its peers",
 );
+const DISAGREEMENTS: Figure = Figure::gauge(
+    "governance_disagreements",
+    "Governance records that another node has applied and this node has not accepted",
+);
 const KEYS: Figure = Figure::gauge(
     "key_shares",
     "Keys that this node knows, by their state here",
@@ -240,6 +244,9 @@ impl Engine {
             let policies = &state.policies;
             let (policy, suspended) = (policies.policy_state(now), policies.suspended(now));
             host::decisions(scrape, &policy, policies.frozen(now), suspended.len());
+            let book = policies.shared();
+            let count = state.heard.disagreements(&book, &now.into());
+            scrape.put(&DISAGREEMENTS, &[], count);
         }
     }
 

@@ -1,35 +1,38 @@
-//! Policy documents and restrictions: how they are kept, and taking in the next one.
+//! Policy documents and restrictions: their rows in the store, and accepting one at first hand.
 
 use policy::cluster::ClusterFile;
 use policy::document::restriction::Restriction;
-use policy::document::{Document, PolicyHash};
 use policy::governance::{self, SignedDocument};
-use policy::records::{Moment, Record, RecordId};
+use policy::records::{Book, Moment, Origin, Record, RecordId};
 use policy::statement::SignedStatement;
 use proto::v1::{FailureCode, InstallPolicy, PolicyState};
 
+use super::governance::{Decision, Source};
 use super::{Engine, authority};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::failure::Refusal;
-use crate::store::{Change, Table};
 
 /// The most signatures under one document.
 const MAX_SIGNATURES: usize = 64;
 
-/// A row of the log of policies: the moment from which a document counts, and the document.
-pub(super) fn encode(signed: &SignedDocument, at: Moment) -> Vec<u8> {
+/// A row of the log of policies: the moment from which a document counts, the document, and the encoded
+/// [`Acceptance`](policy::records::Acceptance), which rows of earlier releases lack.
+pub(super) fn encode(signed: &SignedDocument, at: Moment, decision: &[u8]) -> Vec<u8> {
     let signatures = signed.signatures.iter().map(SignedStatement::encode);
     let signatures: Vec<Vec<u8>> = signatures.collect();
-    Writer::new()
+    let writer = Writer::new()
         .u64(at.wall_ms)
         .u64(at.witnessed_ms)
         .bytes(&signed.document)
-        .list(&signatures)
-        .finish()
+        .list(&signatures);
+    match decision {
+        [] => writer.finish(),
+        _ => writer.bytes(decision).finish(),
+    }
 }
 
 /// Reads a row back.
-pub(super) fn decode(bytes: &[u8]) -> Result<(SignedDocument, Moment), Malformed> {
+pub(super) fn decode(bytes: &[u8]) -> Result<(SignedDocument, Moment, &[u8]), Malformed> {
     let mut reader = Reader::new("policy", bytes);
     let at = Moment {
         wall_ms: reader.u64()?,
@@ -41,33 +44,52 @@ pub(super) fn decode(bytes: &[u8]) -> Result<(SignedDocument, Moment), Malformed
         .into_iter()
         .map(|bytes| SignedStatement::decode(bytes).map_err(|_| Malformed("policy")));
     let signatures = signatures.collect::<Result<_, _>>()?;
+    let decision = (!reader.is_empty()).then(|| reader.bytes()).transpose()?;
+    if decision.is_some_and(<[u8]>::is_empty) {
+        return Err(Malformed("policy"));
+    }
     reader.finish()?;
     let signed = SignedDocument {
         document,
         signatures,
     };
-    Ok((signed, at))
+    Ok((signed, at, decision.unwrap_or_default()))
 }
 
-pub(super) fn append(signed: &SignedDocument, at: Moment) -> Change {
-    Change::Append {
-        table: Table::Policies,
-        key: PolicyHash::of(&signed.document).as_bytes().to_vec(),
-        body: encode(signed, at),
+/// The book with a restriction or the next version. A version that is in force or waits changes nothing.
+fn with_document(
+    book: &Book,
+    cluster: &ClusterFile,
+    signed: &SignedDocument,
+    origin: Origin,
+    now: Moment,
+) -> Result<Book, Refusal> {
+    if Restriction::is_one(&signed.document) {
+        let after = book.with_restriction(signed, now);
+        return after.map_err(|error| authority::restriction_refused(&error));
     }
-}
-
-/// A new document must name keepers that are there.
-fn check_keepers(document: &[u8], cluster: &ClusterFile) -> Result<(), Refusal> {
-    let document = Document::parse(document).map_err(Refusal::malformed)?;
-    governance::check_keepers(&document, cluster).map_err(|error| {
-        let hint = "name nodes of the cluster file, at least as many as must sign";
-        Refusal::new(FailureCode::Denied, error.to_string(), hint)
-    })
+    let id = RecordId::of_text(&signed.document);
+    let mut present = book.in_force(&now).into_iter().chain(book.pending(&now));
+    if present.any(|one| one.hash().as_bytes() == id.as_bytes()) {
+        return Ok(book.clone());
+    }
+    let after = book.submit(Record::Policy(signed.clone()), origin, now);
+    let after = after.map_err(|error| authority::refused(&error))?;
+    if let Some(newest) = after.newest() {
+        governance::check_keepers(newest.document(), cluster).map_err(|error| {
+            let hint = "name nodes of the cluster file, at least as many as must sign";
+            Refusal::new(FailureCode::Denied, error.to_string(), hint)
+        })?;
+    }
+    Ok(after)
 }
 
 impl Engine {
-    pub(super) async fn install_policy(&self, call: InstallPolicy) -> Result<PolicyState, Refusal> {
+    pub(super) async fn install_policy(
+        &self,
+        call: InstallPolicy,
+        origin: Origin,
+    ) -> Result<PolicyState, Refusal> {
         if call.signatures.len() > MAX_SIGNATURES {
             return Err(Refusal::malformed("too many signatures"));
         }
@@ -80,60 +102,15 @@ impl Engine {
             document: call.document.into(),
             signatures,
         };
-        if Restriction::is_one(&signed.document) {
-            return self.restrict(&signed).await;
-        }
-        let hash = PolicyHash::of(&signed.document);
-        // Orders and policies follow one another: each is on disk before the next is judged.
-        let _turn = self.0.governance.lock().await;
-        let (after, now, pending, record) = {
-            let mut state = self.state();
-            let now = self.now(&mut state)?;
-            let book = state.policies.book();
-            let mut holds = [book.in_force(&now.into()), book.pending(&now.into())].into_iter();
-            if holds.any(|one| one.is_some_and(|one| *one.hash() == hash)) {
-                return Ok(state.policies.policy_state(now));
-            }
-            let record = Record::Policy(signed);
-            let after = state.policies.with(record.clone(), now)?;
-            if let Record::Policy(signed) = &record {
-                check_keepers(&signed.document, &self.0.who.cluster)?;
-            }
-            let row = authority::append(&record, now.into());
-            (after, now, self.commit(&state, vec![row]), record)
+        let cluster = self.0.who.cluster.clone();
+        let evaluate = move |book: &Book, now| {
+            let after = with_document(book, &cluster, &signed, origin, now)?;
+            let id = RecordId::of_text(&signed.document);
+            Ok((Decision::of(book, after, id), ()))
         };
-        pending.durable().await?;
-        self.note_decision(&record, false);
-        let answer = after.policy_state(now);
+        self.govern(Source::FirstHand(origin), evaluate).await?;
         let mut state = self.state();
-        state.policies = after;
-        super::keepers::follow(&mut state);
-        drop(state);
-        self.decisions_changed();
-        tracing::info!(version = answer.version, hash = %hash, pending = answer.pending_version, "policy installed");
-        Ok(answer)
-    }
-
-    async fn restrict(&self, signed: &SignedDocument) -> Result<PolicyState, Refusal> {
-        let record = RecordId::of_text(&signed.document);
-        let _turn = self.0.governance.lock().await;
-        let (before, now) = {
-            let mut state = self.state();
-            let now = self.now(&mut state)?;
-            (state.policies.clone(), now)
-        };
-        // Without the lock of the state: signing does not wait while a long list is read.
-        let after = before.with_restriction(signed, now)?;
-        let answer = after.policy_state(now);
-        if before.book().follows(&record) {
-            return Ok(answer);
-        }
-        let pending = self.commit(&self.state(), vec![append(signed, now.into())]);
-        pending.durable().await?;
-        self.note_decision(&Record::Policy(signed.clone()), false);
-        self.state().policies = after;
-        self.decisions_changed();
-        tracing::warn!(%record, "restriction taken in");
-        Ok(answer)
+        let now = self.now(&mut state)?;
+        Ok(state.policies.policy_state(now))
     }
 }

@@ -29,8 +29,8 @@ pub(crate) fn intent(bytes: &[u8]) -> Option<Vec<u8>> {
 }
 
 pub(crate) fn order(bytes: &[u8]) -> Option<Vec<u8>> {
-    let (statements, at, state) = freeze::decode(bytes).ok()?;
-    Some(freeze::encode(&statements, at, &state))
+    let (statements, at, decision) = freeze::decode(bytes).ok()?;
+    Some(freeze::encode(&statements, at, decision))
 }
 
 pub(crate) fn pair(bytes: &[u8]) -> Option<Vec<u8>> {
@@ -51,8 +51,8 @@ pub(crate) fn peer_message(bytes: &[u8]) -> Option<Vec<u8>> {
 }
 
 pub(crate) fn policy(bytes: &[u8]) -> Option<Vec<u8>> {
-    let (signed, at) = policy::decode(bytes).ok()?;
-    Some(policy::encode(&signed, at))
+    let (signed, at, decision) = policy::decode(bytes).ok()?;
+    Some(policy::encode(&signed, at, decision))
 }
 
 pub(crate) fn run_message(bytes: &[u8]) -> Option<Vec<u8>> {

@@ -135,7 +135,9 @@ impl Engine {
                 let _turn = self.0.governance.lock().await;
                 let mut state = self.state();
                 let now = self.now(&mut state)?;
-                state.policies.take(vec![(order, now.into())]);
+                let mut book = state.policies.book().clone();
+                book.note_retirement(order, now.into());
+                state.policies.replace(book);
                 drop(state);
                 self.decisions_changed();
             }

@@ -78,7 +78,7 @@ impl Engine {
             free_bytes: self.0.store.free_bytes(),
             free_bytes_least: self.0.limits.free_bytes,
             certificate_days: self.certificate_days(),
-            records: state.policies.book().summary().to_vec().into(),
+            records: state.policies.digest(now).to_vec().into(),
             suspended: now.map_or_else(Vec::new, |now| state.policies.suspended(now)),
             clock,
             ..NodeStatus::default()

@@ -10,7 +10,7 @@ use crate::engine::names;
 use crate::seal::Vault;
 
 /// Layout of the database; raised with every change of it.
-pub(super) const LAYOUT: i64 = 4;
+pub(super) const LAYOUT: i64 = 5;
 
 /// Brings a store up to date that has the layout `found` or a later one.
 pub(super) fn migrate(
@@ -21,6 +21,8 @@ pub(super) fn migrate(
     for layout in found..LAYOUT {
         match layout {
             3 => key_tables(connection, vault)?,
+            // Layout 5 stores a decision with each new governance record. Old rows stay as they are.
+            4 => {}
             _ => {
                 let what = format!("layout {layout} is none that was ever released");
                 return Err(damaged("meta", 0, what));

@@ -1,26 +1,24 @@
-//! Restrictions: taking one in, listing those in force, and handing them to the nodes. They are stored among the policies, as version 0.
+//! Restrictions: accepting one, and listing those in force. They are stored among the policies, as version 0.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use policy::{
     document::restriction::{self, Restriction},
     governance::SignedDocument,
-    records::{Moment, Record, RecordId, RestrictionError, Room},
+    records::{Moment, RecordId, RestrictionError, Room},
 };
 use prost::{Message as _, bytes::Bytes};
 use proto::{
-    v1::{self, Failure, FailureCode, coordinator_frame},
+    v1::{self, Failure, FailureCode},
     versions,
 };
 use service::metrics::{Figure, Scrape};
 
-use super::{INSTALL_TIMEOUT, policy_row, refused, signed_document};
+use super::{off_runtime, refused, signed_document};
 use crate::{
     api::LIST_BYTES,
     clock,
     engine::{Engine, expiry::Wake},
-    error::from_store,
-    links::Link,
 };
 
 const IN_FORCE: Figure = Figure::gauge(
@@ -74,26 +72,27 @@ impl Engine {
     }
 
     async fn keep_restriction(
-        &self,
+        self: &Arc<Self>,
         id: &RecordId,
         signed: &SignedDocument,
     ) -> Result<(), Failure> {
         let _one_at_a_time = self.admin.lock().await;
         let now_ms = clock::now_ms();
         let before = self.policies.records();
-        let after = before.with_restriction(signed, Moment::of_wall(now_ms));
-        let after = after.map_err(|error| not_taken(&error))?;
-        if before.follows(id) {
+        let (is_known, document) = (before.follows(id), signed.clone());
+        let after = off_runtime(move || {
+            let after = before.with_restriction(&document, Moment::of_wall(now_ms));
+            after.map_err(|error| not_taken(&error))
+        });
+        let after = after.await?;
+        if is_known {
             return Ok(());
         }
         if !self.has_defence(now_ms) {
             self.check_links(versions::DEFENCE, "restrictions")?;
         }
         self.note_sign_counts(&signed.signatures).await?;
-        let row = policy_row(signed, restriction::VERSION, now_ms);
-        let stored = self.store.add_policy(row.clone()).await;
-        stored.map_err(from_store)?;
-        self.policies.replace(after, Some(row));
+        self.keep_records(after, &[*id]).await?;
         let by = signed.signatures.first().map(|first| first.person());
         tracing::warn!(record = %id, by, "restriction taken in");
         self.deadlines.add(now_ms, Wake::Everything);
@@ -137,37 +136,5 @@ impl Engine {
             size <= LIST_BYTES
         };
         infos.take_while(fits).collect()
-    }
-
-    /// Hands a node the restrictions that it has not testified to and can still judge itself: too few others may have them to testify.
-    pub(super) async fn send_restrictions(&self, link: &Link) {
-        if link.version() < versions::DEFENCE {
-            return;
-        }
-        let (records, now_ms) = (self.policies.records(), clock::now_ms());
-        let is_fresh = |signed: &SignedDocument| {
-            let mut all = signed.signatures.iter();
-            all.any(|one| now_ms < one.statement().common().expires_ms)
-        };
-        let due = records.records().filter(|(id, record, _)| {
-            record.restriction().is_some_and(is_fresh) && !self.has_testified_to(link.index(), id)
-        });
-        let due: Vec<&Record> = due.map(|(_, record, _)| record).collect();
-        for record in due {
-            let sent = v1::Record::from(record);
-            let frame = coordinator_frame::Body::InstallPolicy(v1::InstallPolicy {
-                document: sent.document,
-                signatures: sent.statements,
-            });
-            if let Err(error) = link.call(frame, INSTALL_TIMEOUT).await {
-                tracing::warn!(node = link.index(), record = %record.id(), %error, "restriction not taken by the node");
-            }
-        }
-    }
-
-    fn has_testified_to(&self, node: u16, record: &RecordId) -> bool {
-        let heard = self.heard();
-        let said = heard.get(&node);
-        said.is_some_and(|said| said.entries.contains_key(record))
     }
 }

@@ -24,14 +24,38 @@ pub(super) fn begin(db: &dyn Database, now_ms: u64) -> Result<u64, StoreError> {
     Ok(count)
 }
 
-pub(super) fn add_policy(db: &dyn Database, row: PolicyRow) -> Result<(), StoreError> {
+/// The column `install`. Earlier releases read it as [`v1::InstallPolicy`] and skip the acceptance,
+/// so they can share a database with this one.
+#[derive(Clone, PartialEq, prost::Message)]
+struct StoredPolicy {
+    #[prost(bytes = "bytes", tag = "1")]
+    document: Bytes,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    signatures: Vec<Bytes>,
+    #[prost(bytes = "bytes", tag = "15")]
+    acceptance: Bytes,
+}
+
+/// A document that is there already is refused, unless it comes with a new acceptance.
+pub(super) fn add_policy(
+    db: &dyn Database,
+    row: PolicyRow,
+    acceptance: Bytes,
+) -> Result<(), StoreError> {
+    let sql = if acceptance.is_empty() {
+        "INSERT INTO policy (version, hash, install, installed_ms) VALUES (?, ?, ?, ?)"
+    } else {
+        "INSERT INTO policy (version, hash, install, installed_ms) VALUES (?, ?, ?, ?) \
+         ON CONFLICT (hash) DO UPDATE SET install = excluded.install, installed_ms = excluded.installed_ms"
+    };
     let detail = json!({ "version": row.version, "hash": hex::encode(&row.hash) });
-    let install = v1::InstallPolicy {
+    let install = StoredPolicy {
         document: row.document,
         signatures: row.signatures,
+        acceptance,
     };
     db.change(
-        "INSERT INTO policy (version, hash, install, installed_ms) VALUES (?, ?, ?, ?)",
+        sql,
         params![
             to_sql(row.version)?,
             row.hash.as_ref(),
@@ -75,20 +99,21 @@ fn list(text: &str) -> Result<Vec<u16>, StoreError> {
     serde_json::from_str(text).map_err(|_| StoreError::Damaged("a list of nodes does not decode"))
 }
 
-pub(super) fn policies(db: &dyn Database) -> Result<Vec<PolicyRow>, StoreError> {
+pub(super) fn policies(db: &dyn Database) -> Result<Vec<(PolicyRow, Bytes)>, StoreError> {
     let rows = db.rows(
         "SELECT version, hash, install, installed_ms FROM policy ORDER BY seq",
         params![],
     )?;
     let policy = |mut row: Row| {
-        let install = v1::InstallPolicy::decode(row.take::<Bytes>(2)?).map_err(|_| UNREADABLE)?;
-        Ok(PolicyRow {
+        let install = StoredPolicy::decode(row.take::<Bytes>(2)?).map_err(|_| UNREADABLE)?;
+        let policy = PolicyRow {
             version: row.count(0)?,
             hash: row.take(1)?,
             document: install.document,
             signatures: install.signatures,
             installed_ms: row.count(3)?,
-        })
+        };
+        Ok((policy, install.acceptance))
     };
     rows.into_iter().map(policy).collect()
 }

@@ -3,18 +3,19 @@
 use audit::{Entry, Kind};
 use policy::document::restriction::Restriction;
 use policy::document::{Document, PolicyHash};
-use policy::records::Record;
+use policy::records::{Origin, Record};
 use policy::statement::{SignedStatement, StatementKind};
 
 use crate::engine::Engine;
+use crate::engine::governance::Source;
 
 pub(super) fn people(statements: &[SignedStatement]) -> Vec<&str> {
     statements.iter().map(SignedStatement::person).collect()
 }
 
 impl Engine {
-    /// Notes a policy or an order that holds here from now on. `learnt`: by the word of other nodes or of the host's operator.
-    pub(in crate::engine) fn note_decision(&self, record: &Record, learnt: bool) {
+    /// Logs a governance record that this node has accepted.
+    pub(in crate::engine) fn note_decision(&self, record: &Record, source: Source) {
         let entry = match record {
             Record::Policy(signed) if Restriction::is_one(&signed.document) => {
                 let read = Restriction::parse(&signed.document).ok();
@@ -41,8 +42,11 @@ impl Engine {
                 .order_entry(record.kind(), statements)
                 .with("record", record.id().to_string()),
         };
-        self.recorder()
-            .note(entry.with("learnt", learnt.then_some(true)));
+        let is_override = source == Source::FirstHand(Origin::HostDespiteSuspension);
+        let entry = entry
+            .with("learnt", (source == Source::Replicated).then_some(true))
+            .with("despite_suspension", is_override.then_some(true));
+        self.recorder().note(entry);
     }
 
     pub(in crate::engine) fn note_retired(&self, key: &[u8; 32], statements: &[SignedStatement]) {

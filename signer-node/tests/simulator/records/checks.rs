@@ -51,14 +51,12 @@ pub(super) fn check(
             ));
         }
     }
-    let doubtful = facts.doubtful();
     let standing = node.book().standing(now);
     for id in known {
-        let fact = &facts.0[id];
-        // Who was suspended may have been when this was signed.
-        if fact.by.iter().any(|name| doubtful.contains(name)) {
-            continue;
+        if !node.book().follows(id) {
+            return Err(format!("node {number} no longer follows {id}"));
         }
+        let fact = &facts.0[id];
         match fact.what {
             What::Freeze => {
                 let stops = standing.iter().any(|one| one.record == *id);

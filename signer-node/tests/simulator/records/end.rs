@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::records::RecordId;
+use policy::records::{Origin, RecordId};
 
 use super::facts::What;
 use super::people::{self, Draft, GOVERNORS};
@@ -57,18 +57,23 @@ impl World {
         })
     }
 
-    /// The orders that as many honest nodes know as must sign, and those that one knows and that can only stop. Whose word was doubtful
-    /// when is not looked at.
+    /// The orders that every node must end up with: those that a threshold of honest nodes have accepted, and freezes and suspensions
+    /// that one has. A suspension of a signer that came first at a node excuses it, except from a freeze or a suspension of a threshold.
     fn told_to_enough(&self) -> Vec<RecordId> {
-        let doubtful = self.facts.doubtful();
+        let suspended = self.facts.suspended();
         let honest = self.honest();
         let told = self.facts.0.iter().filter(|(id, fact)| {
             let knows = |node: &&u16| self.nodes[usize::from(**node) - 1].book().follows(id);
             let count = honest.iter().filter(knows).count();
             let stops = fact.record.only_stops();
-            let enough = count >= self.threshold || stops && count > 0;
+            let is_suspended = fact.by.iter().any(|name| suspended.contains(name));
+            let enough = match (stops, is_suspended) {
+                (true, false) => count > 0,
+                (false, true) => false,
+                _ => count >= self.threshold,
+            };
             let is_order = !matches!(fact.what, What::Policy(..));
-            is_order && enough && !fact.by.iter().any(|name| doubtful.contains(name))
+            is_order && enough
         });
         told.map(|(id, _)| *id).collect()
     }
@@ -76,17 +81,17 @@ impl World {
     /// All nodes tell each other everything, until all waits are over.
     fn exchange(&mut self) -> Result<(), String> {
         let everybody = self.awake();
-        for _ in 0..2 {
+        // A record is attested only when its wait is over.
+        for ms in [MINUTE_MS, 3 * DAY_MS, MINUTE_MS, 3 * DAY_MS] {
             for one in &everybody {
                 for other in &everybody {
                     self.meet(*one, *other);
                 }
             }
-            self.pass(MINUTE_MS, true);
+            self.pass(ms, true);
             self.check()?;
         }
-        self.pass(3 * DAY_MS, true);
-        self.check()
+        Ok(())
     }
 
     /// The policy that most honest nodes follow, and how many.
@@ -102,18 +107,16 @@ impl World {
         most.expect("somebody is honest")
     }
 
-    /// After a version that the people of all sign, all follow one policy, if as many followed the same before as must sign. Signing is
-    /// resumed by one order that names what still stops it anywhere.
+    /// All governors sign a version that reinstates every key. Operators give it to the nodes that did not take it from the coordinator
+    /// or from their peers. Then one unfreeze names what still stops signing anywhere.
     fn agree(&mut self) -> Result<(), String> {
         let honest = self.honest();
+        let facts = self.facts.0.iter();
+        let suspensions = facts.filter(|(_, fact)| matches!(fact.what, What::Suspend(_)));
+        let reinstates: Vec<RecordId> = suspensions.map(|(id, _)| *id).collect();
+        // Each version is one higher, until it passes the longest side of a fork.
         for _ in 0..self.facts.0.len() {
-            let (before, count) = self.followed();
-            if count == honest.len() {
-                return self.resume_all(&honest);
-            }
-            if count < self.threshold {
-                return Ok(());
-            }
+            let (before, _) = self.followed();
             let last = self.facts.chain(before).next().expect("a policy").0;
             self.signed += 1;
             let draft = Draft {
@@ -121,14 +124,26 @@ impl World {
                 version: last.version + 1,
                 before: Some(before),
                 most: last.most + 1,
-                reinstates: Vec::new(),
+                reinstates: reinstates.clone(),
             };
             let record = draft.sign(&GOVERNORS, self.now_ms);
-            self.publish(What::Policy(draft, true), &GOVERNORS, record.clone());
+            self.publish(
+                What::Policy(draft.clone(), true),
+                &GOVERNORS,
+                record.clone(),
+            );
             for node in &honest {
                 self.hand_in(*node, &record);
             }
             self.exchange()?;
+            let fresh = draft.sign(&GOVERNORS, self.now_ms);
+            for node in &honest {
+                self.submit(*node, &fresh, Origin::HostDespiteSuspension);
+            }
+            self.exchange()?;
+            if self.followed() == (record.id(), honest.len()) {
+                return self.resume_all(&honest);
+            }
         }
         Err("the nodes never follow one policy".to_owned())
     }

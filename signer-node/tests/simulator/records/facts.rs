@@ -74,8 +74,8 @@ impl Facts {
         })
     }
 
-    /// Everybody whose credential somebody has ever suspended: their own orders may or may not count.
-    pub(super) fn doubtful(&self) -> BTreeSet<&'static str> {
+    /// Everybody whose credential somebody has ever suspended.
+    pub(super) fn suspended(&self) -> BTreeSet<&'static str> {
         let suspended = self.0.values().filter_map(|fact| match fact.what {
             What::Suspend(holder) => Some(holder),
             _ => None,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use policy::cluster::ClusterFile;
 use policy::governance::Matter;
-use policy::records::{Book, Learnt, Moment, Record, RecordId, Testimony, moment_of};
+use policy::records::{Acceptance, Book, Moment, Origin, Record, RecordId, Role, Testimony};
 use policy::statement::StatementKind;
 use proto::clock::{Clock, ClockLimits, Now, Reading, Witnesses};
 
@@ -46,6 +46,8 @@ pub(super) struct Node {
     clock: Clock,
     witnesses: Witnesses,
     book: Book,
+    /// The store: each decision with its record, in the order of writing.
+    rows: Vec<(Record, Acceptance)>,
     /// The newest testimony of each other node.
     heard: BTreeMap<u16, Testimony>,
     broken: Option<Rule>,
@@ -66,6 +68,7 @@ impl Node {
             clock: Clock::resume(ClockLimits::default(), None, host.reading(now_ms)),
             witnesses: Witnesses::default(),
             book: Book::new(cluster.clone()),
+            rows: Vec::new(),
             heard: BTreeMap::new(),
             broken,
         }
@@ -129,22 +132,28 @@ impl Node {
     }
 
     /// People hand a record in.
-    pub(super) fn judge(&mut self, record: &Record, now_ms: u64) -> bool {
+    pub(super) fn judge(&mut self, record: &Record, origin: Origin, now_ms: u64) -> bool {
         let Some(now) = self.moment(now_ms) else {
             return false;
         };
-        let after = self.book.with(record.clone(), now);
-        after.map(|after| self.book = after).is_ok()
+        let after = self.book.submit(record.clone(), origin, now);
+        after.map(|after| self.store(after, &[record.id()])).is_ok()
     }
 
-    /// What it has found good, and from when on each record counts.
+    fn store(&mut self, book: Book, accepted: &[RecordId]) {
+        let rows = accepted.iter().filter_map(|id| book.accepted(id));
+        self.rows
+            .extend(rows.map(|(record, decision)| (record.clone(), decision.clone())));
+        self.book = book;
+    }
+
+    /// Its attestation.
     pub(super) fn testimony(&mut self, now_ms: u64) -> Option<Testimony> {
         let now = self.now(now_ms)?;
-        let entries = self.book.records();
         Some(Testimony {
             node: self.number,
             said_ms: now.wall_ms,
-            entries: entries.map(|(id, _, at)| (*id, at.wall_ms)).collect(),
+            entries: self.book.attestation(&now.into()),
             signature: [0; 64],
         })
     }
@@ -174,39 +183,45 @@ impl Node {
         };
         for said in shown.said {
             let known = self.heard.get(&said.node);
-            let is_newer = known.is_none_or(|known| known.said_ms < said.said_ms);
+            let is_newer = known.is_none_or(|known| known.said_ms <= said.said_ms);
             if said.node != self.number && is_newer {
                 self.heard.insert(said.node, said);
             }
         }
-        let new = shown.records.into_iter().filter_map(|record| {
-            let wall_ms = self.counts_from(&record, &now)?;
-            let at = Moment {
-                wall_ms,
-                witnessed_ms: now.witnessed(wall_ms),
-            };
-            Some((record, at))
-        });
-        let Learnt { new, .. } = self.book.learn(new.collect::<Vec<_>>());
-        self.book.take(new);
-    }
-
-    fn counts_from(&self, record: &Record, now: &Now) -> Option<u64> {
-        let (id, said) = (record.id(), &self.heard);
-        let enough = usize::from(self.cluster.threshold);
-        let from = |count| moment_of(record, &id, said, count, now.wall_ms);
-        let count = said.values().filter(|one| one.entries.contains_key(&id));
-        let few = count.count() < enough;
+        let (mut records, mut said) = (shown.records, Vec::from_iter(self.heard.values().cloned()));
+        let threshold = usize::from(self.cluster.threshold);
+        let times = |id: &RecordId| -> Vec<u64> {
+            let named = self.heard.values().filter_map(|one| one.entries.get(id));
+            named.copied().collect()
+        };
         match self.broken {
-            Some(Rule::EnoughWitnesses) => from(1),
-            Some(Rule::LatestOfEnough) if !few => from(1),
-            Some(Rule::JudgedAsOfThen) if !few => Some(now.wall_ms),
-            Some(Rule::OneStops) if few => None,
-            _ => from(enough),
+            // Every node is counted several times.
+            Some(Rule::EnoughWitnesses) => {
+                let copies = (1..self.cluster.threshold).flat_map(|copy| {
+                    let copy = move |one: &Testimony| Testimony {
+                        node: one.node + 10 * copy,
+                        ..one.clone()
+                    };
+                    self.heard.values().map(copy)
+                });
+                said.extend(copies);
+            }
+            Some(Rule::LatestOfEnough) => {
+                for (id, at_ms) in said.iter_mut().flat_map(|one| &mut one.entries) {
+                    *at_ms = times(id).into_iter().min().unwrap_or(*at_ms);
+                }
+            }
+            Some(Rule::JudgedAsOfThen) => {
+                records.retain(|record| self.book.with(record.clone(), now.into()).is_ok());
+            }
+            Some(Rule::OneStops) => records.retain(|it| times(&it.id()).len() >= threshold),
+            _ => {}
         }
+        let result = self.book.replicate(records, &said, Role::Node, now.into());
+        self.store(result.book, &result.accepted);
     }
 
-    /// The process, or the whole machine, starts again. What was decided is worked out anew from what is stored.
+    /// The process, or the whole machine, starts again. Its book is restored from the store.
     pub(super) fn restart(&mut self, now_ms: u64, machine: bool) {
         if machine {
             self.host.started_ms = now_ms;
@@ -217,14 +232,11 @@ impl Node {
         self.witnesses = Witnesses::default();
         self.heard.clear();
         let all = self.keeps(Rule::KeptForEver);
-        let records = self.book.records();
-        let records =
-            records.filter(|(_, record, _)| all || record.kind() == StatementKind::Policy);
-        let records: Vec<_> = records
-            .map(|(_, record, at)| (record.clone(), *at))
-            .collect();
-        self.book = Book::new(self.cluster.clone());
-        self.book.take(records);
+        self.rows
+            .retain(|(record, _)| all || record.kind() == StatementKind::Policy);
+        let rows = self.rows.iter().cloned();
+        let rows = rows.map(|(record, decision)| (record, decision.at(), Some(decision)));
+        self.book = Book::restore(self.cluster.clone(), rows);
     }
 
     /// Its store was lost, and a new one made.

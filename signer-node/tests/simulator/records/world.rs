@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::records::{Moment, Record, RecordId, Testimony};
+use policy::records::{Moment, Origin, Record, RecordId, Testimony};
 use proto::versions::{GREETING, RECORDS, Versions};
 
 use super::checks;
@@ -281,8 +281,12 @@ impl World {
     }
 
     pub(super) fn hand_in(&mut self, node: u16, record: &Record) {
+        self.submit(node, record, Origin::Coordinator);
+    }
+
+    pub(super) fn submit(&mut self, node: u16, record: &Record, origin: Origin) {
         let (now_ms, id) = (self.now_ms, record.id());
-        if self.node(node).book().contains(&id) || !self.node(node).judge(record, now_ms) {
+        if self.node(node).book().contains(&id) || !self.node(node).judge(record, origin, now_ms) {
             return;
         }
         let book = self.node(node).book();
@@ -346,7 +350,15 @@ impl World {
         }
         let mut shown = self.node(node).show(have, now_ms);
         if self.hostile.contains(&node) {
-            let mut entries = BTreeMap::new();
+            // It may pass for a node of an earlier release, whose attestations have no marker.
+            let mut entries = shown
+                .said
+                .first()
+                .map(|own| own.entries.clone())
+                .unwrap_or_default();
+            if self.dice.chance(300) {
+                entries.clear();
+            }
             for (id, fact) in &self.facts.0 {
                 let times = [
                     0,
