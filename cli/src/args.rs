@@ -11,6 +11,7 @@ pub(crate) mod incident;
 pub(crate) mod install;
 mod message;
 mod nonce_account;
+pub(crate) mod offline;
 mod operator;
 mod order;
 mod pair;
@@ -193,17 +194,17 @@ pub enum Command {
     Reject(DecideArgs),
     /// Stop all signing: one person is enough
     #[command(
-        after_help = "Examples:\n  quorate freeze --person alice --credential alice-key --key people/alice.key"
+        after_help = "Examples:\n  quorate freeze --person alice --credential alice-key --key people/alice.key\n  quorate freeze --person alice --credential alice-key --key people/alice.key --out alice.freeze\n  quorate freeze --statement alice.freeze\n  quorate node order --config node-1/node.toml --statement alice.freeze\nWithout the coordinator, give the file to each node with `node order`. Signing stops when fewer nodes than a key's threshold are not frozen."
     )]
     Freeze(FreezeArgs),
     /// Allow signing again: takes the quorum that the policy names
     #[command(
-        after_help = "Examples:\n  quorate unfreeze --person alice --credential alice-key --key people/alice.key --out alice.unfreeze\n  quorate unfreeze --statement alice.unfreeze --statement bob.unfreeze"
+        after_help = "Examples:\n  quorate unfreeze --person alice --credential alice-key --key people/alice.key --out alice.unfreeze\n  quorate unfreeze --person bob --credential bob-key --key people/bob.key --freeze alice.freeze --out bob.unfreeze\n  quorate unfreeze --statement alice.unfreeze --statement bob.unfreeze"
     )]
     Unfreeze(UnfreezeArgs),
-    /// Have a lost or stolen credential count no more, at once and for what it has said before; one person who may freeze is enough
+    /// Suspend a lost or stolen credential and void its pending approvals; one person who may freeze is enough
     #[command(
-        after_help = "Examples:\n  quorate suspend bob laptop --person alice --credential alice-key --key people/alice.key\nIt lasts until a policy names the record under `reinstate`. Take the key out of the policy, or put a new one in its place."
+        after_help = "Examples:\n  quorate suspend bob laptop --person alice --credential alice-key --key people/alice.key\n  quorate suspend bob laptop --person alice --credential alice-key --key people/alice.key --out bob.suspend\n  quorate suspend --statement bob.suspend\nA waiting loosening or unfreeze that the credential signed still takes effect. The command lists these with their vetoes, and exits with 11.\nThe suspension lasts until a policy names the record under `reinstate`. Take the key out of the policy, or put a new one in its place."
     )]
     Suspend(SuspendArgs),
     /// Measure a cluster under load

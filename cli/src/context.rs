@@ -1,8 +1,22 @@
 //! What every verb has at hand, and how it reaches the coordinator.
 
-use client::{Client, Error, Fix, Options};
+use std::{path::Path, time::Duration};
 
-use crate::{args::Common, fail::Fail, output::Output};
+use client::{
+    Client, Error, Fix, Options,
+    connect::{ClusterState, DEFAULT_TIMEOUT},
+};
+use policy::cluster::ClusterFile;
+
+use crate::{
+    args::Common,
+    disk,
+    fail::Fail,
+    offline::{self, Source},
+    output::Output,
+};
+
+const NAME_THE_CLUSTER: &str = "name the cluster file with --cluster or in QUORATE_CLUSTER";
 
 /// What every verb has at hand.
 #[derive(Clone, Debug)]
@@ -14,12 +28,47 @@ pub struct Context {
 }
 
 impl Context {
-    /// Connects with the identity that was asked for, or with the usual one of this verb (`client`, `operator`).
+    /// Connects with the identity that was asked for, or with the usual one of this verb (`client`, `operator`). A subcommand
+    /// that signs offline gets a client without a connection instead.
     ///
     /// # Errors
     /// A file is missing or wrong, or the coordinator cannot be reached.
     pub async fn connect(&self, usual: &str) -> Result<Client, Fail> {
+        match Source::current() {
+            Source::Coordinator => self.dial(usual, DEFAULT_TIMEOUT).await,
+            Source::CoordinatorUnless(how) => {
+                self.dial(usual, DEFAULT_TIMEOUT).await.map_err(|fail| {
+                    let first = fail.hint.clone().map(|hint| hint + ". ");
+                    fail.hint(first.unwrap_or_default() + how)
+                })
+            }
+            Source::File(path) => self.offline(&path),
+            Source::ClusterFile => Ok(Client::offline(
+                self.cluster_file()?,
+                ClusterState::default(),
+            )),
+        }
+    }
+
+    /// A client that answers from a file; see [`offline::read_state`].
+    pub(crate) fn offline(&self, state: &Path) -> Result<Client, Fail> {
+        let cluster = self.cluster_file()?;
+        let state = offline::read_state(state, cluster.cluster_id.as_str())?;
+        Ok(Client::offline(cluster, state))
+    }
+
+    /// Reads the cluster file.
+    pub(crate) fn cluster_file(&self) -> Result<ClusterFile, Fail> {
+        let path = &self.common.cluster;
+        let bytes = disk::read(path).map_err(|fail| fail.hint(NAME_THE_CLUSTER))?;
+        ClusterFile::parse(&bytes)
+            .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))
+    }
+
+    /// Connects to the coordinator, allowing each call this much time.
+    pub(crate) async fn dial(&self, usual: &str, timeout: Duration) -> Result<Client, Fail> {
         let mut options = Options::beside(&self.common.cluster, usual);
+        options.timeout = timeout;
         if let Some(dir) = &self.common.identity {
             options.tls.cert = dir.join("tls.pem");
             options.tls.key = dir.join("tls.key");
@@ -37,7 +86,7 @@ impl Context {
         let cluster = &self.common.cluster;
         let hint = match &error {
             Error::Fix(Fix::Config { path, .. }) if path == cluster && !cluster.exists() => {
-                Some("name the cluster file with --cluster or in QUORATE_CLUSTER")
+                Some(NAME_THE_CLUSTER)
             }
             Error::Fix(Fix::Config { path, .. }) if path != cluster => Some(
                 "--as names the folder with tls.pem and tls.key, --trust the one with ca.pem and crl.pem",

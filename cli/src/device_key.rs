@@ -55,6 +55,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<KeyFile>, Fail> {
 
 /// The key of a seed file, or of the device that the file names.
 pub(crate) fn initiator(path: &Path) -> Result<Box<dyn InitiatorKey>, Fail> {
+    crate::interrupt::check()?;
     Ok(match read(path)? {
         Some(file) => {
             forbid_core_files()?;

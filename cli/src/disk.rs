@@ -9,7 +9,7 @@ use std::{
 
 use proto::settings::sync_folder_of;
 
-use crate::fail::Fail;
+use crate::{fail::Fail, interrupt};
 
 /// Reads a whole file.
 ///
@@ -24,6 +24,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, Fail> {
 /// # Errors
 /// It exists, or it cannot be written.
 pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
+    let _whole = interrupt::defer()?;
     File::options()
         .write(true)
         .create_new(true)
@@ -42,6 +43,7 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
 /// It cannot be written.
 pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
     use std::os::unix::fs::PermissionsExt as _;
+    let _whole = interrupt::defer()?;
     let folder = match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         _ => Path::new("."),
@@ -65,6 +67,7 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
 /// The file exists or cannot be written, or its folder is a link.
 pub(crate) fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
     use rustix::fs::{Mode, OFlags, fchmod, open, openat};
+    let _whole = interrupt::defer()?;
     // `components` drops a trailing slash, with which a link would be followed.
     let folder: PathBuf = path.with_file_name("").components().collect();
     let write = || {

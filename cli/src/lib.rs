@@ -32,9 +32,11 @@ pub mod drill;
 pub mod fail;
 mod incident;
 pub mod init;
+mod interrupt;
 pub mod layout;
 pub mod local;
 mod node_inbox;
+mod offline;
 pub mod output;
 pub mod people;
 mod receipt;
@@ -98,18 +100,25 @@ fn runtime() -> Result<tokio::runtime::Runtime, Fail> {
         .map_err(|e| Fail::failed(format_args!("cannot start the runtime: {e}")))
 }
 
-/// Runs the verb; a signal drops it where it stands, and with it every child process and temporary directory.
+/// Runs the subcommand until it ends or a signal stops it; see [`interrupt`].
 async fn until_interrupted(line: Line, output: Output) -> Result<Reply, Fail> {
     if matches!(&line.verb, Verb::Plain(command) if command.handles_signals()) {
         return verbs::start(line, output).await;
     }
-    tokio::select! {
-        // The handlers are in place before the verb makes anything that has to be removed.
+    // The handlers are in place before the subcommand makes anything that has to be removed.
+    let mut signal = interrupt::watch(output)?;
+    let _whole = line
+        .verb
+        .defers_signals()
+        .then(interrupt::defer)
+        .transpose()?;
+    let mut running = verbs::start(line, output);
+    let end = tokio::select! {
         biased;
-        signal = verbs::services::stop_signal() => {
-            let name = signal?;
-            Err(Fail::new(Exit::Interrupted, format_args!("stopped by {name}")))
-        }
-        end = verbs::start(line, output) => end,
-    }
+        Ok(fail) = &mut signal => Err(fail),
+        end = &mut running => end,
+    };
+    interrupt::finish();
+    drop(running);
+    end
 }

@@ -12,6 +12,7 @@ use signer_node::host::{self, Submission};
 use crate::{
     context::Context,
     fail::{Exit, Fail},
+    interrupt,
     service_config::ConfigFile,
 };
 
@@ -64,7 +65,9 @@ pub(crate) async fn deliver(
             _ => fail,
         }
     };
+    let whole = interrupt::defer()?;
     let submission = Submission::new(&store, config.owner, ending, bytes).map_err(failed)?;
+    drop(whole);
     let _progress = context.output.spinner("waiting for the node");
     let begun = Instant::now();
     while begun.elapsed() < TIMEOUT {

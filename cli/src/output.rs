@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, IsTerminal, Write},
+    path::Path,
     time::Duration,
 };
 
@@ -232,6 +233,17 @@ fn rows(text: &str) -> Vec<&str> {
     }
     rows.push(rest);
     rows
+}
+
+/// A path as one word of a shell command.
+pub(crate) fn shell_word(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "_-./:@+".contains(c);
+    if text.chars().all(is_safe) {
+        text.into_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
 }
 
 /// The words of a node, as a terminal may show them.

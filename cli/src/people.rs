@@ -12,7 +12,7 @@ use ed25519_dalek::SigningKey;
 use policy::statement::{Common, Signature, SignedStatement, Statement};
 use zeroize::Zeroizing;
 
-use crate::{args::PersonArgs, clock::now_ms, disk, fail::Fail};
+use crate::{args::PersonArgs, clock::now_ms, disk, fail::Fail, interrupt};
 
 /// How long a statement stays valid.
 pub const LIFETIME: Duration = Duration::from_secs(24 * 3600);
@@ -44,6 +44,7 @@ pub fn write_key(path: &Path, key: &SigningKey) -> Result<(), Fail> {
 /// # Errors
 /// The file exists or cannot be written.
 pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
+    let _whole = interrupt::defer()?;
     OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -62,6 +63,7 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
 /// # Errors
 /// The file cannot be read, is open to others, or does not hold a seed.
 pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
+    interrupt::check()?;
     let mode = File::open(path)
         .and_then(|f| f.metadata())
         .map_err(|e| Fail::read(path, &e))?
@@ -201,7 +203,11 @@ fn same_matter(old: &Statement, new: &Statement) -> bool {
         (Statement::Approval(old), Statement::Approval(new)) => old.request == new.request,
         (Statement::Cancel(old), Statement::Cancel(new)) => old.request == new.request,
         (Statement::Policy(old), Statement::Policy(new)) => old.policy_id == new.policy_id,
-        (
+        (Statement::Suspend(old), Statement::Suspend(new)) => {
+            (&old.holder, &old.suspended) == (&new.holder, &new.suspended)
+        }
+        (Statement::Freeze(_), Statement::Freeze(_))
+        | (
             Statement::Unfreeze(_) | Statement::Lift(_),
             Statement::Unfreeze(_) | Statement::Lift(_),
         ) => true,

@@ -48,6 +48,7 @@ pub(crate) fn ask_blocking(question: &str) -> Result<Option<String>, Fail> {
         .and_then(|mut screen| write!(screen, "{unseen}{question}"))
         .and_then(|()| io::stdin().lines().next().transpose())
         .map_err(|e| Fail::failed(format_args!("cannot ask: {e}")))?;
+    crate::interrupt::check()?;
     Ok(answer.map(|line| line.trim().to_owned()))
 }
 

@@ -15,6 +15,7 @@ mod install;
 pub mod key;
 pub mod node;
 pub mod nonce_account;
+mod offline;
 pub mod order;
 pub mod pair;
 mod person;
@@ -50,7 +51,7 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         common: line.common,
         output,
     };
-    match line.verb {
+    let running: Running = match line.verb {
         Verb::Plain(command) => {
             let (common, command) = (context.common, *command);
             Box::pin(run(Cli { common, command }, output))
@@ -83,7 +84,29 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         Verb::Sink(verb) => Box::pin(async move { sink::run(&verb) }),
         Verb::Receipt(command) => Box::pin(async move { receipt::run(&context, command).await }),
         Verb::Report(command) => Box::pin(async move { report::run(&context, command).await }),
-    }
+        Verb::SaveState(args) => {
+            Box::pin(async move { offline::save_state(&context, &args).await })
+        }
+        Verb::WriteFreeze(args, out) => {
+            Box::pin(async move { freeze::write(&context, &args, &out) })
+        }
+        Verb::WriteSuspension(args, out) => {
+            Box::pin(async move { suspend::write(&context, &args, &out) })
+        }
+        Verb::WriteIntent(args, out) => {
+            Box::pin(async move { offline::write_intent(&context, &args, &out).await })
+        }
+        Verb::SignOrderFile(args, id, file) => {
+            Box::pin(async move { order::sign_file(&context, &args, id.as_deref(), &file).await })
+        }
+        Verb::SendStatement(expected, file) => {
+            Box::pin(async move { offline::send(&context, &expected, &file).await })
+        }
+        Verb::Unfreeze(args, flags) => {
+            Box::pin(async move { freeze::lift(&context, &args, &flags.freezes).await })
+        }
+    };
+    Box::pin(line.source.scope(running))
 }
 
 /// Runs one verb to its end.

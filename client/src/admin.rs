@@ -183,6 +183,14 @@ impl Client {
     /// # Errors
     /// [`Error::Retry`] when the service is not there, [`Error::Stop`] when its answer makes no sense.
     pub async fn wallets(&self) -> Result<Vec<Wallet>, Error> {
+        if let Some(saved) = self.saved() {
+            return saved
+                .wallets
+                .iter()
+                .cloned()
+                .map(Wallet::try_from)
+                .collect();
+        }
         let list = self
             .call(|mut api| async move { api.list_wallets(v1::ListWalletsQuery {}).await })
             .await?;
@@ -217,6 +225,9 @@ impl Client {
     /// # Errors
     /// [`Error::Retry`] when the service is not there.
     pub async fn cluster_info(&self) -> Result<v1::ClusterInfo, Error> {
+        if let Some(saved) = self.saved() {
+            return Ok(saved.cluster_info());
+        }
         self.call(|mut api| async move { api.get_cluster(v1::ClusterQuery {}).await })
             .await
     }
@@ -226,6 +237,9 @@ impl Client {
     /// # Errors
     /// [`Fix::Unknown`] when there is none.
     pub async fn policy(&self, version: u64) -> Result<v1::PolicyInfo, Error> {
+        if let Some(saved) = self.saved() {
+            return saved.policy_info(version);
+        }
         self.call(|mut api| async move { api.get_policy(v1::PolicyQuery { version }).await })
             .await
     }
@@ -254,8 +268,8 @@ impl Client {
             .await
     }
 
-    /// Has one credential's word count no more, what it has said before included: one person who may freeze is enough. All that are
-    /// suspended.
+    /// Suspends a credential: one person who may freeze is enough. Its approvals stop counting, but a waiting loosening or unfreeze that it
+    /// signed goes on waiting. Returns all suspended credentials.
     ///
     /// # Errors
     /// [`Fix::NotAuthorised`] when the statement is not by somebody who may freeze.

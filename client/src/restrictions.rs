@@ -73,6 +73,14 @@ impl Client {
     /// # Errors
     /// The coordinator is not there, or its answer is none.
     pub async fn restrictions(&self) -> Result<Vec<Listed>, Error> {
+        if let Some(saved) = self.saved() {
+            return saved
+                .restrictions
+                .iter()
+                .cloned()
+                .map(Listed::try_from)
+                .collect();
+        }
         let mut all: BTreeMap<RecordId, Listed> = BTreeMap::new();
         loop {
             let have = all.keys().map(|record| record.as_bytes().to_vec().into());

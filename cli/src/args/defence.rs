@@ -92,8 +92,8 @@ pub(crate) struct OrderArgs {
     /// The signer's Ed25519 seed file
     #[arg(long, value_name = "FILE", requires = "guardian")]
     pub(crate) key: Option<PathBuf>,
-    /// Only write the restriction to this new file, for `quorate policy sign` and `activate`
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["guardian", "key"])]
+    /// Write the restriction to this new file instead of sending it, and with --key its signed statement beside it; needs no coordinator
+    #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     /// Why, such as the number of an alert; cut at 200 characters, and what is not ASCII is replaced
     #[arg(long, value_name = "TEXT")]

@@ -3,15 +3,19 @@
 //! Programs build and match the public types of that tree, so those take no further field or variant. What is added has a private type,
 //! a line in [`GRAFTS`], and a variant of [`Verb`].
 
+use std::path::PathBuf;
+
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches, Subcommand as _};
 
 use super::{
-    BenchArgs, Cli, Command, Common, DemoArgs, NodeEnrollArgs, PolicySignArgs,
+    BenchArgs, Cli, ClusterCommand, Command, Common, DemoArgs, FreezeArgs, NodeEnrollArgs,
+    OrderArgs, PolicySignArgs, SubmitArgs, SuspendArgs, UnfreezeArgs,
     audit::{AuditCommand, AuditVerb},
     bench::BenchFlags,
     defence::DefenceVerbs,
     incident::{IncidentCommand, IncidentVerbs, ReportCommand},
     install::{HostVerbs, InstallArgs, ManualArgs, NodeEnrollFlags, NodeHostVerbs, NodeInitArgs},
+    offline::{self, ClusterVerbs, Expected, SaveStateArgs, UnfreezeFlags, given},
     people::{
         CertIssueArgs, CertVerbs, PersonCodeArgs, PersonKeygenArgs, PolicyEditArgs,
         PolicySignFlags, PolicyVerbs, TopVerbs,
@@ -20,6 +24,7 @@ use super::{
     seal::{DeviceVerb, DeviceVerbs, NodeVerbs, SealVerb},
     sink::{SinkVerb, SinkVerbs},
 };
+use crate::offline::Source;
 
 /// Adds verbs or flags to a verb.
 type Graft = fn(clap::Command) -> clap::Command;
@@ -43,6 +48,18 @@ const GRAFTS: &[(&[&str], Graft)] = &[
     (&["node"], NodeVerbs::augment_subcommands),
     (&["policy"], PolicyVerbs::augment_subcommands),
     (&["policy", "sign"], PolicySignFlags::augment_args),
+    (&["policy", "sign"], offline::with_state_alone),
+    (&["cluster"], ClusterVerbs::augment_subcommands),
+    (&["approve"], offline::with_statement),
+    (&["reject"], offline::with_statement),
+    (&["freeze"], offline::with_out),
+    (&["freeze"], offline::with_statement),
+    (&["suspend"], offline::with_out),
+    (&["suspend"], offline::with_statement),
+    (&["unfreeze"], UnfreezeFlags::augment_args),
+    (&["order", "sign"], offline::with_order_statement),
+    (&["request", "cancel"], offline::with_statement),
+    (&["request", "submit"], offline::with_intent_out),
 ];
 
 #[derive(Debug, Args)]
@@ -84,6 +101,42 @@ pub(crate) enum Verb {
     Sink(SinkVerbs),
     Receipt(ReceiptCommand),
     Report(ReportCommand),
+    SaveState(SaveStateArgs),
+    /// `freeze --out`.
+    WriteFreeze(FreezeArgs, PathBuf),
+    /// `suspend --out`.
+    WriteSuspension(SuspendArgs, PathBuf),
+    /// `request submit --out`.
+    WriteIntent(Box<SubmitArgs>, PathBuf),
+    /// `order sign --statement`, with the order's id if one was given.
+    SignOrderFile(OrderArgs, Option<String>, PathBuf),
+    SendStatement(Expected, PathBuf),
+    Unfreeze(UnfreezeArgs, UnfreezeFlags),
+}
+
+impl Verb {
+    /// Whether a signal must not end the process in the middle: the subcommand quickly writes files that belong together, or cleans up
+    /// child processes at its next await.
+    pub(crate) fn defers_signals(&self) -> bool {
+        match self {
+            Self::Plain(command) => matches!(
+                **command,
+                Command::Bench(_)
+                    | Command::Cert(_)
+                    | Command::Cluster(ClusterCommand::Init(_))
+                    | Command::Demo(_)
+                    | Command::Drill(_)
+            ),
+            Self::Bench(..)
+            | Self::CertIssue(_)
+            | Self::DemoConsole(_)
+            | Self::Device(_)
+            | Self::Install(_)
+            | Self::NodeEnroll(..)
+            | Self::NodeInit(_) => true,
+            _ => false,
+        }
+    }
 }
 
 /// A whole command line.
@@ -91,6 +144,7 @@ pub(crate) enum Verb {
 pub(crate) struct Line {
     pub(crate) common: Common,
     pub(crate) verb: Verb,
+    pub(crate) source: Source,
 }
 
 impl Line {
@@ -104,6 +158,9 @@ impl Line {
         }
         let noun = all.subcommand().map_or(&all, |(_, noun)| noun);
         let verb = match words.as_slice() {
+            words if let Some(verb) = with_file(words, last)? => verb,
+            ["cluster", "save-state"] => Verb::SaveState(read(last)?),
+            ["unfreeze"] => Verb::Unfreeze(read(last)?, read(last)?),
             ["audit", _] => Verb::Audit(read(all.subcommand_matches("audit").unwrap_or(last))?),
             ["bench"] => Verb::Bench(read(last)?, read(last)?),
             ["blocklist" | "tighten", ..] => Verb::Defence(read(&all)?),
@@ -129,8 +186,30 @@ impl Line {
         Ok(Self {
             common: read(&all)?,
             verb,
+            source: offline::source(&words, last),
         })
     }
+}
+
+/// A subcommand that a grafted `--statement` or `--out` turns into another.
+fn with_file(words: &[&str], matches: &ArgMatches) -> Result<Option<Verb>, clap::Error> {
+    let id = given(matches, "id");
+    let files = (given(matches, "statement"), given(matches, "out"));
+    Ok(Some(match (words, files) {
+        (["freeze"], (Some(file), _)) => Verb::SendStatement(Expected::Freeze, file),
+        (["suspend"], (Some(file), _)) => {
+            let (holder, credential) = (given(matches, "holder"), given(matches, "suspended"));
+            Verb::SendStatement(Expected::Suspend { holder, credential }, file)
+        }
+        (["approve"], (Some(file), _)) => Verb::SendStatement(Expected::Approve(id), file),
+        (["reject"], (Some(file), _)) => Verb::SendStatement(Expected::Reject(id), file),
+        (["request", "cancel"], (Some(file), _)) => Verb::SendStatement(Expected::Cancel(id), file),
+        (["order", "sign"], (Some(file), _)) => Verb::SignOrderFile(read(matches)?, id, file),
+        (["freeze"], (_, Some(out))) => Verb::WriteFreeze(read(matches)?, out),
+        (["suspend"], (_, Some(out))) => Verb::WriteSuspension(read(matches)?, out),
+        (["request", "submit"], (_, Some(out))) => Verb::WriteIntent(read(matches)?, out),
+        _ => return Ok(None),
+    }))
 }
 
 fn read<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, clap::Error> {
@@ -140,10 +219,10 @@ fn read<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, clap::Error> {
 /// The whole tree of `quorate`: that of [`Cli`], and the verbs and flags that those types have no place for.
 #[must_use]
 pub fn command() -> clap::Command {
-    let grafts = GRAFTS.iter();
-    grafts.fold(Cli::command(), |tree, (words, add)| {
-        graft(tree, words, *add)
-    })
+    let with_state: Graft = offline::with_state;
+    let stateful = offline::STATEFUL.iter().map(|words| (*words, with_state));
+    let grafts = GRAFTS.iter().copied().chain(stateful);
+    grafts.fold(Cli::command(), |tree, (words, add)| graft(tree, words, add))
 }
 
 fn graft(verb: clap::Command, words: &[&str], add: Graft) -> clap::Command {

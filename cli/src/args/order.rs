@@ -196,7 +196,7 @@ pub enum OrderCommand {
     Show(OrderIdArgs),
     /// Sign an order that somebody else began, after reading it on this machine
     #[command(
-        after_help = "Examples:\n  quorate order sign 41d9… --dry-run\n  quorate order sign 41d9… --person bob --credential key --signing-key people/bob.key"
+        after_help = "Examples:\n  quorate order sign 41d9… --dry-run\n  quorate order sign 41d9… --person bob --credential key --signing-key people/bob.key\n  quorate order sign --statement alice.order --person bob --credential key --signing-key people/bob.key --out bob.order"
     )]
     Sign(OrderSignArgs),
     /// Send statements that were signed elsewhere
@@ -315,7 +315,7 @@ pub struct NodeRecordArgs {
     /// What `policy export` wrote, or with --statement a policy document
     #[arg(value_name = "FILE", required_unless_present = "statements")]
     pub file: Option<PathBuf>,
-    /// A signed statement, as --out of `freeze`, `unfreeze` or `policy sign` writes it; repeat for those of a quorum
+    /// A signed statement, as --out of `freeze`, `suspend`, `unfreeze`, `tighten` or `policy sign` writes it; repeat for those of a quorum
     #[arg(long = "statement", value_name = "FILE")]
     pub statements: Vec<PathBuf>,
     /// The node's configuration

@@ -26,6 +26,7 @@ use crate::{
     configuration::Configuration,
     disk,
     fail::{Exit, Fail},
+    interrupt::{self, Unfinished},
     receipt::{
         Roster,
         gather::{Sources, open_log},
@@ -98,6 +99,7 @@ impl About {
 pub(crate) struct Bundle {
     incident: PathBuf,
     dir: TempDir,
+    _unfinished: Unfinished,
     about: About,
     roster: Roster,
     entries: entries::Writer,
@@ -121,6 +123,7 @@ impl Bundle {
         let mut bundle = Self {
             incident: incident.to_owned(),
             entries: entries::Writer::new(dir.path(), roster.nodes().count().saturating_add(1))?,
+            _unfinished: Unfinished::new(dir.path()),
             dir,
             about,
             roster,
@@ -459,6 +462,7 @@ impl Bundle {
             )
         })?;
         // A bundle that another command has put there meanwhile is not empty, and so is not replaced.
+        let _whole = interrupt::defer()?;
         let moved = std::fs::rename(self.dir.path(), &path).and_then(|()| sync_folder_of(&path));
         moved.map_err(|e| Fail::write(&path, &e))?;
         Ok((path, self.about, hash))

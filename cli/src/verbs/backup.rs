@@ -33,6 +33,7 @@ use crate::{
     context::Context,
     disk::read,
     fail::{Exit, Fail},
+    interrupt,
     output::Reply,
     people::write_secret,
     service_config::ConfigFile,
@@ -150,6 +151,7 @@ fn create(context: &Context, args: &BackupCreateArgs) -> Result<Reply, Fail> {
                 .hint("`quorate key list` shows the keys"),
         );
     }
+    interrupt::check()?;
     fs::create_dir_all(&args.out).map_err(|e| Fail::write(&args.out, &e))?;
     let made_ms = now_ms()?;
     let (mut reply, mut saved) = (Listing::default(), Vec::new());
@@ -392,6 +394,7 @@ async fn restore(context: &Context, args: &BackupRestoreArgs) -> Result<Reply, F
     }
     let lost = args.lost.iter().copied().collect();
     let now_ms = proto::clock::wall_ms().map_err(Fail::failed)?;
+    let _whole = interrupt::defer()?;
     signer_node::backup::restore_without(&config, &secrets, &lost, now_ms).map_err(|error| {
         match error {
             RestoreError::Open(error) => match &error {

@@ -2,8 +2,12 @@
 
 mod readings;
 
-use client::{Client, Review};
-use policy::{approval::Decision, reading::Readings, statement::Statement};
+use client::{Client, RequestId, Review};
+use policy::{
+    approval::Decision,
+    reading::Readings,
+    statement::{SignedStatement, Statement},
+};
 use serde_json::json;
 
 use super::request;
@@ -11,7 +15,7 @@ use crate::{
     args::DecideArgs,
     context::Context,
     fail::{Exit, Fail},
-    output::Reply,
+    output::{Reply, shell_word},
     people::{self, Signing},
     terminal,
 };
@@ -86,11 +90,25 @@ async fn sign(
     if let Some(path) = &args.out {
         let wrote = people::write_statement(path, &signed)?;
         return Ok(Reply::new(
-            format!("{wrote} {}", path.display()),
+            format!(
+                "{wrote} {}\nsend it with:\n  quorate {} --statement {}",
+                path.display(),
+                decision.as_str(),
+                shell_word(path)
+            ),
             json!({"statement": path, "request_id": id.to_string()}),
         ));
     }
-    let status = client.decide(id, &signed).await?;
+    send(client, id, &signed, decision).await
+}
+
+pub(super) async fn send(
+    client: &Client,
+    id: RequestId,
+    signed: &SignedStatement,
+    decision: Decision,
+) -> Result<Reply, Fail> {
+    let status = client.decide(id, signed).await?;
     let human = format!(
         "{} {} by {}; the request is now {}\n{}",
         if decision == Decision::Approve {

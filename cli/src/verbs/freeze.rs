@@ -1,9 +1,11 @@
 //! `quorate freeze` and `quorate unfreeze`.
 
+use std::{collections::BTreeSet, path::Path};
+
 use client::{Client, Error};
 use policy::{
-    records::RecordId,
-    statement::{Freeze, Lift, MAX_LIFTED, Statement, Unfreeze},
+    records::{Record, RecordId},
+    statement::{Common, Freeze, Lift, MAX_LIFTED, SignedStatement, Statement, Unfreeze},
     time::format_utc,
 };
 use proto::v1::{FreezeState, NodeInfo};
@@ -13,7 +15,8 @@ use crate::{
     args::{FreezeArgs, PersonArgs, UnfreezeArgs},
     context::Context,
     fail::{Exit, Fail},
-    output::Reply,
+    offline::{COORDINATOR_TIMEOUT, Source},
+    output::{Reply, shell_word},
     people::{self, Signing},
 };
 
@@ -22,19 +25,70 @@ use crate::{
 /// # Errors
 /// The statement is refused, or the coordinator is not there.
 pub async fn freeze(context: &Context, args: &FreezeArgs) -> Result<Reply, Fail> {
-    let client = context.connect("client").await?;
+    match sign_freeze(context, &args.person)? {
+        Signing::Done(signed) => send(context, &signed).await,
+        Signing::Written => Ok(written(&args.person)),
+    }
+}
+
+fn sign_freeze(context: &Context, person: &PersonArgs) -> Result<Signing, Fail> {
     let fresh = || {
-        let common = common_of(client.cluster_id(), &args.person)?;
-        Ok(Statement::Freeze(Freeze { common }))
+        Ok(Statement::Freeze(Freeze {
+            common: common_of(context, person)?,
+        }))
     };
     let check = |statement: &Statement| match statement {
         Statement::Freeze(_) => Ok(()),
         _ => Err(Fail::invalid("the statement is no freeze")),
     };
-    match people::sign(&args.person, fresh, check)? {
-        Signing::Done(signed) => Ok(told(&client.freeze(&signed).await?)),
-        Signing::Written => Ok(written(&args.person)),
+    people::sign(person, fresh, check)
+}
+
+pub(super) async fn send(context: &Context, signed: &SignedStatement) -> Result<Reply, Fail> {
+    let sent = async { Ok(context.connect("client").await?.freeze(signed).await?) };
+    Ok(told(&sent.await.map_err(past_the_coordinator)?))
+}
+
+/// Adds the way around an unavailable coordinator to a failed freeze or suspension.
+pub(super) fn past_the_coordinator(fail: Fail) -> Fail {
+    match fail.exit {
+        Exit::Unavailable => fail.hint(
+            "try again; or sign with --out FILE, and on each node's host run `quorate node order --config node.toml --statement FILE`",
+        ),
+        _ => fail,
     }
+}
+
+/// `quorate freeze --out`.
+pub(super) fn write(context: &Context, args: &FreezeArgs, out: &Path) -> Result<Reply, Fail> {
+    Ok(match sign_freeze(context, &args.person)? {
+        Signing::Done(signed) => write_order(out, &signed, "freeze")?
+            .line("signing stops when fewer nodes than a key's threshold are not frozen"),
+        Signing::Written => written(&args.person),
+    })
+}
+
+/// Writes a freeze or suspension to a file, and says how to deliver it.
+pub(super) fn write_order(
+    out: &Path,
+    signed: &SignedStatement,
+    subcommand: &str,
+) -> Result<Reply, Fail> {
+    let wrote = people::write_statement(out, signed)?;
+    let (record, file) = (record_of(signed), shell_word(out));
+    let expires_ms = signed.statement().common().expires_ms;
+    let human = format!(
+        "{wrote} {}: record {record}\nit has no effect until it is delivered, before {}:\n  quorate {subcommand} --statement {file}\n\
+         or, on each node's host:\n  quorate node order --config node.toml --statement {file}",
+        out.display(),
+        format_utc(expires_ms),
+    );
+    let json = json!({"statement": out.to_string_lossy(), "record": record.to_string(), "expires_ms": expires_ms});
+    Ok(Reply::new(human, json))
+}
+
+fn record_of(signed: &SignedStatement) -> RecordId {
+    Record::Order(vec![signed.clone()]).id()
 }
 
 /// `quorate unfreeze`.
@@ -42,23 +96,37 @@ pub async fn freeze(context: &Context, args: &FreezeArgs) -> Result<Reply, Fail>
 /// # Errors
 /// The quorum is not complete, a statement is refused, or the coordinator is not there.
 pub async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<Reply, Fail> {
-    let client = context.connect("client").await?;
+    lift(context, args, &[]).await
+}
+
+/// `quorate unfreeze`, with the values of `--freeze`.
+pub(super) async fn lift(
+    context: &Context,
+    args: &UnfreezeArgs,
+    named: &[String],
+) -> Result<Reply, Fail> {
     let mut statements = Vec::new();
     for path in &args.statements {
         statements.push(people::read_statement(path)?);
     }
     if let Some(person) = &args.person() {
-        let freezes = standing(&client).await;
+        let named = named_freezes(named)?;
+        let freezes = match (&named, &person.ssh_signature) {
+            (None, None) => freezes_to_lift(context, args).await?,
+            _ => named.clone(),
+        };
         let fresh = || {
-            let common = common_of(client.cluster_id(), person)?;
-            Ok(match freezes.clone() {
+            let common = common_of(context, person)?;
+            Ok(match freezes {
                 Some(freezes) => Statement::Lift(Lift { common, freezes }),
                 None => Statement::Unfreeze(Unfreeze { common }),
             })
         };
-        let check = |statement: &Statement| match statement {
-            Statement::Unfreeze(_) | Statement::Lift(_) => Ok(()),
-            _ => Err(Fail::invalid("the statement is no unfreeze")),
+        let check = |statement: &Statement| match (statement, &named) {
+            (Statement::Unfreeze(_) | Statement::Lift(_), None) => Ok(()),
+            (Statement::Lift(lift), Some(named)) if lift.freezes == *named => Ok(()),
+            (_, Some(_)) => Err(Fail::invalid("the statement does not lift these freezes")),
+            (_, None) => Err(Fail::invalid("the statement is no unfreeze")),
         };
         match people::sign(person, fresh, check)? {
             Signing::Done(signed) => statements.push(*signed),
@@ -66,20 +134,71 @@ pub async fn unfreeze(context: &Context, args: &UnfreezeArgs) -> Result<Reply, F
         }
     }
     if let (Some(path), Some(signed)) = (&args.out, statements.first()) {
-        let wrote = people::write_statement(path, signed)?;
-        return Ok(Reply::new(
-            format!(
-                "{wrote} {}\nsend it with those of the others:\n  quorate unfreeze --statement {} --statement …",
-                path.display(),
-                path.display()
-            ),
-            json!({"statement": path}),
-        ));
+        return write_unfreeze(path, signed);
     }
+    let client = context.connect("client").await?;
     match client.unfreeze(&statements).await {
         Ok(state) => Ok(told(&state)),
         Err(error) => Err(refused(&client, error).await),
     }
+}
+
+fn write_unfreeze(path: &Path, signed: &SignedStatement) -> Result<Reply, Fail> {
+    let (wrote, file) = (people::write_statement(path, signed)?, shell_word(path));
+    let freezes: Vec<String> = match signed.statement() {
+        Statement::Lift(lift) => lift.freezes.iter().map(RecordId::to_string).collect(),
+        _ => Vec::new(),
+    };
+    let lifts = match freezes.as_slice() {
+        [] => "it names no freeze, so it lifts only those that a node accepted before it was signed; --freeze names them".to_owned(),
+        all => format!("it lifts freeze {}", all.join(", ")),
+    };
+    let human = format!(
+        "{wrote} {}\n{lifts}\nall signers must name the same freezes; send it with those of the others:\n  \
+         quorate unfreeze --statement {file} --statement …\nor, on each node's host:\n  \
+         quorate node order --config node.toml --statement {file} --statement …",
+        path.display(),
+    );
+    Ok(Reply::new(
+        human,
+        json!({"statement": path.to_string_lossy(), "freezes": freezes}),
+    ))
+}
+
+/// The freezes of `--freeze`, sorted; `None` if there are none.
+fn named_freezes(named: &[String]) -> Result<Option<Vec<RecordId>>, Fail> {
+    let record = |name: &String| {
+        let mut bytes = [0; 32];
+        if hex::decode_to_slice(name, &mut bytes).is_ok() {
+            return Ok(RecordId::from_bytes(bytes));
+        }
+        let hint = "--freeze takes all 64 digits of a record, as `node order` prints it, or the file of `freeze --out`";
+        let signed = people::read_statement(Path::new(name)).map_err(|fail| fail.hint(hint))?;
+        match signed.statement() {
+            Statement::Freeze(_) => Ok(record_of(&signed)),
+            _ => Err(Fail::invalid(format_args!("{name} is not a freeze")).hint(hint)),
+        }
+    };
+    let records: BTreeSet<RecordId> = named.iter().map(record).collect::<Result<_, _>>()?;
+    if records.len() > MAX_LIFTED {
+        let message = format!("one unfreeze names at most {MAX_LIFTED} freezes");
+        return Err(Fail::invalid(message).hint("lift the rest with another unfreeze"));
+    }
+    Ok((!records.is_empty()).then(|| records.into_iter().collect()))
+}
+
+/// The freezes that the coordinator or `--state` names. A statement that only goes into a file does without an unavailable coordinator.
+async fn freezes_to_lift(
+    context: &Context,
+    args: &UnfreezeArgs,
+) -> Result<Option<Vec<RecordId>>, Fail> {
+    let asked = async { Ok(standing(&context.connect("client").await?).await) };
+    let is_sent = args.out.is_none() && args.ssh_body.is_none();
+    if is_sent || matches!(Source::current(), Source::File(_)) {
+        return asked.await;
+    }
+    let answer = tokio::time::timeout(COORDINATOR_TIMEOUT, asked).await;
+    Ok(answer.ok().and_then(Result::ok).flatten())
 }
 
 /// The freezes that stop signing now, which an unfreeze names. `None` where a node of an earlier build would not understand that, or more
@@ -127,8 +246,9 @@ async fn refused(client: &Client, error: Error) -> Fail {
     }
 }
 
-fn common_of(cluster: &str, person: &PersonArgs) -> Result<policy::statement::Common, Fail> {
-    people::common(cluster, &person.person, &person.credential)
+pub(super) fn common_of(context: &Context, person: &PersonArgs) -> Result<Common, Fail> {
+    let cluster = context.cluster_file()?.cluster_id;
+    people::common(cluster.as_str(), &person.person, &person.credential)
 }
 
 pub(super) fn written(person: &PersonArgs) -> Reply {

@@ -2,11 +2,13 @@
 
 mod sheet;
 
-use std::io::{self, IsTerminal as _};
+use std::{
+    io::{self, IsTerminal as _},
+    path::Path,
+};
 
 use client::{Client, ceremony};
 use policy::{
-    cluster::ClusterFile,
     governance::Matter,
     statement::{SignedStatement, Statement},
 };
@@ -18,7 +20,7 @@ use crate::{
     context::Context,
     disk,
     fail::{Exit, Fail},
-    output::Reply,
+    output::{Reply, shell_word},
     people::{self, Signing},
     terminal,
 };
@@ -112,8 +114,7 @@ async fn show_and_sign(
     args: &OrderArgs,
     same: impl Fn(&Matter) -> bool,
 ) -> Result<Reply, Fail> {
-    let cluster = disk::read(&context.common.cluster)?;
-    let cluster = ClusterFile::parse(&cluster).map_err(Fail::invalid)?;
+    let cluster = context.cluster_file()?;
     sheet::means_these_nodes(matter, &cluster)?;
     let person = args.person();
     let statement = match &person {
@@ -172,8 +173,13 @@ async fn show_and_sign(
     if let Some(path) = &args.out {
         let wrote = people::write_statement(path, &signed)?;
         return Ok(Reply::new(
-            format!("{wrote} {}", path.display()),
-            json!({"statement": path}),
+            format!(
+                "{wrote} {}\nthe next person signs with: quorate order sign --statement {file} --person … --out FILE\n\
+                 send all files with: quorate order submit {file} …",
+                path.display(),
+                file = shell_word(path)
+            ),
+            json!({"statement": path, "order": hex::encode(matter.request())}),
         ));
     }
     let order = client.submit_order(&[signed], false).await?;
@@ -226,6 +232,28 @@ async fn sign(context: &Context, client: &Client, args: &OrderSignArgs) -> Resul
         *signed == matter
     })
     .await
+}
+
+/// `quorate order sign --statement`: signs the order that another person's statement holds.
+pub(super) async fn sign_file(
+    context: &Context,
+    args: &OrderArgs,
+    id: Option<&str>,
+    file: &Path,
+) -> Result<Reply, Fail> {
+    let (first, shown) = (people::read_statement(file)?, file.display());
+    let client = context.connect("operator").await?;
+    let is_named =
+        |matter: &Matter| hex::encode(matter.request()).starts_with(id.unwrap_or_default());
+    let is_ours = first.statement().common().cluster == client.cluster_id();
+    let matter = Matter::of(first.statement()).filter(|matter| is_ours && is_named(matter));
+    let matter = matter.ok_or_else(|| {
+        Fail::invalid(format_args!(
+            "{shown} is not a statement for this order and cluster"
+        ))
+        .hint("give the file that --out wrote for the order's first signer")
+    })?;
+    show_and_sign(context, &client, &matter, args, |signed| *signed == matter).await
 }
 
 async fn submit(context: &Context, client: &Client, args: &OrderSubmitArgs) -> Result<Reply, Fail> {

@@ -20,6 +20,7 @@ use crate::{
     context::Context,
     device_key,
     fail::{Exit, Fail},
+    interrupt,
     output::{Reply, printable},
     people::write_secret,
     service_config::ConfigFile,
@@ -79,6 +80,7 @@ fn joined(files: &[PathBuf]) -> Result<Option<ExchangeKey>, Fail> {
 
 fn add(config: &Config, args: &SealAddArgs) -> Result<Reply, Fail> {
     let (name, opener) = (&args.name, joined(&args.part)?);
+    let _whole = interrupt::defer()?;
     let (Some(parts), Some(needed), Some(out)) = (args.parts, args.needed, &args.out) else {
         let done = change::add(config, name, opener.as_ref())?;
         return Ok(changed("added", name, &done));
@@ -157,6 +159,7 @@ fn remove(context: &Context, config: &Config, args: &SealRemoveArgs) -> Result<R
         ));
     }
     ask(args.yes, "remove")?;
+    let _whole = interrupt::defer()?;
     let done = change::remove(config, name)?;
     let mut reply = changed("removed", name, &done).field("remains", json!(done.has_remains));
     if done.has_remains {

@@ -1,14 +1,18 @@
 //! `quorate suspend`.
 
+mod vetoes;
+
+use std::path::Path;
+
 use policy::{
-    statement::{Statement, Suspend},
+    statement::{SignedStatement, Statement, Suspend},
     time::format_utc,
 };
 use serde_json::json;
 
 use super::freeze;
 use crate::{
-    args::SuspendArgs,
+    args::{PersonArgs, SuspendArgs},
     context::Context,
     fail::Fail,
     output::Reply,
@@ -20,12 +24,35 @@ use crate::{
 /// # Errors
 /// The statement is refused, or the coordinator is not there.
 pub async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
-    let client = context.connect("client").await?;
+    match sign(context, args)? {
+        Signing::Done(signed) => {
+            send(
+                context,
+                &signed,
+                (&args.holder, &args.suspended),
+                Some(&args.person),
+            )
+            .await
+        }
+        Signing::Written => Ok(freeze::written(&args.person)),
+    }
+}
+
+/// `quorate suspend --out`.
+pub(super) fn write(context: &Context, args: &SuspendArgs, out: &Path) -> Result<Reply, Fail> {
+    Ok(match sign(context, args)? {
+        Signing::Done(signed) => freeze::write_order(out, &signed, "suspend")?.line(
+            "changes that this credential signed and that still wait will take effect; `quorate suspend --statement` lists them, and a freeze stops payments meanwhile",
+        ),
+        Signing::Written => freeze::written(&args.person),
+    })
+}
+
+fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
     let is_about = |it: &Suspend| it.holder == args.holder && it.suspended == args.suspended;
     let fresh = || {
-        let person = &args.person;
         Ok(Statement::Suspend(Suspend {
-            common: people::common(client.cluster_id(), &person.person, &person.credential)?,
+            common: freeze::common_of(context, &args.person)?,
             holder: args.holder.clone(),
             suspended: args.suspended.clone(),
         }))
@@ -36,11 +63,22 @@ pub async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
             "the statement does not suspend this credential",
         )),
     };
-    let signed = match people::sign(&args.person, fresh, check)? {
-        Signing::Done(signed) => signed,
-        Signing::Written => return Ok(freeze::written(&args.person)),
-    };
-    let list = client.suspend(&signed).await?;
+    people::sign(&args.person, fresh, check)
+}
+
+/// Sends the suspension of `(holder, credential)`. The printed vetoes use `signer`'s flags, if they are known.
+pub(super) async fn send(
+    context: &Context,
+    signed: &SignedStatement,
+    suspended: (&str, &str),
+    signer: Option<&PersonArgs>,
+) -> Result<Reply, Fail> {
+    let client = context
+        .connect("client")
+        .await
+        .map_err(freeze::past_the_coordinator)?;
+    let list = client.suspend(signed).await;
+    let list = list.map_err(|error| freeze::past_the_coordinator(error.into()))?;
     let lines = list.suspended.iter().map(|one| {
         let since = format_utc(one.since_ms);
         format!(
@@ -58,5 +96,6 @@ pub async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
         })
     });
     let json = json!({"suspended": objects.collect::<Vec<_>>()});
-    Ok(Reply::new(lines.collect::<String>(), json))
+    let reply = Reply::new(lines.collect::<String>(), json);
+    Ok(vetoes::add(reply, context, &client, suspended, signer).await)
 }

@@ -140,6 +140,11 @@ fn coordinator_lost() {
 }
 
 #[test]
+fn stop_signing_without_coordinator() {
+    follow("stop-signing-without-coordinator.md", "");
+}
+
+#[test]
 fn suspected_compromise() {
     follow("suspected-compromise.md", "");
 }

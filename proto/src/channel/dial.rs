@@ -180,6 +180,13 @@ pub fn connect_lazy(target: Target) -> Channel {
     endpoint().connect_with_connector_lazy(tower::service_fn(move |_| dial(route.clone())))
 }
 
+/// A channel that connects to nothing: every request fails.
+#[must_use]
+pub fn disconnected() -> Channel {
+    let refuse = |_| async { Err::<Dialled, _>(DialError::Transport("offline".to_owned())) };
+    endpoint().connect_with_connector_lazy(tower::service_fn(refuse))
+}
+
 type Dialled = TokioIo<Closable<TlsStream<TcpStream>, DropGuard>>;
 
 /// Where one channel leads.

@@ -20,6 +20,7 @@ use crate::{
     args::audit::AuditExportArgs,
     disk,
     fail::{Exit, Fail},
+    interrupt::{self, Unfinished},
     output::{Output, Reply},
 };
 
@@ -52,6 +53,7 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
         .out
         .as_deref()
         .unwrap_or_else(|| Path::new("standard output"));
+    interrupt::check()?;
     let file = match &args.out {
         Some(path) => File::create_new(path).and_then(|file| sync_folder_of(path).map(|()| file)),
         None => io::stdout().as_fd().try_clone_to_owned().map(File::from),
@@ -63,6 +65,12 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
         query,
         count: 0,
     };
+    // A cursor file counts on what was written, and a signal is how --follow ends.
+    let partial = args
+        .out
+        .as_deref()
+        .filter(|_| args.cursor_file.is_none() && !args.follow);
+    let _unfinished = partial.map(Unfinished::new);
     // On standard output a resumed export is added to one that has its header.
     let header = args.out.is_some() || after.is_none();
     let cursor = match export.all(header) {

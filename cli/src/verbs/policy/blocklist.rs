@@ -130,7 +130,7 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     if found.addresses.is_empty() {
         return Err(Fail::invalid(format_args!("{file} has no address")));
     }
-    let session = Session::open(context).await?;
+    let session = Session::for_order(context, &args.order).await?;
     let all = session.client.restrictions().await?;
     // What another signer has listed may be lifted without this one's list.
     let signer = args.order.guardian.as_ref();

@@ -1,6 +1,6 @@
 //! `quorate policy export` and `import`: all that people have decided, as one file.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use policy::records::Record;
 use prost::{Message as _, bytes::Bytes};
@@ -16,8 +16,11 @@ use crate::{
     output::Reply,
 };
 
+/// How long one page may take. The coordinator verifies it, and waits for every node to do the same.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(120);
+
 pub(super) async fn export(context: &Context, args: &PolicyExportArgs) -> Result<Reply, Fail> {
-    let client = context.connect("operator").await?;
+    let client = context.dial("operator", PAGE_TIMEOUT).await?;
     let records = client.records().await?;
     disk::write_new(&args.out, &records.encode_to_vec())?;
     let (count, nodes) = (records.records.len(), records.testimonies.len());
@@ -37,7 +40,7 @@ pub(super) async fn export(context: &Context, args: &PolicyExportArgs) -> Result
 
 pub(super) async fn import(context: &Context, args: &PolicyImportArgs) -> Result<Reply, Fail> {
     let records = read(&args.file)?;
-    let client = context.connect("operator").await?;
+    let client = context.dial("operator", PAGE_TIMEOUT).await?;
     let _progress = context.output.spinner("importing the records");
     let info = client.import_records(records).await.map_err(|error| {
         let fail = Fail::from(error);
@@ -59,7 +62,7 @@ pub(super) async fn import(context: &Context, args: &PolicyImportArgs) -> Result
 pub(crate) fn read(path: &Path) -> Result<Records, Fail> {
     let refuse = |why: &dyn core::fmt::Display| {
         Fail::invalid(format_args!("{}: {why}", path.display()))
-            .hint("give a file that `quorate policy export` wrote")
+            .hint("give a file that `quorate policy export` wrote; `node order` takes a signed statement with --statement FILE")
     };
     let bytes = Bytes::from(disk::read(path)?);
     let records = Records::decode(bytes).map_err(|error| refuse(&error))?;

@@ -20,7 +20,9 @@ use crate::{
     context::Context,
     disk,
     fail::{Exit, Fail},
-    output::Reply,
+    interrupt,
+    offline::{COORDINATOR_TIMEOUT, Source},
+    output::{Reply, printable, shell_word},
     people,
 };
 
@@ -67,7 +69,34 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) async fn open(context: &Context) -> Result<Self, Fail> {
-        let client = context.connect("client").await?;
+        Self::of(context.connect("client").await?).await
+    }
+
+    /// A session for a new restriction. With `--out` it does without an unavailable coordinator: a restriction names only the policy's id,
+    /// which is the same in every version.
+    pub(super) async fn for_order(context: &Context, order: &OrderArgs) -> Result<Self, Fail> {
+        if order.out.is_none() || matches!(Source::current(), Source::File(_)) {
+            return Self::open(context).await;
+        }
+        let fail = match tokio::time::timeout(COORDINATOR_TIMEOUT, Self::open(context)).await {
+            Ok(Ok(session)) => return Ok(session),
+            Ok(Err(fail)) => fail,
+            Err(_) => Fail::new(Exit::Unavailable, "the coordinator does not answer"),
+        };
+        let beside = context.common.cluster.with_file_name("policy.toml");
+        let Ok(client) = context.offline(&beside) else {
+            return Err(fail.hint(
+                "to write it without the coordinator, add --state FILE: any version of the policy document, or a file of `quorate policy export`",
+            ));
+        };
+        let (why, file) = (printable(&fail.message), beside.display());
+        context
+            .output
+            .note(&format!("{why}; taking the policy's id from {file}"));
+        Self::of(client).await
+    }
+
+    async fn of(client: Client) -> Result<Self, Fail> {
         let text = active(&client).await?.document.to_vec();
         let policy = Document::parse(&text).map_err(|error| {
             Fail::invalid(format_args!(
@@ -111,19 +140,29 @@ impl Session {
 
     /// Signs restrictions and hands them in one after the other, or writes them to files.
     pub(super) async fn order(&self, order: &OrderArgs, texts: &[Text]) -> Result<Reply, Fail> {
-        let (Some(name), Some(key)) = (&order.guardian, &order.key) else {
-            let out = order.out.as_deref();
-            let out =
-                out.ok_or_else(|| Fail::new(Exit::Usage, "give --guardian and --key, or --out"));
-            return write_files(out?, texts);
-        };
-        let key = people::read_key(key)?;
-        let mut taken = Taken::default();
-        for text in texts {
+        let signer = order.guardian.as_ref().zip(order.key.as_deref());
+        let signer = signer.map(|(name, key)| people::read_key(key).map(|key| (name, key)));
+        let signer = signer.transpose()?;
+        let sign = |text: &Text| {
+            let Some((name, key)) = &signer else {
+                return Ok(None);
+            };
+            interrupt::check()?;
             let cluster = self.client.cluster_id();
             let common = people::common(cluster, name.as_str(), order.credential.as_str())?;
             let consent = Statement::Policy(text.restriction.consent(common));
-            let signed = SignedStatement::sign(&consent, &key).map_err(Fail::invalid)?;
+            SignedStatement::sign(&consent, key)
+                .map(Some)
+                .map_err(Fail::invalid)
+        };
+        if let Some(out) = &order.out {
+            return write_files(out, texts, sign);
+        }
+        let mut taken = Taken::default();
+        for text in texts {
+            let signed = sign(text)?;
+            let signed = signed
+                .ok_or_else(|| Fail::new(Exit::Usage, "give --guardian and --key, or --out"))?;
             let added = taken.add(&self.client, text, &[signed]).await;
             added.map_err(|fail| match (taken.objects.len(), fail.exit) {
                 (0, Exit::Waiting) => fail.hint(
@@ -188,7 +227,13 @@ impl Taken {
 }
 
 /// The first goes to `out`, the second to `out` with `-2` behind its stem, and so on.
-fn write_files(out: &Path, texts: &[Text]) -> Result<Reply, Fail> {
+fn write_files(
+    out: &Path,
+    texts: &[Text],
+    sign: impl Fn(&Text) -> Result<Option<SignedStatement>, Fail>,
+) -> Result<Reply, Fail> {
+    // A block list must not be written by half.
+    let _whole = interrupt::defer()?;
     let (mut human, mut objects) = (String::new(), Vec::new());
     for (number, text) in (1_usize..).zip(texts) {
         let mut path = PathBuf::from(out);
@@ -204,13 +249,25 @@ fn write_files(out: &Path, texts: &[Text]) -> Result<Reply, Fail> {
         } else {
             "it does not hold yet; next"
         };
+        let mut object = json!({
+            "record": it.record.to_string(), "measure": it.measure.to_string(), "file": path.to_string_lossy(),
+        });
+        let document = shell_word(&path);
+        let mut next = format!("quorate policy sign {document} --person …");
+        if let (Some(signed), Value::Object(fields)) = (sign(text)?, &mut object) {
+            let statement = path.with_extension(format!("{}.statement", signed.person()));
+            people::write_statement(&statement, &signed)?;
+            fields.insert("statement".to_owned(), statement.to_string_lossy().into());
+            let files = format!("{document} --statement {}", shell_word(&statement));
+            next = format!(
+                "quorate policy activate {files}\nor, on each node's host:\n  quorate node order {files} --config node.toml"
+            );
+        }
         human.push_str(&format!(
-            "wrote {file}: {}\n{state}:\n  quorate policy sign {file} --person …\n",
+            "wrote {file}: {}\n{state}:\n  {next}\n",
             it.measure
         ));
-        objects.push(json!({
-            "record": it.record.to_string(), "measure": it.measure.to_string(), "file": path.to_string_lossy(),
-        }));
+        objects.push(object);
     }
     Ok(Reply::new(human, json!({"restrictions": objects})))
 }

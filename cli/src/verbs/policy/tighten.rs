@@ -30,7 +30,6 @@ pub(in crate::verbs) async fn run(context: &Context, verb: &DefenceVerbs) -> Res
         DefenceVerbs::Blocklist(verb) => return blocklist::run(context, verb).await,
         DefenceVerbs::Tighten(verb) => verb,
     };
-    let session = Session::open(context).await?;
     let (order, measure) = match verb {
         TightenVerbs::Limit(args) => (&args.order, limit(args)),
         TightenVerbs::Delay(args) => {
@@ -41,11 +40,16 @@ pub(in crate::verbs) async fn run(context: &Context, verb: &DefenceVerbs) -> Res
             )
         }
         TightenVerbs::Deny(args) => (&args.order, deny(args)),
-        TightenVerbs::List => return Ok(list(&session.client.restrictions().await?)),
+        TightenVerbs::List => {
+            let session = Session::open(context).await?;
+            return Ok(list(&session.client.restrictions().await?));
+        }
         TightenVerbs::Lift(args) => {
+            let session = Session::open(context).await?;
             return lift_chosen(&session, &session.client.restrictions().await?, args);
         }
     };
+    let session = Session::for_order(context, order).await?;
     session
         .order(order, &[session.write(order, &measure)?])
         .await

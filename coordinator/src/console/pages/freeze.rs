@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use askama::Template;
 use policy::{document::Document, statement::MACHINE_CREDENTIAL};
-use proto::v1;
+use proto::{convert::waiting::WaitingChange, v1};
 
+use super::policy::may_withdraw;
 use crate::console::{
+    aside,
     quorum::{self, Quorum},
     text::Text,
     visit::{Outcome, Visit},
@@ -24,6 +26,56 @@ struct Page {
     groups: String,
     clause: String,
     credentials: Vec<String>,
+    vetoes: Vec<Veto>,
+}
+
+/// A waiting change that a suspended credential signed.
+pub(super) struct Veto {
+    pub(super) warning: String,
+    pub(super) effective: Time,
+    pub(super) is_unfreeze: bool,
+    /// Whether this person can begin the veto.
+    pub(super) is_allowed: bool,
+}
+
+fn may_freeze(visit: &Visit) -> bool {
+    let groups = &visit.document().authority().freeze;
+    !visit.me.suspended && groups.iter().any(|group| visit.is_in(group))
+}
+
+pub(super) fn vetoes(visit: &Visit) -> Vec<Veto> {
+    let (t, suspended) = (visit.guest.t, visit.engine().suspended());
+    if suspended.is_empty() {
+        return Vec::new();
+    }
+    let veto = |change: WaitingChange| {
+        let signed =
+            |one: &&v1::Suspended| change.is_signed_by(&one.person, &one.credential) == Some(true);
+        let signers = suspended.iter().filter(signed);
+        let signers: Vec<String> = signers
+            .map(|one| format!("{}/{}", one.person, one.credential))
+            .collect();
+        let names = (!signers.is_empty()).then(|| t.list(&signers))?;
+        let (warning, is_allowed) = match change.version {
+            Some(version) => (
+                t.fill("suspend.signed_loosening", &[&version, &names]),
+                may_withdraw(visit),
+            ),
+            None => (t.one("suspend.signed_unfreeze", names), may_freeze(visit)),
+        };
+        Some(Veto {
+            warning,
+            effective: Time::until(change.effective_ms),
+            is_unfreeze: change.version.is_none(),
+            is_allowed,
+        })
+    };
+    visit
+        .engine()
+        .waiting_changes()
+        .into_iter()
+        .filter_map(veto)
+        .collect()
 }
 
 /// Those that count, as `holder/credential`.
@@ -49,13 +101,16 @@ fn credentials(document: &Document) -> Vec<String> {
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
+    let asking = Arc::clone(&visit);
+    let vetoes = aside(move || vetoes(&asking)).await?;
     let (t, authority) = (visit.guest.t, visit.document().authority());
     let page = Page {
         t,
         state: visit.engine().freeze_state(),
         lifting: quorum::lifting(&visit).await?,
         suspended: visit.me.suspended,
-        may_freeze: !visit.me.suspended && authority.freeze.iter().any(|group| visit.is_in(group)),
+        may_freeze: may_freeze(&visit),
+        vetoes,
         credentials: credentials(visit.document()),
         groups: t.list(&authority.freeze),
         clause: words::clause(t, &authority.unfreeze),

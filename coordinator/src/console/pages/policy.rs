@@ -5,7 +5,10 @@ use std::sync::Arc;
 use askama::Template;
 use policy::document::{self, Document, Effect, compare::describe};
 
-use super::inbox::Item;
+use super::{
+    freeze::{Veto, vetoes},
+    inbox::Item,
+};
 use crate::{
     console::{
         aside,
@@ -38,6 +41,7 @@ struct Page {
     governs: bool,
     may_withdraw: bool,
     suspensions: Vec<Fact>,
+    vetoes: Vec<Veto>,
 }
 
 struct Pending {
@@ -139,6 +143,14 @@ fn suspensions(visit: &Visit) -> Vec<Fact> {
     .collect()
 }
 
+pub(super) fn may_withdraw(visit: &Visit) -> bool {
+    let document = visit.document();
+    proposals::may_propose(visit)
+        && visit
+            .me
+            .is_admitted(document, &document.authority().tighten)
+}
+
 fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
     let (t, document) = (visit.guest.t, visit.document());
     let (authority, info) = (document.authority(), visit.calls.policy(0)?);
@@ -173,8 +185,8 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
             Fact::new(t.say("freeze.lift"), words::clause(t, &authority.unfreeze)),
         ],
         governs: proposals::may_propose(visit),
-        may_withdraw: proposals::may_propose(visit)
-            && visit.me.is_admitted(document, &authority.tighten),
+        may_withdraw: may_withdraw(visit),
+        vetoes: vetoes(visit),
     })
 }
 

@@ -1,0 +1,137 @@
+//! Signing without a coordinator: where a subcommand with `--out` gets its facts, and the file of `--state`.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use client::connect::ClusterState;
+use policy::{
+    document::{Document, PolicyHash},
+    records::{Record, RecordId},
+    statement::{MAX_LIFTED, Statement},
+};
+use prost::{Message as _, bytes::Bytes};
+use proto::v1;
+
+use crate::{bounded, disk, fail::Fail};
+
+/// How long a subcommand that can do without the coordinator waits for it.
+pub(crate) const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The first line of a state file; a [`ClusterState`] follows.
+const HEADER: &[u8] = b"quorate/v1 cluster state\n";
+
+/// The largest state file, in bytes.
+const MAX_FILE: u64 = 1 << 30;
+
+/// Where a subcommand reads facts about the cluster.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Source {
+    /// From the coordinator.
+    #[default]
+    Coordinator,
+    /// From the coordinator, because no file was named. The text says how to name one.
+    CoordinatorUnless(&'static str),
+    /// From the file of `--state`.
+    File(PathBuf),
+    /// From the cluster file alone.
+    ClusterFile,
+}
+
+tokio::task_local! {
+    /// Not a field of `Context`, which is a released type that programs construct.
+    static SOURCE: Source;
+}
+
+impl Source {
+    /// The source of the running subcommand.
+    pub(crate) fn current() -> Self {
+        SOURCE.try_with(Self::clone).unwrap_or_default()
+    }
+
+    /// Runs a subcommand with this source.
+    pub(crate) fn scope<F: Future>(self, subcommand: F) -> impl Future<Output = F::Output> {
+        SOURCE.scope(self, subcommand)
+    }
+}
+
+/// Writes a new state file.
+pub(crate) fn write_state(path: &Path, state: &ClusterState) -> Result<(), Fail> {
+    let bytes = [HEADER, &state.encode_to_vec()].concat();
+    if !u64::try_from(bytes.len()).is_ok_and(|size| size <= MAX_FILE) {
+        let message = format!("the cluster state has more than {MAX_FILE} bytes");
+        return Err(Fail::invalid(message).hint("name fewer requests"));
+    }
+    disk::write_new(path, &bytes)
+}
+
+/// Reads a state file, the file of `policy export`, or a policy document. The last two give only a policy and freezes.
+pub(crate) fn read_state(path: &Path, cluster_id: &str) -> Result<ClusterState, Fail> {
+    let bytes = Bytes::from(bounded::read(path, MAX_FILE)?);
+    let state = if bytes.starts_with(HEADER) {
+        ClusterState::decode(bytes.slice(HEADER.len()..)).ok()
+    } else {
+        of_document(&bytes).or_else(|| of_records(&v1::Records::decode(bytes).ok()?))
+    };
+    let file = path.display();
+    let state = state.ok_or_else(|| {
+        Fail::invalid(format_args!("{file} is damaged or holds no cluster state")).hint(
+            "give a file of `quorate cluster save-state` or `quorate policy export`, or a policy document",
+        )
+    })?;
+    let saved = state.cluster.as_ref();
+    if saved.is_none_or(|info| info.cluster_id != cluster_id) {
+        let message = format!("{file} is not about cluster {cluster_id}");
+        return Err(Fail::invalid(message).hint("check --cluster and --state"));
+    }
+    Ok(state)
+}
+
+fn of_document(bytes: &[u8]) -> Option<ClusterState> {
+    let document = Document::parse(bytes).ok()?;
+    let mut state = ClusterState::default();
+    state.cluster = Some(v1::ClusterInfo {
+        cluster_id: document.cluster_id().to_string(),
+        ..Default::default()
+    });
+    state.policy = Some(v1::PolicyInfo {
+        version: document.version(),
+        hash: PolicyHash::of(bytes).as_bytes().to_vec().into(),
+        document: bytes.to_vec().into(),
+        ..Default::default()
+    });
+    Some(state)
+}
+
+/// The newest policy, and the newest freezes that no unfreeze names. Restrictions are left out: some may have been lifted.
+fn of_records(export: &v1::Records) -> Option<ClusterState> {
+    let records = export.records.iter().map(Record::try_from);
+    let records: Vec<Record> = records.collect::<Result<_, _>>().ok()?;
+    let mut state = records.iter().rev().find_map(|record| match record {
+        Record::Policy(signed) => of_document(&signed.document),
+        Record::Order(_) => None,
+    })?;
+    let (mut freezes, mut lifted) = (Vec::new(), BTreeSet::<RecordId>::new());
+    for record in &records {
+        let Record::Order(statements) = record else {
+            continue;
+        };
+        match statements.first()?.statement() {
+            Statement::Freeze(_) => freezes.push(record.id()),
+            Statement::Lift(lift) => lifted.extend(&lift.freezes),
+            _ => {}
+        }
+    }
+    let standing = freezes.iter().rev().filter(|id| !lifted.contains(id));
+    let standing = standing.take(MAX_LIFTED).map(|id| v1::Standing {
+        record: id.as_bytes().to_vec().into(),
+        ..Default::default()
+    });
+    state.cluster.as_mut()?.freeze = Some(v1::FreezeState {
+        standing: standing.collect(),
+        ..Default::default()
+    });
+    Some(state)
+}

@@ -1,0 +1,153 @@
+//! Lists the waiting changes that a suspended credential signed, with the commands that veto them.
+
+use std::path::Path;
+
+use client::Client;
+use policy::{
+    document::Document,
+    governance::{Change, classify},
+    records::Record,
+    time::format_utc,
+};
+use proto::convert::waiting::WaitingChange;
+use serde_json::{Value, json};
+
+use crate::{
+    args::PersonArgs,
+    context::Context,
+    fail::{Exit, Fail},
+    output::{Reply, printable, shell_word},
+};
+
+/// Adds the list to the reply of a suspension, and exit code 11 unless it is known to be empty.
+pub(super) async fn add(
+    mut reply: Reply,
+    context: &Context,
+    client: &Client,
+    (holder, credential): (&str, &str),
+    signer: Option<&PersonArgs>,
+) -> Reply {
+    let changes = match waiting(context, client).await {
+        Ok(changes) => changes,
+        Err(fail) => {
+            let warning = format!(
+                "WARNING: the credential is suspended, but the check for waiting changes that it signed failed: {}\n\
+                 look for a waiting policy version or unfreeze, and veto it",
+                printable(&fail.message)
+            );
+            return reply
+                .line(&warning)
+                .field("waiting", Value::Null)
+                .exit(Exit::CheckFailed);
+        }
+    };
+    let signer =
+        signer.filter(|it| (it.person.as_str(), it.credential.as_str()) != (holder, credential));
+    let mut objects = Vec::new();
+    for change in changes {
+        let signed = change.is_signed_by(holder, credential);
+        let verb = match signed {
+            Some(false) => continue,
+            Some(true) => "signed",
+            None => "may have signed (reading the signers needs an operator's certificate)",
+        };
+        let (kind, what) = change.version.map_or_else(
+            || ("unfreeze", "a waiting unfreeze".to_owned()),
+            |version| {
+                (
+                    "loosening",
+                    format!("policy version {version}, a waiting loosening"),
+                )
+            },
+        );
+        let veto = commands(context, change.version, signer);
+        reply = reply.exit(Exit::CheckFailed).line(&format!(
+            "WARNING: {holder}/{credential} {verb} {what}. It takes effect at {} unless you veto it:\n  {}",
+            format_utc(change.effective_ms),
+            veto.join("\n  ")
+        ));
+        if change.version.is_some() {
+            reply = reply.line("if a tightening needs more signers, `policy edit` names them; add one --statement for each");
+        }
+        objects.push(json!({
+            "kind": kind, "version": change.version, "effective_ms": change.effective_ms, "signed": signed, "veto": veto,
+        }));
+    }
+    reply.field("waiting", objects.into())
+}
+
+async fn waiting(context: &Context, client: &Client) -> Result<Vec<WaitingChange>, Fail> {
+    let info = client.cluster_info().await?;
+    let mut changes = Vec::new();
+    let version = info.policy.unwrap_or_default().pending_version;
+    if version > 0 {
+        let (active, pending) = (client.policy(0).await?, client.policy(version).await?);
+        let parse = |bytes: &[u8]| Document::parse(bytes).map_err(Fail::invalid);
+        if classify(&parse(&active.document)?, &parse(&pending.document)?).change == Change::Loosen
+        {
+            changes.extend(WaitingChange::loosening(&pending));
+        }
+    }
+    let freeze = info.freeze.unwrap_or_default();
+    if freeze.lifts_ms > 0 {
+        let records = records(context).await.unwrap_or_default();
+        changes.extend(WaitingChange::unfreeze(&freeze, &records));
+    }
+    Ok(changes)
+}
+
+/// The governance records, which only an operator may read.
+async fn records(context: &Context) -> Option<Vec<Record>> {
+    let export = context
+        .connect("operator")
+        .await
+        .ok()?
+        .records()
+        .await
+        .ok()?;
+    export
+        .records
+        .iter()
+        .map(|record| Record::try_from(record).ok())
+        .collect()
+}
+
+/// A new freeze vetoes an unfreeze. The policy in force, as the next version, is a tightening and replaces a waiting loosening.
+fn commands(context: &Context, version: Option<u64>, signer: Option<&PersonArgs>) -> Vec<String> {
+    let word = |text: &str| shell_word(Path::new(text));
+    let by = match signer.and_then(|it| Some((it, it.key.as_deref()?))) {
+        Some((it, key)) => format!(
+            "--person {} --credential {} --key {}",
+            word(&it.person),
+            word(&it.credential),
+            shell_word(key)
+        ),
+        None => "--person NAME --credential NAME --key FILE".to_owned(),
+    };
+    let lines = version.map_or_else(
+        || vec![format!("freeze {by}")],
+        |version| {
+            let name = format!("veto-{version}");
+            vec![
+                format!("policy edit {name}.toml --no-editor"),
+                format!("policy sign {name}.toml {by} --out {name}.statement"),
+                format!("policy activate {name}.toml --statement {name}.statement"),
+            ]
+        },
+    );
+    let common = &context.common;
+    let cluster = (common.cluster != Path::new("cluster.toml")).then_some(&common.cluster);
+    let flags = [
+        ("cluster", cluster),
+        ("as", common.identity.as_ref()),
+        ("trust", common.trust.as_ref()),
+    ];
+    let flags = flags
+        .iter()
+        .filter_map(|(name, path)| Some(format!(" --{name} {}", shell_word((*path)?))));
+    let flags: String = flags.collect();
+    lines
+        .iter()
+        .map(|line| format!("quorate {line}{flags}"))
+        .collect()
+}

@@ -1,0 +1,136 @@
+//! A client that answers from saved cluster state, for signing without a coordinator.
+
+use std::sync::Arc;
+
+use policy::cluster::ClusterFile;
+use proto::{channel::dial, v1};
+
+use super::{Client, DEFAULT_TIMEOUT};
+use crate::{
+    error::{Error, Fix},
+    requests::query,
+    status::RequestId,
+};
+
+/// The coordinator's answers that signing depends on, as a protobuf message. It holds no secret, and is trusted no more than the
+/// coordinator: an [offline client](Client::offline) makes the same checks as a connected one.
+#[derive(Clone, PartialEq, prost::Message)]
+#[non_exhaustive]
+pub struct ClusterState {
+    /// Nodes, pairs, freezes and suspensions.
+    #[prost(message, optional, tag = "1")]
+    pub cluster: Option<v1::ClusterInfo>,
+    /// The policy in force.
+    #[prost(message, optional, tag = "2")]
+    pub policy: Option<v1::PolicyInfo>,
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) wallets: Vec<v1::WalletInfo>,
+    /// `None` unless an operator saved the state.
+    #[prost(message, optional, tag = "4")]
+    keys: Option<v1::KeyList>,
+    #[prost(message, repeated, tag = "5")]
+    pub(crate) restrictions: Vec<v1::RestrictionInfo>,
+    #[prost(message, repeated, tag = "6")]
+    requests: Vec<SavedRequest>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct SavedRequest {
+    #[prost(message, required, tag = "1")]
+    status: v1::RequestStatus,
+    #[prost(message, required, tag = "2")]
+    readings: v1::ReadingList,
+}
+
+fn missing(what: &str) -> Error {
+    let message = format!("the saved cluster state has no {what}");
+    Fix::Unknown { message }.into()
+}
+
+impl ClusterState {
+    pub(crate) fn cluster_info(&self) -> v1::ClusterInfo {
+        self.cluster.clone().unwrap_or_default()
+    }
+
+    pub(crate) fn policy_info(&self, version: u64) -> Result<v1::PolicyInfo, Error> {
+        let saved = self.policy.clone();
+        let saved = saved.filter(|info| version == 0 || version == info.version);
+        saved.ok_or_else(|| missing("such policy version"))
+    }
+
+    pub(crate) fn key_list(&self) -> Result<Vec<v1::KeyInfo>, Error> {
+        let keys = self.keys.clone().map(|list| list.keys);
+        keys.ok_or_else(|| missing("keys; save it with an operator's certificate"))
+    }
+
+    fn request(&self, id: &[u8]) -> Result<&SavedRequest, Error> {
+        let found = self.requests.iter().find(|one| one.status.request_id == id);
+        let id = hex::encode(id);
+        found.ok_or_else(|| missing(&format!("request {id}; name the request when you save it")))
+    }
+
+    pub(crate) fn status(&self, id: RequestId) -> Result<v1::RequestStatus, Error> {
+        Ok(self.request(id.as_bytes())?.status.clone())
+    }
+
+    pub(super) fn readings(&self, query: &v1::RequestQuery) -> Result<v1::ReadingList, Error> {
+        Ok(self.request(&query.request_id)?.readings.clone())
+    }
+}
+
+impl Client {
+    /// A client without a connection. It reads the policy, wallets, keys, restrictions and requests from `state`; every other call fails.
+    /// Call it inside a Tokio runtime.
+    #[must_use]
+    pub fn offline(cluster: ClusterFile, state: ClusterState) -> Self {
+        Self {
+            channel: dial::disconnected(),
+            address: cluster.coordinator.addr.clone(),
+            cluster: Arc::new(cluster),
+            timeout: DEFAULT_TIMEOUT,
+            wallets: Arc::default(),
+            saved: Some(Arc::new(state)),
+        }
+    }
+
+    pub(crate) fn saved(&self) -> Option<&ClusterState> {
+        self.saved.as_deref()
+    }
+
+    /// Fetches the state for an [offline client](Self::offline), with these requests. Keys are included only for an operator.
+    ///
+    /// # Errors
+    /// A request is unknown, or the coordinator is unavailable.
+    pub async fn cluster_state(&self, requests: &[RequestId]) -> Result<ClusterState, Error> {
+        let mut state = ClusterState {
+            cluster: Some(self.cluster_info().await?),
+            ..ClusterState::default()
+        };
+        state.keys = match self.keys().await {
+            Err(Error::Fix(Fix::NotAuthorised { .. })) => None,
+            keys => Some(v1::KeyList { keys: keys? }),
+        };
+        state.policy = match self.policy(0).await {
+            Err(Error::Ask(_)) if requests.is_empty() => return Ok(state),
+            policy => Some(policy?),
+        };
+        let wallets =
+            self.call(|mut api| async move { api.list_wallets(v1::ListWalletsQuery {}).await });
+        state.wallets = wallets.await?.wallets;
+        for listed in self.restrictions().await? {
+            state.restrictions.push(v1::RestrictionInfo {
+                document: listed.document.into(),
+                guardian: listed.guardian.map(|id| id.to_string()).unwrap_or_default(),
+                since_ms: listed.since_ms,
+            });
+        }
+        for &id in requests {
+            let status = self.call(|mut api| async move { api.get_request(query(id)).await });
+            state.requests.push(SavedRequest {
+                status: status.await?,
+                readings: self.call_readings(query(id)).await?,
+            });
+        }
+        Ok(state)
+    }
+}
