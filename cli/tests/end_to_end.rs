@@ -50,12 +50,16 @@ mod key_service;
 mod late;
 #[path = "end_to_end/limits.rs"]
 mod limits;
+#[path = "end_to_end/links.rs"]
+mod links;
 #[path = "end_to_end/messages.rs"]
 mod messages;
 #[path = "end_to_end/monitoring.rs"]
 mod monitoring;
 #[path = "end_to_end/nonce_account.rs"]
 mod nonce_account;
+#[path = "end_to_end/offline.rs"]
+mod offline;
 #[path = "end_to_end/orders.rs"]
 mod orders;
 #[path = "end_to_end/paid_once.rs"]

@@ -200,6 +200,9 @@ impl Client {
     /// # Errors
     /// [`Fix::NotAuthorised`] unless this certificate is an operator's.
     pub async fn keys(&self) -> Result<Vec<v1::KeyInfo>, Error> {
+        if let Some(saved) = self.saved() {
+            return saved.key_list();
+        }
         self.call_operator(|mut api| async move { api.list_keys(v1::ListKeysQuery {}).await })
             .await
             .map(|list| list.keys)

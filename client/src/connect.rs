@@ -1,6 +1,7 @@
 //! The one mutual-TLS channel to the coordinator.
 
 mod audit;
+mod offline;
 
 use std::{
     collections::BTreeMap,
@@ -25,6 +26,7 @@ use proto::{
 };
 use tonic::transport::Channel;
 
+pub use self::offline::ClusterState;
 use crate::{
     admin::Wallet,
     error::{Error, Fix, Retry},
@@ -85,6 +87,8 @@ pub struct Client {
     cluster: Arc<ClusterFile>,
     timeout: Duration,
     wallets: Arc<Mutex<BTreeMap<String, Wallet>>>,
+    /// Present in an offline client.
+    saved: Option<Arc<ClusterState>>,
 }
 
 impl Client {
@@ -123,6 +127,7 @@ impl Client {
             cluster: Arc::new(cluster),
             timeout: options.timeout,
             wallets: Arc::default(),
+            saved: None,
         })
     }
 
@@ -192,6 +197,9 @@ impl Client {
         &self,
         query: v1::RequestQuery,
     ) -> Result<v1::ReadingList, Error> {
+        if let Some(saved) = self.saved() {
+            return saved.readings(&query);
+        }
         let mut service = ReadingsClient::new(self.channel.clone());
         self.in_time(async move {
             match service.get_readings(query).await {

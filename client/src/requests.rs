@@ -116,6 +116,9 @@ impl Client {
     /// # Errors
     /// [`Fix::Unknown`] when there is no such request.
     pub async fn status(&self, id: RequestId) -> Result<Status, Error> {
+        if let Some(saved) = self.saved() {
+            return about(id, saved.status(id)?);
+        }
         let answer = self
             .call(|mut api| async move { api.get_request(query(id)).await })
             .await?;

@@ -60,6 +60,7 @@ mod retention;
 mod rooms;
 mod search;
 mod sign;
+mod vetoes;
 mod waiting;
 mod watchdog;
 

@@ -175,7 +175,7 @@ async fn serve(
         )
         .add_service(
             OperatorServer::new(api)
-                .max_decoding_message_size(limits::REQUEST)
+                .max_decoding_message_size(limits::RECORDS)
                 .max_encoding_message_size(limits::ANSWER),
         )
         .add_service(

@@ -8,6 +8,7 @@ pub mod protocol;
 pub mod records;
 pub mod reshare;
 pub mod verdict;
+pub mod waiting;
 pub mod wallet_keys;
 
 use prost::Message;

@@ -85,7 +85,11 @@ async fn explain(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
     Ok(shown(&client.explain(&prepared).await?))
 }
 
-async fn prepared(context: &Context, client: &Client, args: &SubmitArgs) -> Result<Prepared, Fail> {
+pub(super) async fn prepared(
+    context: &Context,
+    client: &Client,
+    args: &SubmitArgs,
+) -> Result<Prepared, Fail> {
     if let Some(path) = &args.intent {
         return Ok(Prepared::from_bytes(&disk::read(path)?)?);
     }

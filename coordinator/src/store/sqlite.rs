@@ -1,7 +1,7 @@
 //! The store in one SQLite file: write-ahead log, flushed at every commit, one process.
 
 use std::{
-    fs::{File, OpenOptions, TryLockError},
+    fs::{File, TryLockError},
     path::Path,
     time::Duration,
 };
@@ -159,14 +159,9 @@ impl Database for Connection {
 fn lock(path: &Path) -> Result<File, StoreError> {
     let mut name = path.as_os_str().to_owned();
     name.push(".lock");
-    let file = OpenOptions::new()
-        .create(true)
-        .truncate(false)
-        .write(true)
-        .open(&name)
-        .map_err(|error| {
-            StoreError::Unavailable(format!("{}: {error}", Path::new(&name).display()))
-        })?;
+    let file = keystore::open_or_create(Path::new(&name)).map_err(|error| {
+        StoreError::Unavailable(format!("{}: {error}", Path::new(&name).display()))
+    })?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(StoreError::Unavailable(format!(
