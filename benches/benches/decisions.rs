@@ -1,4 +1,5 @@
 //! What a node decides for each signature of a Bitcoin payment: with the transaction read anew every time, and with what was read before.
+//! Also the time to compare two large policies.
 //!
 //! `cargo bench -p benches --bench decisions` measures and prints a table; with `-- --test` everything runs once; further words select
 //! rows by name, as in `-- "400 inputs"`.
@@ -8,6 +9,9 @@
     clippy::panic,
     reason = "a benchmark that cannot go on has nothing better to do than to stop"
 )]
+
+#[path = "decisions/policies.rs"]
+mod policies;
 
 use benches::{Contestant, Effort, Filter, compare, timed};
 use bitcoin::{
@@ -51,6 +55,7 @@ fn main() {
             println!("{}", compare(name, effort, contestants(key, inputs)));
         }
     }
+    policies::run(effort, &filter, &document(key));
 }
 
 fn contestants(key: &PublicKeyPackage, inputs: u32) -> Vec<Contestant<'_>> {

@@ -8,8 +8,10 @@ use core::fmt;
 use std::collections::BTreeSet;
 
 pub use self::credentials::{Advice, credentials};
-use crate::chain::{Asset, Family, Kind};
-use crate::document::{Destinations, Document, Effect, Gate, Match, Rule, Scope, Wallet};
+use crate::chain::{Asset, Chain, Family, Kind};
+use crate::document::{
+    AddressEntry, Destinations, Document, Effect, Gate, Match, Rule, Scope, Wallet,
+};
 use crate::governance::rule_contains;
 use crate::id::{GroupId, PrincipalId, RuleId};
 
@@ -282,14 +284,9 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
         return Some("none of its initiators has an ed25519 key to sign a request with".to_owned());
     }
     if rule.matches.to == Destinations::Allowlist {
-        let usable = document.addresses().iter().any(|entry| {
-            wallets.iter().any(|wallet| wallet.chain == entry.chain)
-                && rule
-                    .matches
-                    .assets
-                    .as_ref()
-                    .is_none_or(|assets| !assets.is_disjoint(&entry.assets))
-        });
+        let assets = rule.matches.assets.as_ref();
+        let usable = entries_for(document, &wallets)
+            .any(|entry| assets.is_none_or(|assets| !assets.is_disjoint(&entry.assets)));
         if !usable {
             return Some("the allow-list has no entry for its wallets and assets".to_owned());
         }
@@ -297,7 +294,7 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
     let deny = document.rules().iter().find(|other| {
         other.effect == Effect::Deny
             && other.id != rule.id
-            && rule_contains(document, &other.matches, &rule.matches)
+            && rule_contains(&other.matches, &rule.matches)
     });
     match (rule.effect, deny) {
         (Effect::Allow, Some(deny)) => {
@@ -308,13 +305,17 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
 }
 
 fn wallets_of<'d>(document: &'d Document, matches: &Match) -> Vec<&'d Wallet> {
-    let wanted = |wallet: &&Wallet| {
-        matches
-            .wallets
-            .as_ref()
-            .is_none_or(|ids| ids.contains(&wallet.id))
-    };
-    document.wallets().values().filter(wanted).collect()
+    document.wallets_matching(matches).collect()
+}
+
+/// The allow-list entries on the chains of these wallets.
+fn entries_for<'d>(
+    document: &'d Document,
+    wallets: &[&Wallet],
+) -> impl Iterator<Item = &'d AddressEntry> + use<'d> {
+    let chains: BTreeSet<Chain> = wallets.iter().map(|wallet| wallet.chain).collect();
+    let entries = document.addresses().iter();
+    entries.filter(move |entry| chains.contains(&entry.chain))
 }
 
 /// Whether whatever a rule lets through stays in the wallet's hands.

@@ -131,7 +131,7 @@ fn check_principals(parts: &Parts, problems: &mut Problems<'_>) {
 
 fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
     let mut names = BTreeMap::new();
-    let mut before: Vec<&Placed<Wallet>> = Vec::new();
+    let mut by_key: BTreeMap<[u8; 32], Vec<&Placed<Wallet>>> = BTreeMap::new();
     for placed in &parts.wallets {
         let Placed {
             value,
@@ -146,6 +146,7 @@ fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
             &format!("{path}.id"),
             |first| format!("wallet {} is already defined by {first}", value.id),
         );
+        let before = by_key.entry(value.key_id).or_default();
         let twin = before.iter().find(|other| overlap(&other.value, value));
         if let Some(first) = twin {
             let message = format!(
@@ -158,14 +159,14 @@ fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
     }
 }
 
-/// Whether one transaction could be signed for both wallets. On Bitcoin a wallet has all the keys below its path.
+/// Whether one transaction could be signed for both wallets of one key. On Bitcoin a wallet has all the keys below its path.
 fn overlap(one: &Wallet, other: &Wallet) -> bool {
     let paths = if one.chain.family() == Family::Bitcoin {
         one.path.starts_with(&other.path) || other.path.starts_with(&one.path)
     } else {
         one.path == other.path
     };
-    one.key_id == other.key_id && paths && one.chain.shares_transactions_with(other.chain)
+    paths && one.chain.shares_transactions_with(other.chain)
 }
 
 fn check_addresses(parts: &Parts, problems: &mut Problems<'_>) {

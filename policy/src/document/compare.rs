@@ -7,19 +7,20 @@ mod cautions;
 mod parts;
 mod words;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::cautions::{Cautions, NewKey, cautions};
 use self::parts::{Part, Visitor};
 pub use self::words::{KEYS, PARTS};
-use super::{Document, Limit, Requirement};
+use super::{AddressEntry, AssetEntry, Destinations, Document, Limit, Requirement};
 use crate::amount::Amount;
 use crate::governance::{Change, classify};
 use crate::id::{GroupId, PersonId};
 use crate::time::Period;
 
-/// Pairs of entries that are looked at to judge differences one by one. Those beyond it count as what the whole change is.
-const WORK: usize = 100_000_000;
+/// Bounds the time spent on each part of a document: the differences that are classified one by one, times the [`size`] of the
+/// document. Further differences count as what the whole change is.
+const WORK: usize = 150_000;
 
 /// What a document changes, and what it takes to put it in force.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -136,22 +137,33 @@ impl FieldChange {
 }
 
 fn without(all: &[Value], others: &[Value]) -> Vec<Value> {
-    all.iter()
-        .filter(|one| !others.contains(one))
-        .cloned()
-        .collect()
+    // Texts are indexed: a rule may name thousands of addresses.
+    let (mut texts, mut rest) = (BTreeSet::new(), Vec::new());
+    for other in others {
+        match other {
+            Value::Text(text) => texts.extend([text]),
+            _ => rest.push(other),
+        }
+    }
+    let is_kept = |one: &&Value| match one {
+        Value::Text(text) => !texts.contains(text),
+        _ => !rest.contains(one),
+    };
+    all.iter().filter(is_kept).cloned().collect()
 }
 
 /// Compares a document with the one that it follows.
 #[must_use]
 pub fn compare(old: &Document, new: &Document) -> Comparison {
     let whole = classify(old, new);
+    let (old, new) = &without_common_entries(old, new);
     let size = size(old).max(size(new));
     let mut walk = Walk {
         old,
         new,
         change: whole.change,
-        judgements: WORK.checked_div(size.saturating_mul(size)).unwrap_or(WORK),
+        per_part: WORK.checked_div(size).unwrap_or(WORK).max(1),
+        judgements: 0,
         found: Vec::new(),
     };
     parts::visit(&mut walk);
@@ -205,13 +217,35 @@ pub fn describe(document: &Document) -> Vec<Difference> {
     all.1
 }
 
-/// What the time of [`classify`] grows with, squared.
+/// Copies without the allow-list entries and asset names that are equal in both. Those affect no classification, and are most of a
+/// large document.
+fn without_common_entries(old: &Document, new: &Document) -> (Document, Document) {
+    fn only_in<T: Clone + PartialEq, K: Ord>(own: &[T], other: &[T], key: fn(&T) -> K) -> Vec<T> {
+        let other: BTreeMap<K, &T> = other.iter().map(|entry| (key(entry), entry)).collect();
+        let differs = |entry: &&T| other.get(&key(entry)) != Some(entry);
+        own.iter().filter(differs).cloned().collect()
+    }
+    let address = |entry: &AddressEntry| (entry.chain, entry.to);
+    let asset = |entry: &AssetEntry| (entry.chain, entry.asset);
+    let reduce = |own: &Document, other: &Document| Document {
+        addresses: only_in(&own.addresses, &other.addresses, address),
+        assets: only_in(&own.assets, &other.assets, asset),
+        ..own.clone()
+    };
+    (reduce(old, new), reduce(new, old))
+}
+
+/// Estimates the cost of copying and classifying a document, in entries.
 fn size(document: &Document) -> usize {
-    const RULE: usize = 16;
-    let rules = document
-        .rules
-        .iter()
-        .map(|rule| rule.limits.len().saturating_add(RULE));
+    const RULE: usize = 8;
+    let rules = document.rules.iter().flat_map(|rule| {
+        let addresses = match &rule.matches.to {
+            Destinations::Addresses(addresses) => addresses.len(),
+            Destinations::Allowlist | Destinations::Any => 0,
+        };
+        let wallets = rule.matches.wallets.as_ref().map_or(0, BTreeSet::len);
+        [RULE, rule.limits.len(), addresses, wallets]
+    });
     let others = [
         document.people.len(),
         document.machines.len(),
@@ -232,13 +266,16 @@ struct Walk<'d> {
     old: &'d Document,
     new: &'d Document,
     change: Change,
-    /// How many more differences are judged by themselves.
+    /// How many differences of each part are classified by themselves.
+    per_part: usize,
+    /// How many of those are left for the current part.
     judgements: usize,
     found: Vec<Difference>,
 }
 
 impl Visitor for Walk<'_> {
     fn part<T: Clone + PartialEq>(&mut self, part: &Part<T>) {
+        self.judgements = self.per_part;
         let (old, new) = ((part.entries)(self.old), (part.entries)(self.new));
         for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
             let mut note = |action, fields, made, unmade| {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::problem::Problems;
 use super::reader::Value;
+use super::{Document, Match};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain, Family, Kind};
 use crate::id::WalletId;
@@ -47,6 +48,17 @@ pub struct AddressEntry {
     pub added_ms: u64,
     /// When its cool-off ends, Unix milliseconds; before that the entry matches nothing.
     pub usable_after_ms: u64,
+}
+
+impl Document {
+    /// The wallets that a rule with this match is about.
+    pub(crate) fn wallets_matching(&self, matches: &Match) -> impl Iterator<Item = &Wallet> {
+        let named = matches.wallets.iter().flatten();
+        let all = matches.wallets.is_none().then(|| self.wallets.values());
+        named
+            .filter_map(|id| self.wallets.get(id))
+            .chain(all.into_iter().flatten())
+    }
 }
 
 pub(super) fn read_wallet(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Wallet> {

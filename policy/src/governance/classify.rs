@@ -14,18 +14,25 @@
 //! * Each new allow rule matches within an old one: nothing new is let through.
 //! * Each old deny rule is contained in a new one.
 //! * What an old allow rule asks is asked by new rules wherever it matched, or nothing is let through there any more.
+//!
+//! # Stability
+//! Nodes classify their stored history again at each start. For two documents that a release reads, [`Classification::change`] must
+//! therefore never change, not even towards a more precise result. The reasons may.
 
+mod allow_list;
 mod defence;
 mod matches;
+mod rules;
 
 use core::fmt;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use self::allow_list::compare_addresses;
 use self::defence::compare_defence;
-use self::matches::{Side, contains, covers, disjoint};
-use crate::document::{Clause, Document, Effect, Gate, Limit, Match, Requirement, Rule};
-use crate::id::MachineId;
-use crate::ledger::bucket_ms;
+pub(crate) use self::matches::contains as rule_contains;
+use self::rules::compare_rules;
+use crate::document::{Clause, Document, Gate, Requirement};
+use crate::id::{GroupId, MachineId};
 
 /// What sort of change a document is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,11 +128,7 @@ fn compare_authority(old: &Document, new: &Document, loosened: &mut Vec<String>)
         loosened.push("a group may no longer freeze".to_owned());
     }
     for group in &before.freeze {
-        let kept = everybody(new, group);
-        if everybody(old, group)
-            .iter()
-            .any(|name| !kept.contains(name))
-        {
+        if !everybody(old, group).is_subset(&everybody(new, group)) {
             loosened.push(format!("somebody leaves group {group}, which may freeze"));
         }
     }
@@ -142,7 +145,7 @@ fn same_people(old: &Document, quorum: &[Requirement], new: &Document) -> bool {
 }
 
 /// Every person and machine that lists the group, whether or not it counts there.
-fn everybody(document: &Document, group: &crate::id::GroupId) -> Vec<String> {
+fn everybody(document: &Document, group: &GroupId) -> BTreeSet<String> {
     let people = document
         .people()
         .values()
@@ -194,13 +197,14 @@ fn compare_machines(old: &Document, new: &Document, loosened: &mut Vec<String>) 
             Some(_) => {}
         }
     }
+    let required = required_groups(old);
     let asked = |machine: &&MachineId| {
         let groups = old.machines().get(*machine).map(|machine| &machine.groups);
         let kept = new.machines().get(*machine).map(|machine| &machine.groups);
-        requirements(old).any(|group| {
-            groups.is_some_and(|groups| groups.contains(group))
-                && !kept.is_some_and(|kept| kept.contains(group))
-        })
+        groups
+            .into_iter()
+            .flatten()
+            .any(|group| required.contains(group) && !kept.is_some_and(|kept| kept.contains(group)))
     };
     for machine in old.machines().keys().filter(asked) {
         loosened.push(format!(
@@ -209,20 +213,18 @@ fn compare_machines(old: &Document, new: &Document, loosened: &mut Vec<String>) 
     }
 }
 
-fn requirements(document: &Document) -> impl Iterator<Item = &crate::id::GroupId> {
+fn required_groups(document: &Document) -> BTreeSet<&GroupId> {
     document
         .rules()
         .iter()
         .flat_map(|rule| &rule.require)
         .chain(document.gate().into_iter().flat_map(Gate::ask))
         .map(|one| &one.group)
+        .collect()
 }
 
 fn compare_groups(old: &Document, new: &Document, loosened: &mut Vec<String>) {
-    let mut groups: Vec<_> = requirements(old).collect();
-    groups.sort();
-    groups.dedup();
-    for group in groups {
+    for group in required_groups(old) {
         if !new.members(group).is_subset(&old.members(group)) {
             loosened.push(format!("somebody new counts in group {group}"));
         }
@@ -273,183 +275,17 @@ fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     }
 }
 
-fn compare_addresses(old: &Document, new: &Document, loosened: &mut Vec<String>) {
-    for entry in new.addresses() {
-        let tighter = old.addresses().iter().any(|before| {
-            before.chain == entry.chain
-                && before.to == entry.to
-                && before.label == entry.label
-                && entry.assets.is_subset(&before.assets)
-                && entry.usable_after_ms >= before.usable_after_ms
-        });
-        if !tighter {
-            loosened.push(format!(
-                "allow-list entry {} is new, another, or usable for more or earlier",
-                entry.label
-            ));
-        }
-    }
-}
-
 fn compare_assets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
-    let gone = old.assets().iter().filter(|it| !new.assets().contains(it));
-    let come = new.assets().iter().filter(|it| !old.assets().contains(it));
-    let changed: BTreeSet<_> = gone.chain(come).map(|it| (it.chain, it.asset)).collect();
+    let [before, after] = [old, new].map(|document| {
+        let entries = document.assets().iter();
+        let keyed = entries.map(|entry| ((entry.chain, entry.asset), entry));
+        keyed.collect::<BTreeMap<_, _>>()
+    });
+    let all = before.keys().chain(after.keys());
+    let changed: BTreeSet<_> = all
+        .filter(|key| before.get(key) != after.get(key))
+        .collect();
     loosened.extend(changed.into_iter().map(|(chain, asset)| {
         format!("approvers see {asset} on {chain} under another name or with other decimals")
     }));
-}
-
-fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<String>) {
-    let rules = |document, effect| -> Vec<&Rule> { of_effect(document, effect) };
-    let (old_allow, new_allow) = (rules(old, Effect::Allow), rules(new, Effect::Allow));
-    let new_deny = rules(new, Effect::Deny);
-    let (before, after) = (Side::new(old), Side::new(new));
-
-    for deny in rules(old, Effect::Deny) {
-        let Some(reach) = reach(&deny.matches, new) else {
-            continue;
-        };
-        if !new_deny
-            .iter()
-            .any(|other| contains(&after, &other.matches, &before, &reach))
-        {
-            loosened.push(format!(
-                "what rule {} denied is not denied as widely any more",
-                deny.id
-            ));
-        }
-    }
-    for allow in &new_allow {
-        if !old_allow
-            .iter()
-            .any(|other| contains(&before, &other.matches, &after, &allow.matches))
-        {
-            loosened.push(format!(
-                "rule {} allows what no single rule allowed before",
-                allow.id
-            ));
-        }
-    }
-    for allow in &old_allow {
-        let Some(reach) = reach(&allow.matches, new) else {
-            continue;
-        };
-        let denied = new_deny
-            .iter()
-            .any(|other| contains(&after, &other.matches, &before, &reach));
-        let dead = new_allow
-            .iter()
-            .all(|other| disjoint(&other.matches, &reach));
-        if denied || dead {
-            continue;
-        }
-        let covering: Vec<&Rule> = new_allow
-            .iter()
-            .copied()
-            .filter(|other| covers(&after, &other.matches, &before, &reach, &new_allow))
-            .collect();
-        loosened.extend(
-            unasked(allow, &covering)
-                .into_iter()
-                .map(|what| format!("rule {}: {what}", allow.id)),
-        );
-    }
-}
-
-/// What an old rule matches of the wallets and initiators that are left; `None` if none is. A request of any other is denied
-/// before a rule is read.
-fn reach(matches: &Match, new: &Document) -> Option<Match> {
-    let mut left = matches.clone();
-    if let Some(wallets) = &mut left.wallets {
-        wallets.retain(|id| new.wallets().contains_key(id));
-    }
-    if let Some(initiators) = &mut left.initiators {
-        initiators.retain(|id| new.voter(id.as_str()).is_some());
-    }
-    let empty = left.wallets.as_ref().is_some_and(BTreeSet::is_empty)
-        || left.initiators.as_ref().is_some_and(BTreeSet::is_empty);
-    (!empty).then_some(left)
-}
-
-/// Whether, within one document, every transfer that `narrow` matches is one that `wide` matches.
-pub(crate) fn rule_contains(document: &Document, wide: &Match, narrow: &Match) -> bool {
-    let side = Side::new(document);
-    contains(&side, wide, &side, narrow)
-}
-
-fn of_effect(document: &Document, effect: Effect) -> Vec<&Rule> {
-    document
-        .rules()
-        .iter()
-        .filter(|rule| rule.effect == effect)
-        .collect()
-}
-
-/// What the old rule asked that none of the new rules, each of which applies wherever it did, asks as strictly.
-fn unasked(old: &Rule, covering: &[&Rule]) -> Vec<String> {
-    let mut missing = Vec::new();
-    for limit in &old.limits {
-        let kept = |part: &Limit| {
-            covering
-                .iter()
-                .flat_map(|rule| &rule.limits)
-                .any(|new| implies(new, part))
-        };
-        let parts = [
-            Limit {
-                count: None,
-                ..limit.clone()
-            },
-            Limit {
-                max: None,
-                ..limit.clone()
-            },
-        ];
-        if parts
-            .iter()
-            .any(|part| (part.max.is_some() || part.count.is_some()) && !kept(part))
-        {
-            missing.push(format!("a {} limit is wider or gone", limit.scope.as_str()));
-        }
-    }
-    for one in &old.require {
-        let new = covering.iter().flat_map(|rule| &rule.require);
-        if !new
-            .into_iter()
-            .any(|new| new.group == one.group && new.min >= one.min)
-        {
-            missing.push(format!("fewer approvals of group {} are asked", one.group));
-        }
-    }
-    if old.delay.as_ms() > 0 && !covering.iter().any(|rule| rule.delay >= old.delay) {
-        missing.push("the delay is shorter or gone".to_owned());
-    }
-    if let Some(expires) = old.expires
-        && !covering
-            .iter()
-            .any(|rule| rule.expires.is_some_and(|new| new <= expires))
-    {
-        missing.push("the expiry is later or gone".to_owned());
-    }
-    missing
-}
-
-/// Whether keeping the new limit keeps the old one, of which exactly one of `max` and `count` is set. A longer window must be
-/// longer by a whole step of the old one, or its beginning could fall behind.
-fn implies(new: &Limit, old: &Limit) -> bool {
-    let windows = match (new.window, old.window) {
-        (None, None) => true,
-        (Some(new), Some(old)) => {
-            new == old || new.as_ms() >= old.as_ms().saturating_add(bucket_ms(old))
-        }
-        _ => false,
-    };
-    let max = old
-        .max
-        .is_none_or(|old| new.max.is_some_and(|new| new <= old));
-    let count = old
-        .count
-        .is_none_or(|old| new.count.is_some_and(|new| new <= old));
-    new.scope == old.scope && new.asset == old.asset && windows && max && count
 }

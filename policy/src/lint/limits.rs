@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::units::Units;
-use super::{Lint, Nodes, Warning, wallets_of};
+use super::{Lint, Nodes, Warning, entries_for, wallets_of};
 use crate::amount::Amount;
 use crate::chain::{Asset, Kind};
 use crate::document::{Destinations, Document, Effect, Limit, Rule, Scope};
@@ -17,9 +17,7 @@ pub(super) fn check(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint,
         .rules()
         .iter()
         .filter(|other| other.effect == Effect::Allow)
-        .filter(|other| {
-            other.id == rule.id || rule_contains(document, &other.matches, &rule.matches)
-        })
+        .filter(|other| other.id == rule.id || rule_contains(&other.matches, &rule.matches))
         .flat_map(|other| &other.limits)
         .collect();
     let only_texts = rule.matches.kinds.as_ref();
@@ -79,11 +77,11 @@ fn check_assets(
             && wallets.iter().any(|wallet| wallet.kinds.contains(&kind))
     };
     let listed = || -> BTreeSet<Asset> {
-        let entries = document
-            .addresses()
-            .iter()
-            .filter(|entry| wallets.iter().any(|wallet| wallet.chain == entry.chain));
-        entries.flat_map(|entry| &entry.assets).copied().collect()
+        let mut assets = BTreeSet::new();
+        for entry in entries_for(document, &wallets) {
+            assets.extend(&entry.assets);
+        }
+        assets
     };
     let named = match (&rule.matches.assets, &rule.matches.to) {
         (Some(assets), _) => Some(assets.clone()),
@@ -92,15 +90,11 @@ fn check_assets(
     };
     let tokens = [Kind::Erc20Approve, Kind::Erc20Transfer, Kind::SplTransfer];
     let any_token = named.is_none() && tokens.into_iter().any(makes);
-    let bounded = |asset: Asset| {
-        let mut limits = limits.iter().filter(|limit| limit.max.is_some());
-        limits.any(|limit| limit.asset == Some(asset))
-    };
+    let with_max = limits.iter().filter(|limit| limit.max.is_some());
+    let bounded: BTreeSet<Asset> = with_max.filter_map(|limit| limit.asset).collect();
+    let made: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| makes(*kind)).collect();
     for asset in named.unwrap_or_else(|| BTreeSet::from([Asset::Native])) {
-        let moved = Kind::ALL
-            .into_iter()
-            .any(|kind| kind.moves(&asset) && makes(kind));
-        if moved && !bounded(asset) {
+        if made.iter().any(|kind| kind.moves(&asset)) && !bounded.contains(&asset) {
             say(
                 Lint::AssetWithoutLimit,
                 format!("nothing limits how much of {asset} it moves"),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_policy::chain::Address;
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::compare::{Difference, KEYS, PARTS, cautions, compare, describe};
 use quorate_policy::document::draft::{DraftError, successor, with_credential};
@@ -9,9 +10,10 @@ use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::Change;
 use quorate_policy::passkey::SoftwareAuthenticator;
 
-use crate::support::{document, parse, public};
+use crate::support::{address, document, parse, place, public, wallet};
 
 const FULL: &str = include_str!("../data/full.toml");
+const LISTED: &str = "2026-11-20T00:00:00Z";
 
 fn said(edits: &[(&str, &str)]) -> Vec<String> {
     let new = edits.iter().fold(FULL.to_owned(), |text, (old, new)| {
@@ -250,4 +252,79 @@ fn keepers_are_to_change_one_at_a_time() {
             );
         }
     }
+}
+
+/// A Solana and an Ethereum wallet. Each has a listed address and a rule about the list, which asks for an approval.
+fn two_chains(more: &str) -> String {
+    let rule = |wallet: &str| {
+        format!(
+            "[[rule]]\nid = '{wallet}'\neffect = 'allow'\nmatch = {{ wallet = '{wallet}', to = 'allowlist' }}\nrequire = [{{ group = 'treasury', min = 1 }}]\n"
+        )
+    };
+    let parts = [
+        wallet()
+            .replace("hot-sol", "eth")
+            .replace("solana:devnet", "ethereum:1"),
+        address("desk", place(1), LISTED),
+        ethereum_entry("exchange", 1),
+        rule("hot-sol"),
+        rule("eth"),
+        more.to_owned(),
+    ];
+    document(&parts.concat())
+}
+
+fn ethereum_entry(label: &str, byte: u8) -> String {
+    address(label, Address::Ethereum([byte; 20]), LISTED).replace("solana:devnet", "ethereum:1")
+}
+
+#[test]
+fn a_new_address_is_the_only_reason_and_names_no_rule() {
+    let (old, new) = (two_chains(""), two_chains(&ethereum_entry("acme", 2)));
+    let comparison = compare(&parse(&old), &parse(&new));
+    assert_eq!(comparison.change, Change::Loosen);
+    assert_eq!(
+        comparison.reasons,
+        ["allow-list entry acme is new, another, or usable for more or earlier"]
+    );
+}
+
+/// Released builds call all of these changes what this one does: stored histories depend on it.
+#[test]
+fn a_removed_address_names_only_rules_of_its_chain() {
+    let open = "[[rule]]\nid = 'open'\neffect = 'allow'\nmatch = { wallet = 'hot-sol' }\n";
+    let (desk, exchange) = (
+        address("desk", place(1), LISTED),
+        ethereum_entry("exchange", 1),
+    );
+    let unnamed =
+        "an allow-list entry is removed or narrowed while a rule allows unlisted addresses";
+    let named = "rule hot-sol: fewer approvals of group treasury are asked";
+    for (more, removed, change, reasons) in [
+        ("", &desk, Change::Tighten, vec![]),
+        (open, &desk, Change::Loosen, vec![named]),
+        (open, &exchange, Change::Loosen, vec![unnamed]),
+    ] {
+        let old = two_chains(more);
+        let comparison = compare(&parse(&old), &parse(&old.replace(removed, "")));
+        assert_eq!(comparison.change, change);
+        assert_eq!(comparison.reasons, reasons);
+    }
+}
+
+#[test]
+fn each_difference_of_a_large_policy_has_its_own_direction() {
+    let entry = |number: u16| {
+        let mut account = [9; 32];
+        account[..2].copy_from_slice(&number.to_be_bytes());
+        address(&format!("a{number}"), Address::Solana(account), LISTED)
+    };
+    let old = two_chains(&(0..4_096).map(entry).collect::<String>());
+    let new = old.replace("'treasury', min = 1", "'treasury', min = 2")
+        + &(4_096..4_104).map(entry).collect::<String>();
+    let comparison = compare(&parse(&old), &parse(&new));
+    let said = comparison.differences.iter();
+    let said: Vec<_> = said.map(|one| (one.part, one.direction.as_str())).collect();
+    assert_eq!(said[..8], [("address", "loosens"); 8]);
+    assert_eq!(said[8..], [("rule", "tightens"); 2]);
 }

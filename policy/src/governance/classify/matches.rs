@@ -1,39 +1,11 @@
 //! Which transfers one rule's match takes in, compared with another's.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
 
-use crate::chain::{Address, Asset, Chain, Kind};
-use crate::document::{Destinations, Document, Match, Rule};
+use crate::chain::{Address, Kind};
+use crate::document::{Destinations, Match};
 use crate::solana::is_possible_key;
-
-/// The allow-list of one document: for each place and asset, when it becomes usable.
-#[derive(Debug)]
-pub(super) struct Side {
-    usable: BTreeMap<(Chain, Address, Asset), u64>,
-}
-
-impl Side {
-    pub(super) fn new(document: &Document) -> Self {
-        let entries = document.addresses().iter();
-        let each = entries.flat_map(|entry| {
-            entry
-                .assets
-                .iter()
-                .map(|asset| ((entry.chain, entry.to, *asset), entry.usable_after_ms))
-        });
-        Self {
-            usable: each.collect(),
-        }
-    }
-
-    /// Whether this allow-list has, at every time, all that the other has.
-    fn has_all_of(&self, other: &Self) -> bool {
-        other
-            .usable
-            .iter()
-            .all(|(place, from_ms)| self.usable.get(place).is_some_and(|own| own <= from_ms))
-    }
-}
 
 /// Absence is everything.
 fn set_contains<T: Ord>(wide: Option<&BTreeSet<T>>, narrow: Option<&BTreeSet<T>>) -> bool {
@@ -68,13 +40,14 @@ fn rest_contains(wide: &Match, narrow: &Match) -> bool {
     amounts
         && same_business
         && fields
-        && set_contains(wide.wallets.as_ref(), narrow.wallets.as_ref())
         && set_contains(wide.kinds.as_ref(), narrow.kinds.as_ref())
         && set_contains(wide.initiators.as_ref(), narrow.initiators.as_ref())
         && set_contains(wide.assets.as_ref(), narrow.assets.as_ref())
         && set_contains(wide.contracts.as_ref(), narrow.contracts.as_ref())
         && set_contains(wide.selectors.as_ref(), narrow.selectors.as_ref())
         && set_contains(wide.types.as_ref(), narrow.types.as_ref())
+        // Last, because it can be the longest.
+        && set_contains(wide.wallets.as_ref(), narrow.wallets.as_ref())
 }
 
 fn names_messages(matches: &Match) -> bool {
@@ -82,67 +55,68 @@ fn names_messages(matches: &Match) -> bool {
     kinds.is_some_and(|kinds| kinds.contains(&Kind::Message))
 }
 
-/// Whether every transfer that `narrow` matches on its side is, at every time, one that `wide` matches on its own.
-pub(super) fn contains(wide_side: &Side, wide: &Match, narrow_side: &Side, narrow: &Match) -> bool {
+/// Whether, under one allow-list, every transfer that `narrow` matches is one that `wide` matches.
+pub(crate) fn contains(wide: &Match, narrow: &Match) -> bool {
     let destinations = match (&wide.to, &narrow.to) {
-        (Destinations::Any, _) => true,
+        (Destinations::Any, _) | (Destinations::Allowlist, Destinations::Allowlist) => true,
         (Destinations::Addresses(wide), Destinations::Addresses(narrow)) => narrow.is_subset(wide),
-        (Destinations::Allowlist, Destinations::Allowlist) => wide_side.has_all_of(narrow_side),
         _ => false,
     };
     destinations && rest_contains(wide, narrow)
 }
 
-/// Whether some address could be the token account of another, so that a token transfer to it matches both. Such accounts have no
-/// key; which mint one is for is not known here.
-fn may_own(owners: &BTreeSet<Address>, accounts: &BTreeSet<Address>) -> bool {
-    let is_solana = |address: &&Address| address.solana().is_some();
-    owners.iter().any(|owner| is_solana(&owner))
-        && accounts
-            .iter()
-            .filter(is_solana)
-            .any(|account| !is_possible_key(account))
+/// A match that is compared with many others.
+pub(super) struct Selection<'m> {
+    matches: &'m Match,
+    /// Cached, because it takes a curve operation for each address.
+    names_keyless_account: OnceCell<bool>,
 }
 
-/// Whether no transfer can match both.
-pub(super) fn disjoint(one: &Match, other: &Match) -> bool {
-    let destinations = match (&one.to, &other.to) {
-        (Destinations::Addresses(one), Destinations::Addresses(other)) => {
-            one.is_disjoint(other) && !may_own(one, other) && !may_own(other, one)
+impl<'m> Selection<'m> {
+    pub(super) const fn new(matches: &'m Match) -> Self {
+        Self {
+            matches,
+            names_keyless_account: OnceCell::new(),
         }
-        _ => false,
-    };
-    destinations
-        || set_disjoint(one.wallets.as_ref(), other.wallets.as_ref())
-        || set_disjoint(one.kinds.as_ref(), other.kinds.as_ref())
-        || set_disjoint(one.initiators.as_ref(), other.initiators.as_ref())
-        || set_disjoint(one.assets.as_ref(), other.assets.as_ref())
-        // The contract that is called, or the one that verifies: one message can have both.
-        || (one.types.is_some() == other.types.is_some()
-            && set_disjoint(one.contracts.as_ref(), other.contracts.as_ref()))
-        || set_disjoint(one.types.as_ref(), other.types.as_ref())
-        || set_disjoint(one.selectors.as_ref(), other.selectors.as_ref())
-}
-
-/// Whether `new` applies to every transfer that `old` applied to and that the new document could still let through.
-///
-/// Beyond plain containment this holds for a rule about the allow-list whose list became smaller: a destination that left it
-/// is out of the rule's reach, which is harmless if every other allow rule is about the allow-list too or about something
-/// else altogether.
-pub(super) fn covers(
-    new_side: &Side,
-    new: &Match,
-    old_side: &Side,
-    old: &Match,
-    new_allow: &[&Rule],
-) -> bool {
-    if contains(new_side, new, old_side, old) {
-        return true;
     }
-    let both_lists = new.to == Destinations::Allowlist && old.to == Destinations::Allowlist;
-    both_lists
-        && rest_contains(new, old)
-        && new_allow
-            .iter()
-            .all(|rule| rule.matches.to == Destinations::Allowlist || disjoint(&rule.matches, old))
+
+    fn solana_addresses(&self) -> impl Iterator<Item = &Address> {
+        let named = match &self.matches.to {
+            Destinations::Addresses(named) => {
+                Some(named.range(Address::Solana([0; 32])..=Address::Solana([u8::MAX; 32])))
+            }
+            Destinations::Allowlist | Destinations::Any => None,
+        };
+        named.into_iter().flatten()
+    }
+
+    /// Whether the other could name a token account of an address that this one names, so that a transfer to it matches both. Such
+    /// accounts have no key; which mint one is for is not known here.
+    fn may_own(&self, other: &Selection<'_>) -> bool {
+        self.solana_addresses().next().is_some()
+            && *other
+                .names_keyless_account
+                .get_or_init(|| !other.solana_addresses().all(is_possible_key))
+    }
+
+    /// Whether no transfer can match both.
+    pub(super) fn is_disjoint(&self, selection: &Selection<'_>) -> bool {
+        let (one, other) = (self.matches, selection.matches);
+        let destinations = || match (&one.to, &other.to) {
+            (Destinations::Addresses(one), Destinations::Addresses(other)) => {
+                one.is_disjoint(other) && !self.may_own(selection) && !selection.may_own(self)
+            }
+            _ => false,
+        };
+        set_disjoint(one.wallets.as_ref(), other.wallets.as_ref())
+            || set_disjoint(one.kinds.as_ref(), other.kinds.as_ref())
+            || set_disjoint(one.initiators.as_ref(), other.initiators.as_ref())
+            || set_disjoint(one.assets.as_ref(), other.assets.as_ref())
+            // The contract that is called, or the one that verifies: one message can have both.
+            || (one.types.is_some() == other.types.is_some()
+                && set_disjoint(one.contracts.as_ref(), other.contracts.as_ref()))
+            || set_disjoint(one.types.as_ref(), other.types.as_ref())
+            || set_disjoint(one.selectors.as_ref(), other.selectors.as_ref())
+            || destinations()
+    }
 }

@@ -1,0 +1,62 @@
+//! Compares the allow-lists of two documents.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::chain::{Asset, Chain};
+use crate::document::{AddressEntry, Document, Match};
+
+pub(super) fn compare_addresses(old: &Document, new: &Document, loosened: &mut Vec<String>) {
+    let entries = old.addresses().iter();
+    let by_label: BTreeMap<(Chain, &str), &AddressEntry> = entries
+        .map(|entry| ((entry.chain, entry.label.as_str()), entry))
+        .collect();
+    for entry in new.addresses() {
+        let before = by_label.get(&(entry.chain, entry.label.as_str()));
+        let tighter = before.is_some_and(|before| {
+            before.to == entry.to
+                && entry.assets.is_subset(&before.assets)
+                && entry.usable_after_ms >= before.usable_after_ms
+        });
+        if !tighter {
+            loosened.push(format!(
+                "allow-list entry {} is new, another, or usable for more or earlier",
+                entry.label
+            ));
+        }
+    }
+}
+
+/// The chains and assets for which an address leaves the allow-list or becomes usable later.
+pub(super) struct Losses(BTreeSet<(Chain, Asset)>);
+
+impl Losses {
+    pub(super) fn between(old: &Document, new: &Document) -> Self {
+        let entries = new.addresses().iter();
+        let by_address: BTreeMap<_, _> = entries
+            .map(|entry| ((entry.chain, entry.to), entry))
+            .collect();
+        let lost = old.addresses().iter().flat_map(|before| {
+            let after = by_address.get(&(before.chain, before.to));
+            let after = after.filter(|after| after.usable_after_ms <= before.usable_after_ms);
+            let assets = before.assets.iter();
+            assets
+                .filter(move |asset| after.is_none_or(|after| !after.assets.contains(asset)))
+                .map(|asset| (before.chain, *asset))
+        });
+        Self(lost.collect())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether a loss is on the chain of a matched wallet of the document, and of a matched asset.
+    pub(super) fn affect(&self, matches: &Match, document: &Document) -> bool {
+        let wallets = document.wallets_matching(matches);
+        let chains: BTreeSet<Chain> = wallets.map(|wallet| wallet.chain).collect();
+        let assets = matches.assets.as_ref();
+        self.0.iter().any(|(chain, asset)| {
+            chains.contains(chain) && assets.is_none_or(|assets| assets.contains(asset))
+        })
+    }
+}

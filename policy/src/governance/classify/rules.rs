@@ -1,0 +1,194 @@
+//! Compares the rules of two documents.
+
+use std::collections::BTreeSet;
+
+use super::allow_list::Losses;
+use super::matches::{Selection, contains};
+use crate::document::{Destinations, Document, Effect, Limit, Match, Rule};
+use crate::ledger::bucket_ms;
+
+pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<String>) {
+    let (old_rules, new_rules) = (Rules::of(old), Rules::of(new));
+    let losses = Losses::between(old, new);
+
+    for (deny, _) in &old_rules.deny {
+        let is_kept = |reach: Match| has_container(&new_rules.deny, deny, &reach);
+        if !reach(&deny.matches, new).is_none_or(is_kept) {
+            loosened.push(format!(
+                "what rule {} denied is not denied as widely any more",
+                deny.id
+            ));
+        }
+    }
+    // A longer allow-list is a loosening by itself, reported for its entries and not for each rule that uses the list.
+    for (allow, _) in &new_rules.allow {
+        if !has_container(&old_rules.allow, allow, &allow.matches) {
+            loosened.push(format!(
+                "rule {} allows what no single rule allowed before",
+                allow.id
+            ));
+        }
+    }
+    let mut is_unproven = false;
+    for (allow, _) in &old_rules.allow {
+        let Some(reach) = reach(&allow.matches, new) else {
+            continue;
+        };
+        let is_list_shorter = reach.to == Destinations::Allowlist && !losses.is_empty();
+        let mut dropped = new_rules.dropped_conditions(allow, &reach, is_list_shorter);
+        if is_list_shorter && !dropped.is_empty() && !losses.affect(&reach, new) {
+            // Only entries of other chains or assets are lost, so the rule is not named for that. The change is a loosening all the
+            // same: nodes classify their stored history again at each start, and every build must reach the same result.
+            is_unproven = true;
+            dropped = new_rules.dropped_conditions(allow, &reach, false);
+        }
+        loosened.extend(
+            dropped
+                .into_iter()
+                .map(|what| format!("rule {}: {what}", allow.id)),
+        );
+    }
+    if is_unproven && loosened.is_empty() {
+        loosened.push(
+            "an allow-list entry is removed or narrowed while a rule allows unlisted addresses"
+                .to_owned(),
+        );
+    }
+}
+
+/// The rules of one document by effect.
+struct Rules<'d> {
+    allow: Vec<(&'d Rule, Selection<'d>)>,
+    deny: Vec<(&'d Rule, Selection<'d>)>,
+}
+
+impl<'d> Rules<'d> {
+    fn of(document: &'d Document) -> Self {
+        let all = document.rules().iter();
+        let (allow, deny) = all
+            .map(|rule| (rule, Selection::new(&rule.matches)))
+            .partition(|(rule, _)| rule.effect == Effect::Allow);
+        Self { allow, deny }
+    }
+
+    /// The conditions of an old allow rule that these rules no longer impose on everything in its `reach`.
+    ///
+    /// An address that has left the allow-list (`is_list_shorter`) is matched by no rule about the list. That is harmless only if no
+    /// other rule allows it.
+    fn dropped_conditions(&self, old: &Rule, reach: &Match, is_list_shorter: bool) -> Vec<String> {
+        let selection = Selection::new(reach);
+        let overlapping = || {
+            let allow = self.allow.iter();
+            allow.filter(|(_, other)| !other.is_disjoint(&selection))
+        };
+        let is_listed = |rule: &Rule| rule.matches.to == Destinations::Allowlist;
+        let escapes_list = is_list_shorter && overlapping().any(|(rule, _)| !is_listed(rule));
+        let covers =
+            |rule: &&Rule| !(escapes_list && is_listed(rule)) && contains(&rule.matches, reach);
+        // Most rules do not change, and their own new version settles the question.
+        let successor = same_name(&self.allow, old).filter(covers);
+        if successor.is_some_and(|rule| unasked(old, &[rule]).is_empty())
+            || has_container(&self.deny, old, reach)
+            || overlapping().next().is_none()
+        {
+            return Vec::new();
+        }
+        let allow = self.allow.iter().map(|(rule, _)| *rule);
+        unasked(old, &allow.filter(covers).collect::<Vec<_>>())
+    }
+}
+
+fn same_name<'d>(rules: &[(&'d Rule, Selection<'d>)], like: &Rule) -> Option<&'d Rule> {
+    let mut rules = rules.iter().map(|(rule, _)| *rule);
+    rules.find(|rule| rule.id == like.id)
+}
+
+/// Whether one of the rules matches everything that `narrow` does. The rule named as `like` is the likeliest, and is tried first.
+fn has_container(rules: &[(&Rule, Selection<'_>)], like: &Rule, narrow: &Match) -> bool {
+    let all = rules.iter().map(|(rule, _)| *rule);
+    let mut candidates = same_name(rules, like).into_iter().chain(all);
+    candidates.any(|rule| contains(&rule.matches, narrow))
+}
+
+/// What an old rule matches of the wallets and initiators that are left; `None` if none is. A request of any other is denied
+/// before a rule is read.
+fn reach(matches: &Match, new: &Document) -> Option<Match> {
+    let mut left = matches.clone();
+    if let Some(wallets) = &mut left.wallets {
+        wallets.retain(|id| new.wallets().contains_key(id));
+    }
+    if let Some(initiators) = &mut left.initiators {
+        initiators.retain(|id| new.voter(id.as_str()).is_some());
+    }
+    let empty = left.wallets.as_ref().is_some_and(BTreeSet::is_empty)
+        || left.initiators.as_ref().is_some_and(BTreeSet::is_empty);
+    (!empty).then_some(left)
+}
+
+/// What the old rule asked that none of the new rules, each of which applies wherever it did, asks as strictly.
+fn unasked(old: &Rule, covering: &[&Rule]) -> Vec<String> {
+    let mut missing = Vec::new();
+    for limit in &old.limits {
+        let kept = |part: &Limit| {
+            covering
+                .iter()
+                .flat_map(|rule| &rule.limits)
+                .any(|new| implies(new, part))
+        };
+        let parts = [
+            Limit {
+                count: None,
+                ..limit.clone()
+            },
+            Limit {
+                max: None,
+                ..limit.clone()
+            },
+        ];
+        if parts
+            .iter()
+            .any(|part| (part.max.is_some() || part.count.is_some()) && !kept(part))
+        {
+            missing.push(format!("a {} limit is wider or gone", limit.scope.as_str()));
+        }
+    }
+    for one in &old.require {
+        let new = covering.iter().flat_map(|rule| &rule.require);
+        if !new
+            .into_iter()
+            .any(|new| new.group == one.group && new.min >= one.min)
+        {
+            missing.push(format!("fewer approvals of group {} are asked", one.group));
+        }
+    }
+    if old.delay.as_ms() > 0 && !covering.iter().any(|rule| rule.delay >= old.delay) {
+        missing.push("the delay is shorter or gone".to_owned());
+    }
+    if let Some(expires) = old.expires
+        && !covering
+            .iter()
+            .any(|rule| rule.expires.is_some_and(|new| new <= expires))
+    {
+        missing.push("the expiry is later or gone".to_owned());
+    }
+    missing
+}
+
+/// Whether keeping the new limit keeps the old one, of which exactly one of `max` and `count` is set. A longer window must be
+/// longer by a whole step of the old one, or its beginning could fall behind.
+fn implies(new: &Limit, old: &Limit) -> bool {
+    let windows = match (new.window, old.window) {
+        (None, None) => true,
+        (Some(new), Some(old)) => {
+            new == old || new.as_ms() >= old.as_ms().saturating_add(bucket_ms(old))
+        }
+        _ => false,
+    };
+    let max = old
+        .max
+        .is_none_or(|old| new.max.is_some_and(|new| new <= old));
+    let count = old
+        .count
+        .is_none_or(|old| new.count.is_some_and(|new| new <= old));
+    new.scope == old.scope && new.asset == old.asset && windows && max && count
+}
