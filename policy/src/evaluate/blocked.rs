@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use super::reach::{Recipient, recipients, token_address};
 use super::reason::{Code, Reason};
 use super::request::Request;
-use crate::chain::{Address, Asset, Misspelt};
+use crate::chain::Address;
 use crate::document::Document;
 use crate::document::restriction::Blocked;
-use crate::solana::NATIVE_MINTS;
 
 /// How many listed addresses of one request are named.
 const MAX_NAMED: usize = 16;
@@ -28,35 +28,34 @@ pub(super) fn check(document: &Document, request: &Request<'_>, denials: &mut Ve
     };
     for transfer in &request.transaction.transfers {
         let to = transfer.to;
-        note(&|| "the destination".to_owned(), lists.blocked(to));
-        note(&|| "the sender".to_owned(), lists.blocked(transfer.from));
-        let owner = || format!("token account {to}: its owner");
-        let token = match transfer.asset {
-            Asset::Erc20(contract) => Address::Ethereum(contract),
-            Asset::SplMint(mint) => Address::from_bytes(mint),
-            Asset::Native => {
-                if is_allowed && to.solana().is_some() {
-                    for mint in NATIVE_MINTS {
-                        note(&owner, lists.blocked_owner(to, mint));
-                    }
+        for recipient in recipients(request, transfer) {
+            match recipient {
+                Recipient::Destination(address) => {
+                    note(&|| "the destination".to_owned(), lists.blocked(address));
                 }
-                continue;
+                Recipient::Field { path, address } => {
+                    note(&|| format!("field {path}:"), lists.blocked(address));
+                }
+                Recipient::Owner { mint } if is_allowed => {
+                    let role = || format!("token account {to}: its owner");
+                    note(&role, lists.blocked_owner(to, mint));
+                }
+                Recipient::Owner { .. } => {}
+                Recipient::SameKey(address) => {
+                    let role = || format!("destination {to}: its key's other address");
+                    note(&role, lists.blocked(address));
+                }
             }
-        };
-        note(&|| "the token".to_owned(), lists.blocked(token));
-        if is_allowed && token.solana().is_some() {
-            note(&owner, lists.blocked_owner(to, token));
+        }
+        // A block list also forbids using a listed party's funds and contracts.
+        note(&|| "the sender".to_owned(), lists.blocked(transfer.from));
+        if let Some(token) = token_address(transfer.asset) {
+            note(&|| "the token".to_owned(), lists.blocked(token));
         }
     }
     if let Some(typed) = &request.remarks.typed {
         let role = || "the verifying contract".to_owned();
         note(&role, lists.blocked(typed.contract));
-        for field in typed.fields.iter().filter(|field| field.is_bytes) {
-            // Twenty plain bytes may be read as an address too.
-            if let Ok(address) | Err(Misspelt::Case(address)) = Address::read(&field.text) {
-                note(&|| format!("field {}:", field.path), lists.blocked(address));
-            }
-        }
     }
     let named = found.into_values().take(MAX_NAMED);
     let reasons = named.map(|(role, Blocked { address, list })| {

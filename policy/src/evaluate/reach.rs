@@ -1,8 +1,11 @@
 //! Whether money that goes to a destination reaches an address that the policy names.
 
+mod recipients;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(super) use self::recipients::{Recipient, recipients, token_address};
 use crate::chain::{Address, Asset, Chain};
 use crate::document::AddressEntry;
 use crate::solana::{TokenProgram, associated_token_account};
@@ -31,6 +34,29 @@ impl Reach {
                 let mut owners = addresses.iter();
                 owners.any(|owner| self.is_to(owner, Some(program), transfer))
             })
+    }
+
+    /// Whether a transfer to `to` with these [`recipients`] reaches one of the addresses.
+    pub(super) fn reaches(
+        &self,
+        addresses: &BTreeSet<Address>,
+        to: Address,
+        recipients: &[Recipient<'_>],
+    ) -> bool {
+        recipients.iter().any(|recipient| match *recipient {
+            // In a field the zero address means "none": every Safe transaction has it twice.
+            Recipient::Field { address, .. } if address == Address::Ethereum([0; 20]) => false,
+            Recipient::Destination(address)
+            | Recipient::Field { address, .. }
+            | Recipient::SameKey(address) => addresses.contains(&address),
+            Recipient::Owner { mint } => addresses.iter().any(|owner| self.owns(owner, to, mint)),
+        })
+    }
+
+    /// Whether an account is the associated token account of an owner for a mint, under either token program.
+    pub(super) fn owns(&self, owner: &Address, account: Address, mint: Address) -> bool {
+        let mut programs = WAYS.into_iter().flatten();
+        programs.any(|program| self.account(owner, mint, program) == Some(account))
     }
 
     /// From when on the allow-list has the destination of a transfer: now, if any entry says so, and otherwise the earliest.
@@ -74,11 +100,13 @@ impl Reach {
         let Asset::SplMint(mint) = transfer.asset else {
             return false;
         };
-        let mint = Address::from_bytes(mint);
+        self.account(address, Address::from_bytes(mint), program) == Some(transfer.to)
+    }
+
+    fn account(&self, owner: &Address, mint: Address, program: TokenProgram) -> Option<Address> {
         let mut accounts = self.accounts.borrow_mut();
-        let account = accounts
-            .entry((*address, mint, program))
-            .or_insert_with(|| associated_token_account(address, &mint, program));
-        *account == Some(transfer.to)
+        *accounts
+            .entry((*owner, mint, program))
+            .or_insert_with(|| associated_token_account(owner, &mint, program))
     }
 }

@@ -1,13 +1,14 @@
 //! Which rules match which transfers.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use super::messages;
-use super::reach::Reach;
+use super::reach::{Reach, Recipient, recipients};
 use super::reason::{Code, Reason};
 use super::request::Request;
-use crate::chain::{Address, Asset, Kind};
-use crate::document::{Destinations, Document, Effect, Match, Rule};
+use crate::chain::{Address, Asset, Chain, Kind};
+use crate::document::{AddressEntry, Destinations, Document, Effect, Match, Rule};
 use crate::message::Typed;
 use crate::time::{Period, format_utc};
 use crate::transaction::Transfer;
@@ -20,6 +21,8 @@ const MAX_TRANSFERS_NAMED: usize = 16;
 enum Fit {
     /// It matches.
     Yes,
+    /// It reaches a destination of an allow rule through a token account. The rule does not allow it, but its conditions apply.
+    Indirect,
     /// It would match once the cool-off of its destination ends at that instant.
     Cooling(u64),
     /// It would match if its destination were one of the rule's.
@@ -33,6 +36,8 @@ enum Fit {
 pub(super) struct RuleMatch<'d> {
     pub(super) rule: &'d Rule,
     pub(super) transfers: BTreeSet<usize>,
+    /// The transfers that the rule does not allow, but that its conditions apply to.
+    indirect: BTreeSet<usize>,
 }
 
 /// Every rule that matches a transfer, and what nearly does.
@@ -51,23 +56,42 @@ impl<'d> Matched<'d> {
             near: Vec::new(),
         };
         let reach = Reach::default();
+        let transfers = request.transaction.transfers.iter();
+        let reached: Vec<_> = transfers.map(|_| OnceCell::new()).collect();
         let denies = document.restrictions().denies();
         for rule in document.rules().iter().chain(denies) {
-            let mut transfers = BTreeSet::new();
-            for (index, transfer) in request.transaction.transfers.iter().enumerate() {
-                match fit(rule, document, request, transfer, &reach, now_ms) {
+            let (mut transfers, mut indirect) = (BTreeSet::new(), BTreeSet::new());
+            let each = request.transaction.transfers.iter().zip(&reached);
+            for (index, (transfer, reached)) in each.enumerate() {
+                let fit = match fit(rule, document, request, transfer, &reach, now_ms) {
+                    Fit::OtherDestination => {
+                        let reached = reached.get_or_init(|| recipients(request, transfer));
+                        let target = (request.wallet.chain, transfer, reached.as_slice());
+                        fit_indirectly(rule, document, target, &reach, now_ms)
+                    }
+                    direct => direct,
+                };
+                match fit {
                     Fit::Yes => {
                         transfers.insert(index);
+                    }
+                    Fit::Indirect => {
+                        indirect.insert(index);
+                        matched.near.push((index, rule, fit));
                     }
                     Fit::No => {}
                     near if rule.effect == Effect::Allow => matched.near.push((index, rule, near)),
                     Fit::Cooling(_) | Fit::OtherDestination => {}
                 }
             }
-            if transfers.is_empty() {
+            if transfers.is_empty() && indirect.is_empty() {
                 continue;
             }
-            let found = RuleMatch { rule, transfers };
+            let found = RuleMatch {
+                rule,
+                transfers,
+                indirect,
+            };
             match rule.effect {
                 Effect::Allow => matched.allow.push(found),
                 Effect::Deny => matched.deny.push(found),
@@ -81,7 +105,11 @@ impl<'d> Matched<'d> {
     pub(super) fn add(&mut self, rule: &'d Rule, request: &Request<'_>) {
         if in_set(rule.matches.wallets.as_ref(), &request.wallet.id) {
             let transfers = (0..request.transaction.transfers.len()).collect();
-            self.allow.push(RuleMatch { rule, transfers });
+            self.allow.push(RuleMatch {
+                rule,
+                transfers,
+                indirect: BTreeSet::new(),
+            });
         }
     }
 
@@ -199,7 +227,7 @@ impl<'d> Matched<'d> {
     pub(super) fn destinations(found: &RuleMatch<'_>, request: &Request<'_>) -> BTreeSet<Address> {
         let transfers = request.transaction.transfers.iter().enumerate();
         transfers
-            .filter(|(index, _)| found.transfers.contains(index))
+            .filter(|(index, _)| found.transfers.contains(index) || found.indirect.contains(index))
             .map(|(_, transfer)| transfer.to)
             .collect()
     }
@@ -265,5 +293,47 @@ fn fit(
                 Some(_) => Fit::Yes,
             }
         }
+    }
+}
+
+/// How a transfer that a rule would match but for its destination stands to the rule, by the other parties that it reaches.
+fn fit_indirectly(
+    rule: &Rule,
+    document: &Document,
+    (chain, transfer, reached): (Chain, &Transfer, &[Recipient<'_>]),
+    reach: &Reach,
+    now_ms: u64,
+) -> Fit {
+    // An allow rule's conditions follow token accounts only. `classify` takes rules with other addresses to be disjoint in every
+    // other case, and would call it a tightening to drop conditions that went further.
+    let owns = |owner: &Address| {
+        reached.iter().any(|recipient| {
+            matches!(*recipient, Recipient::Owner { mint } if reach.owns(owner, transfer.to, mint))
+        })
+    };
+    let has_owner = reached
+        .iter()
+        .any(|it| matches!(it, Recipient::Owner { .. }));
+    let is_listed_owner = |entry: &AddressEntry| {
+        entry.chain == chain
+            && entry.usable_after_ms <= now_ms
+            && entry.assets.contains(&transfer.asset)
+            && owns(&entry.to)
+    };
+    match (&rule.matches.to, rule.effect) {
+        (Destinations::Addresses(named), Effect::Deny)
+            if reach.reaches(named, transfer.to, reached) =>
+        {
+            Fit::Yes
+        }
+        (Destinations::Addresses(named), Effect::Allow) if has_owner && named.iter().any(owns) => {
+            Fit::Indirect
+        }
+        (Destinations::Allowlist, _)
+            if has_owner && document.addresses().iter().any(is_listed_owner) =>
+        {
+            Fit::Indirect
+        }
+        _ => Fit::OtherDestination,
     }
 }

@@ -1,18 +1,20 @@
-//! Block lists: every address that a request names, on every chain.
+//! Block lists and deny rules: every address that a request reaches, on every chain.
 
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{TxKind, keccak256};
-use quorate_policy::chain::Address;
+use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 use quorate_policy::document::restriction::{MAX_ADDRESSES, Restriction};
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::records::RestrictionError;
+use quorate_policy::records::{Book, RestrictionError};
+use quorate_policy::solana::build::Instruction;
 use quorate_policy::solana::{TokenProgram, associated_token_account};
+use quorate_policy::transaction::Scheme;
 use serde_json::json;
 
 use crate::restrictions::{SIEM, at, book, guardian, policy, restrict, restriction};
 use crate::support::*;
-use crate::{messages, solana};
+use crate::{messages, psbt, solana};
 
 const ALL: &str = "[[rule]]\nid = \"all\"\neffect = \"allow\"\nmatch = {}\n";
 
@@ -57,12 +59,9 @@ fn a_solana_owner_stands_for_its_token_accounts() {
     }
 }
 
-#[test]
-fn lamports_do_not_reach_a_listed_owner_as_wrapped_sol() {
-    let open = book(&(document(ALL) + &guardian(SIEM)));
-    let closed = restrict(&open, &list(&[place(2)]));
-    let case = Case::new(policy(&closed));
-    for (mint, program) in [
+/// The accounts of wrapped SOL that follow from an owner.
+fn wrapped(owner: Address) -> [Address; 2] {
+    [
         (
             "So11111111111111111111111111111111111111112",
             TokenProgram::Token,
@@ -71,13 +70,108 @@ fn lamports_do_not_reach_a_listed_owner_as_wrapped_sol() {
             "9pan9bMn5HatX4EJdBwg9VgCa7Uz5HL8N1m5D3NdXejP",
             TokenProgram::Token2022,
         ),
-    ] {
-        let mint = Address::read(mint).unwrap();
-        let to = |owner| pay(associated_token_account(&owner, &mint, program).unwrap(), 1);
-        assert!(is_approved(&case.decide(&to(place(1)), &[])));
-        let said = refusal(&case.decide(&to(place(2)), &[]));
+    ]
+    .map(|(mint, program)| {
+        associated_token_account(&owner, &Address::read(mint).unwrap(), program).unwrap()
+    })
+}
+
+/// A policy with a guardian under each way to stop payments to an address: block list, restriction, deny rule.
+fn stopping(text: &str, address: Address) -> [Book; 3] {
+    let text = text.to_owned() + &guardian(SIEM);
+    let matches = format!("{{ to = ['{address}'] }}");
+    [
+        restrict(&book(&text), &list(&[address])),
+        restrict(&book(&text), &format!("deny = {matches}")),
+        book(&format!(
+            "{text}[[rule]]\nid = 'no'\neffect = 'deny'\nmatch = {matches}\n"
+        )),
+    ]
+}
+
+#[test]
+fn lamports_do_not_reach_a_stopped_owner_as_wrapped_sol() {
+    let books = stopping(&document(ALL), place(2));
+    let me = Address::from_bytes(wallet_key());
+    for (other, stopped) in wrapped(place(1)).into_iter().zip(wrapped(place(2))) {
+        let withdrawal = solana::ask(&[Instruction::withdraw_nonce(place(50), stopped, me, 1)]);
+        for book in &books {
+            let case = Case::new(policy(book));
+            assert!(is_approved(&case.decide(&pay(other, 1), &[])));
+            refusal(&case.decide(&pay(stopped, 1), &[]));
+            refusal(&case.decide(&withdrawal, &[]));
+        }
+        let said = refusal(&Case::new(policy(&books[0])).decide(&pay(stopped, 1), &[]));
         assert!(said.contains(&format!("its owner {}", place(2))), "{said}");
     }
+}
+
+#[test]
+fn an_allow_rule_does_not_allow_wrapped_sol_but_its_conditions_apply() {
+    let listed = address("desk", place(2), "2026-11-20T00:00:00Z");
+    for to in [format!("['{}']", place(2)), "'allowlist'".to_owned()] {
+        let rule = format!(
+            "{listed}[[rule]]\nid = 'desk'\neffect = 'allow'\nmatch = {{ to = {to} }}\nrequire = [{{ group = 'risk', min = 1 }}]\n\
+             limits = [{{ scope = 'destination', window = '1h', asset = 'native', max = '5' }}]\n"
+        );
+        let (alone, beside) = (
+            installed(&document(&rule)),
+            installed(&document(&(rule.clone() + ALL))),
+        );
+        let decide = |policy, to, lamports| Case::new(policy).decide(&pay(to, lamports), &[]);
+        for (other, own) in wrapped(place(1)).into_iter().zip(wrapped(place(2))) {
+            assert_eq!(denied(&decide(&alone, own, 1)), [Code::NoRule]);
+            assert_eq!(needs(&decide(&beside, own, 1)), [Code::ApprovalsMissing]);
+            assert_eq!(denied(&decide(&beside, own, 6)), [Code::Limit]);
+            assert!(is_approved(&decide(&beside, other, 6)));
+        }
+    }
+}
+
+#[test]
+fn a_stopped_bitcoin_key_is_not_paid_at_its_other_address() {
+    let chain = psbt::CHAIN.to_string();
+    let text = document(ALL)
+        .replace("solana:devnet", &chain)
+        .replace("kinds =", "path = 'm/3'\nkinds =");
+    let forms = [BitcoinScript::P2pkh, BitcoinScript::P2wpkh];
+    for (stopped, paid) in [(forms[0], forms[1]), (forms[1], forms[0])] {
+        let stopped = BitcoinAddress::new(Network::Regtest, stopped([2; 20]));
+        for book in stopping(&text, Address::Bitcoin(stopped)) {
+            let decide = |hash| {
+                let mut case = psbt::Case::new(Scheme::Bip340);
+                case.outputs[0].script = paid(hash).to_script();
+                let mut intent = intent_of(case.maps(2).write(), "svc:payout");
+                intent.chain.clone_from(&chain);
+                Case::new(policy(&book)).decide_with(&case.keys, &submit(intent), &[])
+            };
+            assert!(is_approved(&decide([1; 20])));
+            refusal(&decide([2; 20]));
+        }
+    }
+}
+
+#[test]
+fn typed_data_reaches_the_addresses_in_its_message() {
+    let [contract, stopped, other] = [1, 2, 3].map(|byte| Address::Ethereum([byte; 20]));
+    let rule = format!(
+        "[[rule]]\nid = 'mail'\neffect = 'allow'\nmatch = {{ contract = '{contract}', type = 'Mail' }}\n"
+    );
+    let text = messages::text_with(messages::KINDS, &rule);
+    let decide = |book: &Book, to: Address| {
+        let mail = messages::typed("mail", |data| {
+            data["domain"]["verifyingContract"] = json!(contract.to_string());
+            data["message"]["to"]["wallet"] = json!(to.to_string());
+        });
+        Case::new(policy(book)).decide_with(&messages::keys(), &mail, &[])
+    };
+    for book in stopping(&text, stopped) {
+        assert!(is_approved(&decide(&book, other)));
+        refusal(&decide(&book, stopped));
+    }
+    // A rule against burning tokens does not stop messages with an empty field.
+    let zero = Address::Ethereum([0; 20]);
+    assert!(is_approved(&decide(&stopping(&text, zero)[2], zero)));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::{BlockList, Measure, Restriction};
 use crate::chain::Address;
 use crate::document::{Document, Rule};
 use crate::records::RecordId;
-use crate::solana::{TokenProgram, associated_token_account, is_possible_key};
+use crate::solana::{TokenProgram, associated_token_account};
 
 /// For so many mints the token accounts of the listed owners are remembered.
 const MINTS: usize = 64;
@@ -69,9 +69,6 @@ impl InForce {
 
     /// The listed owner of an associated token account.
     pub(crate) fn blocked_owner(&self, account: Address, mint: Address) -> Option<Blocked<'_>> {
-        if is_possible_key(&account) {
-            return None;
-        }
         self.blocked(*self.owners_for(mint).get(&account)?)
     }
 
