@@ -17,7 +17,8 @@
 //!   `TransferChecked` does the same and the chain checks the mint it names.
 //! * A Token-2022 transfer has exactly the four accounts of a plain one. A mint with a transfer hook needs more, so that no unknown
 //!   program is ever called. A fee of the mint's comes out of the amount.
-//! * Nonce and stake accounts have the wallet as their only authority, and nothing is locked.
+//! * Nonce and stake accounts have the wallet as their only authority, and nothing is locked. A nonce account with a key of its own
+//!   decodes with any amount, so that old payments stay readable; [`evaluate`](crate::evaluate::evaluate) allows only its rent.
 //! * Address lookup tables are refused: their contents are not in the signed bytes (attack A103).
 //! * No account may be named that no instruction uses, none may be writable without need, no instruction may carry more
 //!   accounts than it needs, and the message must fit one packet: no byte is without a meaning that was checked.
@@ -117,6 +118,8 @@ pub struct Transaction {
     pub rendering: Vec<String>,
     /// The decimals that its transfers state for their tokens.
     pub(crate) decimals: BTreeSet<(Asset, u8)>,
+    /// A new nonce account that has a key of its own and gets more than its rent.
+    pub(crate) overfunded_nonce: Option<Address>,
 }
 
 /// Decodes a serialised message that the wallet with this public key is asked to sign.
@@ -165,6 +168,7 @@ pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, Refusal> {
         nonce_account: draft.nonce_account,
         rendering,
         decimals: draft.decimals,
+        overfunded_nonce: draft.overfunded_nonce,
     })
 }
 

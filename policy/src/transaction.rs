@@ -9,7 +9,7 @@ mod verify;
 use std::collections::BTreeSet;
 
 use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain, Family, Kind, Selector};
+use crate::chain::{Address, Asset, Chain, Kind, Selector};
 use crate::conflict::ConflictKey;
 use crate::{bitcoin, ethereum, message, solana};
 
@@ -105,6 +105,8 @@ pub(crate) struct Remarks {
     pub(crate) purpose: Option<[u8; 32]>,
     /// Its recent blockhash is put in when everything else holds.
     pub(crate) is_open: bool,
+    /// A new Solana nonce account whose own key could spend what it gets.
+    pub(crate) overfunded_nonce: Option<Address>,
     /// It is typed data, which rules can name.
     pub(crate) typed: Option<message::Typed>,
 }
@@ -283,22 +285,7 @@ fn read(
     }
     match bitcoin_plan(chain, raw, keys, path)? {
         Some(plan) => Ok((plan.transaction, plan.remarks)),
-        None => {
-            let transaction = decode_other(chain, raw, keys, path)?;
-            let remarks = Remarks {
-                purpose: match chain.family() {
-                    // Nothing to oneself is how people take the place of another transaction.
-                    Family::Ethereum if transaction.transfers.iter().all(Transfer::is_empty) => {
-                        None
-                    }
-                    Family::Ethereum => ethereum::purpose(raw),
-                    Family::Bitcoin | Family::Solana => None,
-                },
-                is_open: chain.family() == Family::Solana && solana::is_open(raw),
-                ..Remarks::default()
-            };
-            Ok((transaction, remarks))
-        }
+        None => decode_other(chain, raw, keys, path),
     }
 }
 
@@ -323,12 +310,23 @@ fn decode_other(
     raw: &[u8],
     keys: &dyn WalletKeys,
     path: &[u32],
-) -> Result<Transaction, Refusal> {
+) -> Result<(Transaction, Remarks), Refusal> {
     let scheme = keys.scheme().ok_or(Refusal::Key)?;
     match (chain, scheme) {
         (Chain::Ethereum(chain_id), Scheme::Ecdsa) => {
             let key = keys.public_key_at(path).ok_or(Refusal::Key)?;
-            Ok(ethereum::decode(raw, chain_id, &key, path)?)
+            let transaction = ethereum::decode(raw, chain_id, &key, path)?;
+            // Nothing to oneself is how people take the place of another transaction.
+            let cancels = transaction.transfers.iter().all(Transfer::is_empty);
+            let remarks = Remarks {
+                purpose: if cancels {
+                    None
+                } else {
+                    ethereum::purpose(raw)
+                },
+                ..Remarks::default()
+            };
+            Ok((transaction, remarks))
         }
         (Chain::SolanaDevnet | Chain::SolanaLocalnet | Chain::SolanaMainnet, Scheme::Ed25519) => {
             let key = keys.public_key_at(path).ok_or(Refusal::Key)?;
@@ -341,7 +339,12 @@ fn decode_other(
                     account,
                     value: decoded.blockhash,
                 });
-            Ok(Transaction {
+            let remarks = Remarks {
+                is_open: solana::is_open(raw),
+                overfunded_nonce: decoded.overfunded_nonce,
+                ..Remarks::default()
+            };
+            let transaction = Transaction {
                 transfers: decoded.transfers,
                 fee_max: decoded.fee_max,
                 rent: decoded.rent,
@@ -359,7 +362,8 @@ fn decode_other(
                     message: raw.to_vec(),
                     tweak: Tweak::None,
                 }],
-            })
+            };
+            Ok((transaction, remarks))
         }
         _ => Err(Refusal::Key),
     }
@@ -384,7 +388,7 @@ pub fn assemble(
     if let Some(plan) = bitcoin_plan(chain, raw, keys, path)? {
         return plan.assemble(signatures);
     }
-    let decoded = decode_other(chain, raw, keys, path)?;
+    let (decoded, _) = decode_other(chain, raw, keys, path)?;
     let (needed, got) = (decoded.tasks.len(), signatures.len());
     if needed != got {
         return Err(AssembleError::Count { needed, got });

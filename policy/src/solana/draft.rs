@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::build::NONCE_ACCOUNT_LAMPORTS;
 use super::known::Program;
 use super::program::{Action, Opening, Purpose};
 use super::wire::Message;
@@ -18,6 +19,7 @@ pub(super) struct Draft {
     pub(super) transfers: Vec<Transfer>,
     pub(super) memo: Option<String>,
     pub(super) nonce_account: Option<Address>,
+    pub(super) overfunded_nonce: Option<Address>,
     pub(super) lines: Vec<String>,
     pub(super) decimals: BTreeSet<(Asset, u8)>,
     wallet: Address,
@@ -54,6 +56,7 @@ impl Draft {
             transfers: Vec::new(),
             memo: None,
             nonce_account: None,
+            overfunded_nonce: None,
             lines: Vec::new(),
             decimals: BTreeSet::new(),
             wallet,
@@ -88,6 +91,11 @@ impl Draft {
                 };
                 if self.created.insert(account, created).is_some() {
                     return Err(Refusal::NewAccount { instruction });
+                }
+                // A nonce account can pay fees out of all but its rent, and for that its own key's signature is enough. Seeded and
+                // associated token accounts have no key, and stake accounts cannot pay fees.
+                if signs && purpose == Purpose::Nonce && lamports > NONCE_ACCOUNT_LAMPORTS {
+                    self.overfunded_nonce = Some(account);
                 }
                 self.lines
                     .push(render::create(purpose, &account, lamports, &self.wallet));

@@ -244,3 +244,55 @@ fn the_cool_off_of_a_token_account_does_not_hold_up_its_listed_owner() {
         &Case::new(&policy).decide(&ask(&[tokens(to)]), &[])
     ));
 }
+
+/// `CreateAccount` and `InitializeNonceAccount` for an account whose key signs beside the wallet.
+fn keyed_nonce_account(lamports: u64) -> SignedIntent {
+    let sysvar = |name| *Address::parse(name).unwrap().solana().unwrap();
+    let accounts = [
+        wallet_key(),
+        public("thief", "nonce"),
+        [0; 32],
+        sysvar("SysvarRecentB1ockHashes11111111111111111111"),
+        sysvar("SysvarRent111111111111111111111111111111111"),
+    ];
+    let message = [
+        &[2, 0, 3, 5][..],
+        accounts.as_flattened(),
+        &[4; 32],
+        &[2],
+        // Program, accounts and the length of the data; then instruction, lamports, space and owner.
+        &[2, 2, 0, 1, 52],
+        &0_u32.to_le_bytes(),
+        &lamports.to_le_bytes(),
+        &80_u64.to_le_bytes(),
+        &[0; 32],
+        &[2, 3, 1, 3, 4, 36],
+        &6_u32.to_le_bytes(),
+        &wallet_key(),
+    ];
+    submit(intent_of(message.concat(), "svc:payout"))
+}
+
+#[test]
+fn a_nonce_account_with_a_key_gets_its_rent_and_no_more() {
+    let rule = "[[rule]]\nid = 'own'\neffect = 'allow'\nmatch = { kind = 'own_account' }\n";
+    let policy = installed(&document(rule));
+    let decide = |request: &SignedIntent| Case::new(&policy).decide(request, &[]);
+    assert!(is_approved(&decide(&keyed_nonce_account(
+        NONCE_ACCOUNT_LAMPORTS
+    ))));
+    let verdict = decide(&keyed_nonce_account(NONCE_ACCOUNT_LAMPORTS + 1));
+    assert_eq!(denied(&verdict), [Code::KindNotAllowed]);
+
+    // Nobody has a key for a seeded account.
+    let seeded = Instruction::create_nonce_account(me(), "n", SOL).unwrap();
+    assert!(is_approved(&decide(&ask(&seeded))));
+    // A top-up is a payment, from the wallet and from another of its accounts.
+    let keyed = Address::from_bytes(public("thief", "nonce"));
+    for top_up in [
+        Instruction::transfer(me(), keyed, SOL),
+        Instruction::withdraw_nonce(place(50), keyed, me(), SOL),
+    ] {
+        assert_eq!(denied(&decide(&ask(&[top_up]))), [Code::NoRule]);
+    }
+}
