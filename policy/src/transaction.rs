@@ -4,6 +4,7 @@
 //! that computes what moves (attack A100), and [`assemble`] puts the signatures where the chain wants them.
 
 mod memory;
+mod terms;
 mod verify;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use crate::conflict::ConflictKey;
 use crate::{bitcoin, ethereum, message, solana};
 
 pub use self::memory::{Memory, Remembering};
+pub(crate) use self::terms::Terms;
 
 /// The most steps of a wallet's path and of what a transaction adds to it, together.
 pub const MAX_PATH: usize = 16;
@@ -103,6 +105,8 @@ pub(crate) struct Remarks {
     /// Names whom it pays how much and what else it does, its fee and what pays for it left out: equal for versions of which one has a
     /// higher fee. `None` if it pays nobody but the wallet.
     pub(crate) purpose: Option<[u8; 32]>,
+    /// The other terms that a version with a higher fee must keep.
+    pub(crate) terms: Terms,
     /// Its recent blockhash is put in when everything else holds.
     pub(crate) is_open: bool,
     /// A new Solana nonce account whose own key could spend what it gets.

@@ -3,6 +3,8 @@
 use core::mem::discriminant;
 use std::collections::{BTreeMap, BTreeSet};
 
+use bitcoin::hashes::Hash as _;
+
 use super::owner::{Own, Wallet};
 use super::psbt::{self, Psbt};
 use super::spend::Spend;
@@ -11,7 +13,7 @@ use super::{MAX_CHANGE_NUMBER, MAX_DATA, Refusal, coins, data};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Kind, Network};
 use crate::digest::{self, Tag};
-use crate::transaction::{Remarks, Transfer, path_text};
+use crate::transaction::{Remarks, Terms, Transfer, path_text};
 
 /// What the outputs move and to whom.
 #[derive(Debug, Default)]
@@ -39,8 +41,8 @@ impl Outputs {
                 )
             })
             .collect();
-        let (mut found, mut back, mut data, mut silent) =
-            (Self::default(), false, 0_usize, BTreeSet::new());
+        let (mut found, mut data, mut silent) = (Self::default(), 0_usize, BTreeSet::new());
+        let mut change_paths = BTreeSet::new();
         let mut purpose: Vec<Vec<u8>> = Vec::new();
         for (index, (outer, said)) in parsed.tx.output.iter().zip(&parsed.outputs).enumerate() {
             let satoshi = outer.value.to_sat();
@@ -61,7 +63,6 @@ impl Outputs {
                 None => change(index, script, said, wallet)?,
             };
             if let Some(path) = path {
-                back = true;
                 end(
                     Way::Back,
                     format!(
@@ -70,6 +71,7 @@ impl Outputs {
                         path_text(&path)
                     ),
                 );
+                change_paths.insert(path);
                 continue;
             }
             does();
@@ -90,6 +92,7 @@ impl Outputs {
                 "it writes more data on the chain than people can be shown",
             ));
         }
+        let back = !change_paths.is_empty();
         if found.transfers.is_empty() && !back {
             return Err(Refusal::NoTransfer);
         }
@@ -97,6 +100,7 @@ impl Outputs {
         purpose.sort_unstable();
         found.remarks = Remarks {
             purpose: (!purpose.is_empty()).then(|| digest::hash_list(Tag::PURPOSE, &purpose)),
+            terms: terms(&parsed.tx, spends, change_paths),
             has_data: data > 0,
             // One output alone is where everything was meant to go.
             maybe_change: if back || parsed.outputs.len() == 1 {
@@ -107,6 +111,26 @@ impl Outputs {
             ..Remarks::default()
         };
         Ok(found)
+    }
+}
+
+fn terms(tx: &bitcoin::Transaction, spends: &[Spend], change_paths: BTreeSet<Vec<u32>>) -> Terms {
+    let relative_lock = |input: &bitcoin::TxIn| {
+        let lock = input.sequence.to_relative_lock_time()?.to_consensus_u32();
+        let bitcoin::OutPoint { txid, vout } = input.previous_output;
+        // Version 1 has no relative locks, and one of zero blocks is none.
+        (tx.version.0 >= 2 && lock > 0).then(|| ((txid.to_byte_array(), vout), lock))
+    };
+    Terms {
+        version: tx.version.0,
+        lock_time: if tx.is_lock_time_enabled() {
+            tx.lock_time.to_consensus_u32()
+        } else {
+            0
+        },
+        relative_locks: tx.input.iter().filter_map(relative_lock).collect(),
+        input_paths: spends.iter().map(|spend| spend.path.clone()).collect(),
+        change_paths,
     }
 }
 

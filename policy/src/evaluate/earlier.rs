@@ -1,7 +1,7 @@
 //! Approvals of an earlier version of a request, where they hold for the request itself.
 //!
 //! A payment that got stuck is asked for again with a higher fee. Whom it pays how much was approved before, and the chain takes only one of
-//! the two. So the approvals hold on, up to the fee that the wallet names in the policy.
+//! the two. So the approvals hold on if nothing else differs, up to the fee that the wallet names in the policy.
 
 use std::collections::BTreeSet;
 
@@ -60,6 +60,13 @@ pub(super) fn find(
         return Ok(None);
     }
     let id = hex::encode(earlier.signed.digest());
+    // A cancellation pays nobody, and has to be valid before the payment that it replaces.
+    let cancels = purpose.is_none() && asked.remarks.purpose.is_some();
+    if !cancels && let Some(term) = request.remarks.terms.difference_from(&asked.remarks.terms) {
+        let message =
+            format!("it replaces request {id}, whose approvals do not hold for another {term}");
+        return Err(Reason::new(Code::ApprovalIgnored, message));
+    }
     let (fee, wallet) = (request.transaction.fee_max, request.wallet);
     let why = match wallet.max_replacement_fee {
         Some(max) if fee <= max => None,

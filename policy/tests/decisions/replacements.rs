@@ -297,3 +297,93 @@ fn approvals_hold_for_their_initiator_only_and_nothing_replaces_itself() {
         assert_eq!(needs(&verdict), [Code::ApprovalsMissing]);
     }
 }
+
+#[test]
+fn bitcoin_approvals_hold_only_with_the_same_locks_and_change() {
+    let text = document_with(&psbt::CHAIN.to_string(), &bound(), "");
+    let policy = installed(&text.replace("kinds =", "path = \"m/3\"\nkinds ="));
+    let ask =
+        |case: &psbt::Case, name| intent(&psbt::CHAIN.to_string(), case.maps(2).write(), name);
+    let case = |sequence| {
+        let mut case = psbt::Case::new(Scheme::Bip340);
+        (case.lock_time, case.inputs[0].sequence) = (2_000_000_000, sequence);
+        case
+    };
+    let bump = |sequence, change: fn(&mut psbt::Case)| {
+        let (first, mut next) = (case(sequence), case(sequence));
+        next.outputs[1].satoshi -= 1_000;
+        change(&mut next);
+        decide_after(
+            &policy,
+            &first.keys,
+            &ask(&first, "a"),
+            &ask(&next, "b"),
+            NOW,
+        )
+    };
+    fn add_input(case: &mut psbt::Case, sequence: u32) {
+        let (satoshi, path) = (1_000, vec![3]);
+        case.inputs.push(psbt::Input {
+            satoshi,
+            path,
+            sequence,
+        });
+    }
+    fn move_change(case: &mut psbt::Case) {
+        let path = vec![3, 1, 999_999];
+        case.outputs[1].script = psbt::script(&case.keys, &path);
+        case.outputs[1].hint = Some(path);
+    }
+    const UNLOCKED: u32 = 0xffff_fffd;
+    const BLOCKS: u32 = 1_000;
+
+    for (term, verdict) in [
+        ("lock time", bump(UNLOCKED, |it| it.lock_time = 0)),
+        ("lock time", bump(UNLOCKED, |it| it.lock_time += 1)),
+        (
+            "lock time",
+            bump(UNLOCKED, |it| it.inputs[0].sequence = u32::MAX),
+        ),
+        (
+            "relative lock time",
+            bump(BLOCKS, |it| it.inputs[0].sequence = UNLOCKED),
+        ),
+        (
+            "relative lock time",
+            bump(BLOCKS, |it| it.inputs[0].sequence -= 1),
+        ),
+        (
+            "relative lock time",
+            bump(BLOCKS, |it| it.inputs[0].sequence |= 1 << 22),
+        ),
+        (
+            "relative lock time",
+            bump(BLOCKS, |it| {
+                (it.inputs[0].sequence, it.inputs[1].sequence) = (UNLOCKED, BLOCKS)
+            }),
+        ),
+        (
+            "relative lock time",
+            bump(UNLOCKED, |it| add_input(it, BLOCKS)),
+        ),
+        ("transaction version", bump(BLOCKS, |it| it.version = 1)),
+        ("change address", bump(UNLOCKED, move_change)),
+    ] {
+        assert_eq!(
+            needs(&verdict),
+            [Code::ApprovalsMissing, Code::ApprovalIgnored]
+        );
+        let said = &sentences(&verdict)[1];
+        assert!(said.ends_with(&format!("another {term}")), "{said}");
+    }
+    assert!(is_approved(&bump(BLOCKS, |_| {})));
+    assert!(is_approved(
+        &bump(UNLOCKED, |it| it.inputs[1].sequence = UNLOCKED)
+    ));
+    assert!(is_approved(&bump(BLOCKS, |it| add_input(it, UNLOCKED))));
+    let cancellation = bump(UNLOCKED, |it| {
+        it.outputs.remove(0);
+        (it.outputs[0].satoshi, it.lock_time) = (97_000, 0);
+    });
+    assert!(is_approved(&cancellation));
+}

@@ -1,0 +1,36 @@
+//! The terms of a Bitcoin transaction that a fee bump must keep, beside whom it pays.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// When a transaction can be confirmed, and where its change goes. All empty on other chains.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Terms {
+    pub(crate) version: i32,
+    /// The lock time in effect: zero where the sequence numbers disable it.
+    pub(crate) lock_time: u32,
+    /// The relative lock times in effect (BIP 68), by transaction id and output index of the input.
+    pub(crate) relative_locks: BTreeMap<([u8; 32], u32), u32>,
+    /// The derivation paths of the inputs.
+    pub(crate) input_paths: BTreeSet<Vec<u32>>,
+    /// The derivation paths of the change outputs.
+    pub(crate) change_paths: BTreeSet<Vec<u32>>,
+}
+
+impl Terms {
+    /// Names the first term in which a replacement differs from the approved transaction. It may add inputs to pay its fee.
+    pub(crate) fn difference_from(&self, approved: &Self) -> Option<&'static str> {
+        let is_known =
+            |path| approved.change_paths.contains(path) || approved.input_paths.contains(path);
+        if self.version != approved.version {
+            Some("transaction version")
+        } else if self.lock_time != approved.lock_time {
+            Some("lock time")
+        } else if self.relative_locks != approved.relative_locks {
+            Some("relative lock time")
+        } else if !self.change_paths.iter().all(is_known) {
+            Some("change address")
+        } else {
+            None
+        }
+    }
+}
