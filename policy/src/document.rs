@@ -119,6 +119,7 @@ pub struct Document {
     people: BTreeMap<PersonId, Person>,
     machines: BTreeMap<MachineId, Machine>,
     groups: BTreeMap<GroupId, GroupOptions>,
+    has_passkeys_key: bool,
     wallets: BTreeMap<WalletId, Wallet>,
     addresses: Vec<AddressEntry>,
     assets: Vec<AssetEntry>,
@@ -536,10 +537,11 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         authority: parts.authority?.value,
         people: by_name(parts.people, |person| person.id.clone()),
         machines: by_name(parts.machines, |machine| machine.id.clone()),
+        has_passkeys_key: parts.groups.iter().any(|it| it.value.has_passkeys_key),
         groups: parts
             .groups
             .into_iter()
-            .map(|placed| placed.value)
+            .map(|placed| (placed.value.id, placed.value.options))
             .collect(),
         wallets: by_name(parts.wallets, |wallet| wallet.id.clone()),
         addresses: parts

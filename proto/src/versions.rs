@@ -22,8 +22,11 @@ pub const DEFENCE: u32 = 4;
 /// From this version on nodes and coordinators read the messages and certificates of reshares that were signed in batches.
 pub const BATCHES: u32 = 4;
 
+/// From this version on a node reads policies with the key `passkeys` in a `[[group]]` table.
+pub const PASSKEY_OPTION: u32 = 5;
+
 /// Name and version of this software, as services say it, with the highest version of frames that it speaks.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.4");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.5");
 
 /// What each version adds, in words.
 const ADDED: &[(u32, &str)] = &[
@@ -40,6 +43,7 @@ const ADDED: &[(u32, &str)] = &[
         "guardians, restrictions, block lists and the risk gate",
     ),
     (BATCHES, "certificates that many keys share"),
+    (PASSKEY_OPTION, "groups that accept no passkeys"),
 ];
 
 /// What is off with somebody who speaks no higher version than this.
@@ -59,7 +63,7 @@ impl Versions {
     /// What this build speaks.
     pub const OURS: Self = Self {
         lowest: GREETING,
-        highest: DEFENCE,
+        highest: PASSKEY_OPTION,
     };
 
     /// What somebody has said. Zero stands for [`GREETING`], and a highest below the lowest for the lowest.
@@ -180,7 +184,7 @@ mod tests {
     #[test]
     fn nothing_is_off_between_two_of_this_build() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 4);
+        assert_eq!(off_at(GREETING).count(), 5);
     }
 
     #[test]

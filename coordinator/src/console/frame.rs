@@ -6,6 +6,7 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse as _, Response},
 };
+use policy::id::GroupId;
 use proto::v1;
 use sha2::{Digest as _, Sha256};
 
@@ -178,10 +179,31 @@ impl Visit {
         }
     }
 
-    /// Whether a request lacks an approval that this person could give.
+    /// Whether a request lacks an approval that this person could give with the passkey of the session.
     pub(super) fn is_asked(&self, status: &v1::RequestStatus) -> bool {
-        let mut groups = status.needs.iter().flat_map(|needs| &needs.groups);
-        groups.any(|group| group.candidates.contains(&self.me.person))
+        let mut groups = self.groups_missing_me(status);
+        groups.any(|group| {
+            group
+                .parse()
+                .is_ok_and(|group| self.passkey_counts_in(&group))
+        })
+    }
+
+    /// The groups in which a request lacks this person's approval, by whichever credential.
+    pub(super) fn groups_missing_me<'a>(
+        &'a self,
+        status: &'a v1::RequestStatus,
+    ) -> impl Iterator<Item = &'a str> {
+        let groups = status.needs.iter().flat_map(|needs| &needs.groups);
+        groups
+            .filter(|need| need.candidates.contains(&self.me.person))
+            .map(|need| need.group.as_str())
+    }
+
+    /// Whether the options of a group accept the passkey of the session.
+    pub(super) fn passkey_counts_in(&self, group: &GroupId) -> bool {
+        let options = self.document().group_options(group);
+        options.may_count(&(&self.me.passkey).into())
     }
 }
 

@@ -69,10 +69,10 @@ impl Quorum {
                 .is_some()
         };
         let counts_in = |one: &SignedStatement, asked: &Requirement| {
-            in_force(one)
-                || key(one).is_some_and(|key| {
-                    document.counts_despite_suspension(one.person(), &key, asked)
-                })
+            key(one).is_some_and(|key| {
+                in_force(one) && document.group_options(&asked.group).may_count(&key)
+                    || document.counts_despite_suspension(one.person(), &key, asked)
+            })
         };
         let counts = |one: &SignedStatement| {
             clause.quorum.iter().any(|asked| counts_in(one, asked))
@@ -105,12 +105,15 @@ impl Quorum {
         let has_mine = statements
             .iter()
             .any(|one| one.person() == me.person && (me.suspended || in_force(one)));
+        let takes_mine = |asked: &Requirement| {
+            visit.is_in(&asked.group) && visit.passkey_counts_in(&asked.group)
+        };
         Some(Self {
             matter,
             id,
             subject: hex::encode(id),
             others_signed,
-            asks_me: !has_mine && clause.quorum.iter().any(|asked| visit.is_in(&asked.group)),
+            asks_me: !has_mine && clause.quorum.iter().any(takes_mine),
             groups: groups.collect(),
             delay: (clause.delay.as_ms() > 0).then(|| words::period(t, clause.delay)),
             statements,
@@ -125,7 +128,8 @@ impl Quorum {
         statement: SignedStatement,
     ) -> Result<bool, Problem> {
         if !self.asks_me {
-            let message = "you have signed this already, or are in no group that signs it";
+            let message =
+                "you have signed this already, or your passkey counts in no group that signs it";
             return Err(refuse(
                 FailureCode::Conflict,
                 message,

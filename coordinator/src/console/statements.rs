@@ -147,7 +147,9 @@ pub(super) async fn take(visit: Visit, given: Signed) -> Outcome {
                 .await?;
             match vote.decision {
                 Decision::Reject => "done.rejected",
-                Decision::Approve if visit.is_asked(&status) => "done.not_counted",
+                Decision::Approve if visit.groups_missing_me(&status).next().is_some() => {
+                    "done.not_counted"
+                }
                 Decision::Approve => "done.approved",
             }
         }

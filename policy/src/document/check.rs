@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::asset::AssetEntry;
 use super::authority::Authority;
 use super::defence::{Defence, check_gate};
-use super::group::GroupOptions;
+use super::group::GroupTable;
 use super::people::{Machine, Person};
 use super::problem::Problems;
 use super::rule::{Requirement, Rule};
@@ -29,7 +29,7 @@ pub(super) struct Parts {
     pub(super) authority: Option<Placed<Authority>>,
     pub(super) people: Vec<Placed<Person>>,
     pub(super) machines: Vec<Placed<Machine>>,
-    pub(super) groups: Vec<Placed<(GroupId, GroupOptions)>>,
+    pub(super) groups: Vec<Placed<GroupTable>>,
     pub(super) wallets: Vec<Placed<Wallet>>,
     pub(super) addresses: Vec<Placed<AddressEntry>>,
     pub(super) assets: Vec<Placed<AssetEntry>>,
@@ -334,7 +334,7 @@ fn check_group_options(parts: &Parts, problems: &mut Problems<'_>) {
     let groups = named_groups(parts);
     let mut names = BTreeMap::new();
     for Placed {
-        value: (id, _),
+        value: GroupTable { id, .. },
         offset,
         path,
     } in &parts.groups
@@ -364,8 +364,11 @@ fn check_authority(authority: &Placed<Authority>, parts: &Parts, problems: &mut 
     ];
     for (name, quorum) in quorums {
         for one in quorum {
-            let table = parts.groups.iter().find(|table| table.value.0 == one.group);
-            let options = table.map(|table| table.value.1).unwrap_or_default();
+            let table = parts
+                .groups
+                .iter()
+                .find(|table| table.value.id == one.group);
+            let options = table.map(|table| table.value.options).unwrap_or_default();
             let people = parts.people.iter().map(|person| &person.value);
             let (able, unable): (Vec<&Person>, Vec<&Person>) = people
                 .filter(|person| person.groups.contains(&one.group))

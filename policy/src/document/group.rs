@@ -16,6 +16,17 @@ pub struct GroupOptions {
     pub synced_passkeys: bool,
     /// Whether an SSH security key must have verified its user, as a passkey always must.
     pub user_verification: bool,
+    /// Whether passkeys count at all. A passkey has no screen, so its holder cannot see the text that it signs.
+    pub passkeys: bool,
+}
+
+/// One `[[group]]` table.
+#[derive(Debug)]
+pub(super) struct GroupTable {
+    pub(super) id: GroupId,
+    pub(super) options: GroupOptions,
+    /// Whether it has the key `passkeys`, with either value.
+    pub(super) has_passkeys_key: bool,
 }
 
 impl Default for GroupOptions {
@@ -23,14 +34,17 @@ impl Default for GroupOptions {
         Self {
             synced_passkeys: true,
             user_verification: false,
+            passkeys: true,
         }
     }
 }
 
 impl GroupOptions {
     /// Whether a signature by this credential could count, as far as the document tells.
-    pub(crate) fn may_count(self, key: &CredentialKey) -> bool {
-        self.synced_passkeys || !key.passkey().is_some_and(|passkey| passkey.is_synced())
+    #[must_use]
+    pub fn may_count(self, key: &CredentialKey) -> bool {
+        key.passkey()
+            .is_none_or(|passkey| self.passkeys && (self.synced_passkeys || !passkey.is_synced()))
     }
 }
 
@@ -46,10 +60,19 @@ impl Document {
         self.groups.keys()
     }
 
+    /// Whether a `[[group]]` table has the key `passkeys`, for which a build from before that key refuses the document.
+    #[must_use]
+    pub const fn needs_passkey_option_support(&self) -> bool {
+        self.has_passkeys_key
+    }
+
     /// Why a valid signature does not count in a group, if it does not.
     pub(crate) fn objection(&self, group: &GroupId, assurance: Assurance) -> Option<String> {
         let options = self.group_options(group);
         match assurance {
+            Assurance::Passkey { .. } if !options.passkeys => Some(format!(
+                "group {group} accepts no passkeys; sign with the quorate CLI and an SSH or Ed25519 key"
+            )),
             Assurance::Passkey { synced: true } if !options.synced_passkeys => Some(format!(
                 "group {group} takes no synced passkey; sign with one that is bound to its device"
             )),
@@ -75,19 +98,22 @@ impl Document {
     }
 }
 
-pub(super) fn read_group(
-    value: &Value<'_, '_>,
-    problems: &mut Problems<'_>,
-) -> Option<(GroupId, GroupOptions)> {
+pub(super) fn read_group(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<GroupTable> {
     let mut table = value.table(problems)?;
     let id = table.required("id", problems, |v, p| v.parsed(p, GroupId::parse));
     let synced = table.optional("synced_passkeys", problems, Value::boolean);
     let verification = table.optional("user_verification", problems, Value::boolean);
+    let passkeys = table.optional("passkeys", problems, Value::boolean);
     table.finish(problems);
     let default = GroupOptions::default();
     let options = GroupOptions {
         synced_passkeys: synced?.unwrap_or(default.synced_passkeys),
         user_verification: verification?.unwrap_or(default.user_verification),
+        passkeys: passkeys?.unwrap_or(default.passkeys),
     };
-    Some((id?, options))
+    Some(GroupTable {
+        id: id?,
+        options,
+        has_passkeys_key: passkeys?.is_some(),
+    })
 }

@@ -238,6 +238,9 @@ fn compare_group_options(old: &Document, new: &Document, loosened: &mut Vec<Stri
         .collect();
     for group in groups {
         let (before, after) = (old.group_options(group), new.group_options(group));
+        if after.passkeys && !before.passkeys {
+            loosened.push(format!("passkeys count in group {group}"));
+        }
         if after.synced_passkeys && !before.synced_passkeys {
             loosened.push(format!("synced passkeys count in group {group}"));
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{Level, Warning, write_remark};
 use crate::credential::CredentialKey;
-use crate::document::{Document, Person};
+use crate::document::{Document, Person, Requirement};
 use crate::id::{GroupId, RuleId};
 use crate::passkey::is_within;
 
@@ -73,6 +73,7 @@ pub fn credentials(document: &Document) -> Vec<Advice> {
             .iter()
             .filter_map(|domain| single_domain(document, domain)),
     );
+    found.extend(passkeys_alone(document));
     for group in document.groups_with_options() {
         found.extend(never_counted(document, group));
         found.extend(plain_keys(document, group));
@@ -138,14 +139,51 @@ fn single_domain(document: &Document, domain: &str) -> Option<Advice> {
     ))
 }
 
+/// Warns of each quorum over the policy or the keys that can be met without anybody seeing the signed text.
+fn passkeys_alone(document: &Document) -> impl Iterator<Item = Advice> {
+    let is_met = |asked: &Requirement| {
+        let options = document.group_options(&asked.group);
+        let counts = |key: &CredentialKey| key.passkey().is_some() && options.may_count(key);
+        let able = document.people().values().filter(|person| {
+            person.groups.contains(&asked.group) && person.credentials.values().any(counts)
+        });
+        u32::try_from(able.count()).unwrap_or(u32::MAX) >= asked.min
+    };
+    let authority = document.authority();
+    let loosen = &authority.loosen.quorum;
+    let quorums = [
+        ("loosen the policy", Some(loosen)),
+        ("reshare a key", authority.reshare.as_ref().or(Some(loosen))),
+        ("export a key", authority.export.as_ref()),
+    ];
+    quorums
+        .into_iter()
+        .filter(move |(_, quorum)| quorum.is_some_and(|quorum| quorum.iter().all(is_met)))
+        .map(|(action, _)| {
+            Advice::new(
+                Level::Warning,
+                format!("passkeys alone can {action}"),
+                &[
+                    "a passkey has no screen, so whoever controls the console chooses what it signs",
+                    "set passkeys = false in the [[group]] table of a group in that quorum",
+                ],
+            )
+        })
+}
+
 fn never_counted(document: &Document, group: &GroupId) -> Option<Advice> {
     let names = names(document, |person| {
         person.groups.contains(group) && !document.can_sign(&person.id, group)
     })?;
+    let remedy = if document.group_options(group).passkeys {
+        "enrol a passkey that is bound to its device"
+    } else {
+        "enrol an SSH or Ed25519 key"
+    };
     Some(Advice::new(
         Level::Warning,
         format!("no credential of {names} counts in group {group}"),
-        &["enrol a passkey that is bound to its device"],
+        &[remedy],
     ))
 }
 

@@ -22,6 +22,7 @@ use crate::webauthn::{
 const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\", to = \"any\" }\nrequire = [{ group = \"treasury\", min = 2 }]\n";
 const GOVERNORS: [&str; 3] = ["erin", "frank", "grace"];
 const NO_SYNCED: &str = "synced_passkeys = false";
+const NO_PASSKEYS: &str = "passkeys = false";
 const VERIFY: &str = "user_verification = true";
 
 fn group(id: &str, option: &str) -> String {
@@ -227,6 +228,16 @@ fn a95_a_synced_passkey_approves_only_in_groups_that_take_it_and_rejects_in_all(
         "bob said no",
     );
 
+    let none = text(&group("treasury", NO_PASSKEYS));
+    says(
+        &sentences(&with_alice(&none, BOUND)).concat(),
+        "group treasury accepts no passkeys",
+    );
+    says(
+        &sentences(&decide(&none, BOUND, Decision::Reject, "alice")).concat(),
+        "bob said no",
+    );
+
     let both = strict
         .replace("\"bob\"\ngroups = [", "\"bob\"\ngroups = [\"risk\", ")
         .replace("require = [", "require = [{ group = \"risk\", min = 1 }, ");
@@ -411,7 +422,7 @@ fn a_passkey_that_turns_out_to_be_synced_does_not_lock_governance() {
 fn asking_more_of_approvers_tightens_and_every_other_change_loosens() {
     let change = |old: &str, new: &str| classify(&parse(old), &parse(new)).change;
     let plain = text("");
-    for option in [NO_SYNCED, VERIFY] {
+    for option in [NO_PASSKEYS, NO_SYNCED, VERIFY] {
         let strict = text(&group("treasury", option));
         assert_eq!(change(&plain, &strict), Change::Tighten);
         assert_eq!(change(&strict, &plain), Change::Loosen);
@@ -487,4 +498,60 @@ fn lint_says_what_one_loss_would_take_away() {
         level(&synced, "no credential of bob counts"),
         Some(Level::Warning)
     );
+}
+
+#[test]
+fn a_group_without_passkeys_governs_with_other_keys_and_still_freezes_with_them() {
+    let text = text(&group("board", NO_PASSKEYS));
+    let (book, next, now) = (
+        book(&text),
+        successor(&text).replace(NO_PASSKEYS, ""),
+        Moment::of_wall(NOW),
+    );
+    let touched = book.with(Record::Policy(consented(&next, BOUND)), now);
+    says(&touched.unwrap_err(), "group board accepts no passkeys");
+    book.with(Record::Policy(signed_document(&next, &GOVERNORS, NOW)), now)
+        .unwrap();
+    refused(
+        &text.replace(&laptop("grace"), ""),
+        "it has 0 whose credentials count there",
+    );
+
+    let stop = Statement::Freeze(Freeze {
+        common: common("erin", "passkey", NOW),
+    });
+    let strict = self::book(&self::text(&group("security", NO_PASSKEYS)));
+    strict
+        .with(Record::Order(vec![touch(&stop, BOUND)]), now)
+        .unwrap();
+}
+
+#[test]
+fn older_builds_cannot_read_the_passkeys_key_with_either_value() {
+    let needs = |option| parse(&text(&group("board", option))).needs_passkey_option_support();
+    assert_eq!(
+        [NO_PASSKEYS, "passkeys = true", NO_SYNCED].map(needs),
+        [true, true, false]
+    );
+}
+
+#[test]
+fn lint_warns_where_passkeys_alone_can_loosen_reshare_or_export() {
+    let warned = |text: &str| -> Vec<String> {
+        let found = lint::credentials(&parse(text)).into_iter();
+        found
+            .filter(|one| one.level == Level::Warning)
+            .filter_map(|one| Some(one.message.strip_prefix("passkeys alone can ")?.to_owned()))
+            .collect()
+    };
+    assert_eq!(warned(&text("")), ["loosen the policy", "reshare a key"]);
+    assert!(warned(&document(RULE)).is_empty());
+    assert!(warned(&text("").replace(&enrolled(&passkey("erin")), "")).is_empty());
+    let guarded = text(&group("board", NO_PASSKEYS));
+    assert!(warned(&guarded).is_empty());
+    for (key, action) in [("reshare", "reshare a key"), ("export", "export a key")] {
+        let quorum =
+            format!("[governance]\n{key} = {{ quorum = [{{ group = 'security', min = 2 }}] }}");
+        assert_eq!(warned(&guarded.replace("[governance]", &quorum)), [action]);
+    }
 }

@@ -129,6 +129,7 @@ const GROUP: Part<GroupOptions> = Part {
     entries: |document| by_id(&document.groups),
     put: |document, name, entry| put_by_id(&mut document.groups, GroupId::parse(name), entry),
     keys: keys![
+        "passkeys": passkeys => flag,
         "synced_passkeys": synced_passkeys => flag,
         "user_verification": user_verification => flag,
     ],

@@ -46,6 +46,7 @@ pub const KEYS: &[(&str, &str)] = &[
     ("export.quorum", "signers who may export a key"),
     ("nodes", "nodes that keep the limits"),
     ("names", "life of an idempotency key"),
+    ("passkeys", "passkeys count"),
     ("synced_passkeys", "synced passkeys count"),
     ("user_verification", "security keys must verify their user"),
     ("groups", "groups"),
