@@ -37,6 +37,7 @@ use crate::{
 
 mod choice;
 mod disputes;
+mod dissent;
 mod ecdsa;
 mod entries;
 mod pools;
@@ -45,6 +46,7 @@ mod tally;
 mod vouchers;
 
 use disputes::Disputes;
+use dissent::Dissenters;
 use entries::Entries;
 use pools::Pools;
 pub(crate) use vouchers::{Lacking, meter_to_wire};
@@ -203,6 +205,7 @@ pub(crate) struct Signing {
     pools: Pools,
     entries: Entries,
     disputes: Disputes,
+    pub(crate) dissenters: Dissenters,
     tasks: TaskTracker,
     /// Nodes that operators have taken out of the choice.
     drained: Mutex<BTreeSet<u16>>,
@@ -232,6 +235,7 @@ impl Signing {
             pools: Pools::default(),
             entries: Entries::default(),
             disputes: Disputes::default(),
+            dissenters: Dissenters::default(),
             tasks,
             drained: Mutex::default(),
             behind: Mutex::default(),

@@ -38,6 +38,7 @@ async fn a104_people_approve_what_the_nodes_read() {
     let blocked = waiting(&mut world, 9_000).await;
     reviewed(&world, &blocked, Differs).await;
     nothing_is_proved_against_one(&mut world).await;
+    too_few_agree(&mut world).await;
     faulty.shutdown().await;
     one_is_stopped_and_drained(&mut world, &blocked).await;
     world.cluster.start_node(3).expect("it starts");
@@ -96,23 +97,26 @@ async fn one_is_away(world: &mut World) {
 
 async fn one_differs(world: &mut World) -> Prepared {
     let request = waiting(world, faulty::OTHER_RECIPIENT).await;
-    // The coordinator asks by itself where the client does not.
-    let review = world.client.review(request.id()).await.expect("a review");
-    let vote = approval(world, &review, "alice", review.lines());
-    let refusal = world.client.decide(request.id(), &vote).await;
-    assert!(
-        matches!(&refusal, Err(Error::Stop(Stop::Security { culprits, .. })) if culprits == &[3]),
-        "{refusal:?}"
-    );
     let review = reviewed(world, &request, Differs).await;
-    assert!(review.check_agreement().is_err());
-    let (code, _, shown) = decide(world, "approve", &request, "alice");
-    assert_eq!(code, i32::from(Exit::Security.code()), "{shown}");
-    assert!(
-        shown.contains("node 3 DIFFERS")
-            && shown.contains("its line 1: 0.000007001 SOL to another"),
-        "{shown}"
-    );
+    assert!(review.check_agreement().is_ok(), "two of three outvote it");
+    for person in ["alice", "bob"] {
+        let (code, json, shown) = decide(world, "approve", &request, person);
+        assert_eq!(code, 0, "{shown}");
+        assert_eq!(json["readings"]["nodes"][2]["verdict"], "differs");
+        assert!(
+            shown.contains("node 3 DIFFERS from this machine and is outvoted")
+                && shown.contains("its line 1: 0.000007001 SOL to another"),
+            "{shown}"
+        );
+    }
+    released(world, &request).await;
+    // Its engine is honest and would sign; over three payments each node would have its turn.
+    for lamports in 10..13 {
+        let small = world.order(&format!("pay {lamports}"), lamports).await;
+        world.client.submit(&small).await.expect("accepted");
+        let end = world.client.wait(small.id(), PATIENCE).await;
+        assert_eq!(end.expect("released").signers, [1, 2]);
+    }
 
     let unwanted = waiting(world, 8_000).await;
     let (_, json, shown) = decide(world, "reject", &unwanted, "bob");
@@ -122,17 +126,33 @@ async fn one_differs(world: &mut World) -> Prepared {
 
     assert_eq!(run(world, &["node", "drain", "3"]).0, 0);
     reviewed(world, &request, SetAside).await;
-    for person in ["alice", "bob"] {
-        assert_eq!(decide(world, "approve", &request, person).0, 0);
-    }
-    released(world, &request).await;
     assert_eq!(run(world, &["node", "resume", "3"]).0, 0);
     request
 }
 
+async fn too_few_agree(world: &mut World) {
+    world.cluster.crash_node(2).expect("it ran");
+    world.cluster.connected(2).await.expect("it is gone");
+    let request = waiting(world, 9_500).await;
+    // The coordinator asks by itself where the client does not.
+    let review = world.client.review(request.id()).await.expect("a review");
+    let vote = approval(world, &review, "alice", review.lines());
+    let refusal = world.client.decide(request.id(), &vote).await;
+    assert!(
+        matches!(&refusal, Err(Error::Stop(Stop::Security { culprits, .. })) if culprits == &[3]),
+        "{refusal:?}"
+    );
+    let (code, _, shown) = decide(world, "approve", &request, "alice");
+    assert_eq!(code, i32::from(Exit::Security.code()), "{shown}");
+    assert!(shown.contains("fewer than 2 nodes agree"), "{shown}");
+    world.cluster.start_node(2).expect("it starts");
+    world.cluster.connected(3).await.expect("all are there");
+    assert_eq!(decide(world, "approve", &request, "alice").0, 0);
+}
+
 async fn one_is_stopped_and_drained(world: &mut World, request: &Prepared) {
     world.cluster.connected(2).await.expect("it is gone");
-    // Cutting off a node that objects must not be enough.
+    // Cutting off a node does not hide its dissent.
     reviewed(world, request, Differs).await;
     assert_eq!(run(world, &["node", "drain", "3"]).0, 0);
     reviewed(world, request, Silent).await;
@@ -193,7 +213,7 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
     alerts.retain(|event| event.kind == "reading-differs");
     assert_eq!(
         alerts.len(),
-        2,
+        3,
         "one for each request, however often it was looked at, and none for the rejected one"
     );
     let detail: Value = serde_json::from_str(&alerts[0].detail).expect("JSON");
@@ -208,7 +228,7 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
     );
     assert_eq!(proof.expect("it verifies").reading().node(), 3);
     let log = std::fs::read_to_string(layout.coordinator().join("log")).expect("a log");
-    assert_eq!(log.matches("alert: a node reads something else").count(), 2);
+    assert_eq!(log.matches("alert: a node reads something else").count(), 3);
 }
 
 async fn waiting(world: &mut World, lamports: u64) -> Prepared {

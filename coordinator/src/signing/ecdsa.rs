@@ -151,8 +151,14 @@ impl<'a> Run<'a> {
             .copied()
             .filter(|index| !self.signing.is_convicted(*index))
             .collect();
-        // Whoever is convicted is asked only where nobody else is left to ask.
-        self.choose_among(&trusted, size)
+        let dissents = |index: &u16| {
+            let link = self.links.get(index);
+            link.is_some_and(|link| self.signing.dissenters.contains(link))
+        };
+        let agreeing: Vec<u16> = trusted.iter().copied().filter(|it| !dissents(it)).collect();
+        // Whoever dissents or is convicted is asked only where nobody else is left to ask.
+        self.choose_among(&agreeing, size)
+            .or_else(|| self.choose_among(&trusted, size))
             .or_else(|| self.choose_among(&free, size))
     }
 

@@ -12,7 +12,7 @@ pub enum Verdict {
     Agrees,
     /// Another version of the policy is in force there, so its lines cannot be compared.
     Behind,
-    /// It has signed other lines for the same request and policy. Nobody may approve.
+    /// It has signed other lines for the same request and policy. Nobody may approve unless it is outvoted.
     Differs,
     /// It differs, but operators have drained it and as many nodes agree as must sign.
     SetAside,
@@ -55,6 +55,7 @@ pub struct Readings {
     policy: PolicyHash,
     nodes: Vec<NodeReading>,
     headlines_count: bool,
+    threshold: u16,
 }
 
 impl Readings {
@@ -88,9 +89,9 @@ impl Readings {
             lines,
             policy,
             headlines_count,
+            threshold: cluster.threshold,
         };
-        // Among so many one is honest. With fewer, this side may be the one that reads wrongly.
-        if readings.agreeing() >= usize::from(cluster.threshold) {
+        if readings.has_quorum() {
             for node in &mut readings.nodes {
                 if node.verdict == Verdict::Differs && is_drained(node.node) {
                     node.verdict = Verdict::SetAside;
@@ -146,29 +147,37 @@ impl Readings {
         self.having(Verdict::Agrees).count()
     }
 
-    /// The nodes because of which nobody may approve.
+    /// Whether enough nodes agree to outvote the others. Among so many one is honest; with fewer, this side may be the one that is wrong.
+    fn has_quorum(&self) -> bool {
+        self.agreeing() >= usize::from(self.threshold)
+    }
+
+    /// The nodes that have signed other lines and are not drained, outvoted or not.
     #[must_use]
     pub fn differing(&self) -> Vec<u16> {
         self.having(Verdict::Differs).collect()
     }
 
-    /// Whether people may approve. Silence is no obstacle: a node that signs holds each approval against its own lines in any case.
+    /// Whether people may approve: no node differs, or as many agree as the cluster's threshold. Silence is no obstacle: a node that signs holds each approval against its own lines in any case.
     #[must_use]
     pub fn allow_approval(&self) -> bool {
-        self.differing().is_empty()
+        self.has_quorum() || self.differing().is_empty()
     }
 
     /// Why people may not approve, with the numbers of the nodes; `None` if they may.
     #[must_use]
     pub fn objection(&self) -> Option<String> {
+        if self.allow_approval() {
+            return None;
+        }
         let nodes: Vec<String> = self.differing().iter().map(u16::to_string).collect();
         let who = match nodes.as_slice() {
-            [] => return None,
             [one] => format!("node {one} reads"),
             several => format!("nodes {} read", several.join(", ")),
         };
         Some(format!(
-            "{who} something else in this request, so it cannot be approved"
+            "{who} something else in this request and fewer than {} nodes agree, so it cannot be approved",
+            self.threshold
         ))
     }
 

@@ -427,7 +427,7 @@ fn a_reading_is_of_one_node_cluster_and_request() {
 }
 
 #[test]
-fn only_a_signed_difference_under_the_same_policy_stops_approvals() {
+fn only_a_signed_difference_that_is_not_outvoted_stops_approvals() {
     let said = |node, policy: &[u8], label| signed_by(node, &text_of(node, policy, label)).unwrap();
     let honest = |node| said(node, b"now", "desk");
     let lie = || said(3, b"now", "payroll");
@@ -463,7 +463,9 @@ fn only_a_signed_difference_under_the_same_policy_stops_approvals() {
         let readings = compare(labelled("desk"), &signed, drained);
         let verdicts: Vec<_> = readings.nodes().iter().map(|it| it.verdict).collect();
         assert_eq!(verdicts, expected);
-        assert_eq!(readings.allow_approval(), !expected.contains(&Differs));
+        let is_stopped = expected == [Agrees, Silent, Differs];
+        assert_eq!(readings.allow_approval(), !is_stopped);
+        assert_eq!(readings.objection().is_some(), is_stopped);
     }
     // A side that cannot read the policy compares what it can.
     for (lamports, verdict) in [(SOL, Agrees), (1, Differs)] {

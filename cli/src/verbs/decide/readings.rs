@@ -12,6 +12,9 @@ pub(super) fn show(output: Output, readings: &Readings) {
         let what = match node.verdict {
             Verdict::Agrees => continue,
             Verdict::Behind => "has another version of the policy in force",
+            Verdict::Differs if readings.allow_approval() => {
+                "DIFFERS from this machine and is outvoted; tell the operators:"
+            }
             Verdict::Differs => "DIFFERS from this machine:",
             Verdict::SetAside => "differs, and operators have drained it",
             _ => {

@@ -54,7 +54,10 @@ impl Reading {
         let named = t.list(differing.iter().map(|node| t.one("nodes.node", node)));
         Self {
             verdict: Some(tone.says(t.fill("request.agree", &[&agreeing, &all]))),
-            alert: (!differing.is_empty()).then(|| t.one("request.differs", named)),
+            alert: (!differing.is_empty()).then(|| match readings.allow_approval() {
+                true => t.one("request.outvoted", named),
+                false => t.one("request.differs", named),
+            }),
             headlines: readings.lines().headlines().to_vec(),
             details: readings.lines().details().to_vec(),
             nodes: nodes.collect(),
