@@ -17,19 +17,24 @@ const RULES: u16 = 200;
 /// Prints a row for each kind of change. `base` is a small valid policy.
 pub(crate) fn run(effort: Effort, filter: &Filter, base: &str) {
     let text = large(base);
+    let shorter = text.replace(&address(0), "");
     let changes = [
-        ("one address added", format!("{text}{}", address(ADDRESSES))),
-        ("one address removed", text.replace(&address(0), "")),
-        ("every rule changed", text.replace("24h", "48h")),
-        ("every address changed", text.replace("11-22", "11-23")),
+        ("one address added", &shorter, text.clone()),
+        ("one address removed", &text, shorter.clone()),
+        ("every rule changed", &text, text.replace("24h", "48h")),
+        (
+            "every address changed",
+            &text,
+            text.replace("11-22", "11-23"),
+        ),
     ];
     let parse = |text: &str| Document::parse(text.as_bytes()).expect("a policy");
-    for (change, changed) in changes {
+    for (change, original, changed) in changes {
         let name = format!("policies, {change}");
         if !filter.admits(&name) {
             continue;
         }
-        let (old, new) = (parse(&text), parse(&changed));
+        let (old, new) = (parse(original), parse(&changed));
         let contestants = vec![
             contestant("classify", || classify(&old, &new)),
             contestant("compare", || document::compare::compare(&old, &new)),

@@ -9,16 +9,19 @@ use cli::{
     local::free_address,
     people,
     sample::{self, SampleWallet},
-    transactions::solana::transfer,
 };
-use client::Order;
-use policy::{credential::CredentialKey, passkey::SoftwareAuthenticator, statement::signed_hash};
+use policy::{
+    credential::CredentialKey,
+    document::PolicyHash,
+    passkey::SoftwareAuthenticator,
+    statement::{PolicyConsent, Statement, signed_hash},
+};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::{
     readings::faulty,
-    world::{PAYEE, WALLET, bare_with},
+    world::{PAYEE, WALLET, World, bare_with},
 };
 
 /// Somebody with a passkey who makes the calls of the console's pages.
@@ -111,13 +114,13 @@ impl Browser {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_console_offers_only_what_would_count() {
+/// A cluster under the sample policy and `more`, in which Alice has signed in with a passkey.
+async fn office(more: &str) -> (World, Browser) {
     let (address, origin) = (free_address().expect("a port"), "https://pay.example.com");
     let http = format!(
         "[http]\nlisten = '{address}'\ntls = 'proxy'\nproxies = ['127.0.0.1']\norigin = '{origin}'"
     );
-    let (mut cluster, _dir) = bare_with(&http).await;
+    let (cluster, dir) = bare_with(&http).await;
     let mut alice = Browser::new(address, "pay.example.com", origin);
     let key = cluster.create_key(WALLET).await.expect("a key");
     let mut sample = cluster.made().sample.clone();
@@ -131,55 +134,97 @@ async fn the_console_offers_only_what_would_count() {
         (1_000_000, 1),
         "0s",
     ));
-    cluster.install(&sample).await.expect("the policy");
+    let text = sample.render() + more;
+    let consents = ["alice", "bob"].map(|person| {
+        let consent = PolicyConsent {
+            common: people::common(cluster.id(), person, sample::CREDENTIAL).expect("a nonce"),
+            policy_id: "treasury".to_owned(),
+            version: 1,
+            policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
+        };
+        cluster
+            .sign(person, &Statement::Policy(consent))
+            .expect("signed")
+    });
+    let operator = cluster.client("operator").await.expect("a client");
+    let installed = operator.install_policy(text.as_bytes(), &consents).await;
+    installed.expect("the policy");
     alice.sign_in();
+    (World::around(cluster, dir, key).await, alice)
+}
+
+/// The id of a new request that waits for approvals.
+async fn waiting(world: &mut World, lamports: u64) -> String {
+    let request = world.order(&format!("pay {lamports}"), lamports).await;
+    let status = world.client.submit(&request).await.expect("it waits");
+    status.id.to_string()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_offers_only_what_would_count() {
+    let (mut world, alice) = office("").await;
     assert!(alice.session.starts_with("cookie: __Host-") && alice.session.contains("; Secure"));
 
-    cluster.crash_node(3).expect("it ran");
-    cluster.connected(2).await.expect("two are left");
-    let client = cluster.client("client").await.expect("a client");
-    let initiator = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
-    let raw = transfer(
-        key.solana().expect("an account"),
-        PAYEE,
-        faulty::OTHER_RECIPIENT,
-        [9; 32],
-    );
-    let order = Order::new(
-        WALLET,
-        raw.expect("a transfer"),
-        "disputed",
-        sample::INITIATOR,
-    );
-    let request = client.prepare(&order, &initiator).await.expect("an intent");
-    let id = client
-        .submit(&request)
-        .await
-        .expect("it waits")
-        .id
-        .to_string();
-    let page = || alice.send("GET", &format!("requests/{id}"), "");
-    assert!(page().contains("2 of 3 nodes read") && page().contains("id=\"approve\""));
+    world.cluster.crash_node(3).expect("it ran");
+    world.cluster.connected(2).await.expect("two are left");
+    let id = waiting(&mut world, faulty::OTHER_RECIPIENT).await;
+    let page = |id: &str| alice.send("GET", &format!("requests/{id}"), "");
+    assert!(page(&id).contains("2 of 3 nodes read") && page(&id).contains("id=\"approve\""));
     assert!(alice.send("GET", "nodes", "").contains("Not connected"));
     // The page's script signs nothing less than it shows, also while a node is away.
     let (_, worded) = alice.post("statements", &json!({"action": "approve", "subject": id}));
     assert!(worded.to_string().contains("SOL to payee"), "{worded}");
 
-    let mut faulty = faulty::start(&cluster).await;
-    cluster.connected(3).await.expect("all are there");
-    let page = page();
+    let mut faulty = faulty::start(&world.cluster).await;
+    world.cluster.connected(3).await.expect("all are there");
+    let outvoted = page(&id);
     assert!(
-        page.contains("because Node 3 read something else"),
-        "{page}"
+        outvoted.contains("Outvoted: Node 3 read something else"),
+        "{outvoted}"
     );
-    assert!(page.contains("SOL to another") && !page.contains("id=\"approve\""));
+    assert!(outvoted.contains("SOL to another") && outvoted.contains("id=\"approve\""));
+    let approved = alice.press("approve", &id);
+    assert!(
+        approved["message"]
+            .as_str()
+            .is_some_and(|it| it.contains("approved")),
+        "{approved}"
+    );
+
+    world.cluster.crash_node(2).expect("it ran");
+    world.cluster.connected(2).await.expect("two are left");
+    let id = waiting(&mut world, 8_000).await;
+    let blocked = page(&id);
+    assert!(
+        blocked.contains("because Node 3 read something else"),
+        "{blocked}"
+    );
+    assert!(!blocked.contains("id=\"approve\""));
     assert_eq!(alice.press("approve", &id)["culprits"], json!([3]));
     assert_eq!(
         alice.press("reject", &id)["message"],
         "You have rejected it."
     );
     faulty.shutdown().await;
-    let home = cluster.layout().coordinator();
+    let home = world.cluster.layout().coordinator();
     crate::record::until_recorded(&home, audit::Kind::SIGN_IN, &["signed-in"]).await;
     crate::record::until_recorded(&home, audit::Kind::EVIDENCE, &["reading-differs"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_passkey_that_cannot_count_is_offered_only_what_stops() {
+    let (mut world, alice) = office("[[group]]\nid = 'treasury'\npasskeys = false\n").await;
+    let id = waiting(&mut world, 8_000).await;
+    let page = alice.send("GET", &format!("requests/{id}"), "");
+    assert!(page.contains("Your passkey does not count"), "{page}");
+    assert!(page.contains("id=\"reject\"") && !page.contains("id=\"approve\""));
+    let pressed = alice.press("approve", &id).to_string();
+    assert!(pressed.contains("does not count"), "{pressed}");
+
+    alice.press("freeze", "");
+    let page = alice.send("GET", "freeze", "");
+    assert!(
+        page.contains("0 of 2") && !page.contains("id=\"lift\""),
+        "{page}"
+    );
 }

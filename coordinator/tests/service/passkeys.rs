@@ -236,12 +236,27 @@ async fn the_first_policy_with_a_passkey_is_refused_while_a_node_is_older() {
         .await
         .expect("installed");
 
-    let _older = link(2).await;
+    let older = link(2).await;
     let next = format!(
         "version = 2\nprev_hash = \"{}\"",
         PolicyHash::of(text.as_bytes())
     );
-    propose(&text.replace("version = 1", &next), 2)
+    let next = text.replace("version = 1", &next);
+    propose(&next, 2)
         .await
         .expect("later changes are not held up");
+
+    let strict = next + "[[group]]\nid = \"treasury\"\npasskeys = false\n";
+    drop(older);
+    connected(&cluster, &running, false).await;
+    let older = link(4).await;
+    refused(
+        propose(&strict, 2).await,
+        FailureCode::Version,
+        "the build of node 1 cannot read a policy with `passkeys`",
+    );
+    drop(older);
+    connected(&cluster, &running, false).await;
+    let _upgraded = link(5).await;
+    propose(&strict, 2).await.expect("every node reads it");
 }

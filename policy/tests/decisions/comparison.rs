@@ -319,9 +319,9 @@ fn each_difference_of_a_large_policy_has_its_own_direction() {
         account[..2].copy_from_slice(&number.to_be_bytes());
         address(&format!("a{number}"), Address::Solana(account), LISTED)
     };
-    let old = two_chains(&(0..4_096).map(entry).collect::<String>());
+    let old = two_chains(&(0..4_000).map(entry).collect::<String>());
     let new = old.replace("'treasury', min = 1", "'treasury', min = 2")
-        + &(4_096..4_104).map(entry).collect::<String>();
+        + &(4_000..4_008).map(entry).collect::<String>();
     let comparison = compare(&parse(&old), &parse(&new));
     let said = comparison.differences.iter();
     let said: Vec<_> = said.map(|one| (one.part, one.direction.as_str())).collect();
