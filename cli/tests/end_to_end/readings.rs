@@ -3,7 +3,7 @@
 #[path = "readings/faulty.rs"]
 pub(crate) mod faulty;
 
-use std::process::Command;
+use std::{process::Command, time::Duration};
 
 use cli::{fail::Exit, people, sample};
 use client::{Error, Prepared, Review, State, Stop};
@@ -37,8 +37,8 @@ async fn a104_people_approve_what_the_nodes_read() {
     let disputed = one_differs(&mut world).await;
     let blocked = waiting(&mut world, 9_000).await;
     reviewed(&world, &blocked, Differs).await;
-    nothing_is_proved_against_one(&mut world).await;
     too_few_agree(&mut world).await;
+    nothing_is_proved_against_one(&mut world).await;
     faulty.shutdown().await;
     one_is_stopped_and_drained(&mut world, &blocked).await;
     world.cluster.start_node(3).expect("it starts");
@@ -112,10 +112,15 @@ async fn one_differs(world: &mut World) -> Prepared {
     released(world, &request).await;
     // Its engine is honest and would sign; over three payments each node would have its turn.
     for lamports in 10..13 {
-        let small = world.order(&format!("pay {lamports}"), lamports).await;
-        world.client.submit(&small).await.expect("accepted");
-        let end = world.client.wait(small.id(), PATIENCE).await;
-        assert_eq!(end.expect("released").signers, [1, 2]);
+        let small = waiting(world, lamports).await;
+        let review = world.client.review(small.id()).await.expect("a review");
+        for person in ["alice", "bob"] {
+            let vote = approval(world, &review, person, review.lines());
+            world.client.decide(small.id(), &vote).await.expect("taken");
+        }
+        released(world, &small).await;
+        let status = world.client.status(small.id()).await.expect("a status");
+        assert_eq!(status.signers, [1, 2]);
     }
 
     let unwanted = waiting(world, 8_000).await;
@@ -147,7 +152,15 @@ async fn too_few_agree(world: &mut World) {
     assert!(shown.contains("fewer than 2 nodes agree"), "{shown}");
     world.cluster.start_node(2).expect("it starts");
     world.cluster.connected(3).await.expect("all are there");
-    assert_eq!(decide(world, "approve", &request, "alice").0, 0);
+    // A node offers its readings on a stream of their own, which may open after its link.
+    let outvoted = async {
+        while world.client.decide(request.id(), &vote).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, outvoted)
+        .await
+        .expect("taken once node 2 agrees");
 }
 
 async fn one_is_stopped_and_drained(world: &mut World, request: &Prepared) {
@@ -213,7 +226,7 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
     alerts.retain(|event| event.kind == "reading-differs");
     assert_eq!(
         alerts.len(),
-        3,
+        6,
         "one for each request, however often it was looked at, and none for the rejected one"
     );
     let detail: Value = serde_json::from_str(&alerts[0].detail).expect("JSON");
@@ -228,7 +241,7 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
     );
     assert_eq!(proof.expect("it verifies").reading().node(), 3);
     let log = std::fs::read_to_string(layout.coordinator().join("log")).expect("a log");
-    assert_eq!(log.matches("alert: a node reads something else").count(), 3);
+    assert_eq!(log.matches("alert: a node reads something else").count(), 6);
 }
 
 async fn waiting(world: &mut World, lamports: u64) -> Prepared {

@@ -359,7 +359,7 @@ fn bitcoin_approvals_hold_only_with_the_same_locks_and_change() {
         (
             "relative lock time",
             bump(BLOCKS, |it| {
-                (it.inputs[0].sequence, it.inputs[1].sequence) = (UNLOCKED, BLOCKS)
+                (it.inputs[0].sequence, it.inputs[1].sequence) = (UNLOCKED, BLOCKS);
             }),
         ),
         (
