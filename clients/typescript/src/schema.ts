@@ -832,7 +832,7 @@ export interface components {
         };
         /** @description The nodes' readings. Only their signed texts prove anything; the rest is the coordinator's comparison. */
         Readings: {
-            /** @description False where a node reads something else. */
+            /** @description False where a node differs and is not outvoted. */
             allow_approval: boolean;
             details: string[];
             /** @description In the names of the policy. The first sums up the whole request. */

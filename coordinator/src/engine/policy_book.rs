@@ -408,6 +408,12 @@ impl Engine {
             let what = "a policy with [[guardian]], [gate] or lift";
             self.check_links(versions::DEFENCE, what)?;
         }
+        if after.needs_passkey_option_support()
+            && !before.is_some_and(Document::needs_passkey_option_support)
+        {
+            let what = "a policy with `passkeys` in a [[group]]";
+            self.check_links(versions::PASSKEY_OPTION, what)?;
+        }
         let is_first_gate = after.gate().is_some() && before.and_then(Document::gate).is_none();
         if is_first_gate && self.config.gate.is_none() {
             let message =

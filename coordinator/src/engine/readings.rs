@@ -235,6 +235,9 @@ impl Engine {
         let before = sheet.given().insert(link.index(), given);
         let reading = signed.reading();
         let differs = *reading.policy() == sheet.policy && *reading.lines() != sheet.lines;
+        if differs {
+            self.signing.dissenters.insert(link);
+        }
         if differs && before.is_none_or(|before| before.signed.reading() != reading) {
             self.alert_reading(sheet, &signed).await;
         }

@@ -48,6 +48,7 @@ impl Signing {
         let is_good = |link: &&Arc<Link>| {
             let node = link.index();
             !self.is_convicted(node)
+                && !self.dissenters.contains(link)
                 && !link.is_shunned(now_ms)
                 && !self.is_crowded(wallet, node, now_ms)
         };
@@ -105,6 +106,7 @@ impl Signing {
                 let room = planned.iter().position(|node| *node == link.index());
                 let rank = (
                     self.is_convicted(link.index()),
+                    self.dissenters.contains(&link),
                     link.is_shunned(now_ms),
                     self.is_crowded(wallet, link.index(), now_ms),
                     room.unwrap_or(planned.len()),

@@ -235,7 +235,7 @@ class Readings(BaseModel):
     model_config = ConfigDict(
         extra="ignore",
     )
-    allow_approval: Annotated[bool, Field(description="False where a node reads something else.")]
+    allow_approval: Annotated[bool, Field(description="False where a node differs and is not outvoted.")]
     details: list[str]
     headlines: Annotated[
         list[str], Field(description="In the names of the policy. The first sums up the whole request.")

@@ -278,6 +278,11 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     };
     let payment = visit.payment(id, status).await?;
     let payment = payment.as_ref();
+    let mut why = why(t, &record);
+    let is_asked = waits && visit.is_asked(status);
+    if !is_asked && is_missing(&record, &visit.me.person) {
+        why.push(Fact::new(t.say("request.no_passkey"), "quorate approve"));
+    }
     let page = Page {
         t,
         id,
@@ -288,13 +293,13 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         ),
         facts: payment.map(|it| facts(t, it)).unwrap_or_default(),
         state: words::state(t, record.state),
-        why: why(t, &record),
+        why,
         votes: votes(t, &record),
         times: times(t, &record),
         limits: payment
             .map(|it| limits(t, document, it, &used))
             .unwrap_or_default(),
-        may_approve: reading.allows_approval && is_missing(&record, &visit.me.person),
+        may_approve: reading.allows_approval && is_asked,
         may_reject: waits,
         reading,
     };

@@ -26,7 +26,7 @@ struct Readings {
     /// The lines that an approval carries.
     to_sign: Vec<String>,
     policy_hash: Hex,
-    /// False where a node reads something else.
+    /// False where a node differs and is not outvoted.
     allow_approval: bool,
     nodes: Vec<NodeReading>,
 }
