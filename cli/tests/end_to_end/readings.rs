@@ -3,7 +3,7 @@
 #[path = "readings/faulty.rs"]
 pub(crate) mod faulty;
 
-use std::process::Command;
+use std::{process::Command, time::Duration};
 
 use cli::{fail::Exit, people, sample};
 use client::{Error, Prepared, Review, State, Stop};
@@ -37,6 +37,7 @@ async fn a104_people_approve_what_the_nodes_read() {
     let disputed = one_differs(&mut world).await;
     let blocked = waiting(&mut world, 9_000).await;
     reviewed(&world, &blocked, Differs).await;
+    too_few_agree(&mut world).await;
     nothing_is_proved_against_one(&mut world).await;
     faulty.shutdown().await;
     one_is_stopped_and_drained(&mut world, &blocked).await;
@@ -96,23 +97,31 @@ async fn one_is_away(world: &mut World) {
 
 async fn one_differs(world: &mut World) -> Prepared {
     let request = waiting(world, faulty::OTHER_RECIPIENT).await;
-    // The coordinator asks by itself where the client does not.
-    let review = world.client.review(request.id()).await.expect("a review");
-    let vote = approval(world, &review, "alice", review.lines());
-    let refusal = world.client.decide(request.id(), &vote).await;
-    assert!(
-        matches!(&refusal, Err(Error::Stop(Stop::Security { culprits, .. })) if culprits == &[3]),
-        "{refusal:?}"
-    );
     let review = reviewed(world, &request, Differs).await;
-    assert!(review.check_agreement().is_err());
-    let (code, _, shown) = decide(world, "approve", &request, "alice");
-    assert_eq!(code, i32::from(Exit::Security.code()), "{shown}");
-    assert!(
-        shown.contains("node 3 DIFFERS")
-            && shown.contains("its line 1: 0.000007001 SOL to another"),
-        "{shown}"
-    );
+    assert!(review.check_agreement().is_ok(), "two of three outvote it");
+    for person in ["alice", "bob"] {
+        let (code, json, shown) = decide(world, "approve", &request, person);
+        assert_eq!(code, 0, "{shown}");
+        assert_eq!(json["readings"]["nodes"][2]["verdict"], "differs");
+        assert!(
+            shown.contains("node 3 DIFFERS from this machine and is outvoted")
+                && shown.contains("its line 1: 0.000007001 SOL to another"),
+            "{shown}"
+        );
+    }
+    released(world, &request).await;
+    // Its engine is honest and would sign; over three payments each node would have its turn.
+    for lamports in 10..13 {
+        let small = waiting(world, lamports).await;
+        let review = world.client.review(small.id()).await.expect("a review");
+        for person in ["alice", "bob"] {
+            let vote = approval(world, &review, person, review.lines());
+            world.client.decide(small.id(), &vote).await.expect("taken");
+        }
+        released(world, &small).await;
+        let status = world.client.status(small.id()).await.expect("a status");
+        assert_eq!(status.signers, [1, 2]);
+    }
 
     let unwanted = waiting(world, 8_000).await;
     let (_, json, shown) = decide(world, "reject", &unwanted, "bob");
@@ -122,17 +131,41 @@ async fn one_differs(world: &mut World) -> Prepared {
 
     assert_eq!(run(world, &["node", "drain", "3"]).0, 0);
     reviewed(world, &request, SetAside).await;
-    for person in ["alice", "bob"] {
-        assert_eq!(decide(world, "approve", &request, person).0, 0);
-    }
-    released(world, &request).await;
     assert_eq!(run(world, &["node", "resume", "3"]).0, 0);
     request
 }
 
+async fn too_few_agree(world: &mut World) {
+    world.cluster.crash_node(2).expect("it ran");
+    world.cluster.connected(2).await.expect("it is gone");
+    let request = waiting(world, 9_500).await;
+    // The coordinator asks by itself where the client does not.
+    let review = world.client.review(request.id()).await.expect("a review");
+    let vote = approval(world, &review, "alice", review.lines());
+    let refusal = world.client.decide(request.id(), &vote).await;
+    assert!(
+        matches!(&refusal, Err(Error::Stop(Stop::Security { culprits, .. })) if culprits == &[3]),
+        "{refusal:?}"
+    );
+    let (code, _, shown) = decide(world, "approve", &request, "alice");
+    assert_eq!(code, i32::from(Exit::Security.code()), "{shown}");
+    assert!(shown.contains("fewer than 2 nodes agree"), "{shown}");
+    world.cluster.start_node(2).expect("it starts");
+    world.cluster.connected(3).await.expect("all are there");
+    // A node offers its readings on a stream of their own, which may open after its link.
+    let outvoted = async {
+        while world.client.decide(request.id(), &vote).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, outvoted)
+        .await
+        .expect("taken once node 2 agrees");
+}
+
 async fn one_is_stopped_and_drained(world: &mut World, request: &Prepared) {
     world.cluster.connected(2).await.expect("it is gone");
-    // Cutting off a node that objects must not be enough.
+    // Cutting off a node does not hide its dissent.
     reviewed(world, request, Differs).await;
     assert_eq!(run(world, &["node", "drain", "3"]).0, 0);
     reviewed(world, request, Silent).await;
@@ -193,7 +226,7 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
     alerts.retain(|event| event.kind == "reading-differs");
     assert_eq!(
         alerts.len(),
-        2,
+        6,
         "one for each request, however often it was looked at, and none for the rejected one"
     );
     let detail: Value = serde_json::from_str(&alerts[0].detail).expect("JSON");
@@ -208,7 +241,7 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
     );
     assert_eq!(proof.expect("it verifies").reading().node(), 3);
     let log = std::fs::read_to_string(layout.coordinator().join("log")).expect("a log");
-    assert_eq!(log.matches("alert: a node reads something else").count(), 2);
+    assert_eq!(log.matches("alert: a node reads something else").count(), 6);
 }
 
 async fn waiting(world: &mut World, lamports: u64) -> Prepared {

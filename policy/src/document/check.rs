@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::asset::AssetEntry;
 use super::authority::Authority;
 use super::defence::{Defence, check_gate};
-use super::group::GroupOptions;
+use super::group::GroupTable;
 use super::people::{Machine, Person};
 use super::problem::Problems;
 use super::rule::{Requirement, Rule};
@@ -29,7 +29,7 @@ pub(super) struct Parts {
     pub(super) authority: Option<Placed<Authority>>,
     pub(super) people: Vec<Placed<Person>>,
     pub(super) machines: Vec<Placed<Machine>>,
-    pub(super) groups: Vec<Placed<(GroupId, GroupOptions)>>,
+    pub(super) groups: Vec<Placed<GroupTable>>,
     pub(super) wallets: Vec<Placed<Wallet>>,
     pub(super) addresses: Vec<Placed<AddressEntry>>,
     pub(super) assets: Vec<Placed<AssetEntry>>,
@@ -131,7 +131,7 @@ fn check_principals(parts: &Parts, problems: &mut Problems<'_>) {
 
 fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
     let mut names = BTreeMap::new();
-    let mut before: Vec<&Placed<Wallet>> = Vec::new();
+    let mut by_key: BTreeMap<[u8; 32], Vec<&Placed<Wallet>>> = BTreeMap::new();
     for placed in &parts.wallets {
         let Placed {
             value,
@@ -146,6 +146,7 @@ fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
             &format!("{path}.id"),
             |first| format!("wallet {} is already defined by {first}", value.id),
         );
+        let before = by_key.entry(value.key_id).or_default();
         let twin = before.iter().find(|other| overlap(&other.value, value));
         if let Some(first) = twin {
             let message = format!(
@@ -158,14 +159,14 @@ fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
     }
 }
 
-/// Whether one transaction could be signed for both wallets. On Bitcoin a wallet has all the keys below its path.
+/// Whether one transaction could be signed for both wallets of one key. On Bitcoin a wallet has all the keys below its path.
 fn overlap(one: &Wallet, other: &Wallet) -> bool {
     let paths = if one.chain.family() == Family::Bitcoin {
         one.path.starts_with(&other.path) || other.path.starts_with(&one.path)
     } else {
         one.path == other.path
     };
-    one.key_id == other.key_id && paths && one.chain.shares_transactions_with(other.chain)
+    paths && one.chain.shares_transactions_with(other.chain)
 }
 
 fn check_addresses(parts: &Parts, problems: &mut Problems<'_>) {
@@ -333,7 +334,7 @@ fn check_group_options(parts: &Parts, problems: &mut Problems<'_>) {
     let groups = named_groups(parts);
     let mut names = BTreeMap::new();
     for Placed {
-        value: (id, _),
+        value: GroupTable { id, .. },
         offset,
         path,
     } in &parts.groups
@@ -363,8 +364,11 @@ fn check_authority(authority: &Placed<Authority>, parts: &Parts, problems: &mut 
     ];
     for (name, quorum) in quorums {
         for one in quorum {
-            let table = parts.groups.iter().find(|table| table.value.0 == one.group);
-            let options = table.map(|table| table.value.1).unwrap_or_default();
+            let table = parts
+                .groups
+                .iter()
+                .find(|table| table.value.id == one.group);
+            let options = table.map(|table| table.value.options).unwrap_or_default();
             let people = parts.people.iter().map(|person| &person.value);
             let (able, unable): (Vec<&Person>, Vec<&Person>) = people
                 .filter(|person| person.groups.contains(&one.group))
