@@ -116,13 +116,31 @@ pub fn version(
     uses: &[ConflictKey],
     held: impl Fn(&[u8; 32]) -> Option<[u8; 32]>,
 ) -> Option<[u8; 32]> {
-    let names = uses
-        .iter()
-        .filter(|key| !matches!(key, ConflictKey::DurableNonce { .. }));
-    let names: Vec<[u8; 32]> = names.map(ConflictKey::digest).collect();
+    let names = exclusive_keys(uses);
     let others = names.iter().filter_map(held);
     let joined = others.into_iter().find(|version| names.contains(version));
     joined.or_else(|| names.first().copied())
+}
+
+/// Returns the digests of the keys that make two transactions mutually exclusive: all except
+/// Solana's durable nonces, see [`version`].
+#[must_use]
+pub fn exclusive_keys(uses: &[ConflictKey]) -> Vec<[u8; 32]> {
+    uses.iter()
+        .filter(|key| !matches!(key, ConflictKey::DurableNonce { .. }))
+        .map(ConflictKey::digest)
+        .collect()
+}
+
+/// Returns the digest of the account nonce that a transaction uses, if any.
+///
+/// An unsigned Ethereum transaction does not contain its sender. This digest covers the sender's
+/// address, so it distinguishes equal bytes from different accounts.
+#[must_use]
+pub fn account_nonce(uses: &[ConflictKey]) -> Option<[u8; 32]> {
+    uses.iter()
+        .find(|key| matches!(key, ConflictKey::Nonce { .. }))
+        .map(ConflictKey::digest)
 }
 
 /// Whether the chain confirms at most one of two transactions that use these things. Not by a durable nonce of Solana, see [`version`].

@@ -449,7 +449,8 @@ fn decide(
         Bytes::AsAsked | Bytes::Open => intent.raw_digest(),
     };
     // Of two messages that are still open nobody can say whether they become the same.
-    let same = (bytes != Bytes::Open).then(|| facts.ledger.conflict(&raw_digest));
+    let uses = &request.transaction.conflicts;
+    let same = (bytes != Bytes::Open).then(|| facts.ledger.duplicate(&raw_digest, uses));
     if let Some(other) = same.flatten() {
         let other = hex::encode(other);
         denials.push(

@@ -183,8 +183,10 @@ impl Intent {
         digest::hash(Tag::INTENT, &[&self.encode()])
     }
 
-    /// The tagged hash of the chain and the raw transaction, 32 bytes: equal for two intents that ask for the same transaction. Two
+    /// The tagged hash of the chain and the raw transaction, 32 bytes: equal for two intents that ask for the same bytes. Two
     /// that ask for the same message have each its own: a second signature over it does no more than the first.
+    ///
+    /// On Ethereum it does not cover the sender. Use [`LedgerView::duplicate`](crate::ledger::LedgerView::duplicate) to detect duplicates.
     #[must_use]
     pub fn raw_digest(&self) -> [u8; 32] {
         if Chain::parse(&self.chain).is_ok_and(|chain| is_message(chain.family(), &self.raw_tx)) {

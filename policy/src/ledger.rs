@@ -184,6 +184,14 @@ pub trait LedgerView {
     /// [`Intent::raw_digest`](crate::intent::Intent::raw_digest).
     fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]>;
 
+    /// Returns another request for the same raw transaction from the same sender. `uses` identifies
+    /// the sender, see [`conflict::account_nonce`].
+    ///
+    /// The default ignores the sender, so it refuses too much and never too little.
+    fn duplicate(&self, raw_digest: &[u8; 32], _uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        self.conflict(raw_digest)
+    }
+
     /// The digest of another request that was recorded as using what this is the name of, see
     /// [`ConflictKey::digest`](crate::conflict::ConflictKey::digest), and may still be signed at `now_ms`, see
     /// [`is_held`].
@@ -235,6 +243,8 @@ pub struct Ledger {
     entries: BTreeMap<[u8; 32], Entry>,
     /// Who uses what.
     held: BTreeMap<[u8; 32], Held>,
+    /// The account nonce of each request that has one.
+    nonces: BTreeMap<[u8; 32], [u8; 32]>,
 }
 
 impl Ledger {
@@ -244,11 +254,14 @@ impl Ledger {
         Self {
             entries: BTreeMap::new(),
             held: BTreeMap::new(),
+            nonces: BTreeMap::new(),
         }
     }
 
     /// Records what a request uses up; it can be signed until `expires_ms`.
     pub fn hold(&mut self, digest: [u8; 32], conflicts: &[ConflictKey], expires_ms: u64) {
+        self.nonces
+            .extend(conflict::account_nonce(conflicts).map(|nonce| (digest, nonce)));
         let version = conflict::version(conflicts, |name| self.held.get(name)?.2);
         for name in conflicts.iter().map(ConflictKey::digest) {
             let other = self.held.get(&name).filter(|(_, _, of)| *of == version);
@@ -307,8 +320,17 @@ impl LedgerView for View<'_> {
     }
 
     fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
+        self.duplicate(raw_digest, &[])
+    }
+
+    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        let nonce = conflict::account_nonce(uses);
+        let same_sender = |digest: &[u8; 32]| {
+            let both = nonce.as_ref().zip(self.ledger.nonces.get(digest));
+            both.is_none_or(|(own, other)| own == other)
+        };
         self.others()
-            .find(|(_, entry)| entry.raw_digest == *raw_digest)
+            .find(|(digest, entry)| entry.raw_digest == *raw_digest && same_sender(digest))
             .map(|(digest, _)| *digest)
     }
 

@@ -81,7 +81,8 @@ pub(crate) enum Standing {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
     own: BTreeMap<[u8; 32], Own>,
-    by_raw: BTreeMap<[u8; 32], [u8; 32]>,
+    /// Pairs of raw transaction digest and request. Different senders can share a digest.
+    by_raw: BTreeSet<([u8; 32], [u8; 32])>,
     /// The number of the last row about a request, also after what was booked for it has been given back.
     rows: BTreeMap<[u8; 32], u32>,
     /// What is used on a chain, by its name.
@@ -150,7 +151,7 @@ impl Ledger {
         {
             own.vouched.push(vouched.clone());
         }
-        self.by_raw.entry(entry.raw).or_insert(entry.intent);
+        self.by_raw.insert((own.raw, entry.intent));
         for name in &entry.conflicts {
             let before = self.held.get(name);
             let before = before.filter(|held| held.version == entry.version);
@@ -174,9 +175,7 @@ impl Ledger {
         let Some(own) = self.own.remove(intent) else {
             return;
         };
-        if self.by_raw.get(&own.raw) == Some(intent) {
-            self.by_raw.remove(&own.raw);
-        }
+        self.by_raw.remove(&(own.raw, *intent));
         for name in &own.conflicts {
             if self.held.get(name).is_some_and(|held| held.by == *intent) {
                 self.held.remove(name);

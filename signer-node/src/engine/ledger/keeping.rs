@@ -158,8 +158,23 @@ impl LedgerView for Keeping<'_> {
     }
 
     fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
-        let by_raw = self.ledger.by_raw.get(raw_digest).copied();
-        by_raw.filter(|other| *other != self.intent)
+        self.duplicate(raw_digest, &[])
+    }
+
+    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        let nonce = conflict::account_nonce(uses);
+        // A row without conflict keys does not identify its sender, so it matches every sender.
+        let same_sender = |other: &[u8; 32]| {
+            let both = nonce.as_ref().zip(self.ledger.own.get(other));
+            both.is_none_or(|(nonce, own)| {
+                own.conflicts.is_empty() || own.conflicts.contains(nonce)
+            })
+        };
+        let same_bytes = (*raw_digest, [0; 32])..=(*raw_digest, [0xff; 32]);
+        let requests = self.ledger.by_raw.range(same_bytes);
+        requests
+            .map(|(_, request)| *request)
+            .find(|other| *other != self.intent && same_sender(other))
     }
 
     fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {

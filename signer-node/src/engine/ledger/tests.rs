@@ -379,3 +379,31 @@ fn what_is_too_large_to_be_counted_counts_as_spent_without_end() {
         Some(Weighed::Exceeds { .. })
     ));
 }
+
+#[test]
+fn equal_bytes_are_duplicates_only_for_the_same_sender() {
+    let (mut ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
+    let nonce = |sender: u8| policy::conflict::ConflictKey::Nonce {
+        chain: Chain::Ethereum(1),
+        account: Address::Ethereum([sender; 20]),
+        nonce: 0,
+    };
+    let rows = [
+        (1, 7, vec![nonce(1).digest()]),
+        (2, 7, vec![nonce(2).digest()]),
+        (3, 8, Vec::new()),
+    ];
+    for (intent, raw, conflicts) in rows {
+        ledger.record(&Row::Booked(Entry {
+            raw: [raw; 32],
+            conflicts,
+            ..signed(intent, intent, START_MS, 1)
+        }));
+    }
+    let view = keeping(&ledger, &keepers, 9, at, &[]);
+    let duplicate = |raw: u8, sender: u8| view.duplicate(&[raw; 32], &[nonce(sender)]);
+    assert_eq!(duplicate(7, 1), Some([1; 32]));
+    assert_eq!(duplicate(7, 2), Some([2; 32]));
+    assert_eq!(duplicate(7, 3), None);
+    assert_eq!(duplicate(8, 3), Some([3; 32]), "the sender is unknown");
+}
