@@ -30,7 +30,7 @@ use tonic::transport::server::Connected;
 use super::{
     config::{ALPN, ConfigError, Files, now, server_config},
     event::{Event, Events, Refusal},
-    identity::{Leaf, Peer, RoleKind, SpkiPin},
+    identity::{Leaf, Peer, RoleKind, SpkiPin, common_name},
     registry::{Chain, Registration, Registry},
     reload::Reloader,
     stream::Closable,
@@ -186,6 +186,13 @@ impl Monitor {
     #[must_use]
     pub fn peers(&self) -> Vec<Peer> {
         self.0.registry.peers()
+    }
+
+    /// Returns the common name in a peer's certificate, or `None` if the peer has disconnected or
+    /// the name is unreadable.
+    #[must_use]
+    pub fn holder(&self, peer: &Peer) -> Option<String> {
+        common_name(&self.0.registry.chain(peer)?.leaf)
     }
 
     /// Closes every connection of one key; returns how many there were.

@@ -312,6 +312,13 @@ impl Leaf {
     }
 }
 
+/// Returns the common name of a certificate's subject; empty if it has none.
+pub(super) fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
+    let parsed = parse(certificate).ok()?;
+    let name = parsed.subject().iter_common_name().next();
+    Some(name.map_or(Ok(""), |name| name.as_str()).ok()?.to_owned())
+}
+
 fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, IdentityError> {
     match X509Certificate::from_der(certificate) {
         Ok(([], parsed)) => Ok(parsed),

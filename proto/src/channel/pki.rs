@@ -282,7 +282,8 @@ impl Authority {
         self.certify(&Signer::generate()?, role, None, server_names, validity)
     }
 
-    /// Issues a client's certificate with a fresh key. The holder's name is its subject, for people to read; it admits as any other.
+    /// Issues a client's certificate with a fresh key. The holder's name is its subject. If the policy has that name, the certificate
+    /// receives signatures only for requests of that initiator.
     ///
     /// # Errors
     /// [`PkiError::Validity`] or [`PkiError::Signing`].

@@ -104,6 +104,13 @@ impl Registry {
             .collect()
     }
 
+    /// Returns the certificates of a peer that is still connected.
+    pub(crate) fn chain(&self, peer: &Peer) -> Option<Arc<Chain>> {
+        let inner = self.lock();
+        let entry = inner.live.values().find(|entry| entry.peer == *peer)?;
+        Some(Arc::clone(&entry.chain))
+    }
+
     /// Closes every connection whose chain `judge` refuses.
     pub(crate) fn sweep(&self, events: &Events, judge: impl Fn(&Chain) -> Result<(), Refusal>) {
         // Judged outside the lock: verifying signatures must not hold up new connections.

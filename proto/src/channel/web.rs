@@ -127,6 +127,12 @@ impl Presented {
         }
         Ok(&self.leaf)
     }
+
+    /// Returns the common name in the certificate, or `None` if it is unreadable.
+    #[must_use]
+    pub fn holder(&self) -> Option<String> {
+        super::identity::common_name(&self.first)
+    }
 }
 
 /// Whether clients that call this host would find the certificate valid and made for it. A listener does not ask this, because an
