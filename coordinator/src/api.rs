@@ -7,7 +7,10 @@
 use std::{future::Future, sync::Arc};
 
 use proto::{
-    channel::identity::{Peer, Role, RoleKind, SpkiPin},
+    channel::{
+        acceptor::Monitor,
+        identity::{Peer, Role, RoleKind, SpkiPin},
+    },
     limits,
     v1::{Failure, FailureCode},
 };
@@ -15,7 +18,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::Extensions;
 
-pub(crate) use self::calls::{Calls, OperatorCalls};
+pub(crate) use self::{
+    calls::{Calls, OperatorCalls},
+    signatures::SignatureAccess,
+};
 use crate::{
     config,
     engine::Engine,
@@ -30,45 +36,44 @@ mod operator;
 mod quorate;
 mod readings;
 mod restrictions;
+mod signatures;
 
 /// Bytes of a list; the rest of an answer has room above it.
 pub(crate) const LIST_BYTES: usize = limits::ANSWER - limits::REQUEST;
 
 /// Somebody who has proved who they are.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Caller {
     role: RoleKind,
+    /// The name in the policy, or the common name of the certificate if that is readable.
+    name: Option<String>,
     pub(crate) account: Account,
 }
 
 impl Caller {
     /// The holder of a certificate.
-    pub(crate) const fn certified(role: Role, pin: SpkiPin) -> Self {
+    pub(crate) const fn certified(role: Role, pin: SpkiPin, holder: Option<String>) -> Self {
         Self {
             role: role.kind(),
+            name: holder,
             account: Account::Certificate(pin),
         }
     }
 
     /// A machine or a person of the policy, as a client.
-    pub(crate) const fn client(account: Account) -> Self {
+    pub(crate) fn client(account: Account, name: &str) -> Self {
         Self {
             role: RoleKind::Client,
+            name: Some(name.to_owned()),
             account,
         }
     }
 
-    pub(crate) const fn as_operator(self) -> Self {
+    pub(crate) fn into_operator(self) -> Self {
         Self {
             role: RoleKind::Operator,
             ..self
         }
-    }
-
-    /// Who makes a gRPC call.
-    fn of(extensions: &Extensions) -> Result<Self, Failure> {
-        let peer = extensions.get::<Peer>().ok_or_else(other_role)?;
-        Ok(Self::certified(peer.role, peer.pin))
     }
 }
 
@@ -84,6 +89,7 @@ fn other_role() -> Failure {
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     pub(crate) engine: Arc<Engine>,
+    connections: Monitor,
     calls: Arc<CallLimit>,
     watchers: Arc<Semaphore>,
     tasks: TaskTracker,
@@ -93,12 +99,14 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) fn new(
         engine: Arc<Engine>,
+        connections: Monitor,
         limits: &config::Limits,
         tasks: TaskTracker,
         stopping: CancellationToken,
     ) -> Self {
         Self {
             engine,
+            connections,
             calls: Arc::new(CallLimit::new(limits.requests_per_second, limits.burst)),
             watchers: Arc::new(Semaphore::new(limits.watchers)),
             tasks,
@@ -115,7 +123,27 @@ impl Api {
         Ok(Calls {
             api: self.clone(),
             role: caller.role,
+            signatures: self.signature_access(caller),
         })
+    }
+
+    fn signature_access(&self, caller: &Caller) -> SignatureAccess {
+        let name = caller.name.clone();
+        match (caller.role, caller.account) {
+            (RoleKind::Operator, _) => SignatureAccess::All,
+            (_, Account::Certificate(_)) => {
+                let policy = self.engine.policy().ok();
+                SignatureAccess::of_certificate(name, policy.as_ref().map(|one| one.document()))
+            }
+            _ => name.map_or(SignatureAccess::Denied, SignatureAccess::Initiator),
+        }
+    }
+
+    /// Identifies the caller of a gRPC call.
+    fn caller(&self, extensions: &Extensions) -> Result<Caller, Failure> {
+        let peer = extensions.get::<Peer>().ok_or_else(other_role)?;
+        let holder = self.connections.holder(peer);
+        Ok(Caller::certified(peer.role, peer.pin, holder))
     }
 
     /// Lets an operator in, and counts the call.
@@ -124,7 +152,7 @@ impl Api {
     }
 
     fn admit_caller(&self, extensions: &Extensions) -> Result<Calls, Failure> {
-        self.admit(&Caller::of(extensions)?)
+        self.admit(&self.caller(extensions)?)
     }
 
     /// Runs a call to its end even if the caller goes away half-way.

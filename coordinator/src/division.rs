@@ -95,6 +95,7 @@ impl<'a> Weigher<'a> {
             nodes: self.nodes,
             case: self.case,
             booked: Rc::clone(booked),
+            version,
         }
     }
 
@@ -144,10 +145,36 @@ impl<'a> Weigher<'a> {
         // Without vouchers where that leaves the rooms even; with them; and otherwise as it comes: nothing is uneven to a highest
         // threshold of one.
         let nobody = BTreeSet::new();
-        let chosen = choose(nodes.highest, &nobody, false)
+        let mut chosen = choose(nodes.highest, &nobody, false)
             .or_else(|| choose(nodes.highest, &nodes.mute, true))
             .or_else(|| choose(1, &nobody, false))?;
+        if let Some(version) = &version {
+            let earlier = self.case.books.nodes_of_version(version);
+            reuse_signers(&mut chosen, &earlier, nodes.threshold, &accounts);
+        }
         Some(plan(&chosen, nodes.threshold, metered, version))
+    }
+}
+
+/// Gives a replacement to the nodes that signed the earlier version, if they are available and have
+/// enough quota. Any other node would reserve quota for the same payment a second time.
+fn reuse_signers(
+    chosen: &mut division::Division,
+    earlier: &BTreeSet<u16>,
+    threshold: u16,
+    accounts: &[Account<'_>],
+) {
+    let has_quota = |account: &Account<'_>| {
+        let share = Part::of(account.asked.asked, threshold);
+        let rooms = account.rooms(earlier, account.start_ms());
+        rooms.len() == earlier.len() && rooms.values().all(|room| share <= *room)
+    };
+    if earlier.len() == usize::from(threshold)
+        && earlier.iter().all(|node| chosen.signers.contains(node))
+        && accounts.iter().all(has_quota)
+    {
+        chosen.signers.sort_by_key(|node| !earlier.contains(node));
+        chosen.parts = None;
     }
 }
 
@@ -190,6 +217,10 @@ impl LedgerView for Weigher<'_> {
 
     fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
         self.case.ledger.conflict(raw_digest)
+    }
+
+    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        self.case.ledger.duplicate(raw_digest, uses)
     }
 
     fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {

@@ -34,6 +34,7 @@ use crate::{
         Decided, EventRow, Judge, Reach, Record, RequestId, Store, StoreError,
         bookings::Plan,
         lists::{Page, Query},
+        versions::ConflictQuery,
     },
 };
 
@@ -60,6 +61,7 @@ mod retention;
 mod rooms;
 mod search;
 mod sign;
+mod versions;
 mod waiting;
 mod watchdog;
 
@@ -514,6 +516,8 @@ impl Engine {
         if status.state() == v1::RequestState::Approved && !self.signing.has_quorum(&intake.key) {
             status.failure = Some(release::too_few_nodes());
         }
+        let query = ConflictQuery::DryRun(intake.id, intake.conflict_keys);
+        self.warn_in_dry_run(&mut status, query).await?;
         Ok(status)
     }
 

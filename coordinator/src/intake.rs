@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use policy::{
     approval::summary_lines,
-    conflict::ConflictKey,
+    conflict::{ConflictKey, exclusive_keys},
     document::Document,
     evaluate::{Code, Facts, Fraction, Reason, Verdict, evaluate},
     governance::Installed,
@@ -41,6 +41,8 @@ pub(crate) struct Intake {
     pub(crate) key: Arc<Key>,
     /// What approvers see.
     pub(crate) lines: Vec<String>,
+    /// Digests of the nonce or the outpoints that the transaction uses.
+    pub(crate) conflict_keys: Vec<[u8; 32]>,
 }
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
@@ -113,15 +115,22 @@ pub(crate) fn read(
     }
     // What cannot be decoded is refused by the verdict, with the decoder's own words.
     let own = PackageKeys(&key.package);
-    let lines = transaction::decode(wallet.chain, &intent.raw_tx, &own, &wallet.path)
-        .map(|decoded| summary_lines(intent, &decoded.rendering))
-        .unwrap_or_default();
+    let (lines, conflict_keys) =
+        transaction::decode(wallet.chain, &intent.raw_tx, &own, &wallet.path)
+            .map(|decoded| {
+                (
+                    summary_lines(intent, &decoded.rendering),
+                    exclusive_keys(&decoded.conflicts),
+                )
+            })
+            .unwrap_or_default();
     Ok(Intake {
         id: RequestId::from_bytes(signed.digest()),
         bytes,
         signed: Arc::new(signed),
         key,
         lines,
+        conflict_keys,
     })
 }
 
@@ -143,7 +152,9 @@ pub(crate) fn judge(
     nodes: Nodes,
 ) -> Judge {
     let (signed, key) = (Arc::clone(&intake.signed), Arc::clone(&intake.key));
+    let conflict_keys = intake.conflict_keys.clone();
     Arc::new(move |case: &Case<'_>| {
+        case.books.report_conflict_keys(&conflict_keys);
         let approvals: Vec<_> = case
             .approvals
             .iter()

@@ -33,6 +33,7 @@ pub mod search;
 mod sql;
 mod sqlite;
 mod steps;
+pub mod versions;
 mod writer;
 
 use bookings::{Books, Plan, Told};
@@ -45,6 +46,7 @@ pub use rows::{
 };
 use search::{Found, Indexed, KeyFinder, Search};
 pub use sqlite::Sqlite;
+use versions::{ConflictQuery, ConflictingRequest};
 
 /// Digest of an intent, 32 bytes: what a request is called everywhere after submission.
 pub type RequestId = mpc_core::id::RequestId;
@@ -417,6 +419,12 @@ pub trait Store: Send + Sync + fmt::Debug {
 
     /// One request.
     fn request(&self, id: RequestId) -> Answer<'_, Record>;
+
+    /// For each query, the other requests that share a nonce or an outpoint with it: at most 32,
+    /// signed ones first.
+    fn conflicting(&self, queries: Vec<ConflictQuery>) -> Answer<'_, Vec<Vec<ConflictingRequest>>> {
+        Box::pin(core::future::ready(Ok(vec![Vec::new(); queries.len()])))
+    }
 
     /// Requests, newest first.
     fn list(&self, filter: Filter) -> Answer<'_, Vec<Record>>;

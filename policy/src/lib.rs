@@ -41,6 +41,7 @@
 //! | [`text`] | which characters a note for people may have |
 //! | [`token`] | who makes an HTTP call |
 //! | [`transaction`] | what every decoder makes of raw bytes, and what is to be signed |
+//! | [`transaction_hash`] | the hash of a signed transaction on its chain |
 //! | [`time`] | durations and UTC instants as text |
 
 #![forbid(unsafe_code)]
@@ -93,4 +94,5 @@ pub mod text;
 pub mod time;
 pub mod token;
 pub mod transaction;
+pub mod transaction_hash;
 mod verified;

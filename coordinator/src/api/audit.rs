@@ -20,8 +20,10 @@ impl Audit for Api {
         &self,
         request: Request<v1::RequestQuery>,
     ) -> Result<Response<v1::RequestProof>, Status> {
-        self.admit_caller(request.extensions())?;
+        let calls = self.admit_caller(request.extensions())?;
         let id = request_id(&request.into_inner().request_id)?;
-        Ok(Response::new(self.engine.prove(id).await?))
+        Ok(Response::new(
+            self.engine.prove(id, &calls.signatures).await?,
+        ))
     }
 }

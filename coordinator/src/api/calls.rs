@@ -15,7 +15,8 @@ use proto::{
 };
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
-use super::Api;
+use super::{Api, SignatureAccess};
+use crate::error::holder_of_key;
 use crate::store::{
     EventRow, RequestId,
     lists::{Page, Query},
@@ -23,10 +24,11 @@ use crate::store::{
 };
 
 /// What a client or an operator may do, once admitted.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Calls {
     pub(super) api: Api,
     pub(super) role: RoleKind,
+    pub(super) signatures: SignatureAccess,
 }
 
 impl Calls {
@@ -43,10 +45,45 @@ impl Calls {
         })
     }
 
+    /// Prepares a request for this caller. Every request that is sent to a caller passes through here.
+    pub(crate) async fn present(
+        &self,
+        mut status: v1::RequestStatus,
+    ) -> Result<v1::RequestStatus, Failure> {
+        self.present_all(core::slice::from_mut(&mut status)).await?;
+        Ok(status)
+    }
+
+    async fn present_all(&self, statuses: &mut [v1::RequestStatus]) -> Result<(), Failure> {
+        self.api.engine.warn_of_other_versions(statuses).await?;
+        for status in statuses {
+            self.signatures.redact(status);
+        }
+        Ok(())
+    }
+
+    /// Prepares the result of a call about one request.
+    async fn answer(
+        &self,
+        id: RequestId,
+        result: Result<v1::RequestStatus, Failure>,
+    ) -> Result<v1::RequestStatus, Failure> {
+        match result {
+            Ok(status) => self.present(status).await,
+            Err(failure) => Err(self.api.engine.warn_in_failure(id, failure).await),
+        }
+    }
+
     pub(crate) async fn submit(&self, intent: Bytes) -> Result<v1::RequestStatus, Failure> {
         let engine = Arc::clone(&self.api.engine);
         let call = async move { engine.submit(intent).await };
-        self.api.to_the_end(call).await
+        match self.api.to_the_end(call).await {
+            Ok(status) => self.present(status).await,
+            Err(failure) => match holder_of_key(&failure) {
+                Some(id) => self.answer(RequestId::from_bytes(id), Err(failure)).await,
+                None => Err(failure),
+            },
+        }
     }
 
     pub(crate) async fn explain(&self, intent: Bytes) -> Result<v1::RequestStatus, Failure> {
@@ -54,16 +91,20 @@ impl Calls {
     }
 
     pub(crate) async fn status(&self, id: RequestId) -> Result<v1::RequestStatus, Failure> {
-        self.api.engine.status(id).await
+        self.answer(id, self.api.engine.status(id).await).await
     }
 
     /// The changes of a request until it has ended, and the place among the watchers, to be held as long as they are.
+    /// Pass each status to [`Self::present`] before sending it.
     pub(crate) async fn follow(
         &self,
         id: RequestId,
     ) -> Result<(watch::Receiver<v1::RequestStatus>, OwnedSemaphorePermit), Failure> {
         let place = self.api.watcher()?;
-        Ok((self.api.engine.follow(id).await?, place))
+        match self.api.engine.follow(id).await {
+            Ok(changes) => Ok((changes, place)),
+            Err(failure) => Err(self.api.engine.warn_in_failure(id, failure).await),
+        }
     }
 
     pub(crate) async fn readings(&self, id: RequestId) -> Result<Readings, Failure> {
@@ -71,11 +112,17 @@ impl Calls {
     }
 
     pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {
-        self.api.engine.page(query).await
+        let mut page = self.api.engine.page(query).await?;
+        self.present_all(&mut page.requests).await?;
+        Ok(page)
     }
 
     pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
-        self.api.engine.search(search).await
+        let mut found = self.api.engine.search(search).await?;
+        for payment in &mut found.payments {
+            self.signatures.redact_payment(payment);
+        }
+        Ok(found)
     }
 
     pub(crate) async fn cancel(
@@ -85,7 +132,7 @@ impl Calls {
     ) -> Result<v1::RequestStatus, Failure> {
         let engine = Arc::clone(&self.api.engine);
         let call = async move { engine.cancel(id, statement).await };
-        self.api.to_the_end(call).await
+        self.answer(id, self.api.to_the_end(call).await).await
     }
 
     pub(crate) async fn approve(
@@ -95,7 +142,7 @@ impl Calls {
     ) -> Result<v1::RequestStatus, Failure> {
         let engine = Arc::clone(&self.api.engine);
         let call = async move { engine.approve(id, statement).await };
-        self.api.to_the_end(call).await
+        self.answer(id, self.api.to_the_end(call).await).await
     }
 
     /// The wallets of the active policy, by id.

@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Extensions, Request, Response, Status};
 
-use super::{Api, Caller, LIST_BYTES, OperatorCalls};
+use super::{Api, LIST_BYTES, OperatorCalls};
 use crate::engine::orders::is_over;
 
 /// Changes of an order that come closer together than this are told as one.
@@ -36,7 +36,7 @@ type OrderStream = Pin<Box<dyn Stream<Item = Result<v1::OrderStatus, Status>> + 
 
 impl Api {
     fn operator(&self, extensions: &Extensions) -> Result<OperatorCalls, Failure> {
-        self.admit_operator(&Caller::of(extensions)?)
+        self.admit_operator(&self.caller(extensions)?)
     }
 }
 

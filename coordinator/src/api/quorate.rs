@@ -51,9 +51,10 @@ impl Quorate for Api {
         let stopping = self.stopping.clone().cancelled_owned();
         let stream = WatchStream::new(changes)
             .take_until(stopping)
-            .map(move |status| {
+            .then(move |status| {
                 let _held_as_long_as_the_stream = &permit;
-                Ok(status)
+                let calls = calls.clone();
+                async move { Ok(calls.present(status).await?) }
             });
         Ok(Response::new(Box::pin(stream)))
     }

@@ -42,7 +42,7 @@ impl Turns {
     }
 }
 
-const COLUMNS: [&str; 16] = [
+const COLUMNS: [&str; 20] = [
     "request",
     "created",
     "updated",
@@ -59,6 +59,10 @@ const COLUMNS: [&str; 16] = [
     "initiator",
     "idempotency_key",
     "note",
+    "approvers",
+    "versions",
+    "transaction_hashes",
+    "conflicts_with",
 ];
 
 type Row = [String; COLUMNS.len()];
@@ -149,7 +153,7 @@ impl Export {
                 "sign in again",
             ));
         }
-        let found = visit.engine().search(search.clone()).await?;
+        let found = visit.calls.search(search.clone()).await?;
         self.search = found.next.map(|place| Search {
             after: Some(place),
             ..search
@@ -193,6 +197,8 @@ fn rows(document: &Document, payments: &[Payment]) -> Vec<Row> {
                 label.to_owned(),
             ]
         };
+        let versions = spaced(payment.versions.iter().map(|one| one.id));
+        let (hashes, conflicts) = (hashes(payment), spaced(payment.conflicts_with.iter()));
         let undecoded = payment.transfers.is_empty().then(Default::default);
         for [kind, whole, unit, amount, asset, to, label] in
             payment.transfers.iter().map(moved).chain(undecoded)
@@ -217,10 +223,31 @@ fn rows(document: &Document, payments: &[Payment]) -> Vec<Row> {
                 payment.initiator.clone(),
                 payment.idempotency_key.clone(),
                 payment.note.clone(),
+                payment.approvers.join(" "),
+                versions.clone(),
+                hashes.clone(),
+                conflicts.clone(),
             ]);
         }
     }
     rows
+}
+
+/// Lists the transaction hashes in the order of the versions; empty if no version has one.
+fn hashes(payment: &Payment) -> String {
+    let hashes = payment
+        .versions
+        .iter()
+        .map(|one| one.transaction_hash.as_deref());
+    if hashes.clone().all(|hash| hash.is_none()) {
+        return String::new();
+    }
+    spaced(hashes.map(|hash| hash.unwrap_or("none")))
+}
+
+/// Joins a list into one cell.
+fn spaced(items: impl Iterator<Item: ToString>) -> String {
+    Vec::from_iter(items.map(|item| item.to_string())).join(" ")
 }
 
 fn csv_rows(rows: &[Row], _first: bool) -> io::Result<Vec<u8>> {

@@ -130,6 +130,7 @@ impl Filter {
                 Place::from_bytes(&hex::decode(text).ok()?)
             })?,
             limit,
+            group_versions: true,
         };
         search.check().map_err(|bad| match bad.field {
             "until_ms" => Fault("until", "fault.order"),

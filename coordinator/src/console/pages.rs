@@ -8,4 +8,5 @@ pub(super) mod policy;
 pub(super) mod proposal;
 mod reading;
 pub(super) mod request;
+mod versions;
 pub(super) mod wallets;

@@ -122,7 +122,7 @@ impl Guest {
             .console
             .site
             .api
-            .admit(&Caller::client(Account::Session(session)));
+            .admit(&Caller::client(Account::Session(session), &me.person));
         Some(
             calls
                 .map(|calls| Visit {

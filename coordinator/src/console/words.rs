@@ -15,7 +15,10 @@ use policy::{
 };
 
 use super::text::Text;
-use crate::{state::State, store::search::Payment};
+use crate::{
+    state::State,
+    store::search::{Payment, Transfer},
+};
 
 /// How something stands; its name is a class of the style sheet.
 #[derive(Clone, Copy)]
@@ -168,11 +171,21 @@ impl Summary {
     }
 
     pub(super) fn of(t: Text, document: &Document, labels: &Labels<'_>, payment: &Payment) -> Self {
-        let (Some(chain), Some(first)) = (payment.chain, payment.transfers.first()) else {
+        Self::of_transfers(t, document, labels, payment.chain, &payment.transfers)
+    }
+
+    pub(super) fn of_transfers(
+        t: Text,
+        document: &Document,
+        labels: &Labels<'_>,
+        chain: Option<Chain>,
+        transfers: &[Transfer],
+    ) -> Self {
+        let (Some(chain), Some(first)) = (chain, transfers.first()) else {
             return Self::unknown(t);
         };
         let mut sums = BTreeMap::new();
-        for transfer in &payment.transfers {
+        for transfer in transfers {
             let sum = sums
                 .entry((transfer.kind, transfer.asset))
                 .or_insert(Amount::ZERO);
@@ -192,8 +205,7 @@ impl Summary {
                 _ => t.fill("value.named", &[&what, &amount]),
             }
         });
-        let recipient = match BTreeSet::from_iter(payment.transfers.iter().map(|one| one.to)).len()
-        {
+        let recipient = match BTreeSet::from_iter(transfers.iter().map(|one| one.to)).len() {
             1 => labels
                 .of(chain, first.asset, first.to)
                 .map_or_else(|| first.to.to_string(), str::to_owned),

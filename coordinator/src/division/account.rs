@@ -19,6 +19,8 @@ pub(super) struct Account<'a> {
     pub(super) nodes: &'a Nodes,
     pub(super) case: &'a Case<'a>,
     pub(super) booked: Rc<Booked>,
+    /// The version of the request. Other requests of that version do not count against it.
+    pub(super) version: Option<[u8; 32]>,
 }
 
 impl Account<'_> {
@@ -57,7 +59,9 @@ impl Account<'_> {
         let spent = if complete.is_some_and(|complete| complete <= since_ms) {
             self.booked.since(EVERYBODY, since_ms)
         } else {
-            self.case.books.spent(&self.asked.meter, since_ms)
+            self.case
+                .books
+                .spent_by_payments(&self.asked.meter, self.version, since_ms)
         };
         let limit = Part::of(self.asked.limit, 1);
         // What has no end is never used up, and nothing is left where what was spent has none.

@@ -49,6 +49,10 @@ impl LedgerView for Overheard<'_> {
         self.weigher.conflict(raw_digest)
     }
 
+    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        self.weigher.duplicate(raw_digest, uses)
+    }
+
     fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
         self.weigher.holder(key, now_ms)
     }

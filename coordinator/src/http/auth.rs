@@ -72,9 +72,9 @@ fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authe
         .http
         .iter()
         .flat_map(|http| &http.operators);
-    let mut caller = Caller::client(Account::Key(key));
+    let mut caller = Caller::client(Account::Key(key), token.name());
     if operators.any(|name| name == token.name()) {
-        caller = caller.as_operator();
+        caller = caller.into_operator();
     }
     Ok(Authenticated {
         caller,
@@ -85,6 +85,7 @@ fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authe
 fn by_certificate(connection: &Connection) -> Result<Authenticated, Problem> {
     let presented = connection.certificate.get().ok_or_else(nobody)?;
     let mut presented = presented.lock().unwrap_or_else(PoisonError::into_inner);
+    let holder = presented.holder();
     let leaf = presented.admitted().map_err(|why| {
         let problem = refuse(format!("the certificate is no longer admitted: {why:?}"));
         problem
@@ -92,7 +93,7 @@ fn by_certificate(connection: &Connection) -> Result<Authenticated, Problem> {
             .hint("ask the cluster's operator, then connect again")
     })?;
     Ok(Authenticated {
-        caller: Caller::certified(leaf.role, leaf.pin),
+        caller: Caller::certified(leaf.role, leaf.pin, holder),
         token: None,
     })
 }

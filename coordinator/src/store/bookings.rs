@@ -3,7 +3,7 @@
 //! The nodes decide for themselves and have their own books. These here are for asking the right nodes for the right parts, and for
 //! saying beforehand what cannot pass. Whenever a node says what it has booked, its word replaces what was thought of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use policy::{amount::Amount, ledger::bucket_ms, meter::Meter, part::Part};
 
@@ -62,6 +62,20 @@ pub trait Books {
 
     /// Everything that was spent on a meter since a moment by other requests, each for itself: for what [`Booked`] does not reach.
     fn spent(&self, meter: &Meter, since_ms: u64) -> Part;
+
+    /// Like [`spent`](Self::spent), but counts only the largest of the requests that share a version,
+    /// and none of `version`.
+    fn spent_by_payments(&self, meter: &Meter, _version: Option<[u8; 32]>, since_ms: u64) -> Part {
+        self.spent(meter, since_ms)
+    }
+
+    /// Returns the nodes that have reserved quota for other requests of a version.
+    fn nodes_of_version(&self, _version: &[u8; 32]) -> BTreeSet<u16> {
+        BTreeSet::new()
+    }
+
+    /// Reports the digests of the request's conflict keys, which the store keeps whatever the decision.
+    fn report_conflict_keys(&self, _keys: &[[u8; 32]]) {}
 
     /// Leaves the division of a request that is approved; the step that reserves it books it.
     fn divide(&self, plan: Plan);

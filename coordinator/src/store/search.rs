@@ -57,6 +57,8 @@ pub struct Search {
     pub after: Option<Place>,
     /// At most so many, and never more than [`MAX_LIMIT`]; 0 is 100.
     pub limit: u32,
+    /// Lists each payment once, under its primary version, instead of listing every request.
+    pub group_versions: bool,
 }
 
 /// A search that cannot be meant.
@@ -143,6 +145,42 @@ pub struct Payment {
     pub expires_ms: u64,
     /// In the order of the transaction; none if that does not decode.
     pub transfers: Vec<Transfer>,
+    /// Approvers of this request and of its signed versions with the same transfers, sorted.
+    pub approvers: Vec<String>,
+    /// All versions of the payment, including this request, oldest first.
+    pub versions: Vec<Version>,
+    /// Requests that share a nonce or an outpoint with this one and are not versions of its payment.
+    pub conflicts_with: Vec<RequestId>,
+}
+
+impl Payment {
+    /// Returns the entry of this request among the versions.
+    #[must_use]
+    pub fn own_version(&self) -> Option<&Version> {
+        self.versions.iter().find(|version| version.id == self.id)
+    }
+}
+
+/// One request of a payment: the original, a fee bump or a cancellation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Version {
+    /// Digest of the intent.
+    pub id: RequestId,
+    /// State of the request.
+    pub state: State,
+    /// Idempotency key of the request.
+    pub idempotency_key: String,
+    /// Time of submission, Unix milliseconds.
+    pub created_ms: u64,
+    /// Transfers of this version.
+    pub transfers: Vec<Transfer>,
+    /// Hash of the signed transaction.
+    pub transaction_hash: Option<String>,
+    /// Approvers of this version, or of `approvals_from`, sorted.
+    pub approvers: Vec<String>,
+    /// The earlier version whose approvals this one inherited.
+    pub approvals_from: Option<RequestId>,
 }
 
 /// One movement out of a wallet.
@@ -157,6 +195,14 @@ pub struct Transfer {
     pub to: Address,
     /// How much, in base units.
     pub amount: Amount,
+}
+
+impl Transfer {
+    /// Returns whether it is a transfer of zero coins, as in a cancellation or a consolidation.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.kind == Kind::Transfer && self.amount.is_zero()
+    }
 }
 
 /// The public side of the key with this id, without which no transaction can be decoded.

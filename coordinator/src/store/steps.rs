@@ -21,10 +21,14 @@ use super::{
     runner::Runs,
     search::{Found, Indexed, KeyFinder, Search},
     sql::{self, Database, Kind, Param, Row, from_sql, params, to_sql},
+    versions::{ConflictQuery, ConflictingRequest},
 };
 
 pub(super) mod archive;
 mod bookings;
+mod conflicts;
+mod debit_versions;
+mod duplicates;
 mod earlier;
 mod ledger;
 pub(super) mod lifecycle;
@@ -163,6 +167,12 @@ impl<S: Runs + fmt::Debug> Store for S {
 
     fn request(&self, id: RequestId) -> Answer<'_, Record> {
         self.runner().read(move |db| requests::load(db, id)).boxed()
+    }
+
+    fn conflicting(&self, queries: Vec<ConflictQuery>) -> Answer<'_, Vec<Vec<ConflictingRequest>>> {
+        self.runner()
+            .read(move |db| queries.iter().map(|one| conflicts::find(db, one)).collect())
+            .boxed()
     }
 
     fn list(&self, filter: Filter) -> Answer<'_, Vec<Record>> {

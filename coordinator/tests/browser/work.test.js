@@ -102,7 +102,7 @@ test("people at work", async (t) => {
     const [head, ...lines] = String(await alice.download("Export CSV")).split("\r\n").filter(Boolean);
     assert.match(head, /^\ufeffrequest,created,/);
     assert.equal(lines.length, 26);
-    for (const line of lines) assert.match(line, /,0\.5\d+,SOL,5\d{8},.*,'@<b>supplier<\/b>,.*,"'=SUM\(1,""2""\) batch"$/);
+    for (const line of lines) assert.match(line, /,0\.5\d+,SOL,5\d{8},.*,'@<b>supplier<\/b>,.*,"'=SUM\(1,""2""\) batch",/);
     const exported = JSON.parse(String(await alice.download("Export JSON")));
     assert.deepEqual([exported.length, exported[0].note], [26, '=SUM(1,"2") batch']);
 

@@ -412,6 +412,27 @@ impl Cluster {
     }
 
     pub(crate) async fn channel(&self, role: Role, running: &Running) -> Channel {
+        self.connect(self.files(role), running).await
+    }
+
+    /// Connects with a client certificate that is issued to `holder`.
+    pub(crate) async fn channel_of(&self, holder: &str, running: &Running) -> Channel {
+        let validity = Validity::days(now_ms() / 1_000, 30);
+        let issued = self
+            .authority
+            .issue_client(holder, validity)
+            .expect("issues");
+        let files = Files {
+            cert: self.folder.path().join(format!("holder-{holder}.pem")),
+            key: self.folder.path().join(format!("holder-{holder}.key")),
+            ..self.files(Role::Client)
+        };
+        write(&files.cert, &issued.cert_pem);
+        write(&files.key, &issued.key_pem);
+        self.connect(files, running).await
+    }
+
+    async fn connect(&self, files: Files, running: &Running) -> Channel {
         let pins = self
             .file
             .coordinator
@@ -420,15 +441,9 @@ impl Cluster {
             .map(|pin| SpkiPin::from_bytes(*pin))
             .collect();
         let address = running.address.to_string();
-        dial::connect(Target::new(
-            self.files(role),
-            cluster_id(),
-            &address,
-            NAME,
-            pins,
-        ))
-        .await
-        .expect("connects")
+        dial::connect(Target::new(files, cluster_id(), &address, NAME, pins))
+            .await
+            .expect("connects")
     }
 
     pub(crate) async fn client(&self, running: &Running) -> QuorateClient<Channel> {

@@ -5,6 +5,7 @@ mod config;
 mod fairness;
 mod listener;
 mod refusals;
+mod signatures;
 
 use std::net::SocketAddr;
 

@@ -2,8 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use coordinator::store::bookings::{Booked, Division, EVERYBODY, Plan};
+use coordinator::store::{
+    bookings::{Booked, Division, EVERYBODY, Plan},
+    versions::{ConflictQuery, SignatureStatus},
+};
 use policy::{
+    conflict::ConflictKey,
     meter::{Counted, Meter},
     part::Part,
     time::Period,
@@ -421,5 +425,139 @@ proptest! {
             store.weigh(id(99), look, now).await.expect("read");
             assert_eq!(*found.lock().expect("lock"), Some(expected));
         });
+    }
+}
+
+/// Runs a judge on the store and returns what it has read.
+async fn read<T: Send + 'static>(
+    store: &Arc<dyn Store>,
+    look: impl Fn(&Case<'_>) -> T + Send + Sync + 'static,
+) -> T {
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let judge: Judge = Arc::new(move |case: &Case<'_>| {
+        sender.send(look(case)).expect("a receiver");
+        judgement(Decision::Deny(Vec::new()))
+    });
+    store.weigh(id(99), judge, NOW).await.expect("read");
+    receiver.try_recv().expect("the judge was asked")
+}
+
+/// Opens an empty store of each kind that is available.
+fn stores(lite: &Lite) -> Vec<Arc<dyn Store>> {
+    let shared = Shared::new();
+    let mut stores = vec![lite.open()];
+    stores.extend(shared.0.is_some().then(|| shared.open()));
+    stores
+}
+
+fn nonce_of(sender: u8) -> ConflictKey {
+    ConflictKey::Nonce {
+        chain: Chain::Ethereum(1),
+        account: Address::Ethereum([sender; 20]),
+        nonce: 0,
+    }
+}
+
+fn approve_version(asked: u64, version: [u8; 32]) -> Judge {
+    let plan = Plan {
+        version: Some(version),
+        ..plan(asked, &[(1, 1)])
+    };
+    approve_as(plan, vec![version])
+}
+
+/// These judges have no token, so the store writes the rows of earlier builds: without the sender.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rows_of_earlier_builds_refuse_duplicates_of_the_same_sender_only() {
+    let lite = Lite::new();
+    for store in stores(&lite) {
+        // The second request replaces the first and takes over its row in `held`.
+        for number in 0..2 {
+            let judge = approve_version(5, nonce_of(1).digest());
+            submit(&store, number, judge, Reach::Sign).await;
+        }
+        for (number, sender) in [(0, 1), (1, 1), (0, 2), (1, 2)] {
+            let raw = new(number).transaction;
+            let found = read(&store, move |case| {
+                case.ledger.duplicate(&raw, &[nonce_of(sender)])
+            });
+            let expected = (sender == 1).then(|| *id(number).as_bytes());
+            assert_eq!(found.await, expected, "request {number}, sender {sender}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_ledger_counts_the_largest_version_of_each_payment() {
+    let lite = Lite::new();
+    for store in stores(&lite) {
+        let requests = [(5, 1), (7, 1), (6, 1), (100, 2), (9, 1)];
+        for (number, (asked, version)) in (0..).zip(requests) {
+            submit(
+                &store,
+                number,
+                approve_version(asked, [version; 32]),
+                Reach::Reserve,
+            )
+            .await;
+        }
+        let cancel = Move::plain(Event::Cancel, NOW);
+        store.advance(id(4), cancel).await.expect("stored");
+        let count = Meter::new(&scope(), Period::from_ms(24 * HOUR), Counted::Requests);
+        for (own, sum, payments) in [
+            (None, 107, 2),
+            (Some([1; 32]), 100, 1),
+            (Some([2; 32]), 7, 1),
+        ] {
+            let meters = [meter(), count.clone()];
+            let spent = read(&store, move |case| {
+                meters
+                    .each_ref()
+                    .map(|meter| case.books.spent_by_payments(meter, own, 0))
+            });
+            assert_eq!(spent.await, [units(sum), units(payments)], "{own:?}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn conflicting_requests_are_found_in_every_state_and_after_their_expiry() {
+    let lite = Lite::new();
+    for store in stores(&lite) {
+        let key = [1; 32];
+        let reporting = |judge: Judge| -> Judge {
+            Arc::new(move |case: &Case<'_>| {
+                case.books.report_conflict_keys(&[key]);
+                judge(case)
+            })
+        };
+        let deny: Judge = Arc::new(|_: &Case<'_>| judgement(Decision::Deny(Vec::new())));
+        let denied = store
+            .submit(new(0), reporting(deny), Reach::Sign, NOW)
+            .await;
+        denied.expect("stored");
+        // All of them expired long before `NOW`.
+        for (number, reach) in [(1, Reach::Reserve), (2, Reach::Sign), (3, Reach::Sign)] {
+            submit(&store, number, reporting(approve_version(5, key)), reach).await;
+        }
+        let failed = Move::failed(v1::Failure::default(), NOW);
+        store.advance(id(2), failed).await.expect("stored");
+        store.advance(id(3), release(NOW)).await.expect("stored");
+
+        let queries = vec![
+            ConflictQuery::Stored(id(0)),
+            ConflictQuery::DryRun(id(9), vec![key]),
+        ];
+        let found = store.conflicting(queries).await.expect("read");
+        let seen =
+            |query: usize| Vec::from_iter(found[query].iter().map(|one| (one.id, one.signature)));
+        let expected = [
+            (id(3), SignatureStatus::Signed),
+            (id(2), SignatureStatus::PossiblySigned),
+            (id(1), SignatureStatus::Pending),
+            (id(0), SignatureStatus::Unsigned),
+        ];
+        assert_eq!(seen(0), expected[..3]);
+        assert_eq!(seen(1), expected);
     }
 }

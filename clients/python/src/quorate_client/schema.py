@@ -558,35 +558,31 @@ class OrderPage(BaseModel):
     next_cursor: Annotated[str | None, Field(description="Left out on the last page.")] = None
 
 
-class Payment(BaseModel):
+class PaymentVersion(BaseModel):
     """
-    A request in short, with what the coordinator reads in it.
+    One request of a payment: the original, a fee bump or a cancellation.
     """
 
     model_config = ConfigDict(
         extra="ignore",
     )
-    chain: str | None = None
-    created_ms: Annotated[int, Field(ge=0)]
-    expires_ms: Annotated[int, Field(ge=0)]
-    id: Annotated[Hex, Field(description="The request's.")]
-    idempotency_key: str
-    initiator: str
-    note: str
-    state: RequestState
-    transfers: Annotated[list[Transfer], Field(description="Empty if it does not decode.")]
-    updated_ms: Annotated[int, Field(ge=0)]
-    wallet: str
-
-
-class PaymentPage(BaseModel):
-    model_config = ConfigDict(
-        extra="ignore",
-    )
-    items: Annotated[
-        list[Payment], Field(description="May be empty before the last page: the work for one page is bounded.")
+    approvals_from: Annotated[
+        Hex | None, Field(description="The earlier version whose approvals this one inherited.")
+    ] = None
+    approvers: Annotated[
+        list[str], Field(description="People who approved this version, or the version in `approvals_from`.")
     ]
-    next_cursor: Annotated[str | None, Field(description="Left out on the last page.")] = None
+    created_ms: Annotated[int, Field(ge=0)]
+    id: Annotated[Hex, Field(description="The request id.")]
+    idempotency_key: str
+    state: RequestState
+    transaction_hash: Annotated[
+        str | None,
+        Field(
+            description="In the notation of the chain. On Solana only for the initiator and operators, because it is the signature."
+        ),
+    ] = None
+    transfers: list[Transfer]
 
 
 class Policy(BaseModel):
@@ -630,11 +626,20 @@ class Request(BaseModel):
     needs: Needs | None = None
     policy_hash: Annotated[Hex, Field(description="Of the policy that judged it.")]
     reasons: Annotated[list[Reason], Field(description="Why it was denied, or what it waits for.")]
-    replaces: Annotated[Hex | None, Field(description="The request whose place it takes.")] = None
+    replaces: Annotated[
+        Hex | None, Field(description="The request that it replaces, or would have replaced had it been signed.")
+    ] = None
     revision: Annotated[str, Field(description="Changes with the state, the approvals, and what it waits for.")]
-    signatures: Annotated[list[Hex], Field(description="One for each that the transaction takes, in its order.")]
+    signatures: Annotated[
+        list[Hex],
+        Field(
+            description="One for each that the transaction takes, in its order. Only for the initiator and operators."
+        ),
+    ]
     signed_intent: Annotated[Hex, Field(description="The encoded intent and its signature, as submitted.")]
-    signed_tx: Annotated[Hex | None, Field(description="Ready for its chain.")] = None
+    signed_tx: Annotated[
+        Hex | None, Field(description="Ready for its chain. Only for the initiator and operators.")
+    ] = None
     signers: Annotated[list[Signer], Field(description="Numbers of the nodes that signed.")]
     state: RequestState
     timings_us: Annotated[
@@ -735,4 +740,49 @@ class NodePage(BaseModel):
         extra="ignore",
     )
     items: list[Node]
+    next_cursor: Annotated[str | None, Field(description="Left out on the last page.")] = None
+
+
+class Payment(BaseModel):
+    """
+    A payment with its versions. The other members describe its primary version: the oldest signed one, unless a later one pays more.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    approvers: Annotated[
+        list[str] | None,
+        Field(
+            description="People who approved the payment, including approvals of signed versions with the same transfers."
+        ),
+    ] = None
+    chain: str | None = None
+    conflicts_with: Annotated[
+        list[Hex] | None,
+        Field(description="Other requests that use the same nonce or input, such as a payment to another recipient."),
+    ] = None
+    created_ms: Annotated[int, Field(ge=0)]
+    expires_ms: Annotated[int, Field(ge=0)]
+    id: Annotated[Hex, Field(description="The request id of the primary version.")]
+    idempotency_key: str
+    initiator: str
+    note: str
+    state: RequestState
+    transfers: Annotated[list[Transfer], Field(description="Empty if it does not decode.")]
+    updated_ms: Annotated[int, Field(ge=0)]
+    versions: Annotated[
+        list[PaymentVersion] | None,
+        Field(description="All versions, including the primary one, oldest first. The chain confirms at most one."),
+    ] = None
+    wallet: str
+
+
+class PaymentPage(BaseModel):
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    items: Annotated[
+        list[Payment], Field(description="May be empty before the last page: the work for one page is bounded.")
+    ]
     next_cursor: Annotated[str | None, Field(description="Left out on the last page.")] = None

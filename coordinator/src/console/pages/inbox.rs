@@ -156,7 +156,7 @@ impl Visit {
     ) -> Result<Option<Payment>, v1::Failure> {
         let (from_ms, until_ms) = (Some(status.created_ms), status.created_ms.checked_add(1));
         let found = self
-            .engine()
+            .calls
             .search(Search {
                 from_ms,
                 until_ms,

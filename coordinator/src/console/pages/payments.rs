@@ -109,7 +109,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         .filter
         .search(document, ROWS)
         .map_err(|fault| fault.problem(t));
-    let found = async { visit.engine().search(search?).await.map_err(Problem::from) };
+    let found = async { visit.calls.search(search?).await.map_err(Problem::from) };
     let status = match found.await {
         Ok(found) => {
             let labels = Labels::new(document);

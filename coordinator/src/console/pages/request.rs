@@ -14,7 +14,10 @@ use policy::{
 };
 use proto::v1;
 
-use super::reading::Reading;
+use super::{
+    reading::Reading,
+    versions::{self, VersionRow},
+};
 use crate::{
     clock,
     console::{
@@ -38,6 +41,10 @@ struct Page<'a> {
     state: Mark,
     why: Vec<Fact>,
     votes: Vec<Vote<'a>>,
+    inherited_approvers: Option<String>,
+    transaction_hash: Option<&'a str>,
+    versions: Vec<VersionRow>,
+    conflicts: &'a [RequestId],
     times: Vec<(&'static str, Time)>,
     limits: Vec<Limit>,
     may_approve: bool,
@@ -261,7 +268,11 @@ fn limits(
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, engine, document) = (visit.guest.t, visit.engine(), visit.document());
     let id = RequestId::from_bytes(visit.id()?);
-    let record = engine.record(id).await?;
+    let mut record = match engine.record(id).await {
+        Ok(record) => Arc::unwrap_or_clone(record),
+        Err(failure) => return Err(engine.warn_in_failure(id, failure).await.into()),
+    };
+    record.status = visit.calls.present(record.status).await?;
     let (status, waits) = (&record.status, record.state == State::Announced);
     let reading = match engine.readings(id).await {
         Ok(readings) => Reading::new(t, &readings),
@@ -278,6 +289,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     };
     let payment = visit.payment(id, status).await?;
     let payment = payment.as_ref();
+    let version = payment.and_then(Payment::own_version);
     let page = Page {
         t,
         id,
@@ -290,6 +302,16 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         state: words::state(t, record.state),
         why: why(t, &record),
         votes: votes(t, &record),
+        inherited_approvers: version
+            .filter(|it| it.approvals_from.is_some())
+            .and_then(|it| versions::approvers(t, it)),
+        transaction_hash: version.and_then(|it| it.transaction_hash.as_deref()),
+        versions: payment
+            .map(|it| versions::rows(t, document, it))
+            .unwrap_or_default(),
+        conflicts: payment
+            .map(|it| it.conflicts_with.as_slice())
+            .unwrap_or_default(),
         times: times(t, &record),
         limits: payment
             .map(|it| limits(t, document, it, &used))

@@ -8,8 +8,11 @@ use prost::bytes::Bytes;
 use proto::v1::RequestStatus;
 use sha2::{Digest as _, Sha256};
 
-use super::{super::Engine, trail::short_hash};
-use crate::store::{EventRow, Record, RequestId, StoreError};
+use super::{
+    super::{Engine, versions},
+    trail::short_hash,
+};
+use crate::store::{EventRow, Record, RequestId, StoreError, versions::ConflictQuery};
 
 /// What kind of entry the trail's word for a step makes.
 fn kind(word: &str) -> Kind {
@@ -66,8 +69,16 @@ impl<'e> Sources<'e> {
             .with("trail_hash", short_hash(row));
         let store = &self.engine.store;
         Ok(match (word, row.request) {
-            ("submit" | "deny" | "release", Some(id)) => match self.request(id).await? {
+            ("submit" | "release", Some(id)) => match self.request(id).await? {
                 Some(record) => about_request(entry, word, &record),
+                None => entry,
+            },
+            ("deny" | "cancel" | "expire" | "fail", Some(id)) => match self.request(id).await? {
+                Some(record) if word == "deny" => {
+                    let entry = about_request(entry, word, &record);
+                    self.with_other_version(entry, &record).await?
+                }
+                Some(record) => self.with_other_version(entry, &record).await?,
                 None => entry,
             },
             ("policy", _) => {
@@ -88,6 +99,27 @@ impl<'e> Sources<'e> {
             }
             _ => entry,
         })
+    }
+
+    /// Adds the warning about another version to the entry of a request that ended unsigned.
+    async fn with_other_version(&self, entry: Entry, record: &Record) -> Result<Entry, StoreError> {
+        let query = ConflictQuery::Stored(record.id);
+        let conflicts = self.engine.conflicting(query).await?;
+        let replaces = versions::replaced(&record.status, &conflicts);
+        let entry = entry.with(
+            "replaces",
+            (!replaces.is_empty()).then(|| hex::encode(replaces)),
+        );
+        let Some(warning) = versions::warning(&conflicts) else {
+            return Ok(entry);
+        };
+        let reasons = entry
+            .text("reason")
+            .into_iter()
+            .chain([warning.message.as_str()]);
+        let reason = reasons.collect::<Vec<_>>().join("; ");
+        let other = conflicts.first().map(|other| other.id.to_string());
+        Ok(entry.with("reason", reason).with("other_version", other))
     }
 
     async fn request(&mut self, id: RequestId) -> Result<Option<Arc<Record>>, StoreError> {
@@ -140,7 +172,10 @@ fn about_request(entry: Entry, word: &str, record: &Record) -> Entry {
             let is_denied = record.state == crate::state::State::Denied;
             entry.with("reason", is_denied.then_some(reason))
         }
-        _ => signatures(entry, status),
+        _ => signatures(entry, status).with(
+            "replaces",
+            (!status.replaces.is_empty()).then(|| hex::encode(&status.replaces)),
+        ),
     }
 }
 

@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 
 use super::{super::Engine, rounds::COORDINATOR};
 use crate::{
+    api::SignatureAccess,
     error::{from_store, unknown},
     store::{Record, RequestId, StoreError},
 };
@@ -49,11 +50,16 @@ impl Searches {
 }
 
 impl Engine {
-    /// Has the logs cosigned, and asks each party for its proofs.
+    /// Has the logs cosigned, and asks each party for its proofs. The coordinator's log contains the
+    /// signature, so it is left out unless `access` allows that.
     ///
     /// # Errors
     /// `UNKNOWN` if neither the store nor a log has heard of the request; `UNAVAILABLE` for the store.
-    pub(crate) async fn prove(&self, id: RequestId) -> Result<v1::RequestProof, Failure> {
+    pub(crate) async fn prove(
+        &self,
+        id: RequestId,
+        access: &SignatureAccess,
+    ) -> Result<v1::RequestProof, Failure> {
         let fresh = async {
             self.copy_trail().await;
             self.cosign_now().await;
@@ -97,6 +103,9 @@ impl Engine {
         }
         if record.is_none() && proof.logs.iter().all(|log| log.proofs.is_empty()) {
             return Err(unknown());
+        }
+        if !access.allows(record.as_ref().map(|record| record.initiator.as_str())) {
+            proof.logs.retain(|log| log.node != u32::from(COORDINATOR));
         }
         Ok(proof)
     }

@@ -55,16 +55,16 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/v1/payments", find)
             .named(
                 "searchPayments",
-                "Search requests by what they pay, newest first",
+                "Search payments, newest first; the versions of a payment are one item",
             )
             .with(filters),
     ]
 }
 
-/// A request in short, with what the coordinator reads in it.
+/// A payment with its versions. The other members describe its primary version: the oldest signed one, unless a later one pays more.
 #[derive(Serialize, ToSchema)]
 struct Payment {
-    /// The request's.
+    /// The request id of the primary version.
     id: Hex,
     state: RequestState,
     wallet: String,
@@ -78,6 +78,34 @@ struct Payment {
     expires_ms: u64,
     /// Empty if it does not decode.
     transfers: Vec<Transfer>,
+    /// People who approved the payment, including approvals of signed versions with the same transfers.
+    #[schema(required = false)]
+    approvers: Vec<String>,
+    /// All versions, including the primary one, oldest first. The chain confirms at most one.
+    #[schema(required = false)]
+    versions: Vec<PaymentVersion>,
+    /// Other requests that use the same nonce or input, such as a payment to another recipient.
+    #[schema(required = false)]
+    conflicts_with: Vec<Hex>,
+}
+
+/// One request of a payment: the original, a fee bump or a cancellation.
+#[derive(Serialize, ToSchema)]
+struct PaymentVersion {
+    /// The request id.
+    id: Hex,
+    state: RequestState,
+    idempotency_key: String,
+    created_ms: u64,
+    transfers: Vec<Transfer>,
+    /// In the notation of the chain. On Solana only for the initiator and operators, because it is the signature.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction_hash: Option<String>,
+    /// People who approved this version, or the version in `approvals_from`.
+    approvers: Vec<String>,
+    /// The earlier version whose approvals this one inherited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    approvals_from: Option<Hex>,
 }
 
 /// One movement of a transaction.
@@ -91,14 +119,35 @@ struct Transfer {
     amount: String,
 }
 
+impl From<search::Transfer> for Transfer {
+    fn from(found: search::Transfer) -> Self {
+        Self {
+            kind: found.kind.to_string(),
+            asset: found.asset.to_string(),
+            to: found.to.to_string(),
+            amount: found.amount.to_string(),
+        }
+    }
+}
+
+impl From<search::Version> for PaymentVersion {
+    fn from(found: search::Version) -> Self {
+        Self {
+            id: Hex::of(found.id.as_bytes()),
+            state: RequestState(found.state.as_str().to_owned()),
+            idempotency_key: found.idempotency_key,
+            created_ms: found.created_ms,
+            transfers: each(found.transfers),
+            transaction_hash: found.transaction_hash,
+            approvers: found.approvers,
+            approvals_from: found.approvals_from.map(|id| Hex::of(id.as_bytes())),
+        }
+    }
+}
+
 impl From<search::Payment> for Payment {
     fn from(found: search::Payment) -> Self {
-        let transfers = found.transfers.iter().map(|one| Transfer {
-            kind: one.kind.to_string(),
-            asset: one.asset.to_string(),
-            to: one.to.to_string(),
-            amount: one.amount.to_string(),
-        });
+        let conflicts = found.conflicts_with.iter();
         Self {
             id: Hex::of(found.id.as_bytes()),
             state: RequestState(found.state.as_str().to_owned()),
@@ -110,7 +159,10 @@ impl From<search::Payment> for Payment {
             created_ms: found.created_ms,
             updated_ms: found.updated_ms,
             expires_ms: found.expires_ms,
-            transfers: transfers.collect(),
+            transfers: each(found.transfers),
+            approvers: found.approvers,
+            versions: each(found.versions),
+            conflicts_with: conflicts.map(|id| Hex::of(id.as_bytes())).collect(),
         }
     }
 }
@@ -139,6 +191,7 @@ async fn find(call: Call) -> Result<PaymentPage, Problem> {
         max_amount: call.parsed(&MOST, Amount::parse)?,
         after: query.after,
         limit: query.limit,
+        group_versions: true,
     };
     search
         .check()

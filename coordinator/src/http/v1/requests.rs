@@ -217,7 +217,7 @@ async fn status(call: Call) -> Result<Request, Problem> {
         () = call.patience(wait_ms) => {}
     }
     let latest = changes.borrow().clone();
-    Ok(latest.into())
+    Ok(call.calls.present(latest).await?.into())
 }
 
 /// What lists of requests and of payments have in common.

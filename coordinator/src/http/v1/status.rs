@@ -49,9 +49,9 @@ pub(super) struct Request {
     #[serde(skip_serializing_if = "Option::is_none")]
     needs: Option<Needs>,
     approvals: Vec<Approval>,
-    /// One for each that the transaction takes, in its order.
+    /// One for each that the transaction takes, in its order. Only for the initiator and operators.
     signatures: Vec<Hex>,
-    /// Ready for its chain.
+    /// Ready for its chain. Only for the initiator and operators.
     #[serde(skip_serializing_if = "Option::is_none")]
     signed_tx: Option<Hex>,
     /// Numbers of the nodes that signed.
@@ -65,7 +65,7 @@ pub(super) struct Request {
     /// Until when it counts in some limit over time.
     #[serde(skip_serializing_if = "Option::is_none")]
     booked_until_ms: Option<u64>,
-    /// The request whose place it takes.
+    /// The request that it replaces, or would have replaced had it been signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     replaces: Option<Hex>,
     /// How long each part took, in microseconds.

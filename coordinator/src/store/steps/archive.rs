@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::{
     Database, Kind, Record, RequestId, StoreError, params,
-    requests::{load, was_frozen_out},
+    requests::{delete, load, was_frozen_out},
     to_sql, trail,
 };
 
@@ -61,10 +61,7 @@ pub(super) fn archive(
         }
         if was_frozen_out(record) {
             // Its idempotency key is free.
-            db.change(
-                "DELETE FROM request WHERE id = ?",
-                params![record.id.as_bytes()],
-            )?;
+            delete(db, record.id)?;
         } else {
             strip(db, record.id, now_ms)?;
         }
@@ -131,10 +128,11 @@ pub(super) fn forget(
             "DELETE FROM debit WHERE request = ?",
             "DELETE FROM spent WHERE request = ?",
             "DELETE FROM held WHERE request = ?",
-            "DELETE FROM request WHERE id = ?",
+            "DELETE FROM debit_version WHERE request = ?",
         ] {
             db.change(table, params![id.as_bytes()])?;
         }
+        delete(db, id)?;
     }
     Ok(count)
 }

@@ -1,8 +1,12 @@
 //! What nodes have booked: rows for requests that may still change, and sums of everything by steps of windows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use policy::{meter::Meter, part::Part};
+use policy::{
+    amount::Amount,
+    meter::{Counted, Meter},
+    part::Part,
+};
 
 use super::{Database, RequestId, Row, StoreError, ledger::View, params, to_sql};
 use crate::store::bookings::{Booked, Books, EVERYBODY, Plan, Told, step_ms, until_ms};
@@ -380,16 +384,36 @@ impl Books for View<'_> {
 
     fn spent(&self, meter: &Meter, since_ms: u64) -> Part {
         let spent = self.window(meter.scope(), since_ms);
-        let spent = spent.map(|(sum, count)| match meter.counted() {
-            policy::meter::Counted::Amounts => Part::of(sum, 1),
-            policy::meter::Counted::Requests => {
-                Part::of(policy::amount::Amount::from_u64(count), 1)
-            }
-        });
-        self.or_full(spent, Part::ENDLESS)
+        self.or_full(spent.map(|spent| metered(meter, spent)), Part::ENDLESS)
+    }
+
+    fn spent_by_payments(&self, meter: &Meter, version: Option<[u8; 32]>, since_ms: u64) -> Part {
+        let spent = self.payments_in_window(meter.scope(), version, since_ms);
+        self.or_full(spent.map(|spent| metered(meter, spent)), Part::ENDLESS)
+    }
+
+    fn nodes_of_version(&self, version: &[u8; 32]) -> BTreeSet<u16> {
+        let rows = self.db.rows(
+            "SELECT DISTINCT node FROM booked WHERE version = ? AND request <> ? AND node <> ?",
+            params![version, self.own.as_bytes(), EVERYBODY],
+        );
+        let nodes = rows.and_then(|rows| rows.into_iter().map(|mut row| row.take(0)).collect());
+        self.or_full(nodes, BTreeSet::new())
+    }
+
+    fn report_conflict_keys(&self, keys: &[[u8; 32]]) {
+        self.conflict_keys.replace(keys.to_vec());
     }
 
     fn divide(&self, plan: Plan) {
         self.plan.replace(Some(plan));
+    }
+}
+
+/// Picks the sum or the count, whichever a meter limits.
+fn metered(meter: &Meter, (sum, count): (Amount, u64)) -> Part {
+    match meter.counted() {
+        Counted::Amounts => Part::of(sum, 1),
+        Counted::Requests => Part::of(Amount::from_u64(count), 1),
     }
 }

@@ -9,7 +9,7 @@ use policy::{
     ledger::{Debit, Earlier, LedgerView, ScopeKey},
 };
 
-use super::{Database, RequestId, StoreError, exists, params, to_sql};
+use super::{Database, RequestId, StoreError, duplicates, exists, params, to_sql};
 use crate::store::bookings::Plan;
 
 /// The ledger as it is inside the caller's transaction, without the debits of one request.
@@ -22,7 +22,16 @@ pub(super) struct View<'c> {
     pub(super) plan: RefCell<Option<Plan>>,
     /// Which request it replaces, as far as the judge has asked.
     pub(super) replaces: RefCell<Option<RequestId>>,
+    /// The digests of the request's conflict keys, as the judge has reported them.
+    pub(super) conflict_keys: RefCell<Vec<[u8; 32]>>,
     failure: RefCell<Option<StoreError>>,
+}
+
+/// The facts that a judge has left in a [`View`].
+pub(super) struct Findings {
+    pub(super) plan: Option<Plan>,
+    pub(super) replaces: Option<RequestId>,
+    pub(super) conflict_keys: Vec<[u8; 32]>,
 }
 
 /// A request that uses something, and its version if that is known.
@@ -35,13 +44,18 @@ impl<'c> View<'c> {
             own,
             plan: RefCell::new(None),
             replaces: RefCell::new(None),
+            conflict_keys: RefCell::new(Vec::new()),
             failure: RefCell::new(None),
         }
     }
 
-    /// How the judge divides the request and which other it replaces, or the first thing that went wrong while the view was used.
-    pub(super) fn finish(self) -> Result<(Option<Plan>, Option<RequestId>), StoreError> {
-        let found = (self.plan.into_inner(), self.replaces.into_inner());
+    /// Returns the judge's findings, or the first error that occurred while the view was used.
+    pub(super) fn finish(self) -> Result<Findings, StoreError> {
+        let found = Findings {
+            plan: self.plan.into_inner(),
+            replaces: self.replaces.into_inner(),
+            conflict_keys: self.conflict_keys.into_inner(),
+        };
         self.failure.into_inner().map_or(Ok(found), Err)
     }
 
@@ -98,14 +112,6 @@ impl<'c> View<'c> {
             Ok(None)
         }
     }
-
-    fn same_bytes(&self, raw_hash: &[u8; 32]) -> Result<Option<RequestId>, StoreError> {
-        let holder = self.db.row(
-            "SELECT request FROM spent WHERE raw_hash = ? AND request <> ?",
-            params![raw_hash, self.own.as_bytes()],
-        )?;
-        holder.map(|mut row| row.take(0)).transpose()
-    }
 }
 
 const TOO_LARGE: StoreError =
@@ -145,6 +151,7 @@ pub(super) fn debit(
     db: &dyn Database,
     id: RequestId,
     raw_hash: &[u8; 32],
+    uses: &[ConflictKey],
     debits: &[Debit],
     now_ms: u64,
 ) -> Result<(), StoreError> {
@@ -156,10 +163,7 @@ pub(super) fn debit(
     if there {
         return Ok(());
     }
-    db.change(
-        "INSERT INTO spent (raw_hash, request) VALUES (?, ?)",
-        params![raw_hash, id.as_bytes()],
-    )?;
+    duplicates::record(db, id, raw_hash, uses)?;
     for (scope, amount) in per_scope(debits)? {
         let scope = scope.to_string();
         let last = last_row(db, &scope)?.unwrap_or(Last {
@@ -200,6 +204,7 @@ pub(super) fn undo(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     for table in [
         "DELETE FROM spent WHERE request = ?",
         "DELETE FROM held WHERE request = ?",
+        "DELETE FROM debit_version WHERE request = ?",
     ] {
         db.change(table, params![id.as_bytes()])?;
     }
@@ -272,8 +277,12 @@ impl LedgerView for View<'_> {
     }
 
     fn conflict(&self, raw_hash: &[u8; 32]) -> Option<[u8; 32]> {
+        self.duplicate(raw_hash, &[])
+    }
+
+    fn duplicate(&self, raw_hash: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
         let unknown = Some(RequestId::from_bytes([0; 32]));
-        self.or_full(self.same_bytes(raw_hash), unknown)
+        self.or_full(duplicates::find(self.db, self.own, raw_hash, uses), unknown)
             .map(|id| *id.as_bytes())
     }
 

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use policy::evaluate::Code;
+use policy::evaluate::{Approved, Code};
 use prost::{Message as _, bytes::Bytes};
 use proto::v1;
 use serde_json::{Value, json};
 
 use super::{
     Database, Decided, Divided, Judge, Judgement, Move, NewApproval, NewRequest, Reach, Record,
-    RequestId, StoreError, bookings, exists,
-    ledger::{self, View},
+    RequestId, StoreError, bookings, conflicts, debit_versions, exists,
+    ledger::{self, Findings, View},
     params, returns, sql, to_sql, trail, turns,
 };
 use crate::{
@@ -47,10 +47,7 @@ pub(super) fn submit(
         })?;
         if was_frozen_out(&record) {
             // No node has heard of it; the audit trail keeps that it was asked for.
-            db.change(
-                "DELETE FROM request WHERE id = ?",
-                params![existing.as_bytes()],
-            )?;
+            delete(db, existing)?;
         } else if existing == new.id {
             return Ok(Decided {
                 record,
@@ -163,8 +160,16 @@ fn note(detail: &mut Value, key: &str, value: Value) {
     }
 }
 
-/// What a judge says, how it divides the request, and which other one that takes the place of.
-type Asked = (Judgement, Option<Plan>, Option<RequestId>);
+/// Deletes a request, which frees its idempotency key. It must have no debits.
+pub(super) fn delete(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
+    for sql in [
+        "DELETE FROM request_conflict WHERE request = ?",
+        "DELETE FROM request WHERE id = ?",
+    ] {
+        db.change(sql, params![id.as_bytes()])?;
+    }
+    Ok(())
+}
 
 /// Asks a judge on the books as they are.
 fn ask(
@@ -173,7 +178,7 @@ fn ask(
     judge: &Judge,
     (first_seen_ms, now_ms): (u64, u64),
     approvals: &[Bytes],
-) -> Result<Asked, StoreError> {
+) -> Result<(Judgement, Findings), StoreError> {
     let view = View::new(db, id);
     let judgement = judge(&Case {
         now_ms,
@@ -182,8 +187,7 @@ fn ask(
         ledger: &view,
         books: &view,
     });
-    let (plan, replaces) = view.finish()?;
-    Ok((judgement, plan, replaces))
+    Ok((judgement, view.finish()?))
 }
 
 pub(super) fn weigh(
@@ -214,7 +218,7 @@ pub(super) fn divide(
     }
     turns::take(db, id)?;
     let times = (record.status.created_ms, now_ms);
-    let (judgement, plan, _) = ask(db, id, judge, times, &record.approvals)?;
+    let (judgement, Findings { plan, .. }) = ask(db, id, judge, times, &record.approvals)?;
     let approved = matches!(judgement.decision, Decision::Approve(..));
     let plan = plan.filter(|_| approved).unwrap_or_default();
     if approved {
@@ -233,7 +237,7 @@ pub(super) fn divide(
 }
 
 /// What came of a decision: whether the row has changed, and for a request that is reserved the verdict and the division.
-type Settled = (bool, Option<Box<crate::store::Approved>>, Option<Plan>);
+type Settled = (bool, Option<Box<Approved>>, Option<Plan>);
 
 /// Asks the judge and applies what it says to the row; the caller saves it.
 fn settle(
@@ -245,8 +249,11 @@ fn settle(
 ) -> Result<Settled, StoreError> {
     let record = &mut row.record;
     let times = (record.status.created_ms, now_ms);
-    let (judgement, plan, replaces) = ask(db, record.id, judge, times, &record.approvals)?;
-    if let Some(replaces) = replaces {
+    let (judgement, found) = ask(db, record.id, judge, times, &record.approvals)?;
+    if !found.conflict_keys.is_empty() && conflicts::count(db, record.id)? == 0 {
+        conflicts::record(db, record.id, &found.conflict_keys)?;
+    }
+    if let Some(replaces) = found.replaces {
         record.status.replaces = Bytes::copy_from_slice(replaces.as_bytes());
     }
     match judgement.decision {
@@ -260,7 +267,6 @@ fn settle(
             )?;
             record.status.reasons = reasons;
             record.status.needs = None;
-            record.status.replaces.clear();
             Ok((true, None, None))
         }
         Decision::Wait(reasons, needs) => {
@@ -280,10 +286,14 @@ fn settle(
                 now_ms,
             )?;
             // A message that got its blockhash late is another one than the intent's.
-            let raw_hash = judgement.token.as_ref().map(|token| *token.raw_digest());
-            let raw_hash = raw_hash.unwrap_or(row.raw_hash);
-            ledger::debit(db, record.id, &raw_hash, &debits, now_ms)?;
-            let plan = plan.unwrap_or_default();
+            let token = judgement.token.as_deref();
+            let raw_hash = token.map_or(&row.raw_hash, |token| token.raw_digest());
+            let uses = token.map(Approved::conflicts).unwrap_or_default();
+            ledger::debit(db, record.id, raw_hash, uses, &debits, now_ms)?;
+            let plan = found.plan.unwrap_or_default();
+            if let Some(version) = &plan.version {
+                debit_versions::record(db, record.id, version, now_ms)?;
+            }
             ledger::hold(db, record.id, &conflicts, plan.version, record.expires_ms)?;
             bookings::book(db, record.id, &plan, now_ms)?;
             record.status.booked_until_ms = plan.until_ms(now_ms);

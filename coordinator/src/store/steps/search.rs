@@ -4,7 +4,7 @@
 //! its entries. So one rare condition is enough to search everything at once. Where all are common and seldom hold together, the page says
 //! how far it has come.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, rc::Rc};
 
 use policy::chain::Asset;
 
@@ -16,11 +16,15 @@ use crate::store::{
 
 mod condition;
 mod entry;
+mod groups;
 pub(super) mod index;
+mod member;
 mod shown;
 mod ways;
 
 use condition::{Condition, Span};
+use groups::Groups;
+use member::Member;
 
 /// Entries of indexes that one page looks up, about.
 const WORK: usize = 16_000;
@@ -67,18 +71,89 @@ pub(super) fn search(
     }
     let places: Vec<Place> = places.range(span.from..).rev().copied().collect();
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let (payments, last) = shown::payments(db, places.get(..limit).unwrap_or(&places))?;
+    let (requests, last) = shown::payments(db, places.get(..limit).unwrap_or(&places))?;
     let next = if last == places.last().copied() {
         (span.from > oldest).then_some(span.from)
     } else {
         last
     };
-    let partial = next.is_some() && payments.len() < limit;
+    let partial = next.is_some() && requests.len() < limit;
+    let mut groups = Groups::new(db);
+    let mut payments = Vec::new();
+    for member in groups.load(requests)? {
+        if let Some(listed) = listed_as(db, search, &ways, &mut groups, member)? {
+            payments.push(groups.describe(&listed)?);
+        }
+    }
     Ok(Found {
         payments,
         next,
         partial,
     })
+}
+
+/// Returns the request to list for one that matches a search: itself, its primary version, or none.
+///
+/// State and time filters apply to the primary version, so a payment is in one export only. A text
+/// that matches only other versions finds the payment once, at the position of the oldest of them.
+fn listed_as(
+    db: &dyn Database,
+    search: &Search,
+    ways: &[Vec<Condition>],
+    groups: &mut Groups<'_>,
+    member: Rc<Member>,
+) -> Result<Option<Rc<Member>>, StoreError> {
+    // A replacement that waits for approval must be found among the waiting requests.
+    if !search.group_versions || search.state.is_some_and(|state| !state.is_final()) {
+        return Ok(Some(member));
+    }
+    let primary = groups.primary(&member)?;
+    if primary.place == member.place {
+        return Ok(Some(member));
+    }
+    let period = search.from_ms.unwrap_or(0)..search.until_ms.unwrap_or(u64::MAX);
+    if search.text.is_none()
+        || search
+            .state
+            .is_some_and(|state| state != primary.payment.state)
+        || !period.contains(&primary.place.created_ms)
+    {
+        return Ok(None);
+    }
+    for version in groups.versions(&member)? {
+        let is_preferred = version.place == primary.place || version.place < member.place;
+        if is_preferred
+            && period.contains(&version.place.created_ms)
+            && matches_at(db, ways, version.place)?
+        {
+            return Ok(None);
+        }
+    }
+    Ok(Some(primary))
+}
+
+/// Returns whether the request at a position meets all conditions of one way.
+fn matches_at(
+    db: &dyn Database,
+    ways: &[Vec<Condition>],
+    place: Place,
+) -> Result<bool, StoreError> {
+    let before = Place {
+        number: place.number.saturating_add(1),
+        ..place
+    };
+    let span = Span {
+        from: place,
+        before,
+    };
+    for way in ways {
+        if let Some(leader) = way.iter().find(|condition| condition.is_ordered)
+            && !leader.places(db, way, span, 1)?.is_empty()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The condition whose next entries reach furthest back, and where to.

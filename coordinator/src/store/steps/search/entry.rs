@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use policy::{
     chain::Chain,
+    conflict::exclusive_keys,
     document::Document,
     id::WalletId,
     intent::{Intent, SignedIntent},
-    transaction::{self, Transfer},
+    transaction::{self, Transaction, Transfer},
 };
 use prost::{Message as _, bytes::Bytes};
 use proto::v1;
@@ -16,6 +17,7 @@ use crate::store::{
     RequestId, StoreError,
     search::{KeyFinder, terms},
     sql::{AsParam, Database, Value, params},
+    steps::conflicts,
 };
 
 /// The most requests, bytes of intents and transfers of a batch; payments wait while it is written.
@@ -31,6 +33,8 @@ pub(super) struct Entry {
     terms: Vec<[Value; 3]>,
     /// Rows of `payment_transfer`.
     transfers: Vec<[Value; 7]>,
+    /// Conflict keys that an earlier build did not record at submission.
+    conflict_keys: Vec<[u8; 32]>,
 }
 
 /// Gathers the entries of one batch.
@@ -54,38 +58,44 @@ impl<'a> Gatherer<'a> {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        let transfers: usize = self.entries.iter().map(|one| one.transfers.len()).sum();
+        let transfers: usize = self
+            .entries
+            .iter()
+            .map(|one| one.transfers.len().max(one.conflict_keys.len()))
+            .sum();
         self.entries.len() >= usize::from(BATCH.0) || self.bytes >= BATCH.1 || transfers >= BATCH.2
     }
 
-    /// Adds a request, unless it is gone or indexed. One that does not decode is found by the rest.
+    /// Adds a request, unless it is gone. One that does not decode is found by the rest.
     pub(super) fn add(&mut self, id: RequestId) -> Result<(), StoreError> {
-        let sql = "SELECT rowid, created_ms, initiator, idempotency_key, signed_intent, detail, archived_ms, \
-             (SELECT number FROM payment WHERE number = request.rowid) FROM request WHERE id = ?";
+        let sql = "SELECT rowid, created_ms, initiator, idempotency_key, signed_intent, detail, archived_ms \
+             FROM request WHERE id = ?";
         let Some(mut row) = self.db.row(sql, params![id.as_bytes()])? else {
             return Ok(());
         };
-        let (archived, indexed): (Option<i64>, Option<i64>) = (row.take(6)?, row.take(7)?);
-        if archived.or(indexed).is_some() {
+        if row.take::<Option<i64>>(6)?.is_some() {
             return Ok(());
         }
         let (number, created_ms) = (row.take(0)?, row.take(1)?);
         let bytes: Vec<u8> = row.take(4)?;
         self.bytes = self.bytes.saturating_add(bytes.len());
-        let (chain, note, transfers) = match SignedIntent::decode(&bytes) {
+        let (chain, note, decoded) = match SignedIntent::decode(&bytes) {
             Ok(signed) => {
                 let status = v1::RequestStatus::decode(row.take::<Bytes>(5)?).unwrap_or_default();
                 self.read_policy(&status.policy_hash)?;
                 let intent = signed.intent();
-                let transfers = self.transfers(intent, &status.policy_hash);
-                (
-                    intent.chain.clone(),
-                    intent.note.clone(),
-                    transfers.unwrap_or_default(),
-                )
+                let decoded = self.decode(intent, &status.policy_hash);
+                (intent.chain.clone(), intent.note.clone(), decoded)
             }
             Err(_) => Default::default(),
         };
+        let (transfers, mut conflict_keys) = decoded
+            .map(|decoded| (decoded.transfers, exclusive_keys(&decoded.conflicts)))
+            .unwrap_or_default();
+        // The migration copies only the keys that a request still held, so compare the number.
+        if !conflict_keys.is_empty() && conflicts::count(self.db, id)? >= conflict_keys.len() {
+            conflict_keys.clear();
+        }
         let mut words = terms::words(&[row.take(2)?, row.take(3)?, note.clone()].join(" "));
         words.extend(Chain::parse(&chain).map(terms::of_chain));
         let term = |term| {
@@ -114,6 +124,7 @@ impl<'a> Gatherer<'a> {
             note,
             terms: words.into_iter().map(term).collect(),
             transfers: (0..).zip(transfers).map(transfer).collect(),
+            conflict_keys,
         });
         Ok(())
     }
@@ -133,14 +144,13 @@ impl<'a> Gatherer<'a> {
     }
 
     /// Decoded under the policy of its day: today's may not have the wallet any more.
-    fn transfers(&self, intent: &Intent, policy: &Bytes) -> Option<Vec<Transfer>> {
+    fn decode(&self, intent: &Intent, policy: &Bytes) -> Option<Transaction> {
         let document = self.policies.get(policy)?.as_ref()?;
         let wallet = document
             .wallets()
             .get(&WalletId::parse(&intent.wallet).ok()?)?;
         let keys = (self.keys)(&wallet.key_id)?;
-        let decoded = transaction::decode(wallet.chain, &intent.raw_tx, &*keys, &wallet.path);
-        Some(decoded.ok()?.transfers)
+        transaction::decode(wallet.chain, &intent.raw_tx, &*keys, &wallet.path).ok()
     }
 }
 
@@ -148,6 +158,7 @@ impl<'a> Gatherer<'a> {
 pub(super) fn insert(db: &dyn Database, entries: Vec<Entry>) -> Result<(), StoreError> {
     let (mut terms, mut transfers) = (Vec::new(), Vec::new());
     for entry in entries {
+        conflicts::record(db, entry.id, &entry.conflict_keys)?;
         let count = i64::try_from(entry.transfers.len()).unwrap_or(i64::MAX);
         let added = db.change(
             "INSERT INTO payment (number, id, chain, note, transfers) SELECT rowid, id, ?, ?, ? FROM request \

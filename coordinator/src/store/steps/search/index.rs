@@ -17,7 +17,7 @@ use crate::store::{
 /// With more rows of the trail to be read, the index begins again at the newest request: a search would wait too long for it.
 const BACKLOG: i64 = 50_000;
 
-/// The row of `payment_mark`.
+/// The row of `payment_index_mark`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Mark {
     seq: i64,
@@ -33,7 +33,7 @@ struct Batch {
 
 fn mark(db: &dyn Database) -> Result<Mark, StoreError> {
     let row = db.row(
-        "SELECT seq, created_ms, number FROM payment_mark",
+        "SELECT seq, created_ms, number FROM payment_index_mark",
         params![],
     )?;
     let mut row = row.ok_or(StoreError::Damaged("the index of payments has no mark"))?;
@@ -151,7 +151,7 @@ fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {
     entry::insert(db, batch.entries)?;
     let Mark { seq, back_to } = batch.after;
     db.change(
-        "UPDATE payment_mark SET seq = ?, created_ms = ?, number = ?",
+        "UPDATE payment_index_mark SET seq = ?, created_ms = ?, number = ?",
         params![seq, bound(back_to.created_ms), bound(back_to.number)],
     )?;
     Ok(batch.indexed)

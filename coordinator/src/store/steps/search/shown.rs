@@ -1,4 +1,4 @@
-//! Reads what a list shows of payments, and none of their large columns.
+//! Reads the indexed columns of payments.
 
 use std::collections::BTreeMap;
 
@@ -62,17 +62,32 @@ pub(super) fn payments(
 }
 
 fn rows(db: &dyn Database, select: &str, places: &[Place]) -> Result<Vec<Row>, StoreError> {
-    let sql = format!("{select} WHERE number IN ({})", ["?"; CHUNK].join(", "));
+    let numbers = places
+        .iter()
+        .map(|place| Param::Number(bound(place.number)));
     let mut rows = Vec::new();
-    for chunk in places.chunks(CHUNK) {
-        let mut numbers: Vec<_> = chunk
-            .iter()
-            .map(|place| Param::Number(bound(place.number)))
-            .collect();
-        numbers.resize(CHUNK, Param::Null);
-        rows.extend(db.rows(&sql, &numbers)?);
-    }
+    let select = format!("{select} WHERE number");
+    for_each_row(db, &select, &Vec::from_iter(numbers), |row| {
+        rows.push(row);
+        Ok(())
+    })?;
     Ok(rows)
+}
+
+/// Runs `{select} IN (values)` in chunks of one size, so that only one statement is prepared.
+pub(super) fn for_each_row(
+    db: &dyn Database,
+    select: &str,
+    values: &[Param<'_>],
+    mut take: impl FnMut(Row) -> Result<(), StoreError>,
+) -> Result<(), StoreError> {
+    let sql = format!("{select} IN ({})", ["?"; CHUNK].join(", "));
+    for chunk in values.chunks(CHUNK) {
+        let mut chunk = chunk.to_vec();
+        chunk.resize(CHUNK, Param::Null);
+        db.rows(&sql, &chunk)?.into_iter().try_for_each(&mut take)?;
+    }
+    Ok(())
 }
 
 fn payment(mut row: Row) -> Result<Payment, StoreError> {
@@ -88,6 +103,9 @@ fn payment(mut row: Row) -> Result<Payment, StoreError> {
         updated_ms: row.count(10)?,
         expires_ms: row.count(11)?,
         transfers: Vec::new(),
+        approvers: Vec::new(),
+        versions: Vec::new(),
+        conflicts_with: Vec::new(),
     })
 }
 

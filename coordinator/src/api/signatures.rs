@@ -1,0 +1,84 @@
+//! Decides which callers receive signatures.
+//!
+//! A signed transaction, permit or login message works for whoever holds it, so only the initiator
+//! of a request and operators receive it.
+
+use policy::{chain::Family, document::Document, intent::SignedIntent};
+use proto::v1;
+
+use crate::store::search::Payment;
+
+/// Reason code on a released request whose signatures the caller does not receive.
+const WITHHELD: &str = "signatures_withheld";
+
+/// The requests whose signatures a caller receives.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum SignatureAccess {
+    /// All requests.
+    All,
+    /// The requests of this initiator.
+    Initiator(String),
+    /// No request.
+    Denied,
+}
+
+impl SignatureAccess {
+    /// Returns the access of a client certificate. A certificate that is not issued to a name in the
+    /// policy cannot be matched to an initiator, and serves as the backend of all of them.
+    pub(super) fn of_certificate(holder: Option<String>, document: Option<&Document>) -> Self {
+        let (Some(name), Some(document)) = (holder, document) else {
+            return Self::Denied;
+        };
+        let is_gate = document
+            .gate()
+            .is_some_and(|gate| gate.id().as_str() == name);
+        if is_gate || document.voter(&name).is_some() || document.guardian(&name).is_some() {
+            Self::Initiator(name)
+        } else {
+            Self::All
+        }
+    }
+
+    /// Returns whether the caller receives the signatures of an initiator, which may be unknown.
+    pub(crate) fn allows(&self, initiator: Option<&str>) -> bool {
+        match self {
+            Self::All => true,
+            Self::Initiator(name) => initiator == Some(name),
+            Self::Denied => false,
+        }
+    }
+
+    /// Removes the signatures from a request unless the caller receives them.
+    pub(super) fn redact(&self, status: &mut v1::RequestStatus) {
+        if *self == Self::All || status.state() != v1::RequestState::Released {
+            return;
+        }
+        let signed = SignedIntent::decode(&status.signed_intent).ok();
+        if self.allows(signed.as_ref().map(|one| one.intent().initiator.as_str())) {
+            return;
+        }
+        status.signature.clear();
+        status.signatures.clear();
+        status.signed_tx.clear();
+        status.reasons.push(v1::Reason {
+            code: WITHHELD.to_owned(),
+            rule: String::new(),
+            message:
+                "the request is signed; only its initiator and operators receive the signatures"
+                    .to_owned(),
+            remedy: "use the initiator's or an operator's credentials".to_owned(),
+        });
+    }
+
+    /// Removes Solana transaction hashes, which are signatures, unless the caller receives those.
+    pub(super) fn redact_payment(&self, payment: &mut Payment) {
+        let is_solana = payment
+            .chain
+            .is_some_and(|chain| chain.family() == Family::Solana);
+        if is_solana && !self.allows(Some(&payment.initiator)) {
+            for version in &mut payment.versions {
+                version.transaction_hash = None;
+            }
+        }
+    }
+}

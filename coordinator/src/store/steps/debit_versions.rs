@@ -1,0 +1,92 @@
+//! Counts the versions of one payment once in sums over the ledger.
+//!
+//! The ledger debits every request. Requests that share a version are also listed in
+//! `debit_version`, so correcting a sum reads only the replacements in its window.
+
+use std::collections::BTreeMap;
+
+use policy::amount::Amount;
+
+use super::{Database, RequestId, StoreError, exists, ledger::View, params, to_sql};
+
+/// Returns the last request other than `own` that was debited under a version, even if it has expired.
+fn last_holder(
+    db: &dyn Database,
+    own: RequestId,
+    version: &[u8; 32],
+) -> Result<Option<RequestId>, StoreError> {
+    let sql = "SELECT request FROM held WHERE name = ?1 AND version = ?1 AND request <> ?2";
+    let row = db.row(sql, params![version, own.as_bytes()])?;
+    row.map(|mut row| row.take(0)).transpose()
+}
+
+/// Lists a request and its predecessor, if it has one. Call it before the request updates `held`.
+pub(super) fn record(
+    db: &dyn Database,
+    id: RequestId,
+    version: &[u8; 32],
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    let previous = last_holder(db, id, version)?;
+    let listed = "SELECT 1 FROM debit_version WHERE version = ? LIMIT 1";
+    if previous.is_none() && !exists(db, listed, params![version])? {
+        return Ok(());
+    }
+    for request in previous.into_iter().chain([id]) {
+        db.change(
+            "INSERT INTO debit_version (request, version, at_ms) VALUES (?, ?, ?) ON CONFLICT DO NOTHING",
+            params![request.as_bytes(), version, to_sql(now_ms)?],
+        )?;
+    }
+    Ok(())
+}
+
+impl View<'_> {
+    /// Returns the sum and the number of payments of a scope since a time. Each version counts once,
+    /// with its largest debit; `own_version` does not count.
+    pub(super) fn payments_in_window(
+        &self,
+        scope: &str,
+        own_version: Option<[u8; 32]>,
+        since_ms: u64,
+    ) -> Result<(Amount, u64), StoreError> {
+        let (mut sum, mut count) = self.window(scope, since_ms)?;
+        let mut largest: BTreeMap<[u8; 32], Amount> = BTreeMap::new();
+        for (version, amount) in self.versioned_debits(scope, own_version, since_ms)? {
+            let excess = if Some(version) == own_version {
+                amount
+            } else if let Some(known) = largest.get_mut(&version) {
+                core::mem::replace(known, amount.max(*known)).min(amount)
+            } else {
+                largest.insert(version, amount);
+                continue;
+            };
+            sum = sum.saturating_sub(excess);
+            count = count.saturating_sub(1);
+        }
+        Ok((sum, count))
+    }
+
+    /// Returns version and amount of each debit in the window that shares its version with another
+    /// debit or with the request under decision.
+    fn versioned_debits(
+        &self,
+        scope: &str,
+        own_version: Option<[u8; 32]>,
+        since_ms: u64,
+    ) -> Result<Vec<([u8; 32], Amount)>, StoreError> {
+        let rows = self.db.rows(
+            "SELECT version, (SELECT amount FROM debit INDEXED BY debit_request WHERE debit.request = listed.request \
+             AND scope = ?1 AND debit.at_ms >= ?2) FROM (SELECT request, version FROM debit_version WHERE at_ms >= ?2 \
+             UNION SELECT request, version FROM held WHERE name = ?3 AND version = ?3) AS listed WHERE request <> ?4",
+            params![scope, to_sql(since_ms)?, own_version, self.own.as_bytes()],
+        )?;
+        let mut debits = Vec::new();
+        for mut row in rows {
+            if let Some(amount) = row.take::<Option<[u8; 32]>>(1)? {
+                debits.push((row.take(0)?, Amount::from_be_bytes(amount)));
+            }
+        }
+        Ok(debits)
+    }
+}

@@ -1,0 +1,85 @@
+//! Detects a second request for the same transaction from the same sender.
+//!
+//! `spent` maps the digest of the raw bytes to the first request for them. Unsigned Ethereum bytes
+//! do not contain their sender, so such a request also gets a row under a digest that covers it.
+//! Earlier builds read and write only the first kind of row.
+
+use policy::{
+    conflict::{ConflictKey, account_nonce},
+    digest::{Tag, hash},
+};
+
+use super::{Database, RequestId, StoreError, exists, params};
+
+const INSERT: &str = "INSERT INTO spent (raw_hash, request) VALUES (?, ?)";
+
+fn sender_digest(raw_hash: &[u8; 32], nonce: &[u8; 32]) -> [u8; 32] {
+    hash(Tag::RAW_TRANSACTION, &[raw_hash, nonce])
+}
+
+pub(super) fn record(
+    db: &dyn Database,
+    id: RequestId,
+    raw_hash: &[u8; 32],
+    uses: &[ConflictKey],
+) -> Result<(), StoreError> {
+    if let Some(nonce) = account_nonce(uses) {
+        db.change(
+            INSERT,
+            params![sender_digest(raw_hash, &nonce), id.as_bytes()],
+        )?;
+        let unless_taken = format!("{INSERT} ON CONFLICT DO NOTHING");
+        db.change(&unless_taken, params![raw_hash, id.as_bytes()])?;
+    } else {
+        db.change(INSERT, params![raw_hash, id.as_bytes()])?;
+    }
+    Ok(())
+}
+
+/// Returns the request, other than `own`, that was debited for this transaction.
+pub(super) fn find(
+    db: &dyn Database,
+    own: RequestId,
+    raw_hash: &[u8; 32],
+    uses: &[ConflictKey],
+) -> Result<Option<RequestId>, StoreError> {
+    let holder = |digest: &[u8; 32]| -> Result<Option<RequestId>, StoreError> {
+        let sql = "SELECT request FROM spent WHERE raw_hash = ? AND request <> ?";
+        let row = db.row(sql, params![digest, own.as_bytes()])?;
+        row.map(|mut row| row.take(0)).transpose()
+    };
+    let Some(nonce) = account_nonce(uses) else {
+        return holder(raw_hash);
+    };
+    if let Some(other) = holder(&sender_digest(raw_hash, &nonce))? {
+        return Ok(Some(other));
+    }
+    match holder(raw_hash)? {
+        Some(other) if has_same_sender(db, own, other, &nonce)? => Ok(Some(other)),
+        _ => Ok(None),
+    }
+}
+
+/// Returns whether `other`, which has the same bytes as `own`, uses the same account nonce.
+fn has_same_sender(
+    db: &dyn Database,
+    own: RequestId,
+    other: RequestId,
+    nonce: &[u8; 32],
+) -> Result<bool, StoreError> {
+    let recorded = db.row(
+        "SELECT name FROM request_conflict WHERE request = ?1 UNION SELECT name FROM held WHERE request = ?1",
+        params![other.as_bytes()],
+    )?;
+    if let Some(mut row) = recorded {
+        return Ok(row.take::<[u8; 32]>(0)? == *nonce);
+    }
+    // An earlier build stored `other` and then a replacement, which took over its row in `held`.
+    // It can be this sender's only if the wallet is the same or this sender has used the nonce.
+    exists(
+        db,
+        "SELECT 1 FROM request WHERE id = ?2 AND wallet = (SELECT wallet FROM request WHERE id = ?1) \
+         UNION SELECT 1 FROM held WHERE name = ?3 AND request <> ?1",
+        params![own.as_bytes(), other.as_bytes(), nonce],
+    )
+}

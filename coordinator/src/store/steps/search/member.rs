@@ -1,0 +1,138 @@
+//! One request with the facts that decide how it relates to other versions of its payment.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use policy::{
+    amount::Amount,
+    chain::{Address, Asset, Family, Kind},
+    transaction_hash::transaction_hash,
+};
+use prost::{Message as _, bytes::Bytes};
+use proto::v1;
+
+use super::shown::for_each_row;
+use crate::store::{
+    RequestId, StoreError,
+    lists::Place,
+    search::Payment,
+    sql::{Database, Param},
+    versions::SignatureStatus,
+};
+
+const UNREADABLE: StoreError = StoreError::Damaged("a stored message cannot be decoded");
+
+const DETAILS: &str = "SELECT id, rowid, detail, (SELECT count(*) FROM spent WHERE spent.request = request.id), \
+     (SELECT count(*) FROM request_conflict AS own WHERE own.request = request.id AND \
+     (SELECT 1 FROM request_conflict AS other WHERE other.name = own.name AND other.request <> own.request LIMIT 1) IS NOT NULL), \
+     (SELECT count(*) FROM request_conflict AS own WHERE own.request = request.id) FROM request WHERE id";
+
+const VOTES: &str = "SELECT request, info FROM approval WHERE request";
+
+/// A request as a member of a group of conflicting requests.
+pub(super) struct Member {
+    pub(super) payment: Payment,
+    pub(super) place: Place,
+    pub(super) signature: SignatureStatus,
+    pub(super) has_conflicts: bool,
+    pub(super) replaces: Option<RequestId>,
+    pub(super) transaction_hash: Option<String>,
+    /// People who approved this very request and did not reject it.
+    pub(super) approvers: BTreeSet<String>,
+    /// The total that each recipient gets; empty for a cancellation.
+    pub(super) totals: BTreeMap<(Kind, Asset, Address), Amount>,
+}
+
+impl Member {
+    pub(super) fn may_be_signed(&self) -> bool {
+        self.signature >= SignatureStatus::PossiblySigned
+    }
+
+    /// Returns whether listing `self` in place of `other` hides no recipient and no signed amount.
+    fn covers(&self, other: &Self) -> bool {
+        other.totals.iter().all(|(recipient, amount)| {
+            let own = self.totals.get(recipient);
+            own.is_some_and(|own| own >= amount || !other.may_be_signed())
+        })
+    }
+
+    /// Returns whether `self` is listed in place of `other`. Among equals the oldest is listed, so a
+    /// fee bump changes neither the id nor the date of a payment.
+    pub(super) fn supersedes(&self, other: &Self) -> bool {
+        self.covers(other)
+            && self.signature >= other.signature
+            && (self.signature > other.signature || !other.covers(self) || self.place < other.place)
+    }
+}
+
+/// Reads the remaining facts about indexed requests.
+pub(super) fn load(db: &dyn Database, payments: Vec<Payment>) -> Result<Vec<Member>, StoreError> {
+    let ids: Vec<RequestId> = payments.iter().map(|payment| payment.id).collect();
+    let ids: Vec<_> = ids.iter().map(|id| Param::Bytes(id.as_bytes())).collect();
+    let mut approvers = approvers(db, &ids)?;
+    let mut payments: BTreeMap<_, _> = payments.into_iter().map(|one| (one.id, one)).collect();
+    let mut members = Vec::new();
+    for_each_row(db, DETAILS, &ids, |mut row| {
+        let payment = payments.remove(&row.take(0)?).ok_or(UNREADABLE)?;
+        let status = v1::RequestStatus::decode(row.take::<Bytes>(2)?).map_err(|_| UNREADABLE)?;
+        let replaces = <[u8; 32]>::try_from(status.replaces.as_ref()).ok();
+        members.push(Member {
+            place: Place {
+                created_ms: payment.created_ms,
+                number: row.count(1)?,
+            },
+            signature: SignatureStatus::of(payment.state, row.take(3)?),
+            has_conflicts: row.take(4)?,
+            replaces: replaces.map(RequestId::from_bytes),
+            transaction_hash: hash(&payment, &status, row.take(5)?),
+            approvers: approvers.remove(&payment.id).unwrap_or_default(),
+            totals: totals(&payment),
+            payment,
+        });
+        Ok(())
+    })?;
+    Ok(members)
+}
+
+fn approvers(
+    db: &dyn Database,
+    ids: &[Param<'_>],
+) -> Result<BTreeMap<RequestId, BTreeSet<String>>, StoreError> {
+    let mut votes: BTreeMap<(RequestId, String), bool> = BTreeMap::new();
+    for_each_row(db, VOTES, ids, |mut row| {
+        let vote = v1::ApprovalInfo::decode(row.take::<Bytes>(1)?).map_err(|_| UNREADABLE)?;
+        if matches!(vote.decision.as_str(), "approve" | "reject") {
+            let approves = votes.entry((row.take(0)?, vote.person)).or_insert(true);
+            *approves &= vote.decision == "approve";
+        }
+        Ok(())
+    })?;
+    let mut approvers: BTreeMap<RequestId, BTreeSet<String>> = BTreeMap::new();
+    for ((id, person), _) in votes.into_iter().filter(|(_, approves)| *approves) {
+        approvers.entry(id).or_default().insert(person);
+    }
+    Ok(approvers)
+}
+
+/// Returns the transaction hash of a released request. A signed message has none.
+fn hash(payment: &Payment, status: &v1::RequestStatus, has_keys: bool) -> Option<String> {
+    let chain = payment.chain?;
+    // Typed data can be listed as a transfer, but unlike a transaction it uses no nonce.
+    let is_transaction = match chain.family() {
+        Family::Bitcoin | Family::Ethereum => has_keys,
+        Family::Solana => payment
+            .transfers
+            .iter()
+            .any(|one| one.kind != Kind::Message),
+    };
+    transaction_hash(chain, &status.signed_tx).filter(|_| is_transaction)
+}
+
+fn totals(payment: &Payment) -> BTreeMap<(Kind, Asset, Address), Amount> {
+    let mut totals = BTreeMap::new();
+    for transfer in payment.transfers.iter().filter(|one| !one.is_empty()) {
+        let recipient = (transfer.kind, transfer.asset, transfer.to);
+        let total = totals.entry(recipient).or_insert(Amount::ZERO);
+        *total = total.saturating_add(transfer.amount);
+    }
+    totals
+}
