@@ -60,6 +60,8 @@ mod nonce_account;
 mod orders;
 #[path = "end_to_end/paid_once.rs"]
 mod paid_once;
+#[path = "end_to_end/payments.rs"]
+mod payments;
 #[path = "end_to_end/people.rs"]
 mod people;
 #[path = "end_to_end/quickstart.rs"]

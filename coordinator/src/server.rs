@@ -112,7 +112,7 @@ async fn serve(
     let (incoming, monitor) =
         acceptor::accept(listener, options).map_err(|error| tls_failed(&config, error))?;
     let channel_events = monitor.events();
-    let http = http::Listener::bind(&config, monitor).await?;
+    let http = http::Listener::bind(&config, monitor.clone()).await?;
     let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
     engine.start(reports);
     tasks.spawn(Arc::clone(&engine).export_metrics(exporter));
@@ -120,6 +120,7 @@ async fn serve(
 
     let api = Api::new(
         Arc::clone(&engine),
+        monitor,
         &config.limits,
         tasks.clone(),
         stopping.clone(),

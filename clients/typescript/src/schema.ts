@@ -216,7 +216,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Search requests by what they pay, newest first */
+        /** Search payments, newest first; the versions of a payment are one item */
         get: operations["searchPayments"];
         put?: never;
         post?: never;
@@ -746,14 +746,18 @@ export interface components {
             /** @description Left out on the last page. */
             next_cursor?: string;
         };
-        /** @description A request in short, with what the coordinator reads in it. */
+        /** @description A payment with its versions. The other members describe its primary version: the oldest signed one, unless a later one pays more. */
         Payment: {
+            /** @description People who approved the payment, including approvals of signed versions with the same transfers. */
+            approvers?: string[];
             chain?: string;
+            /** @description Other requests that use the same nonce or input, such as a payment to another recipient. */
+            conflicts_with?: components["schemas"]["Hex"][];
             /** Format: int64 */
             created_ms: number;
             /** Format: int64 */
             expires_ms: number;
-            /** @description The request's. */
+            /** @description The request id of the primary version. */
             id: components["schemas"]["Hex"];
             idempotency_key: string;
             initiator: string;
@@ -763,6 +767,8 @@ export interface components {
             transfers: components["schemas"]["Transfer"][];
             /** Format: int64 */
             updated_ms: number;
+            /** @description All versions, including the primary one, oldest first. The chain confirms at most one. */
+            versions?: components["schemas"]["PaymentVersion"][];
             wallet: string;
         };
         PaymentPage: {
@@ -770,6 +776,22 @@ export interface components {
             items: components["schemas"]["Payment"][];
             /** @description Left out on the last page. */
             next_cursor?: string;
+        };
+        /** @description One request of a payment: the original, a fee bump or a cancellation. */
+        PaymentVersion: {
+            /** @description The earlier version whose approvals this one inherited. */
+            approvals_from?: components["schemas"]["Hex"];
+            /** @description People who approved this version, or the version in `approvals_from`. */
+            approvers: string[];
+            /** Format: int64 */
+            created_ms: number;
+            /** @description The request id. */
+            id: components["schemas"]["Hex"];
+            idempotency_key: string;
+            state: components["schemas"]["RequestState"];
+            /** @description In the notation of the chain. On Solana only for the initiator and operators, because it is the signature. */
+            transaction_hash?: string;
+            transfers: components["schemas"]["Transfer"][];
         };
         /** @description One version of the policy. */
         Policy: {
@@ -889,15 +911,15 @@ export interface components {
             policy_hash: components["schemas"]["Hex"];
             /** @description Why it was denied, or what it waits for. */
             reasons: components["schemas"]["Reason"][];
-            /** @description The request whose place it takes. */
+            /** @description The request that it replaces, or would have replaced had it been signed. */
             replaces?: components["schemas"]["Hex"];
             /** @description Changes with the state, the approvals, and what it waits for. */
             revision: string;
-            /** @description One for each that the transaction takes, in its order. */
+            /** @description One for each that the transaction takes, in its order. Only for the initiator and operators. */
             signatures: components["schemas"]["Hex"][];
             /** @description The encoded intent and its signature, as submitted. */
             signed_intent: components["schemas"]["Hex"];
-            /** @description Ready for its chain. */
+            /** @description Ready for its chain. Only for the initiator and operators. */
             signed_tx?: components["schemas"]["Hex"];
             /** @description Numbers of the nodes that signed. */
             signers: number[];

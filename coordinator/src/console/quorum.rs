@@ -169,7 +169,8 @@ impl Quorum {
             Matter::Policy(_) => {
                 let document = visit.engine().proposed(self.id).await?.into();
                 let calls = visit.guest.console.site.api.admit_operator(
-                    &Caller::client(Account::Session(visit.session)).as_operator(),
+                    &Caller::client(Account::Session(visit.session), &visit.me.person)
+                        .into_operator(),
                 )?;
                 calls
                     .install_policy(v1::InstallPolicy {

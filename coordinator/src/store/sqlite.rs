@@ -35,6 +35,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/sign_count.sql"),
     include_str!("sqlite/search.sql"),
     include_str!("sqlite/proposals.sql"),
+    include_str!("sqlite/replacements.sql"),
 ];
 
 /// How many read at one time.

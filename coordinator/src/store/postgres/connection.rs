@@ -28,6 +28,7 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("sign_count", include_str!("sign_count.sql")),
     ("payment", include_str!("search.sql")),
     ("proposal", include_str!("proposals.sql")),
+    ("request_conflict", include_str!("replacements.sql")),
 ];
 
 /// Held by the one coordinator that writes. The letters `quorate1`.
