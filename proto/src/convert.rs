@@ -211,7 +211,7 @@ pub const fn may_retry(code: FailureCode) -> bool {
 }
 
 /// The hint of every refusal for an idempotency key that another request has.
-pub const KEY_TAKEN_HINT: &str = "look at that request first: unless it has ended unsigned, the same payment under another key may be paid twice";
+pub const KEY_TAKEN_HINT: &str = "check that request: it may have been signed whatever its state, so a payment that is submitted again may be paid twice";
 
 /// The id, in hexadecimal, of the request that has the idempotency key, if that is what a coordinator's message says.
 /// A [`Failure`] has room for it in its message only; every released coordinator words it alike.

@@ -212,7 +212,7 @@ impl Engine {
                 Err(refuse(
                     FailureCode::Conflict,
                     "the request has its blockhash already, and takes no other",
-                    "follow it; if it ends unsigned, submit a new request",
+                    "wait for this request; it may be signed with the first blockhash",
                 ))
             };
         }

@@ -110,7 +110,8 @@ pub(super) fn render(intake: &Intake, policy: &Installed) -> Result<Lines, Failu
     let keys = PackageKeys(&intake.key.package);
     let decoded = transaction::decode(wallet.chain, &intent.raw_tx, &keys, &wallet.path);
     let decoded = decoded.map_err(|refusal| {
-        Failure::new(FailureCode::Denied, refusal.to_string()).hint("submit another transaction")
+        Failure::new(FailureCode::Denied, refusal.to_string())
+            .hint("do not approve it; tell its initiator")
     })?;
     Ok(Lines::new(document, intent, &decoded))
 }

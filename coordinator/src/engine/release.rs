@@ -40,7 +40,7 @@ impl Engine {
             Ok(signed_tx) => signed_tx,
             Err(error) => {
                 let failure = Failure::new(FailureCode::Internal, error.to_string());
-                let failure = failure.hint("nothing was released; please report it");
+                let failure = failure.hint("nodes have sent their shares, so treat the payment as signed; please report this error");
                 return self.give_up(record, failure).await;
             }
         };
@@ -60,7 +60,7 @@ impl Engine {
                 tracing::info!(request = %record.id, signers = ?record.status.signers, "signature released");
                 Tried::Ended
             }
-            // Nothing has left. The same bytes are signed again with other nonces.
+            // No signature has left the coordinator. The same bytes are signed again with other nonces.
             Err(error) => self.not_moved(job.id, error).await,
         }
     }
@@ -91,7 +91,7 @@ impl Engine {
             failure.message
         );
         failure.hint =
-            "nodes may have given their shares: look at the chain, then submit a new request"
+            "nodes may have sent their shares; treat the payment as signed until the chain can no longer confirm it"
                 .into();
         self.give_up(record, failure).await
     }

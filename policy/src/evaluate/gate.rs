@@ -86,7 +86,10 @@ pub(super) fn check<'d>(
         }
         Answer::Refuse => {
             let reason = Reason::new(Code::DeniedByRule, why).rule(id);
-            denials.push(reason.remedy("a new request is asked about anew"));
+            denials.push(
+                reason
+                    .remedy("ask the risk gate's operator; its refusal is final for this request"),
+            );
             Gated::No
         }
     }

@@ -45,7 +45,10 @@ pub(super) fn complete(
             "its blockhash {} is too old to be signed: the chain has forgotten it",
             Address::from_bytes(late.blockhash)
         );
-        denials.push(Reason::new(Code::Expired, message).remedy("submit a new request"));
+        denials.push(
+            Reason::new(Code::Expired, message)
+                .remedy("check the chain: the payment may have been signed with that blockhash"),
+        );
         return Bytes::Open;
     }
     match solana::with_blockhash(&signed.intent().raw_tx, &late.blockhash) {

@@ -94,7 +94,9 @@ impl Votes {
     pub(super) fn check_rejections(&self, denials: &mut Vec<Reason>) {
         for id in &self.rejecters {
             denials.push(
-                Reason::new(Code::Rejected, format!("{id} said no")).remedy("submit a new request"),
+                Reason::new(Code::Rejected, format!("{id} said no")).remedy(
+                    "ask them why; a rejection does not stop other versions of the payment",
+                ),
             );
         }
     }

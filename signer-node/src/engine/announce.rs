@@ -51,7 +51,7 @@ impl Engine {
         let intent = signed.intent();
         if now.forgotten.may_have(intent.created_ms, intent.expires_ms) {
             let message = "the request had ended by this node's clock, which was put back since, and may have been withdrawn";
-            let hint = "submit a new request";
+            let hint = "other nodes may still sign it; check this node's clock";
             return Err(Refusal::new(FailureCode::Denied, message, hint));
         }
         self.free_name(state, signed)

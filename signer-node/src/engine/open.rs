@@ -37,7 +37,7 @@ pub(super) fn check(
         return Err(Refusal::new(
             FailureCode::Conflict,
             "this node has accepted another blockhash for the request",
-            "a request takes one blockhash, ever; find out whether the first was signed before you pay again",
+            "a request takes only one blockhash; it may have been signed with the first, so check the chain",
         ));
     }
     let params = public.params();
@@ -52,7 +52,7 @@ pub(super) fn check(
         .map_or(0, |held| held.since_ms.saturating_add(MAX_SKEW_MS));
     if intent.created_ms <= renewed_ms {
         let message = "the key has got new shares since the request was made, or less than five minutes before";
-        let hint = "five minutes after new shares submit a new request, and have it approved";
+        let hint = "it may have been signed with the earlier shares, so check the chain; open blockhashes work again five minutes after new shares";
         return Err(refused(message, hint));
     }
     Ok(())

@@ -544,7 +544,7 @@ fn verdict(
     let lost_ms = state.ledger.lost_ms();
     if lost_ms > 0 && signed.intent().created_ms <= now.on_wall(lost_ms) {
         let message = "the request is older than this node's return from a backup, and may have been withdrawn here";
-        let hint = "other nodes sign it, or it is submitted anew";
+        let hint = "other nodes may sign it, or may have signed it already";
         return Err(Refusal::new(FailureCode::Denied, message, hint));
     }
     let active = state.policies.active(&now)?;
