@@ -6,6 +6,12 @@ use proto::v1;
 
 use crate::status::{Needs, Reason, State};
 
+/// The warning that goes with every request that has no signature to show.
+///
+/// A state is the coordinator's claim about one request. Another version of the payment may be signed, and after a database
+/// failover so may an earlier request with the same idempotency key.
+pub const NOT_PROOF: &str = "this is no proof that the payment was never signed; check the chain and the nodes' audit logs before you pay it another way";
+
 /// Why a call gave no result.
 ///
 /// The outer variant is the decision a backend has to take; the inner one is for people.
@@ -76,7 +82,7 @@ pub enum Fix {
         /// Every reason.
         reasons: Vec<Reason>,
     },
-    /// The request ended without a signature; unless another one has made the payment, pay again under a new idempotency key.
+    /// The request ended without a signature. The payment may still have been signed: see [`NOT_PROOF`].
     #[error("the request ended as {state}: {message}")]
     Ended {
         /// Expired, cancelled or failed.
@@ -116,8 +122,8 @@ pub enum Retry {
         /// How long was waited, in milliseconds.
         waited_ms: u64,
     },
-    /// The service answered that it cannot now.
-    #[error("the service cannot now: {message}")]
+    /// The service is temporarily unavailable.
+    #[error("service unavailable: {message}")]
     Unavailable {
         /// Why.
         message: String,
@@ -193,10 +199,10 @@ impl Error {
             }
             Self::Fix(Fix::Config { .. }) => "correct the file",
             Self::Fix(Fix::Conflict { .. }) => "look at what is there already",
-            Self::Fix(Fix::Denied { .. }) => "change the request, or the policy",
-            Self::Fix(Fix::Ended { .. }) => {
-                "unless another request has made this payment, submit it under a new idempotency key"
+            Self::Fix(Fix::Denied { .. }) => {
+                "change the request, or the policy; a denied payment may have been signed under another request, so check that first"
             }
+            Self::Fix(Fix::Ended { .. }) => NOT_PROOF,
             Self::Fix(Fix::Malformed { .. }) => {
                 "correct what the message names; the same will never work"
             }
@@ -238,13 +244,7 @@ impl Error {
     pub(crate) fn from_failure(failure: &v1::Failure) -> Self {
         use v1::FailureCode as Code;
         let message = failure.message.clone();
-        let advised = || {
-            if failure.hint.is_empty() {
-                failure.message.clone()
-            } else {
-                format!("{}; {}", failure.message, failure.hint)
-            }
-        };
+        let advised = || one_line(&failure.message, &failure.reasons, &failure.hint);
         match failure.code() {
             Code::Malformed | Code::Replayed | Code::Version => Fix::Malformed { message }.into(),
             Code::NotAuthorised => Fix::NotAuthorised { message }.into(),
@@ -261,7 +261,7 @@ impl Error {
             // Only the service knows which of many things is in the way, and so what to do about it.
             Code::Conflict => Fix::Conflict { message: advised() }.into(),
             Code::Aborted | Code::SecurityAbort => Stop::Security {
-                message,
+                message: advised(),
                 culprits: failure.culprits.clone(),
             }
             .into(),
@@ -303,6 +303,15 @@ impl Error {
             | Code::Unavailable => Self::unreachable(address, message),
         }
     }
+}
+
+/// A failure's message, reasons and hint on one line.
+pub(crate) fn one_line(message: &str, reasons: &[String], hint: &str) -> String {
+    let mut parts = vec![message];
+    parts.extend(reasons.iter().map(String::as_str));
+    parts.push(hint);
+    parts.retain(|part| !part.is_empty());
+    parts.join("; ")
 }
 
 fn attached(status: &tonic::Status) -> Option<v1::Failure> {

@@ -56,6 +56,7 @@ pub mod keys;
 pub mod late;
 pub mod list;
 pub mod order;
+mod pay_once;
 pub mod requests;
 pub mod restrictions;
 pub mod review;

@@ -3,19 +3,14 @@
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
-use policy::{
-    conflict::{self, ConflictKey},
-    initiator::InitiatorKey,
-    intent::SignedIntent,
-    statement::SignedStatement,
-};
+use policy::{initiator::InitiatorKey, statement::SignedStatement};
 use proto::{clock::wall_ms, v1};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
     admin::Wallet,
     connect::Client,
-    error::{Error, Fix, Retry},
+    error::{Error, Fix, NOT_PROOF, Retry},
     input,
     list::Query,
     order::{Order, Prepared},
@@ -68,7 +63,7 @@ impl Client {
 
     /// Submits, and submits exactly the same bytes again while the service does not answer.
     ///
-    /// An error is about the last attempt: an earlier one may have been taken. Only a [`Status`] tells how a payment ended.
+    /// An error is about the last attempt: an earlier one may have been taken. Only a [`Status`] tells how a request ended.
     ///
     /// # Errors
     /// [`Fix::Conflict`] when the idempotency key is taken by another body, [`Error::Retry`] when there was no answer.
@@ -114,11 +109,12 @@ impl Client {
     /// A request as it is now.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] when there is no such request.
+    /// [`Fix::Unknown`] when the coordinator has no such request. It may have archived it, or lost it in a failover.
     pub async fn status(&self, id: RequestId) -> Result<Status, Error> {
         let answer = self
             .call(|mut api| async move { api.get_request(query(id)).await })
-            .await?;
+            .await
+            .map_err(unknown_request)?;
         about(id, answer)
     }
 
@@ -194,7 +190,7 @@ impl Client {
                     sleep(pause).await;
                     pause = longer(pause);
                 }
-                Ok(Err(other)) => return Err(other),
+                Ok(Err(other)) => return Err(unknown_request(other)),
                 Err(_passed) => {
                     return Err(given_up(last, patience).unwrap_or_else(|| {
                         Error::unreachable(self.address(), "no status arrived in time")
@@ -248,34 +244,6 @@ impl Client {
         Released::check(id, status, &wallet)
     }
 
-    /// Makes sure that a payment takes the place of an earlier one and is none beside it: their chain confirms at most one of the two.
-    ///
-    /// # Errors
-    /// [`Fix::Conflict`] if both could be confirmed, [`Fix::Unknown`] when there is no such request.
-    pub async fn check_replacement(&self, prepared: &Prepared, id: RequestId) -> Result<(), Error> {
-        let earlier = own_intent(id, &self.status(id).await?)?;
-        let fresh = SignedIntent::decode(prepared.as_bytes()).map_err(|error| Fix::Malformed {
-            message: error.to_string(),
-        })?;
-        let (earlier, fresh) = (earlier.intent(), fresh.intent());
-        let wallet = self.wallet(&fresh.wallet).await?;
-        let uses = |raw_tx: &[u8]| wallet.decode(raw_tx).map(|decoded| decoded.conflicts);
-        let (new, old) = (uses(&fresh.raw_tx)?, uses(&earlier.raw_tx)?);
-        if earlier.wallet == fresh.wallet && conflict::exclude(&new, &old) {
-            return Ok(());
-        }
-        let named = |uses: &[ConflictKey]| {
-            uses.first()
-                .map_or_else(|| "nothing".to_owned(), ToString::to_string)
-        };
-        let message = format!(
-            "this does not replace request {id}: it uses {}, and that one {}, so both could be confirmed",
-            named(&new),
-            named(&old)
-        );
-        Err(Fix::Conflict { message }.into())
-    }
-
     /// Takes a request back; only its initiator may, and only before a node may have signed.
     ///
     /// # Errors
@@ -320,6 +288,17 @@ fn about(id: RequestId, answer: v1::RequestStatus) -> Result<Status, Error> {
     let status = Status::try_from(answer)?;
     own_intent(id, &status)?;
     Ok(status)
+}
+
+/// Adds a warning to "not found": a coordinator that lost data does not know requests that were signed.
+fn unknown_request(error: Error) -> Error {
+    match error {
+        Error::Fix(Fix::Unknown { message }) => {
+            let message = format!("{message}; {NOT_PROOF}");
+            Fix::Unknown { message }.into()
+        }
+        other => other,
+    }
 }
 
 pub(crate) fn query(id: RequestId) -> v1::RequestQuery {

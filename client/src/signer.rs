@@ -11,7 +11,7 @@
 //!
 //! # Security
 //! Only whole transactions and messages are signed, which every node decodes for itself. What would be signed blindly, such as a bare
-//! digest, is refused here with [`Fix::Blind`] before anything is sent.
+//! digest, is refused here with [`crate::Fix::Blind`] before anything is sent.
 
 #[cfg(feature = "bitcoin")]
 pub mod bitcoin;
@@ -26,16 +26,14 @@ use ed25519_dalek::SigningKey;
 use policy::{
     digest::{Tag, hash},
     initiator::InitiatorKey,
-    intent::SignedIntent,
 };
-use proto::convert::holder_of_key;
 
 use crate::{
     admin::Wallet,
     connect::Client,
-    error::{Error, Fix},
+    error::Error,
     input,
-    order::Order,
+    order::{Order, Prepared},
     status::RequestId,
     verify::Released,
 };
@@ -59,7 +57,7 @@ impl Signer {
     /// A signer for a wallet of the active policy; `initiator` and `key` are those of the machine or person that asks.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] when there is no such wallet.
+    /// [`crate::Fix::Unknown`] when there is no such wallet.
     pub async fn new(
         client: Client,
         wallet: &str,
@@ -106,8 +104,8 @@ impl Signer {
         self
     }
 
-    /// What idempotency keys begin with; the rest is the transaction's digest. A transaction whose request has expired or
-    /// was denied is asked for again under another prefix.
+    /// The prefix of idempotency keys; the rest is the transaction's digest. Under another prefix the same transaction is
+    /// a separate request. A Solana message with an open blockhash can then be paid twice.
     #[must_use]
     pub fn with_prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
@@ -126,11 +124,28 @@ impl Signer {
     /// limit, for as long as the policy keeps idempotency keys (`names` in `[ledger]`).
     ///
     /// # Errors
-    /// [`Error::Ask`] when people or time are missing when the patience ends, [`Fix::Denied`] when the policy says no.
-    /// [`Fix::Conflict`] when the earlier request cannot be read, as after it was archived: it may have been paid.
+    /// [`Error::Ask`] when people or time are missing when the patience ends, [`crate::Fix::Denied`] when the policy says no.
+    /// [`crate::Fix::Conflict`] when the earlier request cannot be read, as after it was archived: it may have been paid.
     pub async fn sign(&self, raw_tx: Vec<u8>) -> Result<Released, Error> {
-        // One transaction has one name, in whatever form it comes.
-        let raw_tx = input::read(&raw_tx, &self.wallet)?.raw_tx;
+        let prepared = self.prepare(&raw_tx).await?;
+        let id = self.client.submit_or_find(&prepared).await?.id;
+        self.client.wait(id, self.patience).await
+    }
+
+    /// As [`sign`](Self::sign), for a new version of request `replaced`, such as a fee bump.
+    ///
+    /// # Errors
+    /// As [`Client::replace`].
+    pub async fn replace(&self, replaced: RequestId, raw_tx: Vec<u8>) -> Result<Released, Error> {
+        let prepared = self.prepare(&raw_tx).await?;
+        self.client
+            .replace(replaced, &prepared, self.patience)
+            .await
+    }
+
+    async fn prepare(&self, raw_tx: &[u8]) -> Result<Prepared, Error> {
+        // One transaction has one idempotency key, in whatever form it comes.
+        let raw_tx = input::read(raw_tx, &self.wallet)?.raw_tx;
         let name = hex::encode(hash(Tag::RAW_TRANSACTION, &[&raw_tx]));
         let name = name.get(..32).unwrap_or(&name);
         let mut order = Order::new(
@@ -140,38 +155,7 @@ impl Signer {
             &self.initiator,
         );
         order.note.clone_from(&self.note);
-        let prepared = self.client.prepare_with(&order, &*self.key).await?;
-        let id = match self.client.submit(&prepared).await {
-            Ok(_) => prepared.id(),
-            Err(Error::Fix(Fix::Conflict { message })) => {
-                let earlier = self.earlier(&order, &message).await?;
-                earlier.ok_or(Fix::Conflict { message })?
-            }
-            Err(other) => return Err(other),
-        };
-        self.client.wait(id, self.patience).await
-    }
-
-    /// The request that a conflict names, if it is for this very transaction.
-    async fn earlier(&self, order: &Order, conflict: &str) -> Result<Option<RequestId>, Error> {
-        let Some(id) = holder_of_key(conflict).and_then(|id| id.parse::<RequestId>().ok()) else {
-            return Ok(None);
-        };
-        let status = match self.client.status(id).await {
-            Ok(status) => status,
-            // The conflict stands: to call an archived request unknown would invite a second payment.
-            Err(Error::Fix(_)) => return Ok(None),
-            Err(other) => return Err(other),
-        };
-        let is_same = SignedIntent::decode(&status.signed_intent).is_ok_and(|signed| {
-            let intent = signed.intent();
-            &signed.digest() == id.as_bytes()
-                && intent.wallet == order.wallet
-                && intent.idempotency_key == order.idempotency_key
-                && intent.raw_tx == order.raw_tx
-                && intent.initiator == order.initiator
-        });
-        Ok(is_same.then_some(id))
+        self.client.prepare_with(&order, &*self.key).await
     }
 }
 
@@ -187,6 +171,6 @@ impl fmt::Debug for Signer {
 
 /// The refusal to sign what nobody could read.
 #[cfg(any(feature = "alloy", feature = "solana"))]
-const fn blind(what: &'static str) -> Fix {
-    Fix::Blind { what }
+const fn blind(what: &'static str) -> crate::Fix {
+    crate::Fix::Blind { what }
 }

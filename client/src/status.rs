@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 use policy::evaluate::Code;
 use proto::v1;
 
-use crate::error::Error;
+use crate::error::{Error, one_line};
 
 /// A request's id: the digest of its intent, 32 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -169,6 +169,43 @@ impl From<v1::Reason> for Reason {
     }
 }
 
+/// The coordinator's full report of a failure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FailureDetails {
+    /// A stable word for programs, as in the HTTP API. `conflict` means that the nodes know another request with this
+    /// idempotency key or transaction, which may have been signed.
+    pub code: String,
+    /// What failed.
+    pub message: String,
+    /// The causes, such as each node's refusal.
+    pub reasons: Vec<String>,
+    /// What to do next; may be empty.
+    pub hint: String,
+    /// The numbers of the nodes at fault.
+    pub culprits: Vec<u32>,
+}
+
+impl From<v1::Failure> for FailureDetails {
+    fn from(wire: v1::Failure) -> Self {
+        let code = wire.code().as_str_name();
+        Self {
+            code: code.trim_start_matches("FAILURE_CODE_").to_lowercase(),
+            message: wire.message,
+            reasons: wire.reasons,
+            hint: wire.hint,
+            culprits: wire.culprits,
+        }
+    }
+}
+
+impl fmt::Display for FailureDetails {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let message = format!("{} ({})", self.message, self.code);
+        f.write_str(&one_line(&message, &self.reasons, &self.hint))
+    }
+}
+
 /// What a request still waits for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
@@ -301,8 +338,10 @@ pub struct Status {
     pub timings_us: BTreeMap<String, u64>,
     /// Which nodes signed.
     pub signers: Vec<u32>,
-    /// Why it failed.
+    /// Why it failed: the message of [`Self::failure_details`].
     pub failure: Option<String>,
+    /// Why it failed, with the code, each node's reason and the hint.
+    pub failure_details: Option<FailureDetails>,
     /// Until when it counts in some limit over time, in Unix milliseconds; zero when it counts in none. What a request took that ended
     /// without a signature is given back once every node of its key has said that it gave no part of one.
     pub booked_until_ms: u64,
@@ -319,12 +358,11 @@ impl Status {
         use crate::error::{Ask, Fix, Retry};
         match self.state {
             State::Released => None,
-            State::Denied => Some(
-                Fix::Denied {
-                    reasons: self.reasons.clone(),
-                }
-                .into(),
-            ),
+            State::Denied => {
+                let mut reasons = self.reasons.clone();
+                reasons.extend(self.replaced_warning());
+                Some(Fix::Denied { reasons }.into())
+            }
             State::Expired | State::Cancelled | State::Failed => Some(
                 Fix::Ended {
                     state: self.state,
@@ -370,11 +408,30 @@ impl Status {
         }
     }
 
+    /// Names the replaced request of one that ended without a signature, unless the coordinator's reasons do.
+    fn replaced_warning(&self) -> Option<Reason> {
+        let id = self.replaces?.to_string();
+        let is_named = self.reasons.iter().any(|one| one.message.contains(&id));
+        (self.state.has_ended() && self.state != State::Released && !is_named).then(|| Reason {
+            code: "replaces".to_owned(),
+            rule: String::new(),
+            message: format!(
+                "it replaces request {id}, which may be signed and can still be confirmed"
+            ),
+            remedy: String::new(),
+        })
+    }
+
     /// One line of why the request is where it is.
     #[must_use]
     pub fn why(&self) -> String {
-        let mut parts: Vec<String> = self.failure.iter().cloned().collect();
+        let mut parts: Vec<String> = self
+            .failure_details
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         parts.extend(self.reasons.iter().map(ToString::to_string));
+        parts.extend(self.replaced_warning().map(|reason| reason.message));
         if parts.is_empty()
             && let Some(needs) = &self.needs
         {
@@ -421,7 +478,8 @@ impl TryFrom<v1::RequestStatus> for Status {
             policy_hash: wire.policy_hash.to_vec(),
             timings_us: wire.timings_us.into_iter().collect(),
             signers: wire.signers,
-            failure: wire.failure.map(|f| f.message),
+            failure: wire.failure.as_ref().map(|f| f.message.clone()),
+            failure_details: wire.failure.map(Into::into),
             booked_until_ms: wire.booked_until_ms,
             replaces: <[u8; 32]>::try_from(&wire.replaces[..]).ok().map(RequestId),
             signatures: signatures(&wire.signature, &wire.signatures),
@@ -448,6 +506,22 @@ mod tests {
         let id = RequestId::from_bytes([0xa5; 32]);
         assert_eq!(id.to_string().parse(), Ok(id));
         assert_eq!("a5".parse::<RequestId>(), Err(NotAnId));
+    }
+
+    #[test]
+    fn a_replacement_that_ends_unsigned_names_the_earlier_version() {
+        use v1::RequestState::{Cancelled, Denied, Expired, Failed};
+        for state in [Denied, Expired, Cancelled, Failed] {
+            let wire = v1::RequestStatus {
+                request_id: vec![1; 32].into(),
+                state: state.into(),
+                replaces: vec![2; 32].into(),
+                ..v1::RequestStatus::default()
+            };
+            let error = Status::try_from(wire).unwrap().obstacle().unwrap();
+            let warning = format!("request {}, which may be signed", RequestId([2; 32]));
+            assert!(error.to_string().contains(&warning), "{error}");
+        }
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::{env, fs, path::Path, time::Duration};
 use ed25519_dalek::SigningKey;
 use policy::{
     chain::Address,
+    conflict::ConflictKey,
     intent::{MAX_IDEMPOTENCY_KEY, MAX_LIFETIME_MS, MAX_NOTE, SignedIntent},
     statement::{Cancel, Common, LateBlockhash, SignedStatement, Statement},
     token::{Call, Token},
@@ -58,6 +59,13 @@ fn case(name: &str, holder: &Holder, order: &Order, refused: Option<&str>) -> Va
         "id": prepared.id().to_string(),
         "signature": hex::encode(signed.signature()),
     });
+    let decoded = holder.wallet.decode(&order.raw_tx).unwrap();
+    let keys = decoded.conflicts.iter().filter_map(|key| match key {
+        ConflictKey::DurableNonce { .. } => None,
+        ConflictKey::Nonce { nonce, .. } => Some(format!("nonce {nonce}")),
+        ConflictKey::Outpoint { txid, vout, .. } => Some(format!("output {vout} of {txid}")),
+    });
+    case["conflict_keys"] = keys.collect();
     case
 }
 

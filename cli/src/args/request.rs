@@ -70,7 +70,7 @@ pub struct SubmitArgs {
     /// A message that another verb has built.
     #[arg(skip)]
     pub message: Option<Vec<u8>>,
-    /// Your own name for this payment: the same name never pays twice
+    /// Your id for this payment: repeating the command follows the first request; another transaction under it is a conflict
     #[arg(long, value_name = "KEY", required_unless_present = "intent")]
     pub idempotency_key: Option<String>,
     /// Who asks
@@ -85,7 +85,7 @@ pub struct SubmitArgs {
     /// Send these signed bytes again instead of making new ones
     #[arg(long, value_name = "FILE", conflicts_with_all = ["wallet", "what", "idempotency_key"])]
     pub intent: Option<PathBuf>,
-    /// Keep the signed bytes here before they are sent
+    /// Save the signed intent here before it is sent; if the file holds an intent for the same payment, send that one
     #[arg(long, value_name = "FILE")]
     pub save: Option<PathBuf>,
     /// The request whose place this one takes, such as a payment that got stuck: refused here if both could be confirmed

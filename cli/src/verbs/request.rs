@@ -3,10 +3,14 @@
 mod blockhash;
 pub(super) mod list;
 mod message;
+mod submit;
 
 use std::{io::Read as _, path::Path, time::Duration};
 
-use client::{Client, Order, Prepared, Released, RequestId, State, Status, input};
+use client::{
+    Client, Error, Fix, Order, Prepared, Released, RequestId, State, Status, error::NOT_PROOF,
+    input,
+};
 use policy::{
     chain::Address,
     solana::OPEN,
@@ -35,9 +39,9 @@ const MAX_INPUT: u64 = 16 * 1024 * 1024;
 /// The order is wrong, the policy denies it, or the coordinator is not there.
 pub async fn run(context: &Context, command: RequestCommand) -> Result<Reply, Fail> {
     match command {
-        RequestCommand::Submit(args) => submit(context, &args).await,
+        RequestCommand::Submit(args) => submit::run(context, &args).await,
         RequestCommand::Status(args) => status(context, &args).await,
-        RequestCommand::Explain(args) => explain(context, &args).await,
+        RequestCommand::Explain(args) => submit::explain(context, &args).await,
         RequestCommand::Cancel(args) => cancel(context, &args).await,
         RequestCommand::Blockhash(args) => blockhash::put(context, &args).await,
         RequestCommand::List(args) => list::run(context, &args).await,
@@ -54,35 +58,30 @@ pub fn parse_id(text: &str) -> Result<RequestId, Fail> {
     })
 }
 
-async fn submit(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
-    let client = context.connect("client").await?;
-    let prepared = prepared(context, &client, args).await?;
-    if let Some(path) = &args.save {
-        disk::write_new(path, prepared.as_bytes())?;
+/// A request as it is now; with its verified signature if it is released.
+async fn current(client: &Client, status: Status) -> Result<Reply, Fail> {
+    if status.state != State::Released {
+        return Ok(shown(&status));
     }
-    if let Some(replaced) = &args.replace {
-        client
-            .check_replacement(&prepared, parse_id(replaced)?)
-            .await?;
-    }
-    let status = client.submit(&prepared).await?;
-    match args.wait {
-        Some(seconds) => {
-            let late = args.late.blockhash_from.as_deref();
-            let late = late.map(|program| (program, &args.initiator));
-            wait(context, &client, prepared.id(), seconds, late).await
-        }
-        None if status.state == State::Released => {
-            Ok(released(&client.fetch(prepared.id()).await?))
-        }
-        None => Ok(shown(&status)),
-    }
+    let id = status.id;
+    let end = client.accept(status).await;
+    Ok(released(&end.map_err(|error| failed(id, error))?))
 }
 
-async fn explain(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
-    let client = context.connect("client").await?;
-    let prepared = prepared(context, &client, args).await?;
-    Ok(shown(&client.explain(&prepared).await?))
+/// An error about a submitted request, with the id by which to follow it.
+fn failed(id: RequestId, error: Error) -> Fail {
+    let is_denied = matches!(error, Error::Fix(Fix::Denied { .. }));
+    let generic = error.next_step();
+    let mut fail = Fail::from(error);
+    fail.message = format!("request {id}: {}", fail.message);
+    if is_denied {
+        let remedies = fail.hint.take().filter(|hint| hint != generic);
+        return fail.hint(match remedies {
+            Some(remedies) => format!("{remedies}; {NOT_PROOF}"),
+            None => NOT_PROOF.to_owned(),
+        });
+    }
+    fail
 }
 
 async fn prepared(context: &Context, client: &Client, args: &SubmitArgs) -> Result<Prepared, Fail> {
@@ -201,14 +200,7 @@ async fn status(context: &Context, args: &RequestStatusArgs) -> Result<Reply, Fa
             let late = late.map(|program| (program, &args.initiator));
             wait(context, &client, id, seconds, late).await
         }
-        None => {
-            let status = client.status(id).await?;
-            if status.state == State::Released {
-                Ok(released(&client.fetch(id).await?))
-            } else {
-                Ok(shown(&status))
-            }
-        }
+        None => current(&client, client.status(id).await?).await,
     }
 }
 
@@ -226,7 +218,8 @@ async fn wait(
     let told = |status: &Status| progress.message(&told(status));
     let end = client
         .wait_with(id, Duration::from_secs(seconds), told)
-        .await?;
+        .await
+        .map_err(|error| failed(id, error))?;
     drop(progress);
     Ok(released(&end))
 }
@@ -293,6 +286,18 @@ pub fn written(args: &DecideArgs) -> Reply {
 /// A request that has no signature to show, and the exit code that says why.
 #[must_use]
 pub fn shown(status: &Status) -> Reply {
+    let reply = described(status);
+    if status.state.has_ended() && status.state != State::Released {
+        reply
+            .line(&format!("warning  {NOT_PROOF}"))
+            .field("warning", NOT_PROOF.into())
+    } else {
+        reply
+    }
+}
+
+/// A status, real or from a dry run, and its exit code.
+fn described(status: &Status) -> Reply {
     let mut human = format!(
         "request  {}\nstate    {}\nwallet   {}\n",
         status.id, status.state, status.wallet
@@ -390,12 +395,15 @@ pub fn object(status: &Status) -> Value {
             .collect();
         json!({"groups": groups, "not_before_ms": needs.not_before_ms, "expires_ms": needs.expires_ms})
     });
+    let failure_details = status.failure_details.as_ref().map(|f| {
+        json!({"code": f.code, "message": f.message, "reasons": f.reasons, "hint": f.hint, "culprits": f.culprits})
+    });
     json!({
         "request_id": status.id.to_string(), "state": status.state.as_str(), "wallet": status.wallet,
         "idempotency_key": status.idempotency_key, "reasons": reasons, "needs": needs, "decisions": decisions,
         "created_ms": status.created_ms, "updated_ms": status.updated_ms, "timings_us": status.timings_us,
         "signers": status.signers, "failure": status.failure, "policy_hash": hex::encode(&status.policy_hash),
-        "booked_until_ms": status.booked_until_ms,
+        "booked_until_ms": status.booked_until_ms, "failure_details": failure_details,
         "replaces": status.replaces.map(|id| id.to_string()),
     })
 }

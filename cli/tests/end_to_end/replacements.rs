@@ -6,14 +6,17 @@ use cli::{
     sample::{self, SampleAsset, SampleWallet},
     transactions::{TRANSFER_GAS, Withdrawal, ethereum},
 };
-use client::{Client, Error, Fix, Order, Prepared, Released, State};
+use client::{Client, Error, Fix, Order, Prepared, Released, State, error::NOT_PROOF};
 use ed25519_dalek::SigningKey;
 use policy::{
     approval::Decision,
     chain::{Address, BitcoinAddress, BitcoinScript, Network},
 };
 
-use crate::world::{PATIENCE, bare};
+use crate::{
+    paid_once::quorate,
+    world::{PATIENCE, bare},
+};
 
 const PAYEE: [u8; 20] = [0xee; 20];
 const VAULT: BitcoinScript = BitcoinScript::P2wsh([0xaa; 32]);
@@ -119,13 +122,15 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
         let mut earlier: Option<Released> = None;
         for (number, raw) in versions.into_iter().enumerate() {
             let prepared = stuck.ask(wallet, &format!("{wallet}-{number}"), raw).await;
-            let approvers: &[&str] = if number == 0 { &["alice", "bob"] } else { &[] };
-            if let Some(earlier) = &earlier {
-                let id = earlier.status().id;
-                let checked = stuck.client.check_replacement(&prepared, id).await;
-                checked.expect("the chain takes one of the two");
-            }
-            let end = stuck.pay(&prepared, approvers).await;
+            let end = match &earlier {
+                Some(earlier) => {
+                    stuck
+                        .client
+                        .replace(earlier.status().id, &prepared, PATIENCE)
+                        .await
+                }
+                None => stuck.pay(&prepared, &["alice", "bob"]).await,
+            };
             let end = end.unwrap_or_else(|error| panic!("{wallet} {number}: {error}"));
             let replaced = earlier.as_ref().map(|earlier| earlier.status().id);
             assert_eq!(end.status().replaces, replaced, "{wallet} {number}");
@@ -142,11 +147,35 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
         .list("released", "eth", 1)
         .await
         .expect("a list");
-    let refused = stuck.client.check_replacement(&other, first[0].id).await;
+    let refused = stuck.client.replace(first[0].id, &other, PATIENCE).await;
     assert!(
         matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))),
         "{refused:?}"
     );
+    let unsent = stuck.client.status(other.id()).await;
+    assert!(matches!(unsent, Err(Error::Fix(Fix::Unknown { .. }))));
+
+    // A denied fee bump names the version that is signed, in the library and in the CLI.
+    let signed = first[0].id.to_string();
+    let costly = stuck.ask("eth", "costly", wei(TRANSFER_GAS * 9)).await;
+    let denied = stuck.client.replace(first[0].id, &costly, PATIENCE).await;
+    assert!(
+        matches!(&denied, Err(error @ Error::Fix(Fix::Denied { .. })) if error.to_string().contains(&signed)),
+        "{denied:?}"
+    );
+    let file = stuck
+        .cluster
+        .layout()
+        .coordinator()
+        .with_file_name("costly.intent");
+    std::fs::write(file, costly.as_bytes()).expect("a file");
+    for wait in ["", "--wait 60"] {
+        let line = format!("request submit --intent costly.intent --replace {signed} {wait}");
+        let (code, said) = quorate(&stuck.cluster, &line);
+        assert_eq!(code, Some(4), "{said}");
+        assert!(said.contains(&signed) && said.contains(NOT_PROOF), "{said}");
+    }
+
     // And more money is for people to decide.
     let more = stuck
         .ask("eth", "more", transfer(0, TRANSFER_GAS, 1_001))

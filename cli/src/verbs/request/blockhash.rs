@@ -6,7 +6,7 @@ use client::{Client, RequestId, Status, late::Completion};
 use policy::initiator::InitiatorKey;
 use tokio::{process::Command, time::timeout};
 
-use super::{Reply, address, parse_id, released};
+use super::{Reply, address, failed, parse_id, released};
 use crate::{
     args::{BlockhashArgs, InitiatorArgs},
     context::Context,
@@ -53,7 +53,8 @@ pub(super) async fn wait(
     let patience = Duration::from_secs(seconds);
     let end = client
         .wait_completing(id, patience, told, completion)
-        .await?;
+        .await
+        .map_err(|error| failed(id, error))?;
     drop(progress);
     Ok(released(&end))
 }

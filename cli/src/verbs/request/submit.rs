@@ -1,0 +1,92 @@
+//! `quorate request submit` and its dry run.
+
+use std::path::Path;
+
+use client::{Client, Error, Prepared, RequestId};
+
+use super::{current, described, failed, parse_id, prepared, wait};
+use crate::{args::SubmitArgs, context::Context, disk, fail::Fail, output::Reply};
+
+/// `quorate request submit`. Repeating the command follows the request of the first run.
+pub(super) async fn run(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
+    let client = context.connect("client").await?;
+    let mut prepared = prepared(context, &client, args).await?;
+    let replaced = checked_replacement(&client, &prepared, args).await?;
+    if let Some(path) = &args.save {
+        prepared = saved(context, path, prepared)?;
+    }
+    let end = send(context, &client, &prepared, replaced, args).await;
+    end.map_err(|mut fail| {
+        if let Some(id) = replaced.filter(|id| !fail.message.contains(&id.to_string())) {
+            fail.message.push_str(&format!(
+                "; it replaces request {id}, which may be signed and can still be confirmed"
+            ));
+        }
+        fail
+    })
+}
+
+/// The request that `--replace` names, once it is certain that the chain cannot confirm both.
+async fn checked_replacement(
+    client: &Client,
+    prepared: &Prepared,
+    args: &SubmitArgs,
+) -> Result<Option<RequestId>, Fail> {
+    let replaced = args.replace.as_deref().map(parse_id).transpose()?;
+    if let Some(id) = replaced {
+        client.check_replacement(prepared, id).await?;
+    }
+    Ok(replaced)
+}
+
+/// Saves the intent, or returns the one that an earlier run saved there for the same payment.
+fn saved(context: &Context, path: &Path, prepared: Prepared) -> Result<Prepared, Fail> {
+    let bytes = path.is_file().then(|| disk::read(path).ok()).flatten();
+    let earlier = bytes.and_then(|bytes| Prepared::from_bytes(&bytes).ok());
+    if let Some(earlier) = earlier.filter(|earlier| earlier.is_same_payment(&prepared)) {
+        let note = format!("{}: sending the saved intent again", path.display());
+        context.output.note(&note);
+        return Ok(earlier);
+    }
+    disk::write_new(path, prepared.as_bytes())?;
+    Ok(prepared)
+}
+
+async fn send(
+    context: &Context,
+    client: &Client,
+    prepared: &Prepared,
+    replaced: Option<RequestId>,
+    args: &SubmitArgs,
+) -> Result<Reply, Fail> {
+    let submitted = client.submit_or_find(prepared).await;
+    let mut status = submitted.map_err(|error| match error {
+        // The request may have arrived although its answer did not.
+        Error::Retry(_) => failed(prepared.id(), error),
+        other => other.into(),
+    })?;
+    let id = status.id;
+    if id != prepared.id() {
+        context.output.note(&format!(
+            "request {id} has this idempotency key and the same transaction; following it"
+        ));
+    }
+    if let Some(seconds) = args.wait {
+        let late = args.late.blockhash_from.as_deref();
+        let late = late.map(|program| (program, &args.initiator));
+        return wait(context, client, id, seconds, late).await;
+    }
+    // The coordinator links versions only while the earlier one is live.
+    if status.replaces.is_none() && replaced != Some(id) {
+        status.replaces = replaced;
+    }
+    current(client, status).await
+}
+
+/// `quorate request explain`.
+pub(super) async fn explain(context: &Context, args: &SubmitArgs) -> Result<Reply, Fail> {
+    let client = context.connect("client").await?;
+    let prepared = prepared(context, &client, args).await?;
+    checked_replacement(&client, &prepared, args).await?;
+    Ok(described(&client.explain(&prepared).await?))
+}
