@@ -11,10 +11,17 @@ Reply = tuple[int, dict[str, str], bytes] | None
 
 
 class Servers(ExitStack):
-    def start(self, answer: Callable[[BaseHTTPRequestHandler], Reply], tls: ssl.SSLContext | None = None) -> str:
+    def start(
+        self,
+        answer: Callable[[BaseHTTPRequestHandler], Reply],
+        tls: ssl.SSLContext | None = None,
+        keep_alive: bool = False,
+    ) -> str:
         """Serves on loopback until the test ends, and gives the URL."""
 
         class Handler(BaseHTTPRequestHandler):
+            protocol_version = "HTTP/1.1" if keep_alive else "HTTP/1.0"
+
             def do_GET(self) -> None:
                 with suppress(ConnectionError):
                     if reply := answer(self):

@@ -5,6 +5,7 @@ import os
 import secrets
 import tomllib
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
@@ -57,9 +58,10 @@ def order_of(wallet: str, raw_tx: bytes) -> Order:
     return Order(wallet, raw_tx, f'a "b" & {secrets.token_hex(8)}', "Pru\u0308fung 房租")
 
 
-def payment(wei: int = 10**14, to: str = DEMO["ethereum_to"]) -> Order:
+def payment(wei: int = 10**14, to: str = DEMO["ethereum_to"], nonce: int | None = None, gwei: int = 1) -> Order:
     """Above 1 ETH it waits for people."""
-    fields = [31337, secrets.randbits(32), 10**9, 10**9, 21_000, bytes.fromhex(to[2:]), wei, b"", []]
+    nonce = secrets.randbits(32) if nonce is None else nonce
+    fields = [31337, nonce, 10**9, gwei * 10**9, 21_000, bytes.fromhex(to[2:]), wei, b"", []]
     return order_of(DEMO["ethereum_wallet"], b"\x02" + rlp.encode(fields))
 
 
@@ -117,7 +119,7 @@ async def test_a_taken_key_warns_of_its_request(servers: Servers, status: int, k
     order = payment()
     async with connect(URL) as client:
         request = (await client.sign(order)).status.id
-        with pytest.raises(FixError, match=r"may have been paid; find out how it ended$"):
+        with pytest.raises(FixError, match=r"may have been paid, whatever its state$"):
             await client.submit(await client.prepare(replace(order, note="again")))
     async with through(servers, lambda answer, _, target: status if request in target else answer) as hindered:
         with pytest.raises(kind, match=f"^request {request} .*may have been paid"):
@@ -222,3 +224,45 @@ async def test_a_list_is_read_page_by_page_without_signatures() -> None:
     ids = [status.id for status in reversed(made)]
     assert [status.id for status in found if status.id in ids] == ids
     assert not any(status.signatures or status.signed_tx for status in found)
+
+
+async def test_a_fee_bump_is_signed_only_if_it_replaces_and_a_denied_one_names_the_signed_version() -> None:
+    nonce = secrets.randbits(32)
+    async with connect(URL) as client:
+        first = (await client.sign(payment(nonce=nonce))).status.id
+        beside = await client.prepare(payment(nonce=nonce + 1, gwei=2))
+        with pytest.raises(FixError, match="both could be confirmed", check=lambda error: error.code == "conflict"):
+            await client.replace(first, beside)
+        with pytest.raises(FixError, match="no proof", check=lambda error: error.code == "unknown"):
+            await client.status(beside.id)
+
+        with pytest.raises(FixError, match=f"is denied.*{first}.*no proof") as denied:
+            await client.replace(first, payment(nonce=nonce, gwei=900_000))
+        assert denied.value.status and denied.value.status.replaces == first
+
+        order = payment(nonce=nonce, gwei=2)
+        bump = await client.replace(first, order)
+        assert bump.status.replaces == first
+        assert (await client.replace(first, order)).status.id == bump.status.id
+
+
+def test_one_client_signs_in_several_event_loops_and_threads() -> None:
+    client = connect(URL)
+
+    def pay(order: Order) -> str:
+        return asyncio.run(client.sign(order)).status.state
+
+    assert [pay(payment()), pay(payment())] == ["released"] * 2
+    with ThreadPoolExecutor(2) as threads:
+        assert list(threads.map(pay, [payment() for _ in range(4)])) == ["released"] * 4
+
+
+async def test_a_failing_callback_does_not_lose_the_request() -> None:
+    def fail(_: object) -> None:
+        raise RuntimeError("a bug")
+
+    async with connect(URL) as client:
+        with pytest.raises(RetryError, match="on_status failed: a bug") as raised:
+            await client.sign(payment(), on_status=fail)
+        assert raised.value.request
+        await client.wait(raised.value.request)

@@ -1,5 +1,7 @@
 """Against servers that no coordinator would be."""
 
+import asyncio
+import gc
 import json
 import math
 import ssl
@@ -9,6 +11,7 @@ from functools import partial
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
+import httpx
 import pytest
 from conftest import Reply, Servers
 from pydantic import RootModel
@@ -65,6 +68,35 @@ async def test_a_list_that_does_not_go_on_is_not_followed_for_ever(servers: Serv
     async with connect(servers.start(lambda _: (200, {}, b'{"items":[],"next_cursor":"00"}'))) as client:
         with pytest.raises(StopError, match="next page"):
             await anext(client.requests())
+
+
+@pytest.mark.filterwarnings("error")
+def test_a_client_outlives_its_event_loops_and_being_closed(servers: Servers) -> None:
+    client = connect(servers.start(lambda _: (200, {}, b"true"), keep_alive=True))
+
+    async def call() -> bool:
+        return (await client.call_unverified(RootModel[bool], "/v1/a")).root
+
+    async def call_and_close() -> bool:
+        async with client:
+            return await call()
+
+    assert all(asyncio.run(step()) for step in (call, call, call_and_close, call_and_close, call))
+    asyncio.run(client.aclose())
+    # A connection that was left open warns when it is collected.
+    gc.collect()
+
+
+async def test_any_error_of_the_transport_leaves_the_outcome_unknown(
+    servers: Servers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: object) -> None:
+        raise RuntimeError("cannot schedule new futures")
+
+    monkeypatch.setattr(httpx.AsyncHTTPTransport, "handle_async_request", fail)
+    async with connect(servers.start(lambda _: None)) as client:
+        with pytest.raises(RetryError, check=lambda error: error.request == ID):
+            await client.wait(ID, patience=0)
 
 
 def test_the_filter_has_the_parameters_of_the_document() -> None:

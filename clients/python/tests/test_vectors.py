@@ -12,9 +12,10 @@ import pytest
 from quorate_client import FixError, LocalKey, Order, Prepared, QuorateError, schema
 from quorate_client._intent import sign_order
 from quorate_client._key import Identity
+from quorate_client._replacement import check_replacement
 from quorate_client._statement import Call, Matter, sign_statement, sign_token
 from quorate_client._verify import verify
-from quorate_client._wallet import read_wallet
+from quorate_client._wallet import conflict_keys, read_wallet
 
 pytestmark = pytest.mark.anyio
 
@@ -87,5 +88,18 @@ def test_the_error_of_a_failed_request_has_the_nodes_warning() -> None:
     case = load("solana")[2][0]
     failure = {"code": "conflict", "message": "no", "reasons": ["paid"], "hint": "look", "culprits": []}
     failed = schema.Request(**case["answer"] | {"state": "failed", "failure": failure})
-    with pytest.raises(FixError, match="no; paid; look"):
+    with pytest.raises(FixError, match="no; paid; look; this is no proof"):
         verify(failed.id, failed, read_wallet(case["wallet"]["id"], schema.Wallet(**case["wallet"])))
+
+
+@pytest.mark.parametrize("file", ["solana", "ethereum", "segwit", "taproot"])
+def test_replacements_are_those_of_the_rust_client(file: str) -> None:
+    for case in load(file)[2]:
+        if "refused" in case:
+            continue
+        wallet = read_wallet(case["wallet"]["id"], schema.Wallet(**case["wallet"]))
+        assert conflict_keys(wallet, bytes.fromhex(case["order"]["raw_tx"])) == case["conflict_keys"], case["name"]
+        signed = Prepared(bytes.fromhex(case["signed"]["intent"] + case["signed"]["signature"]))
+        for field in ("wallet", "key_id", "chain"):
+            with pytest.raises(FixError, match="another wallet, key or chain"):
+                check_replacement(signed.id, signed.intent.model_copy(update={field: "00"}), signed.intent, wallet)

@@ -6,6 +6,7 @@ import {
   FixError,
   keyTaken,
   malformed,
+  NOT_PROOF,
   outcomeUnknown,
   QuorateError,
   RetryError,
@@ -13,7 +14,8 @@ import {
   wrongAnswer,
 } from "./errors.js";
 import { type Connection, get, Http, pauseMs, post, sleep } from "./http.js";
-import { type Order, type Prepared, signOrder } from "./intent.js";
+import { type Order, Prepared, signOrder } from "./intent.js";
+import { ACCOUNT, checkReplacement } from "./replacement.js";
 import type { components, paths } from "./schema.js";
 import { type Call, type Speaker, signStatement } from "./statement.js";
 import { type Answer, hasEnded, obstacle, readStatus, type Status, wantsBlockhash } from "./status.js";
@@ -24,7 +26,7 @@ const DEFAULT_PATIENCE_MS = 120_000;
 /** The longest that the service holds a question back. */
 const MAX_POLL_MS = 25_000;
 /** What makes two intents the same payment, whenever they were signed. */
-const PAYMENT = ["cluster_id", "key_id", "wallet", "chain", "raw_tx", "initiator", "idempotency_key"] as const;
+const PAYMENT = [...ACCOUNT, "raw_tx", "initiator", "idempotency_key"] as const;
 
 export interface Options extends Connection, Speaker {
   /** The address of each wallet, by its id. With pins, no other wallet and no other key is taken from the service. */
@@ -77,24 +79,29 @@ export class Client {
    * a restart; another transaction under that key is a `conflict`.
    */
   async sign(order: Order, waiting: Waiting = {}): Promise<Released> {
+    const deadline = deadlineOf(waiting);
+    const [id, answer] = await this.#submitOrFind(await this.prepare(order, waiting.signal), waiting.signal);
+    return this.#follow(id, answer, deadline, waiting);
+  }
+
+  /**
+   * As `sign`, for a new version of request `id`, such as a fee bump or a cancellation. Nothing is submitted unless
+   * `checkReplacement` passes. Each version has its own idempotency key. After any error the replaced version can still
+   * be confirmed.
+   */
+  async replace(id: string, order: Order | Prepared, waiting: Waiting = {}): Promise<Released> {
     const { signal } = waiting;
     const deadline = deadlineOf(waiting);
-    const prepared = await this.prepare(order, signal);
-    let answer: Answer;
-    try {
-      answer = await this.#submit(prepared, signal);
-    } catch (error) {
-      if (!isConflict(error) || !error.request) throw error;
-      const { request } = error;
-      const earlier = await this.#http.call<Answer>(get(pathOf(request)), signal).catch((lost) => {
-        // It was archived. To call it unknown would invite a second payment.
-        throw lost instanceof FixError ? error : outcomeUnknown(request, lost);
-      });
-      const { intent } = readStatus(request, earlier);
-      if (PAYMENT.some((field) => intent[field] !== prepared.intent[field])) throw error;
-      return this.#follow(request, earlier, deadline, waiting);
-    }
-    return this.#follow(prepared.id, answer, deadline, waiting);
+    const prepared = order instanceof Prepared ? order : await this.prepare(order, signal);
+    await this.checkReplacement(prepared, id, signal);
+    const [own, answer] = await this.#submitOrFind(prepared, signal);
+    return this.#follow(own, answer, deadline, waiting, own === id ? undefined : id);
+  }
+
+  /** Throws a `conflict` unless both use the same Ethereum nonce or spend a common Bitcoin output. */
+  async checkReplacement(prepared: Prepared, id: string, signal?: AbortSignal): Promise<void> {
+    const { intent } = await this.#status(id, signal);
+    checkReplacement(id, intent, prepared.intent, await this.wallet(prepared.intent.wallet, signal));
   }
 
   /** Makes and signs the intent of an order. */
@@ -113,7 +120,7 @@ export class Client {
   }
 
   async status(id: string): Promise<Status> {
-    return readStatus(id, await this.#http.call(get(pathOf(id))));
+    return this.#status(id);
   }
 
   /** Waits until the request has ended, and gives its signatures, verified here. */
@@ -162,6 +169,32 @@ export class Client {
     return this.#http.once(body ? post(target, body) : get(target), 0);
   }
 
+  async #status(id: string, signal?: AbortSignal): Promise<Status> {
+    const answer = await this.#http.call<Answer>(get(pathOf(id)), signal).catch((cause) => {
+      if (!(cause instanceof FixError && cause.code === "unknown")) throw cause;
+      // A coordinator that lost data does not know requests that were signed.
+      throw new FixError("unknown", `${cause.message}; ${NOT_PROOF}`, { request: id, cause });
+    });
+    return readStatus(id, answer);
+  }
+
+  /** Submits, or finds the earlier request with this idempotency key and the same transaction. */
+  async #submitOrFind(prepared: Prepared, signal?: AbortSignal): Promise<[string, Answer]> {
+    try {
+      return [prepared.id, await this.#submit(prepared, signal)];
+    } catch (error) {
+      if (!isConflict(error) || !error.request) throw error;
+      const { request } = error;
+      const earlier = await this.#http.call<Answer>(get(pathOf(request)), signal).catch((lost) => {
+        // It was archived. To call it unknown would invite a second payment.
+        throw lost instanceof FixError ? error : outcomeUnknown(request, lost);
+      });
+      const { intent } = readStatus(request, earlier);
+      if (PAYMENT.some((field) => intent[field] !== prepared.intent[field])) throw error;
+      return [request, earlier];
+    }
+  }
+
   async #submit(prepared: Prepared, signal?: AbortSignal): Promise<Answer> {
     let wasRepeated = false;
     try {
@@ -179,7 +212,13 @@ export class Client {
     return readStatus(id, await this.#http.call(post(`${pathOf(id)}/${verb}`, body), signal));
   }
 
-  async #follow(id: string, first: Answer | undefined, deadline: number, waiting: Waiting): Promise<Released> {
+  async #follow(
+    id: string,
+    first: Answer | undefined,
+    deadline: number,
+    waiting: Waiting,
+    replaced?: string,
+  ): Promise<Released> {
     const { signal, onStatus } = waiting;
     const leftMs = () => Math.max(0, Math.ceil(deadline - performance.now()));
     let { recentBlockhash } = waiting;
@@ -192,6 +231,8 @@ export class Client {
         const heldMs = last && !hasEnded(last) && !isOurTurn ? Math.min(leftMs(), MAX_POLL_MS) : 0;
         const poll = get(pathOf(id), { wait_ms: heldMs, revision: last?.revision });
         answer ??= await this.#http.once<Answer>(poll, heldMs, signal);
+        // The coordinator links versions only while the earlier one is live.
+        if (replaced) answer = { ...answer, replaces: answer.replaces ?? replaced };
         const status = readStatus(id, answer);
         if (status.revision !== last?.revision) {
           idle = 0;

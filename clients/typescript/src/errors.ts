@@ -4,6 +4,14 @@ import type { Status } from "./status.js";
 
 const MAX_MESSAGE = 2_000;
 
+/**
+ * Goes with every request that has no signature to show. Another version of the payment may be signed, and after a
+ * database failover so may an earlier request with the same idempotency key.
+ */
+export const NOT_PROOF =
+  "this is no proof that the payment was never signed; " +
+  "check the chain and the nodes' audit logs before you pay it another way";
+
 export interface Details {
   field?: string;
   request?: string;
@@ -42,7 +50,10 @@ export class AskError extends QuorateError {
   override readonly name = "AskError";
 }
 
-/** These bytes, this identity or these options will not work; correct them first. Only `status` tells how a payment ended. */
+/**
+ * These bytes, this identity or these options will not work; correct them first. `status` tells how a request ended.
+ * No error proves that the payment was never signed.
+ */
 export class FixError extends QuorateError {
   override readonly name = "FixError";
 }
@@ -75,7 +86,7 @@ export function outcomeUnknown(request: string, cause: unknown, status?: Status)
 }
 
 export function keyTaken(request: string, cause: FixError): FixError {
-  const message = `request ${request} has this idempotency key and may have been paid; find out how it ended`;
+  const message = `request ${request} has this idempotency key and may have been paid, whatever its state`;
   return new FixError("conflict", message, { request, cause });
 }
 

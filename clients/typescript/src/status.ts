@@ -1,7 +1,17 @@
 // What a coordinator says about a request, held against its id and stripped of what needs proof.
 
 import { hexToBytes } from "@noble/hashes/utils.js";
-import { AskError, decoding, ensure, FixError, type QuorateError, RetryError, wrongAnswer } from "./errors.js";
+import { matches } from "./codec.js";
+import {
+  AskError,
+  decoding,
+  ensure,
+  FixError,
+  NOT_PROOF,
+  type QuorateError,
+  RetryError,
+  wrongAnswer,
+} from "./errors.js";
 import { type Intent, Prepared } from "./intent.js";
 import type { components } from "./schema.js";
 
@@ -12,6 +22,9 @@ export interface Status extends Omit<Answer, "signatures" | "signed_tx"> {
   /** Decoded here, from the bytes that `id` is the digest of. */
   intent: Intent;
 }
+
+/** Leaves room for the warnings in an error's message. */
+const MAX_REASONS = 1_500;
 
 const ENDED: Record<Status["state"], boolean> = {
   announced: false,
@@ -61,8 +74,12 @@ export function wantsBlockhash(status: Status): boolean {
 export function obstacle(status: Status): QuorateError {
   const failure = [status.failure?.message, status.failure?.reasons, status.failure?.hint].flat();
   const why = [...failure, ...status.reasons.flatMap(({ message, remedy }) => [message, remedy])];
-  const message = [`request ${status.id} is ${status.state}`, ...why.filter((part) => areTexts(part))].join("; ");
+  const parts = [`request ${status.id} is ${status.state}`, ...why.filter((part) => areTexts(part))];
+  let message = parts.join("; ").slice(0, MAX_REASONS);
+  if (matches(status.replaces, /^[0-9a-f]{64}$/) && !message.includes(status.replaces)) {
+    message += `; it replaces request ${status.replaces}, which may be signed and can still be confirmed`;
+  }
   if (status.state === "announced") return new AskError("not_yet", message, { status });
   if (!hasEnded(status)) return new RetryError("deadline", message, { status });
-  return new FixError(status.state === "denied" ? "denied" : "ended", message, { status });
+  return new FixError(status.state === "denied" ? "denied" : "ended", `${message}; ${NOT_PROOF}`, { status });
 }

@@ -82,6 +82,10 @@ export function plan(wallet: Wallet, raw: Uint8Array): Assemble {
   return chainOf(wallet.chain).plan(wallet, raw);
 }
 
+export function conflictKeys(wallet: Wallet, raw: Uint8Array): string[] {
+  return chainOf(wallet.chain).conflictKeys(raw);
+}
+
 /** The `rawTx` by which a wallet signs a text: BIP 322, EIP-191 or Solana's off-chain message. */
 export function textMessage(wallet: Wallet, text: string): Uint8Array {
   return decoding(

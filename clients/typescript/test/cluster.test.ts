@@ -59,9 +59,9 @@ function orderOf(wallet: string, rawTx: Uint8Array): Order {
 }
 
 /** Above 1 ETH it waits for people. */
-function payment(ether = "0.0001", to = demo("ethereum_to")): Order {
-  const [nonce, value] = [BigInt(randomInt(2 ** 32)), weieth.decode(ether)];
-  const tx = Transaction.prepare({ chainId: 31337n, nonce, to, value, maxFeePerGas: 2_000_000_000n }, false);
+function payment(ether = "0.0001", to = demo("ethereum_to"), nonce = BigInt(randomInt(2 ** 32)), gwei = 2n): Order {
+  const [value, maxFeePerGas] = [weieth.decode(ether), gwei * 10n ** 9n];
+  const tx = Transaction.prepare({ chainId: 31337n, nonce, to, value, maxFeePerGas }, false);
   return orderOf(demo("ethereum_wallet"), tx.toBytes({ includeSignature: false }));
 }
 
@@ -108,7 +108,7 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
   test("a taken key warns of its request, whether or not that can be read", async (t) => {
     const [client, order] = [await connect(), payment()];
     const request = (await client.sign(order)).status.id;
-    const taken = { code: "conflict", request, message: /may have been paid; find out how it ended$/ };
+    const taken = { code: "conflict", request, message: /may have been paid, whatever its state$/ };
     await assert.rejects(client.submit(await client.prepare({ ...order, note: "again" })), taken);
     for (const [status, error] of [
       [404, taken],
@@ -188,6 +188,23 @@ describe("a cluster", { skip: !FILE && "QUORATE_DEMO is not set" }, () => {
     await assert.rejects(client.status(id), { name: "FixError", code: "unknown" });
     const stranger = await connect({ key: await localKey(randomBytes(32)) });
     await assert.rejects(stranger.status(id), { name: "FixError", code: "not_authorised" });
+  });
+
+  test("a fee bump is signed only if it replaces, and a denied one names the signed version", async () => {
+    const [client, nonce] = [await connect(), BigInt(randomInt(2 ** 32))];
+    const version = (gwei: bigint, at = nonce): Order => payment("0.0001", demo("ethereum_to"), at, gwei);
+    const first = (await client.sign(version(2n))).status.id;
+    const beside = await client.prepare(version(3n, nonce + 1n));
+    await assert.rejects(client.replace(first, beside), { code: "conflict", message: /both could be confirmed/ });
+    await assert.rejects(client.status(beside.id), { code: "unknown", message: /no proof/ });
+
+    const denied = { code: "denied", message: new RegExp(`${first}.*no proof`) };
+    await assert.rejects(client.replace(first, version(9_000n)), denied);
+
+    const order = version(3n);
+    const { status } = await client.replace(first, order);
+    assert.equal(status.replaces, first);
+    assert.equal((await client.replace(first, order)).status.id, status.id);
   });
 
   test("a list is read page by page, without signatures", async () => {

@@ -6,10 +6,11 @@ import { test } from "node:test";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 import { localKey, Prepared, QuorateError, textMessage } from "../src/index.js";
 import { signOrder } from "../src/intent.js";
+import { checkReplacement } from "../src/replacement.js";
 import { type Call, type Matter, signStatement, signToken } from "../src/statement.js";
 import type { Answer } from "../src/status.js";
 import { verify } from "../src/verify.js";
-import { readWallet, type WalletAnswer } from "../src/wallet.js";
+import { conflictKeys, readWallet, type WalletAnswer } from "../src/wallet.js";
 
 interface Case {
   name: string;
@@ -17,6 +18,7 @@ interface Case {
   text?: string;
   order: { raw_tx: string; idempotency_key: string; note: string; lifetime_ms: number };
   refused?: string;
+  conflict_keys: string[];
   signed: { intent: string; id: string; signature: string };
   answer: Answer;
   variants?: { name: string; answer: Partial<Answer>; wallet: Partial<WalletAnswer>; verdict: string }[];
@@ -56,6 +58,12 @@ for (const file of ["intents", "solana", "ethereum", "segwit", "taproot"]) {
       const { bytes } = await signing;
       assert.equal(bytesToHex(bytes), signed.intent + signed.signature, name);
       assert.equal(Prepared.fromBytes(bytes).id, signed.id, name);
+      assert.deepEqual(conflictKeys(wallet, rawTx), given.conflict_keys, name);
+      const { intent } = Prepared.fromBytes(bytes);
+      for (const field of ["wallet", "key_id", "chain"]) {
+        const other = { ...intent, [field]: "00" };
+        assert.throws(() => checkReplacement(signed.id, other, intent, wallet), /another wallet, key or chain/);
+      }
       for (const variant of given.variants ?? []) {
         const got = verdictOn(
           signed.id,
@@ -100,5 +108,5 @@ test("the error of a failed request has the nodes' warning", async () => {
   const { answer, wallet, signed } = (await load<Case>("solana")).cases[0] ?? assert.fail();
   const failure: Answer["failure"] = { code: "conflict", message: "no", reasons: ["paid"], hint: "look", culprits: [] };
   const failed: Answer = { ...answer, state: "failed", failure };
-  assert.throws(() => verify(signed.id, failed, readWallet(wallet.id, wallet)), /no; paid; look/);
+  assert.throws(() => verify(signed.id, failed, readWallet(wallet.id, wallet)), /no; paid; look; this is no proof/);
 });

@@ -12,10 +12,23 @@ from pydantic import BaseModel
 
 from . import schema
 from ._codec import identifier, matches, now_ms, request_id
-from ._errors import FixError, RetryError, asking, decoding, key_taken, malformed, outcome_unknown, wrong_answer
+from ._errors import (
+    NOT_PROOF,
+    FixError,
+    QuorateError,
+    RetryError,
+    asking,
+    decoding,
+    key_taken,
+    malformed,
+    outcome_unknown,
+    words,
+    wrong_answer,
+)
 from ._http import Http, Model, get, pause, post
 from ._intent import Order, Prepared, sign_order
 from ._key import MACHINE_CREDENTIAL, Identity, InitiatorKey
+from ._replacement import ACCOUNT, check_replacement
 from ._statement import Call, Matter, sign_statement
 from ._status import Status, obstacle, read_status
 from ._verify import Released, verify
@@ -27,7 +40,7 @@ DEFAULT_PATIENCE = 120
 # The longest that the service holds a question back.
 MAX_POLL = 25
 # What makes two intents the same payment, whenever they were signed.
-PAYMENT = ("cluster_id", "key_id", "wallet", "chain", "raw_tx", "initiator", "idempotency_key")
+PAYMENT = (*ACCOUNT, "raw_tx", "initiator", "idempotency_key")
 
 
 class Waiting(TypedDict, total=False):
@@ -35,7 +48,7 @@ class Waiting(TypedDict, total=False):
 
     Attributes:
         patience: Seconds to wait for people and delays; 120 by default. Giving up leaves the request as it is.
-        on_status: Hears of each change.
+        on_status: Called on each change. If it raises, the wait ends with a `RetryError` caused by that exception.
         recent_blockhash: For a Solana message whose blockhash is all zeros: gives one in base58 when nothing else is
             missing.
     """
@@ -57,6 +70,8 @@ class Filter(TypedDict, total=False):
 
 class Client:
     """One initiator at one cluster. Use it in `async with`, or call `aclose`.
+
+    It can be shared between threads and `asyncio.run` calls: each event loop gets its own connections.
 
     Args:
         url: Where the API is, without `/v1`. Plain `http` is taken for loopback only.
@@ -94,6 +109,7 @@ class Client:
         await self.aclose()
 
     async def aclose(self) -> None:
+        """Closes the connections of the running event loop. A later call opens new ones."""
         await self._http.aclose()
 
     async def wallet(self, name: str) -> Wallet:
@@ -113,23 +129,25 @@ class Client:
         transaction under that key is a `conflict`.
         """
         deadline = _deadline(waiting)
-        prepared = await self.prepare(order)
-        try:
-            request, answer = prepared.id, await self._submit(prepared)
-        except FixError as error:
-            if error.code != "conflict" or not error.request:
-                raise
-            try:
-                request, answer = error.request, await self._get(error.request)
-            except FixError:
-                # It was archived. To call it unknown would invite a second payment.
-                raise error from error.__cause__
-            except RetryError as lost:
-                raise outcome_unknown(error.request, lost) from lost
-            earlier = read_status(request, answer).intent
-            if any(getattr(earlier, field) != getattr(prepared.intent, field) for field in PAYMENT):
-                raise
+        request, answer = await self._submit_or_find(await self.prepare(order))
         return await self._follow(request, answer, deadline, waiting)
+
+    async def replace(self, request: str, order: Order | Prepared, **waiting: Unpack[Waiting]) -> Released:
+        """As `sign`, for a new version of `request`, such as a fee bump or a cancellation.
+
+        Nothing is submitted unless `check_replacement` passes. Each version has its own idempotency key. After any
+        error the replaced version can still be confirmed.
+        """
+        deadline = _deadline(waiting)
+        prepared = order if isinstance(order, Prepared) else await self.prepare(order)
+        await self.check_replacement(prepared, request)
+        own, answer = await self._submit_or_find(prepared)
+        return await self._follow(own, answer, deadline, waiting, replaced=None if own == request else request)
+
+    async def check_replacement(self, prepared: Prepared, request: str) -> None:
+        """Raises a `conflict` unless both use the same Ethereum nonce or spend a common Bitcoin output."""
+        earlier = (await self.status(request)).intent
+        check_replacement(request, earlier, prepared.intent, await self.wallet(prepared.intent.wallet))
 
     async def prepare(self, order: Order) -> Prepared:
         """Makes and signs the intent of an order."""
@@ -145,7 +163,13 @@ class Client:
         return read_status(prepared.id, answer)
 
     async def status(self, request: str) -> Status:
-        return read_status(request, await self._get(request))
+        try:
+            return read_status(request, await self._get(request))
+        except FixError as error:
+            if error.code != "unknown":
+                raise
+            # A coordinator that lost data does not know requests that were signed.
+            raise FixError("unknown", f"{error}; {NOT_PROOF}", request=request) from error
 
     async def wait(self, request: str, **waiting: Unpack[Waiting]) -> Released:
         """Waits until the request has ended, and gives its signatures, verified here."""
@@ -186,6 +210,25 @@ class Client:
     async def _get(self, request: str) -> schema.Request:
         return await self._http.call(schema.Request, get(_path(request)))
 
+    async def _submit_or_find(self, prepared: Prepared) -> tuple[str, schema.Request]:
+        """Submits, or finds the earlier request with this idempotency key and the same transaction."""
+        try:
+            return prepared.id, await self._submit(prepared)
+        except FixError as error:
+            if error.code != "conflict" or not error.request:
+                raise
+            try:
+                answer = await self._get(error.request)
+            except FixError:
+                # It was archived. To call it unknown would invite a second payment.
+                raise error from error.__cause__
+            except RetryError as lost:
+                raise outcome_unknown(error.request, lost) from lost
+            earlier = read_status(error.request, answer).intent
+            if any(getattr(earlier, field) != getattr(prepared.intent, field) for field in PAYMENT):
+                raise
+            return error.request, answer
+
     async def _submit(self, prepared: Prepared) -> schema.Request:
         repeated = asyncio.Event()
         try:
@@ -205,7 +248,14 @@ class Client:
             body = schema.SignedStatement(statement=statement.hex())
         return read_status(request, await self._http.call(schema.Request, post(f"{_path(request)}/{verb}", body)))
 
-    async def _follow(self, request: str, answer: schema.Request | None, deadline: float, waiting: Waiting) -> Released:
+    async def _follow(
+        self,
+        request: str,
+        answer: schema.Request | None,
+        deadline: float,
+        waiting: Waiting,
+        replaced: str | None = None,
+    ) -> Released:
         on_status, recent = waiting.get("on_status"), waiting.get("recent_blockhash")
         last: Status | None = None
         idle = 0
@@ -216,11 +266,13 @@ class Client:
                 revision = last.revision if last else None
                 poll = get(_path(request), wait_ms=math.ceil(held * 1000), revision=revision)
                 answer = answer or await self._http.once(schema.Request, poll, held)
+                # The coordinator links versions only while the earlier one is live.
+                answer.replaces = answer.replaces or replaced
                 last = read_status(request, answer)
                 if last.revision != revision:
                     idle = 0
                     if on_status:
-                        on_status(last)
+                        _notify(on_status, last)
                 if last.state == "released":
                     return verify(request, answer, await self.wallet(last.wallet))
                 if recent and last.wants_blockhash:
@@ -248,6 +300,16 @@ class Client:
             # It has one already, and takes no second.
             if error.code != "conflict":
                 raise
+
+
+def _notify(on_status: Callable[[Status], object], status: Status) -> None:
+    try:
+        on_status(status)
+    except QuorateError:
+        raise
+    except Exception as error:
+        message = f"request {status.id} is {status.state}, but on_status failed: {words(error)}; wait for it again"
+        raise RetryError("unavailable", message, status=status) from error
 
 
 def _path(request: str) -> str:

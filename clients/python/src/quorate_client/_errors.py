@@ -8,6 +8,12 @@ if TYPE_CHECKING:
     from ._status import Status
 
 MAX_MESSAGE = 2_000
+# Goes with every request that has no signature to show. Another version of the payment may be signed, and after a
+# database failover so may an earlier request with the same idempotency key.
+NOT_PROOF = (
+    "this is no proof that the payment was never signed; "
+    "check the chain and the nodes' audit logs before you pay it another way"
+)
 
 
 class QuorateError(Exception):
@@ -51,7 +57,7 @@ class AskError(QuorateError):
 class FixError(QuorateError):
     """These bytes, this identity or these options will not work; correct them first.
 
-    Only `status` tells how a payment ended.
+    `status` tells how a request ended. No error proves that the payment was never signed.
     """
 
 
@@ -79,7 +85,7 @@ def outcome_unknown(request: str, cause: FixError | RetryError, status: "Status 
 
 
 def key_taken(request: str) -> FixError:
-    message = f"request {request} has this idempotency key and may have been paid; find out how it ended"
+    message = f"request {request} has this idempotency key and may have been paid, whatever its state"
     return FixError("conflict", message, request=request)
 
 

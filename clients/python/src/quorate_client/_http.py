@@ -24,6 +24,7 @@ from ._errors import (
     wrong_answer,
 )
 from ._key import Identity
+from ._pools import Pools
 from ._statement import Call, sign_token
 
 MAX_TIMEOUT = 3_600
@@ -48,21 +49,11 @@ class Http:
             raise malformed("tls", "must be an SSLContext, beside a url with https")
         self._tokens = tokens
         self._timeout = timeout
-        self._pool = httpx.AsyncClient(
-            verify=tls or True,
-            follow_redirects=False,
-            # One deadline holds for all of an attempt. The library's are for each read, which a slow answer outlasts.
-            timeout=None,
-            # Each request that waits holds a connection, and must not keep the next submission out.
-            limits=httpx.Limits(max_connections=None, max_keepalive_connections=20),
-            # What is sent in the clear stays on this machine, whatever proxy the environment names.
-            trust_env=is_https,
-            # A compressed answer would be inflated before it is measured.
-            headers={"accept-encoding": "identity"},
-        )
+        # What is sent in the clear stays on this machine, whatever proxy the environment names.
+        self._pools = Pools(tls, trust_env=is_https)
 
     async def aclose(self) -> None:
-        await self._pool.aclose()
+        await self._pools.aclose()
 
     async def call(self, model: type[Model], call: Call, on_repeat: Callable[[], object] = lambda: None) -> Model:
         """A call that is made again while it is not answered; `on_repeat` hears of that."""
@@ -81,15 +72,19 @@ class Http:
         headers = {"content-type": "application/json"} if call.body else {}
         if self._tokens:
             headers["authorization"] = f"Quorate {await sign_token(call, self._tokens, now_ms() + TOKEN_LIFETIME_MS)}"
-        exchange = self._pool.stream(call.method, self._base + call.target, headers=headers, content=call.body)
         body = bytearray()
         try:
+            pool = await self._pools.current()
+            exchange = pool.stream(call.method, self._base + call.target, headers=headers, content=call.body)
             async with asyncio.timeout(held + self._timeout), exchange as response:
                 async for part in response.aiter_raw():
                     body += part
                     if len(body) > MAX_ANSWER:
                         raise wrong_answer(f"it has more than {MAX_ANSWER} bytes")
-        except (httpx.HTTPError, httpx.InvalidURL, OSError) as error:
+        except QuorateError:
+            raise
+        except Exception as error:
+            # httpx lets errors of the layers below it through. After any of them the call may have arrived.
             message = f"cannot reach {self._base}: {words(error)}"
             if _is_about_certificate(error):
                 raise FixError("not_authorised", message) from error

@@ -1,8 +1,11 @@
 """What a coordinator says about a request, held against its id and stripped of what needs proof."""
 
 from . import schema
-from ._errors import AskError, FixError, QuorateError, RetryError, decoding, ensure, wrong_answer
+from ._errors import NOT_PROOF, AskError, FixError, QuorateError, RetryError, decoding, ensure, wrong_answer
 from ._intent import Prepared
+
+# Leaves room for the warnings in an error's message.
+MAX_REASONS = 1_500
 
 
 class Status(schema.Request):
@@ -41,9 +44,11 @@ def obstacle(status: Status) -> QuorateError:
     failure = status.failure
     why = [part for part in (failure.message, *failure.reasons, failure.hint) if part] if failure else []
     why += [part for reason in status.reasons for part in (reason.message, reason.remedy) if part]
-    message = "; ".join([f"request {status.id} is {status.state}", *why])
+    message = "; ".join([f"request {status.id} is {status.state}", *why])[:MAX_REASONS]
+    if status.replaces and status.replaces not in message:
+        message += f"; it replaces request {status.replaces[:64]}, which may be signed and can still be confirmed"
     if status.state == "announced":
         return AskError("not_yet", message, status=status)
     if not status.has_ended:
         return RetryError("deadline", message, status=status)
-    return FixError("denied" if status.state == "denied" else "ended", message, status=status)
+    return FixError("denied" if status.state == "denied" else "ended", f"{message}; {NOT_PROOF}", status=status)

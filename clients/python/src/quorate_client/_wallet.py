@@ -84,3 +84,7 @@ def read_wallet(name: str, answer: schema.Wallet, pin: str | Pin | None = None) 
 
 def plan(wallet: Wallet, raw: bytes) -> Assemble:
     return _chain_of(wallet).plan(wallet, raw)
+
+
+def conflict_keys(wallet: Wallet, raw: bytes) -> list[str]:
+    return _chain_of(wallet).conflict_keys(raw)

@@ -1,6 +1,6 @@
 import { schnorr, secp256k1 } from "@noble/curves/secp256k1.js";
 import { equalBytes } from "@noble/curves/utils.js";
-import { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import { bytesToHex, concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { HARDENED_OFFSET, HDKey } from "@scure/bip32";
 import { NETWORK, p2tr, p2wpkh, RawTx, RawWitness, Script, SigHash, Transaction } from "@scure/btc-signer";
 import type { TransactionInput } from "@scure/btc-signer/psbt.js";
@@ -36,15 +36,25 @@ export const bitcoin: Chain = {
 
   message: (text) => concatBytes(MESSAGE, text),
 
+  conflictKeys(raw) {
+    if (startsWith(raw, MESSAGE)) return [];
+    const { inputs } = RawTx.decode(readPsbt(raw).unsignedTx);
+    return inputs.map(({ txid, index }) => `output ${index} of ${bytesToHex(txid)}`);
+  },
+
   plan(key, raw) {
     if (startsWith(raw, MESSAGE)) return proof(key, raw.subarray(MESSAGE.length));
-    const psbt = Transaction.fromPSBT(withoutExtendedKeys(raw), LENIENT);
+    const psbt = readPsbt(raw);
     ensure(psbt.inputsLength > 0, "it has no inputs");
     const tx = RawTx.decode(psbt.unsignedTx);
     const spends = tx.inputs.map((input, index) => spendOf(key, input, psbt.getInput(index), index));
     return (signatures) => RawTx.encode({ ...tx, segwitFlag: true, witnesses: witnesses(key, tx, spends, signatures) });
   },
 };
+
+function readPsbt(raw: Uint8Array): Transaction {
+  return Transaction.fromPSBT(withoutExtendedKeys(raw), LENIENT);
+}
 
 /** They decide nothing, and the library refuses those that BDK writes for a key whose origin it does not know. */
 function withoutExtendedKeys(raw: Uint8Array): Uint8Array {

@@ -21,6 +21,8 @@ export interface Chain {
   address(key: WalletKey): string;
   /** A text as a request holds it. */
   message(text: Uint8Array): Uint8Array;
+  /** The nonce or outputs that a transaction uses. The chain confirms at most one of two that share a key. */
+  conflictKeys(raw: Uint8Array): string[];
   /** Reads as much of an unsigned transaction as verifying takes. What it does is for the nodes to judge. */
   plan(key: WalletKey, raw: Uint8Array): Assemble;
 }

@@ -2,7 +2,7 @@ import { bytesToNumberBE } from "@noble/curves/utils.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
 import { bytesToHex, concatBytes, isBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { addr, signTyped, verifyTyped } from "micro-eth-signer";
-import { RLP } from "micro-eth-signer/core/rlp.js";
+import { RLP, type RLPInput } from "micro-eth-signer/core/rlp.js";
 import { startsWith, utf8 } from "../codec.js";
 import { ensure } from "../errors.js";
 import { checkEcdsa, INVALID, only } from "../signatures.js";
@@ -24,6 +24,14 @@ export const ethereum: Chain = {
 
   message: (text) => concatBytes(MESSAGE, utf8ToBytes(`${text.length}`), text),
 
+  conflictKeys(raw) {
+    if (startsWith(raw, TYPED_DATA) || startsWith(raw, MESSAGE)) return [];
+    const { isLegacy, items } = payload(raw);
+    const nonce = items[isLegacy ? 0 : 1];
+    ensure(isBytes(nonce), "it has no nonce");
+    return [`nonce ${bytesToNumberBE(nonce)}`];
+  },
+
   plan(key, raw) {
     if (startsWith(raw, TYPED_DATA)) return typedData(key, raw);
     if (!startsWith(raw, MESSAGE)) return transaction(key, raw);
@@ -34,12 +42,17 @@ export const ethereum: Chain = {
   },
 };
 
-function transaction(key: WalletKey, raw: Uint8Array): Assemble {
+function payload(raw: Uint8Array): { isLegacy: boolean; type: Uint8Array; items: RLPInput[] } {
   const isLegacy = (raw[0] ?? 0) >= RLP_LIST;
   const type = raw.subarray(0, isLegacy ? 0 : 1);
   const count = FIELDS[bytesToHex(type)];
   const items = count && RLP.decode(raw.subarray(type.length));
   ensure(Array.isArray(items) && items.length === count, "it is no signing payload of EIP-155, EIP-2930 or EIP-1559");
+  return { isLegacy, type, items };
+}
+
+function transaction(key: WalletKey, raw: Uint8Array): Assemble {
+  const { isLegacy, type, items } = payload(raw);
   const named = items[isLegacy ? LEGACY_FIELDS : 0];
   ensure(isBytes(named), "it names no chain");
   const chainId = bytesToNumberBE(named);

@@ -23,6 +23,9 @@ export const solana: Chain = {
     return concatBytes(MESSAGE, Uint8Array.of(0, format), numberToBytesLE(text.length, 2), text);
   },
 
+  // Without the chain, a durable nonce cannot be told from a recent blockhash, which any number of messages can use.
+  conflictKeys: () => [],
+
   plan({ publicKey }, raw) {
     if (!startsWith(raw, MESSAGE)) return transaction(publicKey, raw);
     return (signatures) => {

@@ -35,5 +35,8 @@ class Chain(Protocol):
     def message(self, text: bytes) -> bytes:
         """A text as a request holds it."""
 
+    def conflict_keys(self, raw: bytes, /) -> list[str]:
+        """The nonce or outputs that a transaction uses. The chain confirms at most one of two that share a key."""
+
     def plan(self, key: WalletKey, raw: bytes) -> Assemble:
         """Reads as much of an unsigned transaction as verifying takes. What it does is for the nodes to judge."""

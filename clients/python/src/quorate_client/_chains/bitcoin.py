@@ -30,6 +30,13 @@ def message(text: bytes) -> bytes:
     return MESSAGE + text
 
 
+def conflict_keys(raw: bytes) -> list[str]:
+    if raw.startswith(MESSAGE):
+        return []
+    tx, _ = psbt.parse(raw)
+    return [f"output {tx_in.vout} of {tx_in.txid.hex()}" for tx_in in tx.vin]
+
+
 def plan(key: WalletKey, raw: bytes) -> Assemble:
     is_text = raw.startswith(MESSAGE)
     tx, inputs = _proof(key, raw.removeprefix(MESSAGE)) if is_text else psbt.parse(raw)

@@ -1,5 +1,6 @@
 import sys
 from collections.abc import Sequence
+from typing import Any
 
 import rlp
 from coincurve import PublicKey
@@ -28,19 +29,32 @@ def message(text: bytes) -> bytes:
     return MESSAGE + str(len(text)).encode() + text
 
 
+def conflict_keys(raw: bytes) -> list[str]:
+    if raw.startswith((b"{", MESSAGE)):
+        return []
+    kind, items = _payload(raw)
+    return [f"nonce {int.from_bytes(items[1 if kind else 0])}"]
+
+
 def plan(key: WalletKey, raw: bytes) -> Assemble:
     if raw.startswith(b"{"):
         return _for_contracts(key, _typed_data(raw))
     return (_for_contracts if raw.startswith(MESSAGE) else _transaction)(key, raw)
 
 
-def _transaction(key: WalletKey, raw: bytes) -> Assemble:
-    is_legacy = raw[0] >= RLP_LIST
-    kind = b"" if is_legacy else raw[:1]
+def _payload(raw: bytes) -> tuple[bytes, list[Any]]:
+    """The type of a transaction, empty for EIP-155, and its fields."""
+    kind = b"" if raw[0] >= RLP_LIST else raw[:1]
     unknown = "it is no signing payload of EIP-155, EIP-2930 or EIP-1559"
     ensure(kind in FIELDS, unknown)
     items = rlp.decode(raw.removeprefix(kind))
     ensure(isinstance(items, list) and len(items) == FIELDS[kind], unknown)
+    return kind, items
+
+
+def _transaction(key: WalletKey, raw: bytes) -> Assemble:
+    kind, items = _payload(raw)
+    is_legacy = not kind
     chain_id = int.from_bytes(items[LEGACY_FIELDS if is_legacy else 0])
     ensure(key.chain == f"ethereum:{chain_id}", f"it is for chain id {chain_id}, the wallet is on {key.chain}")
 

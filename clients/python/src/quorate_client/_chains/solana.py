@@ -23,6 +23,11 @@ def message(text: bytes) -> bytes:
     return MESSAGE + bytes([0, 2 if len(text) > SHORT_TEXT else short_format]) + len(text).to_bytes(2, "little") + text
 
 
+def conflict_keys(_raw: bytes, /) -> list[str]:
+    # Without the chain, a durable nonce cannot be told from a recent blockhash, which any number of messages can use.
+    return []
+
+
 def plan(key: WalletKey, raw: bytes) -> Assemble:
     return (_text if raw.startswith(MESSAGE) else _transaction)(key.public_key, raw)
 
