@@ -529,7 +529,7 @@ fn decide(
                 Code::Expired,
                 format!("the time to sign it ended at {}", format_utc(expires_ms)),
             )
-            .remedy("submit a new request"),
+            .remedy("check whether this or another request has signed the payment"),
         );
     } else if not_before_ms >= expires_ms {
         let message = format!(
@@ -538,7 +538,7 @@ fn decide(
             format_utc(expires_ms)
         );
         let remedy = if intent.expires_ms <= not_before_ms {
-            "submit a request that lives longer than the delay"
+            "a request's lifetime must be longer than the delay"
         } else {
             "no request can pass: of the rules that apply, one expires before the delay of another has ended"
         };

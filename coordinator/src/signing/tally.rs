@@ -121,9 +121,9 @@ impl Tally {
                 "find out what happened before anything is signed again; this is never retried";
             NoSignature::Never(failure.hint(hint))
         } else if never {
-            NoSignature::Never(
-                failure.hint("see the reasons of each node before you pay again: a request that they name may have been paid"),
-            )
+            NoSignature::Never(failure.hint(
+                "see each node's reason: this request, or one that they name, may have been paid",
+            ))
         } else {
             NoSignature::Again(failure.hint("it is tried again until the request expires"))
         }

@@ -94,7 +94,7 @@ fn an_approval_names_the_path_of_its_wallet() {
 fn a_delay_that_cannot_be_served_names_its_rule_and_who_can_help() {
     let hasty = rule("slow", "delay = \"2h\"") + &rule("hasty", "expires = \"1h\"");
     for (rules, remedy) in [
-        (rule("slow", "delay = \"24h\""), "submit a request"),
+        (rule("slow", "delay = \"24h\""), "a request's lifetime"),
         (hasty, "no request can pass"),
     ] {
         let Verdict::Denied(denial) = decide(&rules) else {
