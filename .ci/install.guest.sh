@@ -118,7 +118,8 @@ grep -q . "/proc/$pid/root/proc/sys/kernel/random/boot_id"
 if grep -q 'locked memory *unlimited' "/proc/$pid/limits"; then
   same "$(journalctl -u quorate-node@1 | grep -c 'hardening incomplete' || true)" 0
 else
-  echo "skipped: this machine lets nobody lift the limit of locked memory"
+  # install.sh reports the skip: its log is outside this container.
+  touch /srv/memory-not-locked
 fi
 
 say "a payment"

@@ -103,6 +103,9 @@ until inside test -S /run/systemd/private 2>/dev/null; do
 done
 inside timeout 120 systemctl is-system-running --wait >/dev/null || inside systemctl --failed --no-pager
 inside bash /srv/install.guest.sh "$SECONDS"
+if [ -e "$root/srv/memory-not-locked" ]; then
+  .ci/skips.sh report "Debian package, hardening of a node" locked-memory "run with CAP_SYS_RESOURCE"
+fi
 
 say "the receipt, on a machine that has the tarball, the C library and no network"
 other=$work/other

@@ -18,7 +18,7 @@ cd "$(dirname "$0")/../coordinator/tests/browser"
 
 apart=(unshare --map-root-user --net)
 if ! "${apart[@]}" true; then
-  echo "skipping the network namespace, which this machine does not allow: the page's requests are only counted" >&2
+  ../../../.ci/skips.sh report "page for receipts, without a network" network-namespace "allow unprivileged user namespaces"
   apart=()
 fi
 "${apart[@]}" node --test --test-reporter=spec ../../../.ci/receipt_page.mjs

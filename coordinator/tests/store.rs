@@ -24,6 +24,8 @@ mod search;
 mod server;
 #[path = "store/sign_counts.rs"]
 mod sign_counts;
+#[path = "../../testing/skip.rs"]
+mod skip;
 #[path = "store/votes.rs"]
 mod votes;
 

@@ -4,11 +4,12 @@
     clippy::unwrap_used,
     reason = "a test whose fixture is broken should stop there"
 )]
-#![expect(clippy::print_stdout, reason = "a skipped test says why")]
 #![expect(clippy::string_slice, reason = "the armour is ASCII")]
 
 #[path = "decisions/security_key.rs"]
 mod security_key;
+#[path = "../../testing/skip.rs"]
+mod skip;
 
 use std::fs;
 use std::path::Path;
@@ -34,10 +35,8 @@ fn ssh_keygen_is_here() -> bool {
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .status();
-    if let Err(error) = &found {
-        println!(
-            "SKIPPED: ssh-keygen cannot be run ({error}); install openssh-client to run this test"
-        );
+    if found.is_err() {
+        skip::report("ssh-keygen", "install the package openssh-client");
     }
     found.is_ok()
 }

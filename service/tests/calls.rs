@@ -11,3 +11,5 @@ mod outbound;
 mod server;
 #[path = "calls/sinks.rs"]
 mod sinks;
+#[path = "../../testing/skip.rs"]
+mod skip;

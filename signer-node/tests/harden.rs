@@ -1,6 +1,9 @@
 //! The process keeps its memory to itself. Alone in its file: the measures hold for the whole process.
 #![cfg(test)]
 
+#[path = "../../testing/skip.rs"]
+mod skip;
+
 use rustix::process::{DumpableBehavior, Resource, dumpable_behavior, getrlimit};
 use signer_node::harden::{Missing, harden};
 
@@ -17,7 +20,7 @@ fn a80_no_core_file_and_no_debugger() {
         "{missing:?}"
     );
     if !missing.is_empty() {
-        println!("skipped: memory cannot be locked here");
+        skip::report("locked-memory", "run `ulimit -l unlimited` first");
         return;
     }
     // What is mapped from now on is locked as soon as it is used.

@@ -3,6 +3,8 @@
 
 #[path = "store/lock.rs"]
 mod lock;
+#[path = "../../testing/skip.rs"]
+mod skip;
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -505,7 +507,7 @@ fn a_full_disk_is_unavailable_and_recovers() {
         .arg(&disk)
         .output();
     if !mounted.is_ok_and(|output| output.status.success()) {
-        println!("skipped: a small file system cannot be mounted here (needs root)");
+        skip::report("root", "run the tests with the right to mount a tmpfs");
         return;
     }
     let path = disk.join("node.db");

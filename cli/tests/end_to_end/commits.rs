@@ -165,7 +165,7 @@ async fn either_coordinator_killed_at_any_commit_loses_nothing_and_pays_nothing_
     let server = match Server::start() {
         Ok(server) => server,
         Err(fail) if fail.exit == Exit::Unavailable => {
-            eprintln!("skipped: {}", fail.message);
+            crate::skip::report("postgres", &fail.message);
             return;
         }
         Err(fail) => panic!("{}", fail.message),

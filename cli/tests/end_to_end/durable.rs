@@ -31,9 +31,7 @@ pub(crate) fn can_trace() -> bool {
         .status()
         .is_ok_and(|status| status.success());
     if !works {
-        eprintln!(
-            "skipped: killing a process at each of its writes needs `strace` and the right to trace"
-        );
+        crate::skip::report("strace", "install it and allow ptrace");
     }
     works
 }

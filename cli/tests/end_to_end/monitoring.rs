@@ -164,7 +164,7 @@ fn is_settled(now: &Moment) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
     if Command::new("promtool").arg("--version").output().is_err() {
-        eprintln!("skipped: promtool, of the package prometheus, is not installed");
+        crate::skip::report("promtool", "install the package prometheus");
         return;
     }
     let mut watched = Watched::start().await;

@@ -389,6 +389,8 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
         3,
     );
 
+    // Otherwise a slow signer would bring in the third node, and all three would attest.
+    ok(&quorate(&dir, &["node", "drain", "3", "--json"]));
     let prepared = world.order("small", 7).await;
     world.client.submit(&prepared).await.expect("taken in");
     let released = world
@@ -455,11 +457,7 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
         &dir,
         &["receipt", "verify", "archived.json", "--json"],
     ));
-    let attesting = told["attestations"].as_array().expect("a list").len();
-    if attesting > 2 {
-        eprintln!("skipping the absent signer: a late node made all three give shares");
-        return;
-    }
+    assert_eq!(told["attestations"].as_array().expect("a list").len(), 2);
     world.cluster.crash_node(signer).expect("it ran");
     world.cluster.connected(2).await.expect("two nodes");
     assert!(left(&get("none.json", &[]), 6).contains("have not answered"));

@@ -185,7 +185,8 @@ fn has_credentials() -> bool {
     let has_id = fs::read("/etc/machine-id").is_ok_and(|id| !id.is_empty());
     has(
         runs("systemd-creds") && has_id,
-        "systemd-creds and a machine id",
+        "systemd-creds",
+        "install systemd and run systemd-machine-id-setup",
     )
 }
 
@@ -224,7 +225,7 @@ fn a_store_under_a_tpm_opens_with_that_tpm_alone() {
         std::env::consts::ARCH
     );
     let is_here = runs("swtpm") && std::path::Path::new(&library).exists();
-    if !has_credentials() || !has(is_here, "swtpm and the libraries of tpm2-tss") {
+    if !has_credentials() || !has(is_here, "swtpm", "install it and libtss2-tcti-swtpm0") {
         return;
     }
     let (rig, _cluster, _dir) = Rig::new();
@@ -265,7 +266,10 @@ fn a_transit_engine_keeps_a_seal_and_a_key() {
             .find(|name| runs(name))
             .map(str::to_owned)
     }) else {
-        has(false, "bao or vault, on the path or in QUORATE_VAULT");
+        crate::skip::report(
+            "vault",
+            "put bao or vault on the PATH, or set QUORATE_VAULT",
+        );
         return;
     };
     let (rig, _cluster, _dir) = Rig::new();

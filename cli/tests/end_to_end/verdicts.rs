@@ -70,8 +70,9 @@ impl Anvil {
     /// Starts one, or says why there is none.
     pub(crate) fn start() -> Option<Self> {
         let Some(program) = program() else {
-            eprintln!(
-                "skipped: no anvil here; `npm install @foundry-rs/anvil@1.7.1` and set QUORATE_ANVIL to its binary"
+            crate::skip::report(
+                "anvil",
+                "run `npm install @foundry-rs/anvil@1.7.1` and set QUORATE_ANVIL to its binary",
             );
             return None;
         };

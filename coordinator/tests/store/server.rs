@@ -6,11 +6,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 const SERVER: &str = "QUORATE_POSTGRES";
 
 /// The URL of a new and empty database; `None` where no server is named.
-#[expect(clippy::print_stderr, reason = "a test that is skipped says so")]
 pub(crate) fn database() -> Option<String> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let Ok(server) = std::env::var(SERVER) else {
-        eprintln!("skipped: {SERVER} names no PostgreSQL server");
+        crate::skip::report("postgres", "set QUORATE_POSTGRES to the URL of a server");
         return None;
     };
     let number = NEXT.fetch_add(1, Ordering::Relaxed);

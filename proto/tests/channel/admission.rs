@@ -318,7 +318,7 @@ async fn a72_tls_12_is_refused_and_another_implementation_of_tls_13_is_not() {
     let (files, _) = pki.member("node", Role::Node(1));
     let mut events = server.monitor.events();
     let Some((admitted, said)) = openssl(&files, &server, &["-tls1_2"]).await else {
-        println!("skipped: there is no openssl program here");
+        crate::skip::report("openssl", "install the package");
         return;
     };
     assert!(!admitted, "{said}");

@@ -7,4 +7,6 @@ mod exhaustion;
 mod fixture;
 mod reload;
 mod several;
+#[path = "../../../testing/skip.rs"]
+mod skip;
 mod strangers;

@@ -284,7 +284,7 @@ async fn rsyslog_reads_every_field_and_refuses_a_stranger() {
     const PROGRAM: &str = "/usr/sbin/rsyslogd";
     let mut libraries = std::fs::read_dir("/usr/lib").unwrap().flatten();
     if !libraries.any(|folder| folder.path().join("rsyslog/lmnsd_gtls.so").exists()) {
-        println!("skipped: Debian's rsyslog and rsyslog-gnutls are not installed");
+        crate::skip::report("rsyslog", "install the packages rsyslog and rsyslog-gnutls");
         return;
     }
     let host = Host::new();

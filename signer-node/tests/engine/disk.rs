@@ -15,7 +15,7 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
         .arg(place.path())
         .output();
     if !mounted.is_ok_and(|output| output.status.success()) {
-        println!("skipped: a small file system cannot be mounted here (needs root)");
+        crate::skip::report("root", "run the tests with the right to mount a tmpfs");
         return;
     }
     let mut cluster = Cluster::ready_in(tempfile::tempdir_in(place.path()).unwrap()).await;

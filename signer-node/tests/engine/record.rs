@@ -202,7 +202,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     let mount = ["-t", "tmpfs", "-o", "size=2m", "tmpfs"];
     let mounted = Command::new("mount").args(mount).arg(place.path()).output();
     if !mounted.is_ok_and(|output| output.status.success()) {
-        println!("skipped: a small file system cannot be mounted here (needs root)");
+        crate::skip::report("root", "run the tests with the right to mount a tmpfs");
         return;
     }
     let place = Mounted(place);
@@ -221,6 +221,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     let engine = cluster.engine(0);
     let failing = patiently(|| engine.recorder().is_failing().then_some(())).await;
     assert!(failing.is_some());
+    assert!(!engine.status().can_sign());
 
     let policy = cluster.document(&[WALLET_RULES]);
     let signed = cluster.pay(SOL / 10, 1);
@@ -235,6 +236,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     fs::remove_file(&ballast).unwrap();
     let writable = patiently(|| (!engine.recorder().is_failing()).then_some(())).await;
     assert!(writable.is_some());
+    assert!(engine.status().can_sign());
     cluster.advance(1_000);
     order(cluster.unfreeze(&["erin", "frank"], 2))
         .await

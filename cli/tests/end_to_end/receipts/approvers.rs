@@ -68,7 +68,7 @@ pub(crate) fn ssh(name: &str, kind: &str, key: &Path) -> Option<Approver> {
         .args(["-q", "-t", kind, "-N", "", "-C", name, "-f"])
         .arg(key);
     let Ok(made) = command.stdin(Stdio::null()).status() else {
-        eprintln!("skipping {name}'s SSH key: there is no ssh-keygen");
+        crate::skip::report("ssh-keygen", "install the package openssh-client");
         return None;
     };
     assert!(made.success());

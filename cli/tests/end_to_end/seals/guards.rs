@@ -17,7 +17,11 @@ use crate::durable::can_trace;
 const STRANGER: u32 = 54321;
 
 fn is_root() -> bool {
-    has(rustix::process::geteuid().is_root(), "root")
+    has(
+        rustix::process::geteuid().is_root(),
+        "root",
+        "run the tests as root",
+    )
 }
 
 fn add_token(rig: &Rig, seal: &str, key: &str) {

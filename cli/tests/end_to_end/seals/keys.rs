@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{
-    rig::{PIN, Rig, SOFTHSM, TOKEN, has_softhsm, runs, until},
+    rig::{PIN, Rig, SOFTHSM, TOKEN, has_package, has_softhsm, runs, until},
     tokens::{remote_module, serve},
 };
 use crate::world::PAYEE;
@@ -45,7 +45,7 @@ async fn keys_that_were_put_into_a_token_sign_from_there() {
         rig.text("c/cluster.toml")
             .contains(imported[0]["pin"].as_str().expect("a pin"))
     );
-    if runs("pkcs11-tool") {
+    if has_package(runs("pkcs11-tool"), "opensc") {
         let mut tool = rig.tool("pkcs11-tool");
         tool.args([
             "--module",

@@ -18,16 +18,21 @@ pub(super) const SOFTHSM: &str = "/usr/lib/softhsm/libsofthsm2.so";
 pub(super) const TOKEN: &str = "strongroom";
 pub(super) const PIN: &str = "271828";
 
-/// Whether something is here; says so if not.
-pub(super) fn has(found: bool, what: &str) -> bool {
+/// Returns `found`, and reports a skip if it is false.
+pub(super) fn has(found: bool, prerequisite: &str, remedy: &str) -> bool {
     if !found {
-        eprintln!("skipped: this needs {what}");
+        crate::skip::report(prerequisite, remedy);
     }
     found
 }
 
+/// As [`has`], for something that a Debian package provides.
+pub(super) fn has_package(found: bool, package: &str) -> bool {
+    has(found, package, "install the package")
+}
+
 pub(super) fn has_softhsm() -> bool {
-    has(Path::new(SOFTHSM).exists(), "the package softhsm2")
+    has_package(Path::new(SOFTHSM).exists(), "softhsm2")
 }
 
 pub(super) fn runs(program: &str) -> bool {
@@ -40,7 +45,7 @@ pub(super) fn module(name: &str, package: &str) -> Option<String> {
         "/usr/lib/{}-linux-gnu/pkcs11/{name}",
         std::env::consts::ARCH
     );
-    has(Path::new(&path).exists(), package).then_some(path)
+    has_package(Path::new(&path).exists(), package).then_some(path)
 }
 
 #[track_caller]

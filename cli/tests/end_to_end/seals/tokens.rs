@@ -10,7 +10,7 @@ use rustix::process::Signal;
 
 use super::{
     NODE,
-    rig::{PIN, Rig, SOFTHSM, Server, TOKEN, has, has_softhsm, module, until},
+    rig::{PIN, Rig, SOFTHSM, Server, TOKEN, has_package, has_softhsm, module, until},
 };
 use crate::world::{PATIENCE, World};
 
@@ -18,8 +18,8 @@ const P11_KIT: &str = "/usr/libexec/p11-kit/p11-kit-server";
 
 /// The module that reaches [`serve`].
 pub(super) fn remote_module() -> Option<String> {
-    let is_here = has_softhsm() && has(Path::new(P11_KIT).exists(), "the package p11-kit");
-    module("p11-kit-client.so", "the package p11-kit-modules").filter(|_| is_here)
+    let is_here = has_softhsm() && has_package(Path::new(P11_KIT).exists(), "p11-kit");
+    module("p11-kit-client.so", "p11-kit-modules").filter(|_| is_here)
 }
 
 /// Puts all tokens behind a socket.
@@ -98,7 +98,7 @@ async fn a_node_without_a_key_file_pays_is_backed_up_and_comes_back() {
 
 #[test]
 fn a_wrong_pin_reaches_the_token_once() {
-    let Some(spy) = module("pkcs11-spy.so", "the package opensc").filter(|_| has_softhsm()) else {
+    let Some(spy) = module("pkcs11-spy.so", "opensc").filter(|_| has_softhsm()) else {
         return;
     };
     let (rig, _cluster, _dir) = Rig::new();

@@ -174,7 +174,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
         .arg(place.path())
         .output();
     if !mounted.is_ok_and(|output| output.status.success()) {
-        println!("skipped: a small file system cannot be mounted here (needs root)");
+        crate::skip::report("root", "run the tests with the right to mount a tmpfs");
         return true;
     }
     let unmount = || {

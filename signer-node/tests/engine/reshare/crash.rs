@@ -206,7 +206,7 @@ async fn a68_a_full_disk_stops_a_reshare_and_leaves_the_old_shares() {
         .arg(place.path())
         .output();
     if !mounted.is_ok_and(|output| output.status.success()) {
-        println!("skipped: a small file system cannot be mounted here (needs root)");
+        crate::skip::report("root", "run the tests with the right to mount a tmpfs");
         return;
     }
     let dir = tempfile::tempdir_in(place.path()).unwrap();
