@@ -25,12 +25,16 @@ mod console;
 mod division;
 mod engine;
 mod error;
+mod health;
 mod http;
 mod intake;
 mod keys;
 mod links;
 mod server;
 mod signing;
+#[cfg(test)]
+#[path = "../../testing/skip.rs"]
+mod skip;
 pub mod state;
 pub mod store;
 

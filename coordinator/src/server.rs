@@ -16,7 +16,8 @@ use proto::{
         audit_server::AuditServer, node_link_server::NodeLinkServer,
         node_reader_server::NodeReaderServer, node_witness_server::NodeWitnessServer,
         operator_server::OperatorServer, quorate_server::QuorateServer,
-        readings_server::ReadingsServer, restrictions_server::RestrictionsServer,
+        readiness_server::ReadinessServer, readings_server::ReadingsServer,
+        restrictions_server::RestrictionsServer,
     },
 };
 use tokio::{net::TcpListener, sync::oneshot};
@@ -30,6 +31,7 @@ use crate::{
     clock,
     engine::Engine,
     error::RunError,
+    health::GrpcHealth,
     http,
     intake::unread::{Counted, Unread},
     links::{LinkService, Links},
@@ -116,6 +118,7 @@ async fn serve(
     let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
     engine.start(reports);
     tasks.spawn(Arc::clone(&engine).export_metrics(exporter));
+    tasks.spawn(Arc::clone(&engine).probe_store());
     engine.start_audit(channel_events);
 
     let api = Api::new(
@@ -125,9 +128,9 @@ async fn serve(
         stopping.clone(),
     );
     let link_service = LinkService::new(Arc::clone(&links), tasks.clone());
-    let (health, health_service) = tonic_health::server::health_reporter();
-    health.set_serving::<QuorateServer<Api>>().await;
-    health.set_serving::<OperatorServer<Api>>().await;
+    let (reporter, health_service) = tonic_health::server::health_reporter();
+    let mut health = GrpcHealth::new(reporter);
+    health.update(&engine).await;
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
         .build_v1()
@@ -158,6 +161,7 @@ async fn serve(
             NodeWitnessServer::new(engine.audit.witnesses.clone())
                 .max_decoding_message_size(service::record::MESSAGE_BYTES),
         )
+        .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
             NodeReaderServer::new(engine.readers.clone())
@@ -194,8 +198,7 @@ async fn serve(
     let served = tokio::select! {
         () = shutdown => {
             tracing::info!("shutting down: no new requests, signatures under way are finished");
-            health.set_not_serving::<QuorateServer<Api>>().await;
-            health.set_not_serving::<OperatorServer<Api>>().await;
+            health.shut_down().await;
             if tokio::time::timeout(config.limits.drain, engine.drain()).await.is_err() {
                 tracing::warn!("some signatures did not come in time; they go on after the next start");
             }
@@ -204,6 +207,7 @@ async fn serve(
             tokio::time::timeout(CLOSING, &mut server).await.ok()
         }
         served = &mut server => Some(served),
+        () = health.follow(&engine) => None,
     };
     stopping.cancel();
     links.close();

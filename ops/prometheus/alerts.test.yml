@@ -203,6 +203,20 @@ tests:
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateNodeClockOff",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_payments_blocked{job="quorate",instance="a",reason="no_quorum"}', values: 0+0x29 1+0x30}
+      - {series: 'quorate_payments_blocked{job="quorate",instance="a",reason="frozen"}', values: 1+0x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuoratePaymentsBlocked"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuoratePaymentsBlocked",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_payments_blocked{job="quorate",instance="a",reason="store"}', values: 0+0x29 1+0x30}
+      - {series: 'quorate_payments_blocked{job="quorate",instance="a",reason="frozen"}', values: 1+0x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateStoreNotWritable"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateStoreNotWritable",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'quorate_store_write_failures_total{job="quorate",instance="a"}', values: 0+0x54 1+0x5}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateStoreNotWritable"})', exp_samples: []}

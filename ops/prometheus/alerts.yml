@@ -69,6 +69,14 @@ groups:
         annotations:
           summary: "Too few nodes can sign with some key"
           runbook: docs/runbooks/alerts.md#quoratecannotsign
+      # The other reasons have alerts of their own.
+      - alert: QuoratePaymentsBlocked
+        expr: quorate_payments_blocked{reason=~"no_policy|no_wallet|no_quorum|request_limit"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} can get no payment signed: {{ $labels.reason }}"
+          runbook: docs/runbooks/alerts.md#quoratepaymentsblocked
       - alert: QuorateNoNodeToSpare
         expr: max by (job) (quorate_spare_nodes) == 0
         for: 10m
@@ -220,11 +228,14 @@ groups:
         annotations:
           summary: "The clock of node {{ $labels.node }} is {{ $value | humanizeDuration }} from that of {{ $labels.instance }}"
           runbook: docs/runbooks/alerts.md#quoratenodeclockoff
+      # A write that hangs is not counted as a failure.
       - alert: QuorateStoreNotWritable
-        expr: increase(quorate_store_write_failures_total[10m]) > 0
+        expr: |-
+          increase(quorate_store_write_failures_total[10m]) > 0
+            or on (job, instance) min_over_time(quorate_payments_blocked{reason="store"}[1m]) == 1
         labels: {severity: critical}
         annotations:
-          summary: "The store of {{ $labels.instance }} refuses writes"
+          summary: "The store of {{ $labels.instance }} does not complete writes"
           runbook: docs/runbooks/alerts.md#quoratestorenotwritable
       - alert: QuorateDiskFull
         expr: quorate_disk_free_bytes < 2 * quorate_disk_reserve_bytes or quorate_disk_free_bytes < 256 * 2^20

@@ -32,6 +32,7 @@ fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
             "quorate/v1/readings.proto",
             "quorate/v1/audit.proto",
             "quorate/v1/restrictions.proto",
+            "quorate/v1/readiness.proto",
         ])?
         .encode_file_descriptor_set();
     fs::write(into.join("descriptor.bin"), &descriptors)?;
@@ -83,6 +84,7 @@ fn no_type_is_hidden_by_a_call_of_its_name() -> Result<(), Box<dyn Error>> {
         "api.proto",
         "audit.proto",
         "link.proto",
+        "readiness.proto",
         "readings.proto",
         "restrictions.proto",
     ] {

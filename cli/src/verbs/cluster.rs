@@ -1,6 +1,7 @@
 //! `quorate cluster`.
 
 pub(crate) mod nagios;
+mod readiness;
 mod upgrade;
 
 use policy::time::format_utc;
@@ -30,7 +31,7 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, Fa
 }
 
 async fn status(context: &Context) -> Result<Reply, Fail> {
-    let info = context.connect("client").await?.cluster_info().await?;
+    let (info, readiness) = readiness::fetch(context).await?;
     let frozen = info.freeze.as_ref().is_some_and(|f| f.frozen);
     let policy = info.policy.clone().unwrap_or_default();
     let in_force = match (policy.version, policy.active) {
@@ -48,6 +49,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
         info.threshold,
         info.nodes.len(),
     );
+    human.push_str(&readiness.lines());
     human.extend(info.nodes.iter().map(super::node::line));
     human.push_str(&alarms(&info));
     let nodes: Vec<_> = info
@@ -66,6 +68,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
         .collect();
     let json = json!({
         "cluster_id": info.cluster_id, "threshold": info.threshold, "nodes": nodes, "frozen": frozen,
+        "ready": readiness.is_ready(), "blockers": readiness.blockers(), "spare": readiness.report.spare_nodes,
         "policy": {"version": policy.version, "hash": hex::encode(&policy.hash), "active": policy.active},
         "suspended": info.suspended.iter().map(|one| json!({
             "record": hex::encode(&one.record), "person": one.person, "credential": one.credential,

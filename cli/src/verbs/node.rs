@@ -171,6 +171,10 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
             clock::words(clock)
         ));
     }
+    if !status.catching_up.is_empty() {
+        let warning = "it was restored and does not sign until enough other nodes have confirmed its state: keep them connected";
+        warnings.push(warning.to_owned());
+    }
     if node.connected && status.certificate_days < WARN_DAYS {
         let ends = match status.certificate_days {
             ..0 => "has expired".to_owned(),
@@ -183,7 +187,10 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
             node.index
         ));
     }
-    if status.free_bytes_least > 0 && status.free_bytes < status.free_bytes_least {
+    if status.free_bytes == 0 && status.free_bytes_least > 0 {
+        let warning = "it cannot write its store or its audit log and does not sign: check their disks and the node's journal";
+        warnings.push(warning.to_owned());
+    } else if status.free_bytes < status.free_bytes_least {
         warnings.push(format!(
             "its disk has {} bytes left and it takes no new work below {}",
             status.free_bytes, status.free_bytes_least

@@ -7,12 +7,24 @@ use policy::{address, transaction::WalletKeys as _};
 use prost::bytes::Bytes;
 use proto::{
     convert::wallet_keys::PackageKeys,
-    v1,
+    v1::{self, readiness_server::Readiness},
     versions::{SOFTWARE, Versions},
 };
+use tonic::{Request, Response, Status};
 
 use super::Api;
 use crate::{clock, links::Link};
+
+#[tonic::async_trait]
+impl Readiness for Api {
+    async fn get_readiness(
+        &self,
+        request: Request<v1::ReadinessQuery>,
+    ) -> Result<Response<v1::ReadinessReport>, Status> {
+        self.admit_caller(request.extensions())?;
+        Ok(Response::new(self.engine.readiness()))
+    }
+}
 
 impl Api {
     pub(super) fn cluster_info(&self) -> v1::ClusterInfo {

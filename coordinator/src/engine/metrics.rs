@@ -1,7 +1,7 @@
 //! The figures of a coordinator, and of the cluster as it sees it. Nothing here asks the store or a node.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -9,7 +9,7 @@ use std::{
 use mpc_core::id::Purpose;
 use service::metrics::{Exporter, Figure, Milliseconds, Scrape, Tally, Timings, host, record};
 
-use super::Engine;
+use super::{Engine, readiness::PaymentBlocker};
 use crate::{clock, signing::Outcome, state::State, store::Record};
 
 const ENDED: Figure = Figure::counter(
@@ -61,6 +61,11 @@ const VERSION: Figure = Figure::gauge(
 const SPARE: Figure = Figure::gauge(
     "spare_nodes",
     "How many more nodes may fail before some key cannot sign; negative once one cannot",
+);
+const READY: Figure = Figure::gauge("payments_ready", "1 if a payment could be signed now");
+const BLOCKED: Figure = Figure::gauge(
+    "payments_blocked",
+    "1 while this reason blocks all payments",
 );
 const STOPPED: Figure = Figure::gauge(
     "signer_sets_stopped",
@@ -157,6 +162,7 @@ impl Engine {
         self.report_requests(scrape);
         self.report_nodes(scrape);
         self.report_keys(scrape);
+        self.report_readiness(scrape);
         self.report_restrictions(scrape);
         self.gate.report(scrape);
     }
@@ -235,23 +241,15 @@ impl Engine {
         if let Some(since_ms) = keys.iter().map(|key| key.since_ms).min() {
             scrape.put(&OLDEST, &[], Milliseconds(since_ms));
         }
-        let links = self.links.all();
-        let can_sign = links.iter().filter(|link| {
-            let status = link.status();
-            !self.signing.is_drained(link.index()) && status.is_some_and(|it| it.can_sign())
-        });
-        let can_sign: BTreeSet<u32> = can_sign.map(|link| link.index().into()).collect();
-        let beyond = |nodes: usize, threshold: u16| {
-            let nodes = i64::try_from(nodes).unwrap_or(i64::MAX);
-            nodes.saturating_sub(threshold.into())
-        };
-        let spare = keys.iter().map(|key| {
-            let holders = self.active_on(key);
-            let holders = holders.iter().filter(|node| can_sign.contains(node));
-            beyond(holders.count(), key.package.params().threshold())
-        });
-        let spare = spare.min();
-        let spare = spare.unwrap_or_else(|| beyond(can_sign.len(), self.cluster.threshold));
-        scrape.put(&SPARE, &[], spare);
+    }
+
+    fn report_readiness(&self, scrape: &mut Scrape) {
+        let blockers = self.payment_blockers();
+        scrape.put(&READY, &[], blockers.is_empty());
+        for blocker in PaymentBlocker::ALL {
+            let labels = [("reason", blocker.reason())];
+            scrape.put(&BLOCKED, &labels, blockers.contains(&blocker));
+        }
+        scrape.put(&SPARE, &[], self.spare_nodes());
     }
 }

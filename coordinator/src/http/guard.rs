@@ -121,7 +121,7 @@ impl Guard {
     ) -> Result<Response, Problem> {
         check_size(&request)?;
         // Load balancers ask by address, and from wherever they are.
-        if request.uri().path() == route::HEALTH {
+        if matches!(request.uri().path(), route::HEALTH | route::ADMIN_HEALTH) {
             return self.run(&self.api, request).await;
         }
         let remote = self.remote(connection.address, request.headers())?;

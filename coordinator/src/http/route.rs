@@ -29,6 +29,7 @@ use super::{
 use crate::{api::Calls, intake::unread::Unread};
 
 pub(super) const HEALTH: &str = "/v1/health";
+pub(super) const ADMIN_HEALTH: &str = "/v1/health/admin";
 pub(super) const DESCRIPTION: &str = "/v1/openapi.json";
 
 /// What gRPC takes, as hexadecimal digits.
@@ -275,24 +276,34 @@ fn encode(answer: &impl Serialize) -> Answer {
         .map_err(|error| Failure::new(FailureCode::Internal, error.to_string()).into())
 }
 
-fn health(site: &Site) -> Answer {
-    // The reason is nothing for strangers.
-    site.engine.takes_requests().map_err(|_| {
-        Failure::new(
-            FailureCode::Unavailable,
-            "this coordinator takes no requests now",
-        )
-        .hint("see `quorate cluster status`")
-    })?;
-    Ok(b"{}".to_vec())
+/// Answers a health check. The reason for a failure is not for unauthenticated callers.
+fn health(is_healthy: bool, otherwise: &str) -> Answer {
+    if is_healthy {
+        return Ok(b"{}".to_vec());
+    }
+    let failure = Failure::new(FailureCode::Unavailable, otherwise);
+    Err(failure.hint("see `quorate cluster status`").into())
+}
+
+fn payment_health(site: &Site) -> Answer {
+    health(site.engine.accepts_payments(), "payments are unavailable")
+}
+
+fn admin_health(site: &Site) -> Answer {
+    let is_healthy = site.engine.accepts_administration();
+    health(is_healthy, "this coordinator is unavailable")
 }
 
 /// Every operation.
 pub(super) fn all() -> Vec<Route> {
     let mut routes = v1::routes();
     routes.extend([
-        Route::new(HEALTH, Access::Anybody(health))
-            .named("getHealth", "Whether this coordinator takes requests"),
+        Route::new(HEALTH, Access::Anybody(payment_health))
+            .named("getHealth", "Whether a payment could be signed now"),
+        Route::new(ADMIN_HEALTH, Access::Anybody(admin_health)).named(
+            "getAdminHealth",
+            "Whether this coordinator accepts administration",
+        ),
         Route::new(DESCRIPTION, Access::Anybody(|_| Ok(openapi::text().into())))
             .named("getOpenApi", "This document"),
     ]);

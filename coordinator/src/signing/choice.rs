@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, PoisonError, atomic::Ordering},
 };
 
+use mpc_core::id::Purpose;
 use policy::keepers::Keepers;
 
 use super::{Job, Signing};
@@ -29,6 +30,17 @@ impl Signing {
     /// Whether enough members of a key are connected.
     pub(crate) fn has_quorum(&self, key: &Key) -> bool {
         self.members(key).len() >= usize::from(key.package.params().threshold())
+    }
+
+    /// Whether enough of these holders of a key may be asked together. Disputes concern only ECDSA.
+    pub(crate) fn has_signer_set(&self, key: &Key, holders: &[u16]) -> bool {
+        let size = usize::from(key.package.params().threshold());
+        if holders.len() < size || key.package.purpose() != Purpose::Ecdsa {
+            return holders.len() >= size;
+        }
+        let links = self.links.all().into_iter();
+        let links = links.map(|link| (link.index(), link)).collect();
+        self.disputes.edges(&links).pick(holders, size).is_some()
     }
 
     /// The nodes as a decision about a request for this wallet sees them. Where too few are connected to sign, it waits for more, so they

@@ -5,14 +5,13 @@ use std::{
     thread::JoinHandle,
 };
 
-use service::metrics::Writes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
     StoreError,
     postgres::Peers,
     sql::{Database, Purpose},
-    writer::{self, Finish, Job},
+    writer::{self, Finish, Job, WriteMonitor},
 };
 
 /// Steps that wait for the writer; further callers wait for room.
@@ -36,7 +35,7 @@ pub struct Runner {
     jobs: Option<mpsc::Sender<Job>>,
     thread: Option<JoinHandle<()>>,
     readers: Arc<Readers>,
-    pub(super) writes: Arc<Writes>,
+    pub(super) writes: Arc<WriteMonitor>,
 }
 
 struct Readers {
@@ -68,7 +67,7 @@ impl Runner {
         open: impl Fn() -> Result<Box<dyn Database>, StoreError> + Send + Sync + 'static,
     ) -> Result<Self, StoreError> {
         let (jobs, receiver) = mpsc::channel(QUEUE);
-        let writes = Arc::<Writes>::default();
+        let writes = Arc::<WriteMonitor>::default();
         let counted = Arc::clone(&writes);
         let thread = std::thread::Builder::new()
             .name("store".into())
@@ -94,17 +93,24 @@ impl Runner {
         let (sender, receiver) = oneshot::channel();
         let job: Job = Box::new(move |db| {
             let result = work(db);
-            let keep = result.is_ok();
+            let error = result.as_ref().err().cloned();
             let finish: Finish = Box::new(move |stored| {
                 // A caller that has gone away needs no answer; the step stands either way.
                 let _gone = sender.send(stored.and(result));
             });
-            (keep, finish)
+            (error, finish)
         });
         let closed = || StoreError::Unavailable("the step was not stored".into());
         let jobs = self.jobs.as_ref().ok_or_else(closed)?;
         jobs.send(job).await.map_err(|_| closed())?;
         receiver.await.map_err(|_| closed())?
+    }
+
+    /// Commits a write that changes no data, on the path that every step takes.
+    pub(super) async fn probe(&self) -> Result<(), StoreError> {
+        self.write(|db| db.probe()).await?;
+        self.writes.probe_succeeded();
+        Ok(())
     }
 
     /// Runs `work` on a reading connection, away from the asynchronous threads.

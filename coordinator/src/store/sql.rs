@@ -247,6 +247,12 @@ pub(super) trait Database: Send {
     /// [`StoreError::Unavailable`].
     fn begin(&mut self, purpose: Purpose) -> Result<(), StoreError>;
 
+    /// Makes a write that changes no data but has to be committed like any other.
+    ///
+    /// # Errors
+    /// [`StoreError::Unavailable`].
+    fn probe(&self) -> Result<(), StoreError>;
+
     /// Runs a statement without values.
     ///
     /// # Errors

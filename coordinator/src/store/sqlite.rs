@@ -12,6 +12,7 @@ use rusqlite::{
     params_from_iter,
     types::{ToSqlOutput, ValueRef},
 };
+use service::metrics::host;
 
 use super::{
     StoreError,
@@ -39,6 +40,10 @@ const MIGRATIONS: &[&str] = &[
 
 /// How many read at one time.
 const READERS: usize = 8;
+
+/// The free bytes below which the probe fails. On a full disk its one page may still fit into the
+/// write-ahead log, while the pages of a payment do not.
+const MIN_FREE_BYTES: u64 = 1 << 20;
 
 /// A store in one SQLite file. Dropping it finishes the steps that were accepted and closes the file, which then holds everything.
 #[derive(Debug)]
@@ -119,6 +124,15 @@ impl Database for Connection {
             Purpose::Write => "BEGIN IMMEDIATE",
         };
         self.run(begin)
+    }
+
+    fn probe(&self) -> Result<(), StoreError> {
+        let free = self.path().map(Path::new).and_then(host::free_bytes);
+        if let Some(free) = free.filter(|free| *free < MIN_FREE_BYTES) {
+            let message = format!("only {free} bytes are free on its disk");
+            return Err(StoreError::Unavailable(message));
+        }
+        Ok(self.pragma_update(None, "user_version", to_sql(MIGRATIONS.len() as u64)?)?)
     }
 
     fn run(&self, sql: &str) -> Result<(), StoreError> {

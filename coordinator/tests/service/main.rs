@@ -15,6 +15,7 @@ mod clock;
 mod cluster;
 mod ecdsa;
 mod faults;
+mod health;
 mod http;
 mod keys;
 mod limits;
@@ -26,5 +27,7 @@ mod peers;
 mod retention;
 #[path = "../store/server.rs"]
 mod server;
+#[path = "../../../testing/skip.rs"]
+mod skip;
 mod strangers;
 mod versions;

@@ -38,6 +38,8 @@ use super::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Script {
     Honest,
+    /// Honest, and reports that it follows the policy with this hash.
+    ReportsPolicy([u8; 32]),
     /// Sends shares that are wrong.
     Lies,
     /// Sends shares in a later version of the protocol.
@@ -425,7 +427,9 @@ impl Actor {
                             Err(failure) => Answer::Failure(failure),
                         })
                     }
-                    Script::Honest | Script::Lies => Some(self.sign(&sign, script == Script::Lies)),
+                    Script::Honest | Script::ReportsPolicy(_) | Script::Lies => {
+                        Some(self.sign(&sign, script == Script::Lies))
+                    }
                     Script::SpeaksLater => Some(later(self.sign(&sign, false))),
                 }
             }
@@ -521,8 +525,16 @@ impl Actor {
                 ..Default::default()
             });
         }
+        let policy = match *self.script.lock().expect("lock") {
+            Script::ReportsPolicy(hash) => Some(v1::PolicyState {
+                hash: hash.to_vec().into(),
+                ..Default::default()
+            }),
+            _ => None,
+        };
         v1::NodeStatus {
             index: self.index.into(),
+            policy,
             clock_ms: now_ms(),
             keys,
             ..Default::default()

@@ -3,7 +3,7 @@
 use crate::v1::{NodeStatus, PairState};
 
 impl NodeStatus {
-    /// Whether the node would give a share now, as far as its clock, its disk and a return from a backup go.
+    /// Whether the node would give a share now, as far as its clock, its disks and a return from a backup go.
     #[must_use]
     pub fn can_sign(&self) -> bool {
         self.clock_ms > 0 && self.catching_up.is_empty() && self.free_bytes >= self.free_bytes_least

@@ -25,10 +25,8 @@ const WRITE_TIME: Figure = Figure::histogram(
     "store_write_duration_seconds",
     "Time to put one group of changes on disk",
 );
-const WRITE_FAILURES: Figure = Figure::counter(
-    "store_write_failures",
-    "Groups of changes that the store did not take",
-);
+const WRITE_FAILURES: Figure =
+    Figure::counter("store_write_failures", "Writes that the store refused");
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -108,17 +106,33 @@ impl Timings {
 pub struct Writes {
     timings: Timings,
     failures: AtomicU64,
+    /// When the last write failed; `None` if it succeeded.
+    failed_at: Mutex<Option<Instant>>,
 }
 
 impl Writes {
     /// A group of changes that was begun then is on disk.
     pub fn done(&self, begun: Instant) {
         self.timings.note(begun.elapsed());
+        *self.failed_at() = None;
     }
 
     /// The disk or the database did not take one.
     pub fn failed(&self) {
         self.failures.fetch_add(1, Ordering::Relaxed);
+        *self.failed_at() = Some(Instant::now());
+    }
+
+    /// Whether the last write failed, less than `period` ago.
+    #[must_use]
+    pub fn failed_within(&self, period: Duration) -> bool {
+        self.failed_at().is_some_and(|at| at.elapsed() < period)
+    }
+
+    fn failed_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.failed_at
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Says both.

@@ -70,6 +70,17 @@ pub fn resources(scrape: &mut Scrape, store: &Path) {
     }
 }
 
+/// The bytes that this user may still write to the file system of `path`; `None` if unknown.
+#[must_use]
+pub fn free_bytes(path: &Path) -> Option<u64> {
+    let disk = rustix::fs::statvfs(path).ok()?;
+    if disk.f_flag.contains(rustix::fs::StatVfsMountFlags::RDONLY) {
+        return Some(0);
+    }
+    // Some network and FUSE file systems report no sizes at all.
+    (disk.f_blocks > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
 /// The line `VmRSS` of `proc_pid_status(5)`.
 fn resident() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;

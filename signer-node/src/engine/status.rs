@@ -1,11 +1,18 @@
 //! What the node says about itself.
 
+use std::time::Duration;
+
 use proto::limits;
 use proto::v1::{FreezeState, NodeFrame, NodeStatus, PolicyState, node_frame};
+use service::metrics::host;
 
 use super::Engine;
 
 pub use proto::versions::SOFTWARE;
+
+/// A failed write to the store counts for this long. Without a bound it would count for ever once
+/// load balancers stop sending the payments whose writes could clear it.
+const STORE_FAILURE_HOLD: Duration = Duration::from_secs(60);
 
 fn fits(status: &NodeStatus) -> bool {
     limits::node_frame(&NodeFrame {
@@ -53,7 +60,20 @@ impl Engine {
         status
     }
 
+    /// The free bytes of the store's disk, and the minimum for signing. A node that cannot write
+    /// its store or audit log reports none free, which every release reads as unable to sign.
+    fn writable_space(&self) -> (u64, u64) {
+        let (recorder, least) = (self.recorder(), self.0.limits.free_bytes);
+        let log_space = recorder.log().and_then(|log| host::free_bytes(log.dir()));
+        let store_fails = self.0.store.writes().failed_within(STORE_FAILURE_HOLD);
+        if recorder.is_failing() || log_space == Some(0) || store_fails {
+            return (0, least.max(1));
+        }
+        (self.0.store.free_bytes(), least)
+    }
+
     fn full_status(&self) -> NodeStatus {
+        let (free_bytes, free_bytes_least) = self.writable_space();
         let mut state = self.state();
         let now = self.now(&mut state);
         let refusal = now.as_ref().err();
@@ -75,8 +95,8 @@ impl Engine {
             pairs: self.pairs().states(&self.0.who),
             pools: self.pool_states(),
             catching_up: Self::open_challenge(&state).into(),
-            free_bytes: self.0.store.free_bytes(),
-            free_bytes_least: self.0.limits.free_bytes,
+            free_bytes,
+            free_bytes_least,
             certificate_days: self.certificate_days(),
             records: state.policies.book().summary().to_vec().into(),
             suspended: now.map_or_else(Vec::new, |now| state.policies.suspended(now)),

@@ -1,13 +1,12 @@
 //! `quorate cluster status --nagios`: one line and an exit code as the Monitoring Plugins guidelines have them.
 
-use std::collections::BTreeMap;
-
 use proto::v1;
 use serde_json::json;
 
+use super::readiness::{self, Readiness};
 use crate::{
     context::Context,
-    fail::{Exit, Fail},
+    fail::Exit,
     output::{Reply, printable},
     verbs::node::warnings,
 };
@@ -45,9 +44,8 @@ struct Findings {
 
 /// Looks at the cluster. Nothing is an error: a monitoring system reads standard output alone.
 pub(crate) async fn check(context: &Context) -> Reply {
-    let asked = async { Ok::<_, Fail>(context.connect("client").await?.cluster_info().await?) };
-    let findings = match asked.await {
-        Ok(info) => judge(&info),
+    let findings = match readiness::fetch(context).await {
+        Ok((info, readiness)) => judge(&info, &readiness),
         Err(fail) => {
             let level = match fail.exit {
                 Exit::Unavailable | Exit::Security => Level::Critical,
@@ -62,20 +60,22 @@ pub(crate) async fn check(context: &Context) -> Reply {
     reply(findings)
 }
 
-fn judge(info: &v1::ClusterInfo) -> Findings {
+fn judge(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
     let mut problems = Vec::new();
     let mut say = |level, text: String| problems.push((level, text));
-    let spare = spare_nodes(info);
+    let (blockers, spare) = (&readiness.report.blockers, readiness.report.spare_nodes);
+    for blocker in blockers {
+        say(Level::Critical, blocker.message.clone());
+    }
+    let lacks_quorum = blockers.iter().any(|it| it.reason == "no_quorum");
     match spare {
-        ..0 => say(Level::Critical, "too few nodes can sign".to_owned()),
+        _ if lacks_quorum => {}
+        ..0 => say(
+            Level::Critical,
+            "too few nodes can sign with some key".to_owned(),
+        ),
         0 => say(Level::Warning, "no node to spare".to_owned()),
         _ => {}
-    }
-    if info.freeze.as_ref().is_some_and(|freeze| freeze.frozen) {
-        say(Level::Critical, "signing is frozen".to_owned());
-    }
-    if !info.policy.as_ref().is_some_and(|policy| policy.active) {
-        say(Level::Warning, "no policy is in force".to_owned());
     }
     if let Some(clock) = &info.clock {
         let text = format!("the coordinator's clock: {}", clock.fault);
@@ -125,33 +125,6 @@ fn judge(info: &v1::ClusterInfo) -> Findings {
 
 fn number(count: usize) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
-}
-
-/// How many more nodes may fail before some key cannot sign. By what the connected nodes say: a client may not list the keys.
-fn spare_nodes(info: &v1::ClusterInfo) -> i64 {
-    // By key and epoch: the threshold, and the nodes that can sign.
-    let mut sharings = BTreeMap::<(&[u8], u32), (u32, usize)>::new();
-    let mut able = 0_usize;
-    for node in &info.nodes {
-        let Some(status) = &node.status else { continue };
-        let can_sign = !node.drained && status.can_sign();
-        able = able.saturating_add(can_sign.into());
-        let in_use = |key: &&v1::KeyState| {
-            matches!(key.state.as_str(), "active" | "lost" | "left" | "conflict")
-        };
-        for key in status.keys.iter().filter(in_use) {
-            let sharing = sharings.entry((&key.key_id, key.epoch));
-            let (_, holders) = sharing.or_insert((key.threshold, 0));
-            *holders = holders.saturating_add((can_sign && key.state == "active").into());
-        }
-    }
-    let beyond = |nodes, threshold: u32| number(nodes).saturating_sub(threshold.into());
-    let spare = |((key, _), (threshold, holders))| (key, beyond(holders, threshold));
-    // The latest epoch of each key comes last, and stays.
-    let mut latest = BTreeMap::new();
-    latest.extend(sharings.into_iter().map(spare));
-    let spare = latest.into_values().min();
-    spare.unwrap_or_else(|| beyond(able, info.threshold))
 }
 
 fn reply(findings: Findings) -> Reply {
@@ -225,7 +198,9 @@ mod tests {
             ..Default::default()
         };
         change(&mut info);
-        let levels = judge(&info).problems.into_iter();
+        let levels = judge(&info, &Readiness::estimate(&info))
+            .problems
+            .into_iter();
         levels.map(|(level, _)| level).min().unwrap_or(Level::Ok)
     }
 
@@ -253,6 +228,11 @@ mod tests {
             status(info, 1).clock_ms = 0;
         });
         assert_eq!(two_out, Level::Critical);
+    }
+
+    #[test]
+    fn a_cluster_without_a_policy_is_critical() {
+        assert_eq!(worst(|info| info.policy = None), Level::Critical);
     }
 
     #[test]

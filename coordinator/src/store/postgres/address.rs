@@ -1,10 +1,18 @@
 //! Where the server is, and how it is recognised.
 
-use std::{net::IpAddr, path::Path, sync::Arc, time::Duration};
+use std::{
+    net::IpAddr,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use postgres::{
     Client, Config, NoTls,
-    config::{Host, SslMode},
+    config::{Host, SslMode, TargetSessionAttrs},
 };
 use rustls::{
     ClientConfig, RootCertStore, pki_types::CertificateDer, pki_types::pem::PemObject as _,
@@ -21,6 +29,8 @@ const CONNECT: Duration = Duration::from_secs(3);
 pub struct Address {
     config: Config,
     tls: Option<Arc<ClientConfig>>,
+    /// Counts how often the server was lost or demoted. Shared by all connections of a store.
+    generation: Arc<AtomicU64>,
 }
 
 /// Whether nobody can listen on the way there.
@@ -67,6 +77,8 @@ impl Address {
         config
             .application_name("quorate")
             .connect_timeout(CONNECT)
+            // Of several hosts, or of the addresses of one name, only the primary is of use.
+            .target_session_attrs(TargetSessionAttrs::ReadWrite)
             .keepalives_idle(Duration::from_secs(10))
             .tcp_user_timeout(Duration::from_secs(20))
             .ssl_mode(match tls {
@@ -76,7 +88,19 @@ impl Address {
         Ok(Self {
             config,
             tls: tls.map(Arc::new),
+            generation: Arc::default(),
         })
+    }
+
+    /// The generation of a connection that is opened now. Older ones must be replaced.
+    pub(super) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Relaxed)
+    }
+
+    /// Marks all connections up to this generation for replacement.
+    pub(super) fn retire(&self, generation: u64) {
+        let next = generation.saturating_add(1);
+        self.generation.fetch_max(next, Ordering::Relaxed);
     }
 
     pub(super) fn connect(&self) -> Result<Client, StoreError> {

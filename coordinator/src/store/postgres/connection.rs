@@ -1,4 +1,5 @@
-//! A connection that the steps run on. One that breaks is made anew with the next transaction.
+//! A connection that the steps run on. One that breaks, or whose server has become read-only, is
+//! replaced at the next transaction.
 
 use std::{
     cell::RefCell,
@@ -9,6 +10,7 @@ use std::{
 use hashlink::LruCache;
 use postgres::{
     Client, Statement,
+    error::{DbError, Severity, SqlState},
     types::{IsNull, ToSql, Type, private::BytesMut, to_sql_checked},
 };
 
@@ -54,6 +56,8 @@ pub(super) struct Server {
     address: Address,
     number: i64,
     client: RefCell<Client>,
+    /// See [`Address::generation`].
+    generation: u64,
     known: RefCell<LruCache<String, Statement>>,
     failed: Option<Instant>,
 }
@@ -109,6 +113,7 @@ impl Server {
 
     pub(super) fn connect(address: &Address, number: i64) -> Result<Self, StoreError> {
         Ok(Self {
+            generation: address.generation(),
             client: RefCell::new(open(address, number)?),
             address: address.clone(),
             number,
@@ -117,17 +122,36 @@ impl Server {
         })
     }
 
+    /// Converts an error. If it shows that the server is gone or demoted, all connections of the
+    /// store are replaced: readers would otherwise go on reading from the former primary.
+    fn statement_failed(&self, error: &postgres::Error) -> StoreError {
+        let is_demoted = error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION);
+        // A server that ends the session says so before it closes the socket.
+        let severity = error.as_db_error().and_then(DbError::parsed_severity);
+        let is_ended = matches!(severity, Some(Severity::Fatal | Severity::Panic));
+        if is_demoted || is_ended || error.is_closed() || self.client.borrow().is_closed() {
+            self.address.retire(self.generation);
+        }
+        failed(error)
+    }
+
+    fn is_stale(&self) -> bool {
+        self.generation < self.address.generation() || self.client.borrow().is_closed()
+    }
+
     fn reconnect(&mut self) -> Result<(), StoreError> {
-        if !self.client.get_mut().is_closed() {
+        if !self.is_stale() {
             return Ok(());
         }
         if self.failed.is_some_and(|failed| failed.elapsed() < PAUSE) {
             return Err(StoreError::Unavailable(
-                "postgres: the server does not answer".to_owned(),
+                "postgres: no primary server is reachable".to_owned(),
             ));
         }
+        let generation = self.address.generation();
         match open(&self.address, self.number) {
             Ok(client) => {
+                self.generation = generation;
                 self.client = RefCell::new(client);
                 self.known.get_mut().clear();
                 self.failed = None;
@@ -145,7 +169,7 @@ impl Server {
             return Ok(known.clone());
         }
         let prepared = self.client.borrow_mut().prepare(&translate(sql));
-        let prepared = prepared.map_err(|error| failed(&error))?;
+        let prepared = prepared.map_err(|error| self.statement_failed(&error))?;
         let mut known = self.known.borrow_mut();
         known.insert(sql.to_owned(), prepared.clone());
         Ok(prepared)
@@ -185,34 +209,46 @@ impl Database for Server {
     }
 
     fn begin(&mut self, purpose: Purpose) -> Result<(), StoreError> {
-        self.reconnect()?;
-        match purpose {
-            Purpose::Read => self.run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"),
+        let begin = match purpose {
+            Purpose::Read => "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY".to_owned(),
             // Each statement must see what was written before the lock was had.
-            Purpose::Write => {
-                let lock = format!("SELECT pg_advisory_xact_lock({WRITING})");
-                self.run(&format!("BEGIN ISOLATION LEVEL READ COMMITTED; {lock}"))
-            }
+            Purpose::Write => format!(
+                "BEGIN ISOLATION LEVEL READ COMMITTED; SELECT pg_advisory_xact_lock({WRITING})"
+            ),
+        };
+        self.reconnect()?;
+        let begun = self.run(&begin);
+        // An idle connection learns only now that its server has gone. Nothing has been done yet.
+        if begun.is_err() && self.is_stale() {
+            self.reconnect()?;
+            return self.run(&begin);
         }
+        begun
+    }
+
+    /// A commit waits for synchronous standbys only if a row was written.
+    fn probe(&self) -> Result<(), StoreError> {
+        self.run("UPDATE layout SET version = version")
     }
 
     fn run(&self, sql: &str) -> Result<(), StoreError> {
         let ran = self.client.borrow_mut().batch_execute(sql);
-        ran.map_err(|error| failed(&error))
+        ran.map_err(|error| self.statement_failed(&error))
     }
 
     fn change(&self, sql: &str, values: &[Param<'_>]) -> Result<usize, StoreError> {
         let statement = self.statement(sql)?;
         let values = given(values);
         let ran = self.client.borrow_mut().execute(&statement, &values);
-        ran.map_err(|error| failed(&error)).map(count)
+        ran.map_err(|error| self.statement_failed(&error))
+            .map(count)
     }
 
     fn rows(&self, sql: &str, values: &[Param<'_>]) -> Result<Vec<Row>, StoreError> {
         let statement = self.statement(sql)?;
         let values = given(values);
         let rows = self.client.borrow_mut().query(&statement, &values);
-        let rows = rows.map_err(|error| failed(&error))?;
+        let rows = rows.map_err(|error| self.statement_failed(&error))?;
         rows.iter().map(row).collect()
     }
 }
@@ -284,7 +320,7 @@ mod tests {
     #[test]
     fn the_server_keeps_a_bounded_number_of_statements() {
         let Ok(url) = std::env::var("QUORATE_POSTGRES") else {
-            eprintln!("skipped: QUORATE_POSTGRES names no PostgreSQL server");
+            crate::skip::report("postgres", "set QUORATE_POSTGRES to the URL of a server");
             return;
         };
         let address = Address::new(&format!("{url}/postgres"), None).unwrap();

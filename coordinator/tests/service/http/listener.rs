@@ -129,7 +129,10 @@ async fn only_a_proxy_is_answered_and_callers_are_counted_by_what_it_appends() {
     let from = |hops: &str| anonymous("GET", "/", &format!("X-Forwarded-For: {hops}\r\n"), b"");
     let served = behind("192.0.2.1");
     served.send(&from("192.0.2.1")).await.refused(403, "");
-    served.send(b"GET /v1/health HTTP/1.0\r\n\r\n").await.ok();
+    let admin = served.send(b"GET /v1/health/admin HTTP/1.0\r\n\r\n").await;
+    admin.ok();
+    let payments = served.send(b"GET /v1/health HTTP/1.0\r\n\r\n").await;
+    assert_eq!(payments.status, 503, "no policy is in force");
 
     let served = behind("127.0.0.0/8");
     let mut proxy = served.connect().await;

@@ -1,0 +1,117 @@
+//! Whether a payment could be signed now, for `quorate cluster status`.
+
+use std::collections::BTreeMap;
+
+use proto::v1;
+use serde_json::{Value, json};
+
+use crate::{context::Context, fail::Fail, output::printable};
+
+/// The coordinator's readiness report, or an estimate for a coordinator of an older build.
+pub(super) struct Readiness {
+    pub(super) report: v1::ReadinessReport,
+    /// The report was derived from the cluster's state, which says nothing about the store.
+    is_estimate: bool,
+}
+
+/// Asks the coordinator for the state of the cluster and for its readiness.
+pub(super) async fn fetch(context: &Context) -> Result<(v1::ClusterInfo, Readiness), Fail> {
+    let client = context.connect("client").await?;
+    let info = client.cluster_info().await?;
+    let readiness = match client.readiness().await? {
+        Some(report) => Readiness {
+            report,
+            is_estimate: false,
+        },
+        None => Readiness::estimate(&info),
+    };
+    Ok((info, readiness))
+}
+
+impl Readiness {
+    /// Derives a report from what every released coordinator says.
+    pub(super) fn estimate(info: &v1::ClusterInfo) -> Self {
+        let spare_nodes = spare_nodes(info);
+        let frozen = info.freeze.as_ref().is_some_and(|freeze| freeze.frozen);
+        let has_policy = info.policy.as_ref().is_some_and(|policy| policy.active);
+        let checks = [
+            (frozen, "frozen", "signing is frozen"),
+            (!has_policy, "no_policy", "no policy is in force"),
+            (spare_nodes < 0, "no_quorum", "too few nodes can sign"),
+        ];
+        let failed = checks.into_iter().filter(|(failed, ..)| *failed);
+        let blockers = failed.map(|(_, reason, message)| v1::PaymentBlocker {
+            reason: reason.to_owned(),
+            message: message.to_owned(),
+            hint: "see `quorate node status`".to_owned(),
+        });
+        Self {
+            report: v1::ReadinessReport {
+                blockers: blockers.collect(),
+                spare_nodes,
+            },
+            is_estimate: true,
+        }
+    }
+
+    /// `None` if the coordinator is too old to say.
+    pub(super) fn is_ready(&self) -> Option<bool> {
+        match (self.report.blockers.is_empty(), self.is_estimate) {
+            (true, true) => None,
+            (is_ready, _) => Some(is_ready),
+        }
+    }
+
+    /// The `payments` lines of the text output.
+    pub(super) fn lines(&self) -> String {
+        let blocked = |blocker: &v1::PaymentBlocker| {
+            let (message, hint) = (printable(&blocker.message), printable(&blocker.hint));
+            format!("payments  BLOCKED: {message}\n          {hint}\n")
+        };
+        let state = match self.is_ready() {
+            Some(false) => return self.report.blockers.iter().map(blocked).collect(),
+            Some(true) if self.report.spare_nodes < 0 => "ready, but some keys cannot sign",
+            Some(true) => "ready",
+            None => "unknown: the coordinator is of an older build and does not check its store",
+        };
+        format!("payments  {state}\n")
+    }
+
+    /// The `blockers` field of the JSON output.
+    pub(super) fn blockers(&self) -> Value {
+        let blockers = self.report.blockers.iter();
+        blockers
+            .map(|it| json!({"reason": it.reason, "message": it.message, "hint": it.hint}))
+            .collect()
+    }
+}
+
+/// How many more nodes may fail before some key cannot sign. By what the connected nodes say: a client may not list the keys.
+fn spare_nodes(info: &v1::ClusterInfo) -> i64 {
+    // By key and epoch: the threshold, and the nodes that can sign.
+    let mut sharings = BTreeMap::<(&[u8], u32), (u32, usize)>::new();
+    let mut able = 0_usize;
+    for node in &info.nodes {
+        let Some(status) = &node.status else { continue };
+        let can_sign = !node.drained && status.can_sign();
+        able = able.saturating_add(can_sign.into());
+        let in_use = |key: &&v1::KeyState| {
+            matches!(key.state.as_str(), "active" | "lost" | "left" | "conflict")
+        };
+        for key in status.keys.iter().filter(in_use) {
+            let sharing = sharings.entry((&key.key_id, key.epoch));
+            let (_, holders) = sharing.or_insert((key.threshold, 0));
+            *holders = holders.saturating_add((can_sign && key.state == "active").into());
+        }
+    }
+    let beyond = |nodes: usize, threshold: u32| {
+        let nodes = i64::try_from(nodes).unwrap_or(i64::MAX);
+        nodes.saturating_sub(threshold.into())
+    };
+    let spare = |((key, _), (threshold, holders))| (key, beyond(holders, threshold));
+    // The latest epoch of each key comes last, and stays.
+    let mut latest = BTreeMap::new();
+    latest.extend(sharings.into_iter().map(spare));
+    let spare = latest.into_values().min();
+    spare.unwrap_or_else(|| beyond(able, info.threshold))
+}

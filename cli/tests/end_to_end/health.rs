@@ -1,0 +1,302 @@
+//! Health checks, `cluster status` and the metrics are green only while a payment could be signed.
+
+#[path = "health/postgres.rs"]
+mod postgres;
+
+use std::{
+    fs,
+    io::{Read as _, Write as _},
+    net::{SocketAddr, TcpStream},
+    path::{Path, PathBuf},
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use cli::{
+    args::{ClusterInitArgs, CoordinatorsArgs},
+    local::{LocalCluster, free_address, scrape},
+};
+use serde_json::Value;
+
+use self::postgres::Instance;
+use crate::{
+    verbs::{ok, quorate},
+    world::{PATIENCE, QUORATE, World},
+};
+
+const LIMITS: (u64, u64) = (1_000_000_000, 1_000_000);
+
+/// Everything through which an operator or a load balancer sees a cluster's health.
+struct Checks {
+    root: PathBuf,
+    http: SocketAddr,
+    metrics: SocketAddr,
+}
+
+impl Checks {
+    /// Configures a cluster that has not started yet.
+    fn enable(cluster: &LocalCluster) -> Self {
+        let (http, metrics) = (free_address(), free_address());
+        let (http, metrics) = (http.expect("a port"), metrics.expect("a port"));
+        let tables = format!(
+            "[http]\nlisten = \"{http}\"\ntls = \"none\"\n[metrics]\nlisten = \"{metrics}\"\n"
+        );
+        cluster.configure_coordinator(&tables).expect("written");
+        let root = cluster.layout().root().to_owned();
+        Self {
+            root,
+            http,
+            metrics,
+        }
+    }
+
+    #[track_caller]
+    fn run(&self, line: &str) -> Value {
+        let words: Vec<&str> = line.split(' ').chain(["--json"]).collect();
+        ok(&quorate(&self.root, &words))
+    }
+
+    fn http_status(&self, path: &str) -> u16 {
+        let mut stream = TcpStream::connect(self.http).expect("it listens");
+        let request = format!("GET {path} HTTP/1.0\r\n\r\n");
+        stream.write_all(request.as_bytes()).expect("sent");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("an answer");
+        let status = answer.split(' ').nth(1).expect("a status line");
+        status.parse().expect("a status")
+    }
+
+    async fn is_positive(&self, series: &str) -> bool {
+        let text = scrape(self.metrics).await.expect("metrics");
+        let value = text.lines().find_map(|line| line.strip_prefix(series));
+        value.expect(series).trim().parse::<f64>().expect(series) > 0.0
+    }
+
+    /// Waits until every check reports exactly this blocker, or none.
+    async fn until_blocked_by(&self, reason: Option<&str>) {
+        let is_ready = reason.is_none();
+        let expected = (
+            if is_ready { 200 } else { 503 },
+            if reason == Some("store") { 503 } else { 200 },
+            true,
+        );
+        let series = reason.map_or_else(
+            || "quorate_payments_ready".to_owned(),
+            |reason| format!("quorate_payments_blocked{{reason=\"{reason}\"}}"),
+        );
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let found = (
+                self.http_status("/v1/health"),
+                self.http_status("/v1/health/admin"),
+                self.is_positive(&series).await,
+            );
+            if found == expected && self.cli_agrees(reason) {
+                return;
+            }
+            assert!(
+                Instant::now() < deadline,
+                "expected {reason:?}, found {found:?} and {}",
+                self.run("cluster status")
+            );
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    fn cli_agrees(&self, reason: Option<&str>) -> bool {
+        let status = self.run("cluster status");
+        let blockers = status["blockers"].as_array().expect("a list").iter();
+        let reasons = blockers.filter_map(|blocker| blocker["reason"].as_str());
+        let text = quorate(&self.root, &["cluster", "status"]).stdout;
+        let nagios = quorate(&self.root, &["cluster", "status", "--nagios"]);
+        reasons.eq(reason)
+            && status["ready"] == reason.is_none()
+            && String::from_utf8_lossy(&text).contains("BLOCKED") == reason.is_some()
+            && (nagios.status.code() == Some(2)) == reason.is_some()
+    }
+}
+
+/// A small file system that can be filled; unmounted when dropped.
+struct SmallDisk(tempfile::TempDir);
+
+impl SmallDisk {
+    /// Mounts one, or reports a skip.
+    fn mount() -> Option<Self> {
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let mut mount = Command::new("mount");
+        mount.args(["-t", "tmpfs", "-o", "size=16m,mode=700", "tmpfs"]);
+        let mounted = mount.arg(folder.path()).output();
+        if !mounted.is_ok_and(|output| output.status.success()) {
+            crate::skip::report("root", "run the tests with the right to mount a tmpfs");
+            return None;
+        }
+        Some(Self(folder))
+    }
+
+    fn fill(&self) {
+        let mut ballast = fs::File::create(self.0.path().join("ballast")).expect("a file");
+        while ballast.write_all(&[0; 4_096]).is_ok() {}
+    }
+
+    fn clear(&self) {
+        fs::remove_file(self.0.path().join("ballast")).expect("it was there");
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        let _unmounted = Command::new("umount").arg("-l").arg(self.0.path()).status();
+    }
+}
+
+fn create() -> (LocalCluster, tempfile::TempDir) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
+    (cluster.expect("a cluster"), dir)
+}
+
+fn edit(path: &Path, change: impl FnOnce(String) -> String) {
+    let text = fs::read_to_string(path).expect("a configuration");
+    fs::write(path, change(text)).expect("written");
+}
+
+async fn pay(world: &mut World, name: &str) {
+    let prepared = world.order(name, 1_000).await;
+    world.client.submit(&prepared).await.expect("accepted");
+    let end = world.client.wait(prepared.id(), PATIENCE).await;
+    world.assert_signed(&end.expect("signed"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn payments_are_blocked_while_administration_stays_reachable() {
+    let (mut cluster, dir) = create();
+    let checks = Checks::enable(&cluster);
+    let limit = "[limits]\nlive_requests = 1\n";
+    cluster.configure_coordinator(limit).expect("written");
+    cluster.start().await.expect("all services come up");
+    checks.until_blocked_by(Some("no_policy")).await;
+    let mut world = World::of(cluster, dir, LIMITS).await;
+    checks.until_blocked_by(None).await;
+
+    checks.run("node drain 1");
+    world.cluster.crash_node(2).expect("it ran");
+    checks.until_blocked_by(Some("no_quorum")).await;
+    checks.run("node resume 1");
+    checks.until_blocked_by(None).await;
+    world.cluster.start_node(2).expect("it starts");
+    world.cluster.connected(3).await.expect("all are back");
+
+    let signed_by = |name| format!("--person {name} --credential key --key people/{name}.key");
+    checks.run(&format!("freeze {}", signed_by("alice")));
+    checks.until_blocked_by(Some("frozen")).await;
+    for name in ["alice", "bob"] {
+        checks.run(&format!("unfreeze {} --out {name}", signed_by(name)));
+    }
+    checks.run("unfreeze --statement alice --statement bob");
+    checks.until_blocked_by(None).await;
+
+    let waiting = world.order("needs approvals", LIMITS.1 + 1).await;
+    world.client.submit(&waiting).await.expect("accepted");
+    checks.until_blocked_by(Some("request_limit")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
+    let Some((logs, store)) = SmallDisk::mount().zip(SmallDisk::mount()) else {
+        return;
+    };
+    let (mut cluster, dir) = create();
+    let checks = Checks::enable(&cluster);
+    for node in [2, 3] {
+        let folder = logs.0.path().join(node.to_string());
+        let table = format!("\n[audit]\nfolder = \"{}\"\n", folder.display());
+        edit(&cluster.layout().node_config(node), |text| text + &table);
+    }
+    let moved = format!("\"{}/coordinator.db\"", store.0.path().display());
+    edit(&cluster.layout().coordinator_config(), |text| {
+        text.replace("\"coordinator.db\"", &moved)
+    });
+    cluster.start().await.expect("all services come up");
+    let mut world = World::of(cluster, dir, LIMITS).await;
+    checks.until_blocked_by(None).await;
+
+    // Both show, and end, without any payment being tried.
+    logs.fill();
+    checks.until_blocked_by(Some("no_quorum")).await;
+    let warnings = checks.run("cluster status")["nodes"][1]["warnings"].to_string();
+    assert!(warnings.contains("audit log"), "{warnings}");
+    logs.clear();
+    store.fill();
+    checks.until_blocked_by(Some("store")).await;
+    assert!(
+        checks
+            .is_positive("quorate_store_write_failures_total")
+            .await
+    );
+    store.clear();
+    checks.until_blocked_by(None).await;
+    pay(&mut world, "after").await;
+}
+
+/// A cluster on two servers. The standby comes first in the URL.
+async fn on_postgres(primary: &Instance, standby: &Instance) -> (World, Checks) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let cluster = ClusterInitArgs {
+        dir: dir.path().join("c"),
+        nodes: 3,
+        threshold: 2,
+        minority_threshold: false,
+        listen: free_address().expect("a port"),
+        people: Vec::new(),
+        genesis_min: 2,
+        days: 7,
+    };
+    let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port, primary.port);
+    let coordinators = CoordinatorsArgs {
+        count: 1,
+        postgres: Some(format!("postgres://quorate@{hosts}/postgres")),
+    };
+    let cluster = LocalCluster::create_with(QUORATE.as_ref(), &cluster, &coordinators, false);
+    let mut cluster = cluster.expect("a cluster");
+    let checks = Checks::enable(&cluster);
+    cluster.start().await.expect("all services come up");
+    (World::of(cluster, dir, LIMITS).await, checks)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_coordinator_reports_database_outages_and_follows_a_failover() {
+    let Some(primary) = Instance::primary() else {
+        return;
+    };
+    let standby = primary.standby();
+    let (mut world, checks) = on_postgres(&primary, &standby).await;
+    pay(&mut world, "before").await;
+    checks.until_blocked_by(None).await;
+
+    // Commits hang without an error while the synchronous standby is missing.
+    primary.set("synchronous_standby_names", "missing");
+    checks.until_blocked_by(Some("store")).await;
+    primary.set("synchronous_standby_names", "*");
+    checks.until_blocked_by(None).await;
+
+    // A demoted primary keeps its connections open and answers writes with SQLSTATE 25006.
+    primary.set("default_transaction_read_only", "on");
+    checks.until_blocked_by(Some("store")).await;
+    let refused = world.order("during", 1_000).await;
+    assert!(world.client.submit(&refused).await.is_err());
+    standby.run("pg_ctl", "-w promote");
+    checks.until_blocked_by(None).await;
+    world.client.submit(&refused).await.expect("accepted");
+    let end = world.client.wait(refused.id(), PATIENCE).await;
+    world.assert_signed(&end.expect("signed"));
+    // The former primary does not have this request, so readers must have moved too.
+    world.client.fetch(refused.id()).await.expect("stored");
+    let requests = [&primary, &standby].map(|it| it.sql("SELECT count(*) FROM request"));
+    assert_eq!(requests, ["1", "2"]);
+
+    standby.run("pg_ctl", "-w -m fast stop");
+    checks.until_blocked_by(Some("store")).await;
+    standby.start();
+    checks.until_blocked_by(None).await;
+    pay(&mut world, "after").await;
+}

@@ -1,0 +1,70 @@
+//! Publishes the coordinator's readiness through the standard gRPC health service.
+
+use std::time::Duration;
+
+use proto::v1::{operator_server, quorate_server};
+use tonic_health::{ServingStatus, server::HealthReporter};
+
+use crate::engine::Engine;
+
+/// The pause between two updates.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// The name under which the protocol reports the whole server.
+const SERVER: &str = "";
+
+/// The statuses of the gRPC health service.
+pub(crate) struct GrpcHealth {
+    reporter: HealthReporter,
+    /// Payments and administration, as last published. Watchers are woken by every update.
+    published: Option<(bool, bool)>,
+}
+
+impl GrpcHealth {
+    pub(crate) const fn new(reporter: HealthReporter) -> Self {
+        Self {
+            reporter,
+            published: None,
+        }
+    }
+
+    /// Publishes the engine's state if it has changed.
+    pub(crate) async fn update(&mut self, engine: &Engine) {
+        self.publish(engine.accepts_payments(), engine.accepts_administration())
+            .await;
+    }
+
+    /// Keeps the statuses up to date; never returns.
+    pub(crate) async fn follow(&mut self, engine: &Engine) {
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            self.update(engine).await;
+        }
+    }
+
+    /// Reports every service as not serving.
+    pub(crate) async fn shut_down(&mut self) {
+        self.publish(false, false).await;
+    }
+
+    async fn publish(&mut self, payments: bool, administration: bool) {
+        if self.published == Some((payments, administration)) {
+            return;
+        }
+        // A call that is cancelled halfway must not hide the next one.
+        self.published = None;
+        for (service, is_serving) in [
+            (SERVER, payments),
+            (quorate_server::SERVICE_NAME, payments),
+            (operator_server::SERVICE_NAME, administration),
+        ] {
+            let status = if is_serving {
+                ServingStatus::Serving
+            } else {
+                ServingStatus::NotServing
+            };
+            self.reporter.set_service_status(service, status).await;
+        }
+        self.published = Some((payments, administration));
+    }
+}

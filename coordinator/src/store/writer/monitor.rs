@@ -1,0 +1,78 @@
+//! Tracks whether the store accepts writes, for health checks and metrics.
+
+use std::{
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use service::metrics::{Scrape, Writes};
+
+/// A writer that makes no progress for this long counts as stalled. No timeout of PostgreSQL ends
+/// a commit that waits for a synchronous standby.
+const STALL: Duration = Duration::from_secs(5);
+
+/// A failure counts for at least this long: a database may accept the probe and refuse real steps.
+const FAILURE_HOLD: Duration = Duration::from_secs(5);
+
+/// The recent outcomes of the writer thread.
+#[derive(Debug, Default)]
+pub(in crate::store) struct WriteMonitor {
+    writes: Writes,
+    state: Mutex<WriterState>,
+}
+
+#[derive(Debug, Default)]
+struct WriterState {
+    /// The last progress in the open transaction; `None` while the writer is idle.
+    progress_at: Option<Instant>,
+    /// The last failure. Only a probe clears it, because other steps may commit without writing.
+    failed_at: Option<Instant>,
+}
+
+impl WriteMonitor {
+    fn state(&self) -> MutexGuard<'_, WriterState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records that the writer has begun a transaction or finished a step.
+    pub(super) fn progress(&self) {
+        self.state().progress_at = Some(Instant::now());
+    }
+
+    /// Records a commit, and how many of its steps the database refused.
+    pub(super) fn committed(&self, begun: Instant, refused: usize) {
+        self.writes.done(begun);
+        if refused > 0 {
+            self.failed(refused);
+        }
+        self.state().progress_at = None;
+    }
+
+    /// Records the end of a transaction in which this many steps were not stored.
+    pub(super) fn failed(&self, steps: usize) {
+        for _ in 0..steps {
+            self.writes.failed();
+        }
+        *self.state() = WriterState {
+            progress_at: None,
+            failed_at: Some(Instant::now()),
+        };
+    }
+
+    /// Records that a probe was committed.
+    pub(in crate::store) fn probe_succeeded(&self) {
+        let mut state = self.state();
+        state.failed_at = state.failed_at.filter(|at| at.elapsed() < FAILURE_HOLD);
+    }
+
+    /// Whether writes neither fail nor stall.
+    pub(in crate::store) fn is_writable(&self) -> bool {
+        let state = self.state();
+        state.failed_at.is_none() && state.progress_at.is_none_or(|at| at.elapsed() < STALL)
+    }
+
+    /// Adds the durations and failures of writes to a scrape.
+    pub(in crate::store) fn report(&self, scrape: &mut Scrape) {
+        self.writes.report(scrape);
+    }
+}
