@@ -36,6 +36,8 @@ mod demo;
 mod durable;
 #[path = "end_to_end/export.rs"]
 mod export;
+#[path = "end_to_end/health.rs"]
+mod health;
 #[path = "end_to_end/hostile.rs"]
 mod hostile;
 #[path = "end_to_end/import.rs"]
@@ -80,6 +82,8 @@ mod runbooks;
 mod seals;
 #[path = "end_to_end/sinks.rs"]
 mod sinks;
+#[path = "../../testing/skip.rs"]
+mod skip;
 #[path = "end_to_end/tour.rs"]
 mod tour;
 #[path = "end_to_end/verbs.rs"]

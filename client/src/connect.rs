@@ -1,6 +1,7 @@
 //! The one mutual-TLS channel to the coordinator.
 
 mod audit;
+mod readiness;
 
 use std::{
     collections::BTreeMap,

@@ -53,6 +53,7 @@ pub(crate) mod orders;
 mod passkeys;
 mod peers;
 mod policy_book;
+mod readiness;
 mod readings;
 mod records;
 mod release;

@@ -340,6 +340,16 @@ pub trait Store: Send + Sync + fmt::Debug {
     /// Says how its writes go.
     fn report(&self, _scrape: &mut service::metrics::Scrape) {}
 
+    /// Commits a write that changes no data, and so keeps [`Store::is_writable`] up to date.
+    fn probe(&self) -> Answer<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Whether recent writes have neither failed nor stalled. Does not wait for the database.
+    fn is_writable(&self) -> bool {
+        true
+    }
+
     /// Whether this coordinator is to do what one is to do for all.
     fn leads(&self) -> bool {
         true

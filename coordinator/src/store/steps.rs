@@ -55,6 +55,14 @@ impl<S: Runs + fmt::Debug> Store for S {
         self.runner().writes.report(scrape);
     }
 
+    fn probe(&self) -> Answer<'_, ()> {
+        self.runner().probe().boxed()
+    }
+
+    fn is_writable(&self) -> bool {
+        self.runner().writes.is_writable()
+    }
+
     fn leads(&self) -> bool {
         self.peers().is_none_or(Peers::leads)
     }
