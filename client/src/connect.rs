@@ -2,6 +2,7 @@
 
 mod audit;
 mod offline;
+mod readiness;
 
 use std::{
     collections::BTreeMap,
