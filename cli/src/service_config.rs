@@ -42,12 +42,24 @@ impl<'a> ConfigFile<'a> {
         let read = || {
             let mut text = String::new();
             let file = File::open(path)?;
-            let owner = file.metadata()?.uid();
+            let (target, name) = (file.metadata()?, path.symlink_metadata()?);
+            // Whoever owns a link chooses its target.
+            let owner = if target.uid() == 0 {
+                name.uid()
+            } else {
+                target.uid()
+            };
             let mut file = file.take(MAX_FILE_BYTES.saturating_add(1));
             file.read_to_string(&mut text)?;
             if file.limit() == 0 {
                 let message = format!("larger than {MAX_FILE_BYTES} bytes");
                 return Err(io::Error::other(message));
+            }
+            // Files under /proc have no length, can belong to root and hold another user's text.
+            if target.is_file() && u64::try_from(text.len()) != Ok(target.len()) {
+                return Err(io::Error::other(
+                    "not a file on disk, or it changed while it was read",
+                ));
             }
             Ok(Self { path, text, owner })
         };

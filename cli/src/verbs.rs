@@ -72,6 +72,9 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         Verb::NodeEnroll(args, flags) => {
             Box::pin(async move { node::enroll(&context, &args, &flags) })
         }
+        Verb::OrderDespiteSuspension(args) => {
+            Box::pin(async move { node::order_despite_suspension(&context, &args).await })
+        }
         Verb::NodeInit(args) => Box::pin(async move { crate::init::host::run(&context, &args) }),
         Verb::Device(verb) => Box::pin(async move { device::run(&verb) }),
         Verb::NodeSeal(verb) => Box::pin(async move { seal::run(&context, &verb) }),

@@ -62,8 +62,8 @@ mod retention;
 mod rooms;
 mod search;
 mod sign;
-mod vetoes;
 mod versions;
+mod vetoes;
 mod waiting;
 mod watchdog;
 

@@ -75,8 +75,14 @@ pub(crate) fn read_owned(path: &Path) -> Result<(Zeroizing<Vec<u8>>, Origin), De
         let message = format_args!("{} is not a regular file", path.display());
         return Err(Cause::File.error(message));
     }
-    let read = File::open(path).and_then(|file| Ok((read_all(&file)?, file.metadata()?.uid())));
-    let (bytes, owner) = read.map_err(|error| unusable(path, &error))?;
+    let read = File::open(path).and_then(|file| Ok((read_all(&file)?, file.metadata()?)));
+    let (bytes, found) = read.map_err(|error| unusable(path, &error))?;
+    // Files under /proc have no length, can belong to root and hold another user's text.
+    if found.len() == 0 && !bytes.is_empty() {
+        let message = format_args!("{} is not a file on disk", path.display());
+        return Err(Cause::File.error(message));
+    }
+    let owner = found.uid();
     let path = path.to_path_buf();
     Ok((bytes, Origin { path, owner }))
 }

@@ -105,6 +105,12 @@ tests:
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateNodeBehind",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_governance_disagreements{job="quorate",instance="a"}', values: 0+0x29 1+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateGovernanceDisagreement"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateGovernanceDisagreement",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'quorate_signature_wait_seconds{job="quorate",instance="a"}', values: 290+0x29 310+0x30}
       - {series: 'quorate_frozen{job="quorate",instance="a"}', values: 0+0x60}
     promql_expr_test:

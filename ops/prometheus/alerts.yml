@@ -119,6 +119,13 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} follows another policy or freeze than the coordinator"
           runbook: docs/runbooks/alerts.md#quoratenodebehind
+      - alert: QuorateGovernanceDisagreement
+        expr: quorate_governance_disagreements > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not accepted a governance record that another node has applied"
+          runbook: docs/runbooks/alerts.md#quorategovernancedisagreement
       - alert: QuorateSignatureLate
         expr: quorate_signature_wait_seconds > 300 unless quorate_frozen == 1
         for: 1m

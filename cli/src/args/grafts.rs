@@ -9,7 +9,7 @@ use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches, Subcommand as 
 
 use super::{
     BenchArgs, Cli, ClusterCommand, Command, Common, DemoArgs, FreezeArgs, NodeEnrollArgs,
-    OrderArgs, PolicySignArgs, SubmitArgs, SuspendArgs, UnfreezeArgs,
+    NodeRecordArgs, OrderArgs, PolicySignArgs, SubmitArgs, SuspendArgs, UnfreezeArgs,
     audit::{AuditCommand, AuditVerb},
     bench::BenchFlags,
     defence::DefenceVerbs,
@@ -46,6 +46,7 @@ const GRAFTS: &[(&[&str], Graft)] = &[
     (&["node", "enroll"], NodeEnrollFlags::augment_args),
     (&[], DeviceVerbs::augment_subcommands),
     (&["node"], NodeVerbs::augment_subcommands),
+    (&["node", "order"], NodeOrderFlags::augment_args),
     (&["policy"], PolicyVerbs::augment_subcommands),
     (&["policy", "sign"], PolicySignFlags::augment_args),
     (&["policy", "sign"], offline::with_state_alone),
@@ -67,6 +68,13 @@ struct DemoFlags {
     /// Show the web console instead: prints an address at which you approve a payment with a passkey
     #[arg(long, conflicts_with_all = ["lifecycle", "coordinators"])]
     console: bool,
+}
+
+#[derive(Debug, Args)]
+struct NodeOrderFlags {
+    /// Evaluate one freeze, suspension or policy with suspensions ignored; its quorum and wait still apply
+    #[arg(long, requires = "statements")]
+    despite_suspension: bool,
 }
 
 #[derive(Debug, Args)]
@@ -102,6 +110,8 @@ pub(crate) enum Verb {
     Receipt(ReceiptCommand),
     Report(ReportCommand),
     SaveState(SaveStateArgs),
+    /// `node order --despite-suspension`.
+    OrderDespiteSuspension(NodeRecordArgs),
     /// `freeze --out`.
     WriteFreeze(FreezeArgs, PathBuf),
     /// `suspend --out`.
@@ -159,6 +169,9 @@ impl Line {
         let noun = all.subcommand().map_or(&all, |(_, noun)| noun);
         let verb = match words.as_slice() {
             words if let Some(verb) = with_file(words, last)? => verb,
+            ["node", "order"] if read::<NodeOrderFlags>(last)?.despite_suspension => {
+                Verb::OrderDespiteSuspension(read(last)?)
+            }
             ["cluster", "save-state"] => Verb::SaveState(read(last)?),
             ["unfreeze"] => Verb::Unfreeze(read(last)?, read(last)?),
             ["audit", _] => Verb::Audit(read(all.subcommand_matches("audit").unwrap_or(last))?),

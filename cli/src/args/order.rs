@@ -283,7 +283,7 @@ pub enum NodeCommand {
         after_help = "Examples:\n  quorate node order --config node-1/node.toml --statement alice.freeze\n  quorate node order policy.toml --config node-1/node.toml --statement alice.policy --statement bob.policy\n  quorate node order kept.records --config node-1/node.toml"
     )]
     Order(NodeRecordArgs),
-    /// On the node's own host: answer for records to which too few other nodes can testify
+    /// On the node's own host: accept governance records that too few other nodes attest
     #[command(
         after_help = "Examples:\n  quorate node accept kept.records --config node-1/node.toml\nCompare the names that it prints with those at the other nodes before you say --yes."
     )]

@@ -16,6 +16,7 @@ use proto::{
 };
 use serde_json::{Value, json};
 
+pub(crate) use self::records::order_despite_suspension;
 use super::{cert::files::Place, order, services};
 pub use crate::committee::committee;
 use crate::{

@@ -81,7 +81,7 @@ fn an_answer_is_not_read_through_a_link() {
 #[test]
 fn root_does_not_trust_or_take_over_the_files_of_a_service() {
     if !rustix::process::geteuid().is_root() {
-        eprintln!("skipped: this needs root");
+        crate::skip::report("root", "run the tests as root");
         return;
     }
     let (cluster, _dir) = stopped_cluster();

@@ -145,6 +145,11 @@ fn stop_signing_without_coordinator() {
 }
 
 #[test]
+fn governance_disagreement() {
+    follow("governance-disagreement.md", "");
+}
+
+#[test]
 fn suspected_compromise() {
     follow("suspected-compromise.md", "");
 }

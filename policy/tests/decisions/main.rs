@@ -32,6 +32,7 @@ mod psbt;
 mod readings;
 mod records;
 mod replacements;
+mod replication;
 mod restrictions;
 mod rules;
 mod search;

@@ -530,9 +530,12 @@ fn only_what_is_followed_is_worth_keeping() {
 fn an_order_that_would_change_nothing_is_refused() {
     let stop = order(vec![freeze("erin", "laptop", NOW)]);
     let book = told(&[(first(), NOW), (stop, NOW), (resume(NOW + 1), NOW + 1)]);
-    // It was signed before people resumed: they knew of it, or would have wanted to.
+    // Its signer's date does not lift a freeze; only an unfreeze that names it does.
     let old = order(vec![freeze("siem-1", "key", NOW)]);
-    let refused = book.with(old, at(NOW + 2));
+    let frozen = book.with(old.clone(), at(NOW + 2)).unwrap();
+    assert!(matches!(frozen.phase(&at(NOW + DAY)), Phase::Frozen { .. }));
+    let named = book.with(lift(&[old.id()], NOW + 1), at(NOW + 1)).unwrap();
+    let refused = named.with(old, at(NOW + 2));
     assert_eq!(refused.map(|_| ()), Err(RecordError::Lifted));
     let fresh = order(vec![freeze("siem-1", "key", NOW + 2)]);
     assert!(book.with(fresh, at(NOW + 2)).is_ok());

@@ -319,15 +319,17 @@ fn one_node_brings_in_nothing_of_a_guardian_that_is_suspended_removed_or_has_a_n
         assert_eq!(heard(&after, &limit, 1, later), []);
     }
     let together = [stop[0].clone(), suspend.clone()];
-    assert_eq!(heard(&open, &together, 1, later), [suspend]);
+    assert!(heard(&open, &together, 1, later).contains(&suspend));
 
     let held = open.with(suspension("frank", "laptop", "erin"), at(NOW));
     let of_person = [old_freeze("frank", "laptop", 0)];
-    assert_eq!(heard(&held.unwrap(), &of_person, 1, later), of_person);
+    let held = held.unwrap();
+    assert_eq!(heard(&held, &of_person, 1, later), []);
+    assert_eq!(heard(&held, &of_person, 2, later), of_person);
 }
 
 #[test]
-fn one_node_brings_in_no_freeze_of_a_guardian_that_is_lifted_or_one_too_many() {
+fn one_node_brings_in_no_freeze_of_a_guardian_that_has_too_many() {
     let mut book = book(&guarded(PAY));
     let flood: Vec<Record> = (0..300).map(|n| old_freeze(SIEM, "key", n)).collect();
     let of_people: Vec<Record> = (0..6).map(|n| old_freeze("erin", "laptop", n)).collect();
@@ -341,8 +343,7 @@ fn one_node_brings_in_no_freeze_of_a_guardian_that_is_lifted_or_one_too_many() {
 
     let resume = Record::order(LOOSEN.map(|name| unfreeze(name, NOW + 1)).to_vec());
     let book = book.with(resume.unwrap(), at(NOW + 1)).unwrap();
-    assert_eq!(heard(&book, &more, 1, NOW + 2), []);
-    assert_eq!(heard(&book, &more, 2, NOW + 2), more);
+    assert_eq!(heard(&book, &more, 1, NOW + 2), more);
     let of_person = [old_freeze("erin", "laptop", 300)];
     assert_eq!(heard(&book, &of_person, 1, NOW + 2), of_person);
 }

@@ -191,6 +191,8 @@ impl Engine {
             }
             // A node that has lost its store attests less than it did. Its older attestations stay true.
             let newest = state.heard.testimonies.values().cloned();
+            // An operator vouches for a file, not for what peers have sent.
+            let newest = newest.filter(|_| role != Role::Operator);
             newest.chain(said.into_values()).collect()
         };
         let evaluate = move |book: &Book, now| {

@@ -155,6 +155,38 @@ async fn a_suspended_approver_counts_no_more_at_a_node_and_after_a_restart() {
         .unwrap();
 }
 
+#[tokio::test]
+async fn a_suspension_that_arrives_after_it_has_expired_lifts_no_freeze() {
+    let mut cluster = Cluster::ready().await;
+    cluster.keep_apart();
+    let suspend = Statement::Suspend(Suspend {
+        common: cluster.common("bob", 3),
+        holder: "alice".to_owned(),
+        suspended: "laptop".to_owned(),
+    });
+    let statements = vec![
+        SignedStatement::sign(&suspend, &key("bob"))
+            .unwrap()
+            .encode()
+            .into(),
+    ];
+    cluster
+        .call(2, Call::Order(v1::Order { statements }))
+        .await
+        .unwrap();
+    cluster.advance(40 * DAY);
+    let freeze = Call::Order(cluster.freeze("alice", 1));
+    cluster.call(0, freeze).await.unwrap();
+    let late = records(&cluster, 2).await;
+    cluster.call(0, Call::Records(late)).await.unwrap();
+    for _ in 0..2 {
+        let status = cluster.engine(0).status();
+        assert_eq!(status.suspended[0].person, "alice");
+        assert!(status.freeze.unwrap().frozen);
+        cluster.restart(0).await;
+    }
+}
+
 /// What the node answers to a file in the folder of its own host.
 async fn hand_in(cluster: &Cluster, node: usize, ending: &str, bytes: &[u8], mode: u32) -> String {
     let folder = host::folder(&cluster.config(node).store);

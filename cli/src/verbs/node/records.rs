@@ -20,6 +20,22 @@ pub(super) async fn order(context: &Context, args: &NodeRecordArgs) -> Result<Re
     hand_in(context, args, host::JUDGED).await
 }
 
+pub(crate) async fn order_despite_suspension(
+    context: &Context,
+    args: &NodeRecordArgs,
+) -> Result<Reply, Fail> {
+    for record in &gather(args)?.records {
+        let record = Record::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
+        let signers: Vec<&str> = record.statements().iter().map(|one| one.person()).collect();
+        let (kind, id, signers) = (record.kind().first_line(), record.id(), signers.join(", "));
+        context
+            .output
+            .must_see(&format!("{kind} {id}, signed by {signers}"));
+    }
+    context.output.must_see("This node will count suspended keys. Confirm with each signer, over another channel, that they signed this record.");
+    hand_in(context, args, host::DESPITE_SUSPENSION).await
+}
+
 pub(super) async fn accept(context: &Context, args: &NodeRecordArgs) -> Result<Reply, Fail> {
     let records = gather(args)?;
     let names = names(&records)?;

@@ -173,7 +173,17 @@ impl Replicator<'_> {
     fn evaluate(&self, candidate: &Candidate, at: Moment) -> Result<Acceptance, RecordError> {
         let (book, Candidate { id, record, .. }) = (&self.result.book, candidate);
         if self.role != Role::Coordinator {
-            return book.evaluate(*id, record, Basis::Attested(at), self.now);
+            let own = book.in_force(&self.now).map(|it| id_of(it.hash()));
+            // Here it is a loosening. The attesters may have applied it as a tightening, long before
+            // anybody had the quorum that is shown now, so their time counts for nothing.
+            let is_fork =
+                own.is_some() && candidate.version.is_some_and(|(_, parent)| parent != own);
+            let basis = if is_fork {
+                Basis::Unconfirmed
+            } else {
+                Basis::Attested(at)
+            };
+            return book.evaluate(*id, record, basis, self.now);
         }
         let basis = Basis::Mirrored(at);
         match self.abandoned_base(candidate) {
@@ -193,12 +203,19 @@ impl Replicator<'_> {
         last_shared.filter(|id| *id == parent && is_applied)
     }
 
-    /// `None` if too few attestations show that the wait of a version ended without a veto.
+    /// `None` if a version's attested parent has yet to arrive, or too few attestations show that its
+    /// wait ended without a veto.
     fn evaluate_attested(
         &self,
         candidate: &Candidate,
         at: Moment,
     ) -> Result<Option<Acceptance>, RecordError> {
+        let parent = candidate.version.and_then(|(_, parent)| parent);
+        if parent
+            .is_some_and(|it| self.attestations.is_applied(&it) && !self.visible.contains_key(&it))
+        {
+            return Ok(None);
+        }
         let acceptance = self.evaluate(candidate, at)?;
         match self.confirmed_time(candidate, &acceptance) {
             Some(confirmed) if confirmed == at => Ok(Some(acceptance)),
@@ -210,7 +227,7 @@ impl Replicator<'_> {
     /// The attested time of a record, without attestations of earlier releases that leave open
     /// whether a version was vetoed. Such a node lists a version from its acceptance on, and also
     /// lists the veto. So it counts only if it signed after the wait, and if every record that it
-    /// accepted during the wait is at hand and is no veto.
+    /// dates between the version's parent and the end of the wait is at hand and is no rival.
     fn confirmed_time(&self, candidate: &Candidate, acceptance: &Acceptance) -> Option<Moment> {
         let wait_ms = match acceptance.effect {
             Effect::Version {
@@ -221,8 +238,11 @@ impl Replicator<'_> {
             _ => 0,
         };
         let number = candidate.version.map(|(number, _)| number);
+        let parent = candidate.version.and_then(|(_, parent)| parent);
         self.attestations.time(&candidate.id, |said, from_ms| {
-            let wait = from_ms..from_ms.saturating_add(wait_ms);
+            let parent_ms = parent.and_then(|parent| said.entries.get(&parent));
+            let since_ms = parent_ms.map_or(0, |parent_ms| from_ms.min(*parent_ms));
+            let wait = since_ms..from_ms.saturating_add(wait_ms);
             let is_no_veto = |(id, at_ms): (&RecordId, &u64)| {
                 *id == candidate.id
                     || !wait.contains(at_ms)
@@ -263,7 +283,7 @@ impl Replicator<'_> {
                 base,
                 change,
                 effective_ms,
-            } => {
+            } if candidate.version.is_some_and(|(_, parent)| parent == base) => {
                 let floor_ms = book.pending(&now).map(|it| it.document().not_before_ms());
                 let floor_ms = floor_ms.max(book.in_force(&now).map(|it| it.effective_ms()));
                 let effective_ms = earlier(effective_ms).max(floor_ms.unwrap_or_default());
@@ -308,6 +328,14 @@ impl Replicator<'_> {
 
     fn conclude(&mut self, candidate: &Candidate, outcome: Result<Acceptance, RecordError>) {
         let Candidate { id, record, .. } = candidate;
+        let outcome = outcome.map(|mut acceptance| {
+            // This node's attestation must not turn the time of a single node into that of a threshold.
+            let threshold = usize::from(self.result.book.cluster.threshold);
+            if self.role == Role::Operator && self.attestations.count(id) < threshold {
+                acceptance.at = self.now;
+            }
+            acceptance
+        });
         match outcome.and_then(|acceptance| self.result.book.apply(*id, record, acceptance)) {
             Ok(()) => self.result.accepted.push(*id),
             Err(error) => self.result.refused.push((*id, error)),

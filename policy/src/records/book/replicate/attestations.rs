@@ -57,6 +57,11 @@ impl<'a> Attestations<'a> {
         times
     }
 
+    /// The number of nodes that attest a record.
+    pub(super) fn count(&self, id: &RecordId) -> usize {
+        self.times(id, |_, _| true).len()
+    }
+
     /// The earliest time that any node names.
     pub(super) fn earliest(&self, id: &RecordId) -> Option<u64> {
         self.times(id, |_, _| true).first().copied()

@@ -1,0 +1,159 @@
+//! Replication beside earlier releases and at a coordinator. `search` covers nodes of this release.
+
+use std::collections::BTreeMap;
+
+use quorate_policy::document::PolicyHash;
+use quorate_policy::governance::Phase;
+use quorate_policy::records::{Book, Record, RecordId, Role, Testimony};
+use quorate_policy::statement::{Statement, Suspend};
+
+use crate::restrictions::at;
+use crate::support::*;
+
+const MONTH: u64 = NOW + 30 * 24 * HOUR;
+
+fn first() -> Record {
+    Record::Policy(signed_document(&document(""), &["erin", "frank"], NOW))
+}
+
+/// Version 2 with another fee than the 100000 of version 1.
+fn second(max_fee: &str, names: &[&str], at_ms: u64) -> Record {
+    let parent = PolicyHash::of(document("").as_bytes());
+    let wallet = wallet().replace("100000", max_fee);
+    let text = document_of(2, Some(&parent), &[GOVERNANCE, &people(), &wallet]);
+    Record::Policy(signed_document(&text, names, at_ms))
+}
+
+fn loosening() -> Record {
+    second("900000", &["erin", "frank", "grace"], NOW)
+}
+
+fn veto() -> Record {
+    second("50000", &["erin"], NOW + HOUR)
+}
+
+fn accepted(records: &[Record]) -> Book {
+    let accept = |book: Book, it: &Record| book.with(it.clone(), at(it.signed_ms())).unwrap();
+    records.iter().fold(Book::new(cluster()), accept)
+}
+
+fn by_two_nodes(entries: &BTreeMap<RecordId, u64>, said_ms: u64) -> [Testimony; 2] {
+    [1, 2].map(|node| Testimony {
+        node,
+        said_ms,
+        entries: entries.clone(),
+        signature: [0; 64],
+    })
+}
+
+/// As 69b2c29 attests: every record, from its acceptance on.
+fn legacy_attestations(records: &[Record], said_ms: u64) -> [Testimony; 2] {
+    let entries = records.iter().map(|it| (it.id(), it.signed_ms()));
+    by_two_nodes(&entries.collect(), said_ms)
+}
+
+fn in_force(book: &Book) -> RecordId {
+    RecordId::from_bytes(*book.in_force(&at(MONTH)).unwrap().hash().as_bytes())
+}
+
+#[test]
+fn attestations_of_an_earlier_release_bring_no_vetoed_version_back() {
+    let late = accepted(&[first()]);
+    let learn = |shown: &[Record], said: &[Testimony]| {
+        in_force(
+            &late
+                .replicate(shown.to_vec(), said, Role::Node, at(MONTH))
+                .book,
+        )
+    };
+    let during_wait = legacy_attestations(&[first(), loosening()], NOW + MINUTE);
+    assert_eq!(learn(&[loosening()], &during_wait), first().id());
+    let vetoed = legacy_attestations(&[first(), loosening(), veto()], MONTH);
+    assert_eq!(learn(&[loosening()], &vetoed), first().id());
+    assert_eq!(learn(&[loosening(), veto()], &vetoed), veto().id());
+    // That release dropped a version for a rival of an earlier date, and listed both.
+    let dropped = second("900000", &["erin", "frank", "grace"], NOW + 2 * HOUR);
+    let both = legacy_attestations(&[first(), veto(), dropped.clone()], MONTH);
+    assert_eq!(learn(&[dropped], &both), first().id());
+    let applied = legacy_attestations(&[first(), loosening()], MONTH);
+    assert_eq!(learn(&[loosening()], &applied), loosening().id());
+}
+
+#[test]
+fn a_coordinator_follows_a_veto_that_it_missed_and_a_node_alerts() {
+    let nodes = accepted(&[first(), loosening(), veto()]);
+    let said = by_two_nodes(&nodes.attestation(&at(MONTH)), MONTH);
+    let missed = accepted(&[first(), loosening()]);
+    let coordinator = missed.replicate([veto()], &said, Role::Coordinator, at(MONTH));
+    assert_eq!(in_force(&coordinator.book), veto().id());
+    let node = missed.replicate([veto()], &said, Role::Node, at(MONTH));
+    assert_eq!(in_force(&node.book), loosening().id());
+    assert_eq!(node.disagreements[0].record, veto().id());
+}
+
+#[test]
+fn a_tightening_of_another_branch_waits_in_full_here() {
+    let other = second("60000", &["erin"], NOW + HOUR);
+    let parent = PolicyHash::from_bytes(*other.id().as_bytes());
+    let wallet = wallet().replace("100000", "55000");
+    let text = document_of(3, Some(&parent), &[GOVERNANCE, &people(), &wallet]);
+    let third = |names: &[&str], at_ms| Record::Policy(signed_document(&text, names, at_ms));
+    let peers = accepted(&[first(), other.clone(), third(&["erin"], NOW + HOUR)]);
+    let said = by_two_nodes(&peers.attestation(&at(MONTH)), MONTH);
+    let shown = [other, third(&["erin", "frank", "grace"], MONTH)];
+    let own = accepted(&[first(), veto()]);
+    let after = own.replicate(shown, &said, Role::Node, at(MONTH)).book;
+    let after = after.replicate([], &said, Role::Node, at(MONTH)).book;
+    assert_eq!(
+        after.pending(&at(MONTH)).unwrap().effective_ms(),
+        MONTH + 48 * HOUR
+    );
+}
+
+#[test]
+fn a_node_does_not_attest_a_time_that_only_its_operator_vouched_for() {
+    let [one, _] = by_two_nodes(
+        &accepted(&[first(), loosening()]).attestation(&at(MONTH)),
+        MONTH,
+    );
+    let empty = Book::new(cluster());
+    let after = empty
+        .replicate([first(), loosening()], [&one], Role::Operator, at(MONTH))
+        .book;
+    assert_eq!(in_force(&after), loosening().id());
+    assert_eq!(after.attestation(&at(MONTH))[&loosening().id()], MONTH);
+}
+
+#[test]
+fn only_a_coordinator_learns_a_waiting_version() {
+    let now = at(NOW + HOUR);
+    let said = by_two_nodes(
+        &accepted(&[first(), loosening()]).attestation(&now),
+        now.wall_ms,
+    );
+    for (role, waits) in [(Role::Node, false), (Role::Coordinator, true)] {
+        let learnt = Book::new(cluster()).replicate([first(), loosening()], &said, role, now);
+        assert_eq!(learnt.book.pending(&now).is_some(), waits, "{role:?}");
+    }
+}
+
+#[test]
+fn rows_of_an_earlier_release_open_with_the_state_that_it_had() {
+    let stop = Record::order(vec![freeze("erin", "laptop", NOW + 3 * HOUR)]).unwrap();
+    let back_dated = sign(&Statement::Suspend(Suspend {
+        common: common("siem-1", "key", NOW + MINUTE),
+        holder: "erin".to_owned(),
+        suspended: "laptop".to_owned(),
+    }));
+    let back_dated = Record::order(vec![back_dated]).unwrap();
+    let rows = [
+        (first(), NOW),
+        (stop.clone(), NOW + 3 * HOUR),
+        (back_dated, NOW + 4 * HOUR),
+    ];
+    let book = Book::restore(cluster(), rows.map(|(record, ms)| (record, at(ms), None)));
+    // That release let a machine suspend a person, and dropped her freeze for it.
+    assert_eq!(book.suspended(&at(MONTH)).count(), 1);
+    assert_eq!(book.phase(&at(MONTH)), Phase::Running);
+    assert!(!book.attestation(&at(MONTH)).contains_key(&stop.id()));
+}
