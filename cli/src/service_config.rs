@@ -12,7 +12,12 @@ use std::{
 
 use proto::settings::{ConfigError, MAX_FILE_BYTES, Problem};
 
-use crate::{fail::Fail, verbs::services::config_error};
+use crate::fail::Fail;
+
+/// A configuration that is not in order.
+pub(crate) fn config_error(error: impl std::fmt::Display) -> Fail {
+    Fail::invalid(error).hint("`quorate check-config FILE` reports every problem at once")
+}
 
 /// The text of a configuration file, and the owner of the file it was read from.
 pub(crate) struct ConfigFile<'a> {

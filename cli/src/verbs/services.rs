@@ -112,11 +112,6 @@ fn stopped() -> Reply {
     Reply::new("", json!({"stopped": true}))
 }
 
-/// A configuration that is not in order.
-pub(crate) fn config_error(error: impl std::fmt::Display) -> Fail {
-    Fail::invalid(error).hint("`quorate check-config FILE` reports every problem at once")
-}
-
 /// An error with everything that caused it, on one line.
 fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();

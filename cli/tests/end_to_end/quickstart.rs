@@ -308,7 +308,11 @@ fn the_quick_start_works_as_written() {
 
     let mut alice = reader.browser();
     reader.write_policy([("alice", &alice), ("carol", &reader.browser())]);
-    reader.run("quorate policy lint --strict custody/policy.toml", 0);
+    // Two passkeys fill the quorum for loosening, and nothing else is warned of.
+    let lint = reader.run("quorate policy lint --strict custody/policy.toml", 11);
+    let warnings = lint.lines().filter(|line| line.starts_with("warning"));
+    let of_passkeys = warnings.map(|line| line.contains("passkeys alone can"));
+    assert_eq!(of_passkeys.collect::<Vec<_>>(), [true, true], "{lint}");
     // Signed too early: the statement about a document that is changed afterwards is replaced by the next one.
     let sign = "quorate policy sign custody/policy.toml --person alice --credential key --key custody/people/alice.key";
     reader.run(&format!("{sign} --out alice.statement"), 0);

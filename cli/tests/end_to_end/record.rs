@@ -162,6 +162,12 @@ async fn a_crash_copies_no_row_twice_and_a_store_put_back_is_told(
 async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
     let home = world.cluster.layout().node(3);
     let (folder, earlier) = (home.join("audit"), home.join("earlier"));
+    let size = async |world: &World| {
+        let list = caller(world).list_logs(v1::LogsQuery {}).await;
+        let logs = list.expect("a list").into_inner().logs;
+        logs.iter().find(|log| log.node == 3).map(|log| log.size)
+    };
+    let before = size(world).await;
     world.cluster.crash_node(3).expect("it ran");
     let copied = Command::new("cp")
         .arg("-a")
@@ -170,6 +176,12 @@ async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
         .status();
     assert!(copied.expect("it runs").success());
     world.cluster.start_node(3).expect("it starts");
+    // Witnesses must cosign more than the copy has, or putting it back loses nothing.
+    let end = Instant::now() + PATIENCE;
+    while size(world).await <= before {
+        assert!(Instant::now() < end, "the log of node 3 does not grow");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
     proved(world, paid).await;
     world.cluster.crash_node(3).expect("it ran");
     fs::remove_dir_all(&folder).expect("removed");

@@ -333,8 +333,10 @@ fn every_quorum_of_governance_follows_its_groups_and_records_verify_a_month_late
         says(&book.with(synced, soon).unwrap_err(), objection);
         book = book.with(bound, soon).unwrap();
     }
-    let mut newcomer = Book::new(cluster());
-    newcomer.take(book.records().map(|(_, record, at)| (record.clone(), *at)));
+    let rows = book
+        .records()
+        .map(|(_, record, at)| (record.clone(), *at, None));
+    let newcomer = Book::restore(cluster(), rows);
     assert_eq!(newcomer.left_out().count(), 0);
     let later = Moment::of_wall(NOW + 31 * 24 * HOUR);
     assert_eq!(newcomer.in_force(&later).unwrap().document().version(), 2);

@@ -112,7 +112,7 @@ fn a_tightening_of_another_branch_waits_in_full_here() {
 
 #[test]
 fn a_node_does_not_attest_a_time_that_only_its_operator_vouched_for() {
-    let [one, _] = by_two_nodes(
+    let [one, other] = by_two_nodes(
         &accepted(&[first(), loosening()]).attestation(&at(MONTH)),
         MONTH,
     );
@@ -122,6 +122,15 @@ fn a_node_does_not_attest_a_time_that_only_its_operator_vouched_for() {
         .book;
     assert_eq!(in_force(&after), loosening().id());
     assert_eq!(after.attestation(&at(MONTH))[&loosening().id()], MONTH);
+    let mut early = other;
+    early.entries.values_mut().for_each(|at_ms| *at_ms = 0);
+    let after = empty.replicate(
+        [first(), loosening()],
+        [&one, &early],
+        Role::Operator,
+        at(MONTH),
+    );
+    assert_eq!(after.book.attestation(&at(MONTH))[&loosening().id()], NOW);
 }
 
 #[test]

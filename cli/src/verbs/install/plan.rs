@@ -10,7 +10,7 @@ use proto::settings::read_text;
 use zeroize::Zeroizing;
 
 use super::settings;
-use crate::{fail::Fail, verbs::services::config_error};
+use crate::{fail::Fail, service_config::config_error};
 
 /// The most files and folders at the top of a service's folder.
 const MAX_ENTRIES: usize = 256;

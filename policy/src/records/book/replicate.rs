@@ -241,6 +241,10 @@ impl Replicator<'_> {
         let parent = candidate.version.and_then(|(_, parent)| parent);
         self.attestations.time(&candidate.id, |said, from_ms| {
             let parent_ms = parent.and_then(|parent| said.entries.get(&parent));
+            // A node of another branch has accepted it under another quorum.
+            if parent.is_some() && parent_ms.is_none() {
+                return false;
+            }
             let since_ms = parent_ms.map_or(0, |parent_ms| from_ms.min(*parent_ms));
             let wait = since_ms..from_ms.saturating_add(wait_ms);
             let is_no_veto = |(id, at_ms): (&RecordId, &u64)| {
@@ -331,8 +335,9 @@ impl Replicator<'_> {
         let outcome = outcome.map(|mut acceptance| {
             // This node's attestation must not turn the time of a single node into that of a threshold.
             let threshold = usize::from(self.result.book.cluster.threshold);
-            if self.role == Role::Operator && self.attestations.count(id) < threshold {
-                acceptance.at = self.now;
+            if self.role == Role::Operator {
+                let attested = self.attestations.time_by(threshold, id, |_, _| true);
+                acceptance.at = acceptance.at.max(attested.unwrap_or(self.now));
             }
             acceptance
         });

@@ -96,6 +96,8 @@ pub(super) struct Item {
     pub(super) signers: &'static [&'static str],
     /// Whether node operators also submit it with `--despite-suspension`.
     pub(super) is_recovery: bool,
+    /// A version's parent without its consents. A node looks at a version only once it has seen that.
+    pub(super) unsigned_parent: Option<Record>,
 }
 
 impl Item {
@@ -112,6 +114,7 @@ impl Item {
             action,
             signers,
             is_recovery: false,
+            unsigned_parent: None,
         }
     }
 
@@ -161,7 +164,10 @@ impl Item {
             ..self.terms()
         };
         change(&mut terms);
-        Self::version(terms, signers, issued_ms)
+        Self {
+            unsigned_parent: Some(Self::version(self.terms(), &[], issued_ms).record),
+            ..Self::version(terms, signers, issued_ms)
+        }
     }
 
     /// A loosening whose consents are older than its wait. An expired statement by an unknown

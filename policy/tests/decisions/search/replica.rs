@@ -9,7 +9,7 @@ use quorate_policy::records::{
     Acceptance, Book, Moment, Origin, Record, RecordId, Role, Testimony,
 };
 
-use super::catalogue::{FOUNDED_MS, Item, credential};
+use super::catalogue::{Action, FOUNDED_MS, Item, credential};
 use crate::support::cluster;
 
 /// A deliberately broken rule.
@@ -158,6 +158,9 @@ impl Replica {
         let attest = |(at_ms, node): (u64, u16)| {
             let mut entries = Book::new(cluster()).attestation(&now);
             entries.insert(item.id, at_ms.min(cap_ms));
+            if let Action::Version(terms) = item.action {
+                entries.extend(terms.parent.map(|parent| (parent, u64::MAX)));
+            }
             Testimony {
                 node,
                 said_ms: now.wall_ms,
@@ -175,8 +178,10 @@ impl Replica {
             Some(Mutation::SuspensionsIgnored) => Role::Coordinator,
             _ => Role::Node,
         };
-        let result = self.book.replicate([item.record.clone()], &said, role, now);
-        let alerts = !result.disagreements.is_empty() && !self.breaks(Mutation::NoAlert);
+        let shown = item.unsigned_parent.iter().chain([&item.record]).cloned();
+        let result = self.book.replicate(shown, &said, role, now);
+        let alerts = result.disagreements.iter().any(|it| it.record == item.id)
+            && !self.breaks(Mutation::NoAlert);
         let is_changed = !result.accepted.is_empty();
         (
             is_changed.then(|| self.stored(result.book, &result.accepted)),

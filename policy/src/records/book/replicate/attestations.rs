@@ -57,11 +57,6 @@ impl<'a> Attestations<'a> {
         times
     }
 
-    /// The number of nodes that attest a record.
-    pub(super) fn count(&self, id: &RecordId) -> usize {
-        self.times(id, |_, _| true).len()
-    }
-
     /// The earliest time that any node names.
     pub(super) fn earliest(&self, id: &RecordId) -> Option<u64> {
         self.times(id, |_, _| true).first().copied()
@@ -75,9 +70,17 @@ impl<'a> Attestations<'a> {
         id: &RecordId,
         counts: impl Fn(&Testimony, u64) -> bool,
     ) -> Option<Moment> {
-        let at_ms = *self
-            .times(id, counts)
-            .get(self.threshold.saturating_sub(1))?;
+        self.time_by(self.threshold, id, counts)
+    }
+
+    /// As [`Self::time`], with another threshold.
+    pub(super) fn time_by(
+        &self,
+        threshold: usize,
+        id: &RecordId,
+        counts: impl Fn(&Testimony, u64) -> bool,
+    ) -> Option<Moment> {
+        let at_ms = *self.times(id, counts).get(threshold.saturating_sub(1))?;
         let ago_ms = self.now.wall_ms.saturating_sub(at_ms);
         Some(Moment {
             wall_ms: self.now.wall_ms.saturating_sub(ago_ms),
