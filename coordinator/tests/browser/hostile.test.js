@@ -139,7 +139,9 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
 
     await cluster.changePolicy((text) => text.replace(/# under.*"carol"\n.*\n(\w.*\n)+/, ""));
     assert.match((await carol.page.request.get("/")).url(), /sign-in/);
-    await carol.page.close();
+    await carol.page.goto("about:blank").catch(() => {
+      // Her page has begun to go to the sign-in page by itself.
+    });
   });
 
   // After all tests that read why a sign-in fails: from here on, failures of this address get 429.

@@ -220,7 +220,7 @@ test("people at work", async (t) => {
     for (const text of ["effect before 2099-01-01", "bob/passkey, which alice has suspended", "can sign as robot"]) await alice.sees(text);
   });
 
-  await t.test("suspended passkeys lift a freeze and reinstate where too few others can, and do nothing else", async () => {
+  await t.test("suspended passkeys help to lift a freeze and reinstate where too few others can, and do nothing else", async () => {
     await bob.page.goto("/");
     await bob.press("Sign in with");
     await bob.sees("or it is suspended");
@@ -252,8 +252,15 @@ test("people at work", async (t) => {
     for (const who of [alice, bob]) {
       await who.open("Frozen");
       await who.press("Sign to lift");
-      await who.sees(who === alice ? "1 of 2 signatures" : "Freeze all payments");
+      await who.sees(who === alice ? "1 of 2 signatures" : "2 of 2 signatures");
     }
+    // Suspended credentials alone lift nothing.
+    assert.equal((await cluster.run("cluster status")).frozen, true);
+    const link = await bob.page.getByRole("link", { name: "Download the signature" }).first().getAttribute("href");
+    cluster.write("alice.lift", await (await bob.page.request.get(String(link))).body());
+    await cluster.as("carol", "unfreeze --out carol.lift");
+    assert.equal((await cluster.run("unfreeze --statement alice.lift --statement carol.lift")).frozen, false);
+    for (const who of [alice, bob]) await who.page.goto("/console/policy");
     await choose((draft) => `reinstate = ${JSON.stringify(records)}\n${draft}`);
     await alice.open("Propose it", "button");
     await alice.sees("by alice/passkey");
