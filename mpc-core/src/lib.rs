@@ -43,6 +43,7 @@ mod os;
 pub mod pair;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod polynomial;
+mod possession;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod proof;
 mod recent;

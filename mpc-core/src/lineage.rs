@@ -1,33 +1,29 @@
 //! The sharings of one key as one node knows them, and the rules by which it moves from one to the next.
 //!
-//! A pure state machine without secrets: a node stores it whole, and changes it in the same durable write as the shares it speaks of.
-//! (Specification, 9.2.)
+//! A pure state machine without secrets: a node stores it whole, and changes it in the same durable
+//! write as the shares it describes. (Specification, 9.2.)
 //!
-//! * A sharing counts with its certificate, and the highest certified one is the active one. Nodes only ever move upward.
-//! * A node signs at most one sharing for one epoch and attempt, and none for an epoch of which it holds a certificate.
-//! * A share may be erased only when the certificate of a higher sharing is durable: that is what [`Learned::Activated`] lists.
-//!   Nothing else ever says that a share may be erased.
-//! * A chain of certificates starts at a sharing that this node has held or verified, and leaves its history at most one epoch below
-//!   the active one. Holders of old shares may have been compromised since, so an older fork is refused. To the history belong the
-//!   certified attempts beside the active one: others may have gone on from there before they saw the higher attempt.
-//!
-//! ```text
-//! u8 1 | u32be length, base package | u32 count | as many certificates, each with u32be length: the chain
-//!      | u16 count | as before: certificates beside it
-//!      | u16 count | count times (u32 epoch, u32 attempt, id 32), held | u16 count | as before, signed
-//! ```
+//! * A sharing counts with its certificate, and the highest certified one is active. Certificates
+//!   only ever move a node upward.
+//! * A node signs at most one sharing for an epoch and attempt, and none for an epoch of which it
+//!   holds a certificate.
+//! * A share is erased only for a higher certificate that descends from it, or that this node has
+//!   signed: [`Activation::erase`] lists those. Other superseded shares are
+//!   [retained](Lineage::retained), and the caller alerts an operator.
+//! * The identity keys of former holders can forge a certificate without
+//!   [proofs of possession](Request::with_possession_proofs). Unless this node has signed it, such
+//!   a certificate must leave the chain at most one epoch below the active sharing, and is refused
+//!   once this node has signed or activated a reshare with proofs.
+
+mod encoding;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::id::{Attempt, Epoch, KeyId, NodeId, SharingId};
 use crate::keys::PublicKeyPackage;
-use crate::reshare::{Certificate, MAX_CERTIFICATE, Request};
+use crate::reshare::{Certificate, Request};
 pub use crate::sharing::Sharing;
 use crate::sharing::key_id;
-
-const VERSION: u8 = 1;
-const MAX_PACKAGE: usize = 1 << 16;
 
 /// How many certificates beside the chain are kept. Each is of another attempt that all its members and dealers have signed.
 const MAX_BESIDE: usize = 32;
@@ -61,8 +57,8 @@ pub enum Refusal {
         /// The highest sharing known here.
         active: Sharing,
     },
-    /// It leaves the history of this node more than one epoch below the active sharing. An operator has to look: old holders may have
-    /// been compromised.
+    /// It has no proofs of possession, this node has not signed it, and it leaves the chain more than one epoch below the active sharing.
+    /// Alert an operator: former holders may have been compromised.
     #[error("it forks off from the history of the key below {active}")]
     Fork {
         /// The active sharing.
@@ -86,6 +82,20 @@ pub enum Refusal {
     /// The chain does not start at the making of the key.
     #[error("the chain does not start where the key was made")]
     NoOrigin,
+    /// It has no proofs of possession, which this key requires. Such a certificate may be forged: alert an operator.
+    #[error(
+        "it has no proofs of possession, which are required for this key; {active} stays active"
+    )]
+    Unproven {
+        /// The active sharing.
+        active: Sharing,
+    },
+    /// This node lacks the share or the certificate of the sharing that was to be resumed.
+    #[error("this node lacks the share or the certificate of {sharing}")]
+    NotResumable {
+        /// The sharing that was asked for.
+        sharing: Sharing,
+    },
 }
 
 /// What a certificate changed.
@@ -95,7 +105,7 @@ pub enum Learned {
     Known,
     /// Nothing: a higher sharing is active. Show whoever sent it the certificate of that one.
     Behind,
-    /// The active sharing stays, but this is another attempt of its epoch, or of the one before, that others may have gone on from: store the
+    /// The active sharing stays, but this is a lower one that others may have gone on from: store the
     /// lineage, and show whoever sent it the certificate of the active one.
     Noted,
     /// The sharing that it certifies is active from now on.
@@ -107,7 +117,7 @@ pub enum Learned {
 pub struct Activation {
     /// The sharing that is active now.
     pub now: Sharing,
-    /// The sharings whose shares are to be erased here.
+    /// The sharings whose shares are to be erased here. Erase no others: see [`Lineage::retained`].
     pub erase: Vec<Sharing>,
     /// Whether this node is a member of the new committee.
     pub member: bool,
@@ -121,7 +131,7 @@ pub struct Lineage {
     base: PublicKeyPackage,
     /// From the first sharing to the active one.
     chain: Vec<Certificate>,
-    /// Certified attempts of the active epoch and the one before that are not on the chain, lowest first.
+    /// Certified sharings below the active one that are not on the chain, lowest first.
     beside: BTreeMap<Sharing, Certificate>,
     active: PublicKeyPackage,
     /// The names of all sharings on the chain.
@@ -130,6 +140,16 @@ pub struct Lineage {
     held: BTreeSet<Sharing>,
     /// What this node has signed for each place.
     signed: BTreeMap<(Epoch, Attempt), SharingId>,
+    /// Whether this node has signed or activated a reshare with proofs of possession.
+    proofs_required: bool,
+}
+
+/// The certificates that lead from the first sharing to another one.
+struct Path {
+    /// How many of them are on the chain.
+    on_chain: usize,
+    /// Those beside the chain that follow, lowest first.
+    beside: Vec<Sharing>,
 }
 
 impl Lineage {
@@ -145,6 +165,7 @@ impl Lineage {
             history: BTreeSet::from([origin]),
             held: holds.then_some(origin).into_iter().collect(),
             signed: BTreeMap::new(),
+            proofs_required: false,
         }
     }
 
@@ -221,6 +242,23 @@ impl Lineage {
         &self.held
     }
 
+    /// Shares that are superseded but must not be erased, lowest first: the active sharing does not
+    /// descend from them, and this node has not signed it. If its certificate is forged, they are
+    /// all that is left of the key. They are erased when this node signs a later reshare.
+    #[must_use]
+    pub fn retained(&self) -> Vec<Sharing> {
+        let active = self.sharing();
+        let is_retained = |held: &Sharing| *held != active && held.place() <= active.place();
+        self.held.iter().copied().filter(is_retained).collect()
+    }
+
+    /// Whether this node refuses requests and certificates without
+    /// [proofs of possession](Request::with_possession_proofs).
+    #[must_use]
+    pub const fn requires_possession_proofs(&self) -> bool {
+        self.proofs_required
+    }
+
     /// Whether this node may enter a reshare. Look before the session starts, and again with [`Self::prepare`] before it signs.
     ///
     /// # Errors
@@ -237,6 +275,9 @@ impl Lineage {
             } else {
                 Refusal::Gap { active }
             });
+        }
+        if self.proofs_required && !request.has_possession_proofs() {
+            return Err(Refusal::Unproven { active });
         }
         let mine = |(epoch, _): &&(Epoch, Attempt)| *epoch == request.epoch();
         let highest = self.signed.keys().filter(mine).max().copied();
@@ -268,16 +309,19 @@ impl Lineage {
         }
         self.admit(request, me)?;
         self.signed.insert(sharing.place(), sharing.id);
+        self.proofs_required |= request.has_possession_proofs();
         if holds {
             self.held.insert(sharing);
         }
         Ok(())
     }
 
-    /// Takes a certificate from anybody.
+    /// Takes a certificate from anybody. To bring a node from another branch, show it the chain
+    /// from the lowest certificate.
     ///
     /// # Errors
-    /// [`Refusal::OtherKey`], [`Refusal::Gap`], [`Refusal::Fork`] or [`Refusal::Conflict`].
+    /// [`Refusal::OtherKey`], [`Refusal::Gap`], [`Refusal::Unproven`], [`Refusal::Fork`] or
+    /// [`Refusal::Conflict`].
     pub fn learn(&mut self, certificate: Certificate, me: &NodeId) -> Result<Learned, Refusal> {
         let (now, active) = (certificate.sharing(), self.sharing());
         if certificate.request().key_id() != self.key_id() {
@@ -286,44 +330,43 @@ impl Lineage {
         if self.history.contains(&now) || self.beside.contains_key(&now) {
             return Ok(Learned::Known);
         }
-        if now.epoch.0.saturating_add(1) < active.epoch.0 {
+        let is_signed = self.signed.get(&now.place()) == Some(&now.id);
+        let is_genuine = is_signed || certificate.request().has_possession_proofs();
+        let is_old = now.epoch.0.saturating_add(1) < active.epoch.0;
+        if is_old && !is_genuine {
             return Ok(Learned::Behind);
         }
-        // Nothing is said of a certificate that does not continue a record known here: anybody can make one.
-        let parent = certificate.request().active();
-        let is_ours = self.knows(parent);
-        let mut known = self.history.iter().chain(self.beside.keys());
-        if let Some(one) = known.find(|one| is_ours && one.place() == now.place()) {
-            let (one, other) = (*one, now);
-            return Err(Refusal::Conflict { one, other });
-        }
-        if now.epoch < active.epoch {
-            // Nobody goes on from it, but somebody may have: without it, two sharings of one place would look like a gap.
-            if is_ours {
-                self.note(certificate);
-                return Ok(Learned::Noted);
-            }
-            return Ok(Learned::Behind);
-        }
-        let Some(way) = self.way_to(&certificate) else {
-            return match is_ours {
-                true => Err(Refusal::Fork { active }),
-                false if now.place() < active.place() => Ok(Learned::Behind),
+        // Anybody can certify a successor of a made-up record, so that is evidence of nothing.
+        let Some(path) = self.path_to(certificate.request().active()) else {
+            return match now.place() < active.place() {
+                true => Ok(Learned::Behind),
                 false => Err(Refusal::Gap { active }),
             };
         };
+        if self.proofs_required && !is_genuine {
+            return Err(Refusal::Unproven { active });
+        }
+        let mut known = self.history.iter().chain(self.beside.keys());
+        if let Some(&one) = known.find(|one| one.place() == now.place()) {
+            // Otherwise a withheld certificate could stop the key at any later time.
+            return match is_old {
+                true => Ok(Learned::Behind),
+                false => Err(Refusal::Conflict { one, other: now }),
+            };
+        }
         if now.place() < active.place() {
-            self.note(certificate);
+            self.beside.insert(now, certificate);
+            self.limit_beside(&[&path.beside[..], &[now]].concat());
             return Ok(Learned::Noted);
         }
+        // The chain has one certificate for each epoch.
+        let is_recent_fork = self.chain.len().saturating_sub(path.on_chain) <= 1;
+        if !is_genuine && !is_recent_fork {
+            return Err(Refusal::Fork { active });
+        }
         let member = certificate.request().is_member(me);
-        self.go(way, certificate);
-        let erase: Vec<Sharing> = {
-            let lower = |sharing: &&Sharing| sharing.place() < now.place();
-            self.held.iter().filter(lower).copied().collect()
-        };
-        self.held.retain(|sharing| sharing.place() >= now.place());
-        self.signed.retain(|place, _| *place > now.place());
+        self.activate(&path, certificate);
+        let erase = self.release_shares(is_signed);
         Ok(Learned::Activated(Activation {
             now,
             erase,
@@ -332,26 +375,66 @@ impl Lineage {
         }))
     }
 
-    /// Whether this is the record of a sharing of the history, or of one beside it.
-    fn knows(&self, package: &PublicKeyPackage) -> bool {
-        let beside = self.beside.get(&Sharing::of(package));
-        beside.is_some_and(|certificate| certificate.verify_new(package))
-            || self.place_on_chain(package).is_some_and(|(_, same)| same)
+    /// Gives up the shares that the active sharing replaces. A node signs only after it has checked
+    /// that the dealers know the key, so a certificate that it `has_signed` replaces all lower ones.
+    fn release_shares(&mut self, has_signed: bool) -> Vec<Sharing> {
+        let now = self.sharing().place();
+        let is_replaced =
+            |held: &Sharing| held.place() < now && (has_signed || self.history.contains(held));
+        let erase: Vec<Sharing> = self.held.iter().copied().filter(is_replaced).collect();
+        self.held.retain(|held| !erase.contains(held));
+        // After `resume`, the places that this node has signed must still count as used.
+        if self.retained().is_empty() {
+            self.signed.retain(|place, _| *place > now);
+        }
+        erase
     }
 
-    /// How to get to the sharing that a certificate continues: how much of the chain, and the certificate beside it that follows, if any.
-    /// `None` if that sharing is not known, or the way leaves the chain more than one epoch below the active sharing.
-    fn way_to(&self, certificate: &Certificate) -> Option<(usize, Option<Sharing>)> {
-        let parent = certificate.request().active();
-        let (name, active) = (Sharing::of(parent), self.active.epoch());
-        if let Some(beside) = self.beside.get(&name) {
-            let (length, same) = self.place_on_chain(beside.request().active())?;
-            let whole = same && name.epoch == active && beside.verify_new(parent);
-            return whole.then_some((length, Some(name)));
+    /// Makes a sharing that this node holds the active one again, forgets the certificates above it,
+    /// and requires proofs of possession from now on.
+    ///
+    /// This is the recovery from a forged certificate, and an operator's decision: never call it
+    /// because of a message. Refresh the key right afterwards.
+    ///
+    /// # Errors
+    /// [`Refusal::NotResumable`] without the share or the certificate of `sharing`;
+    /// [`Refusal::Passed`] if a higher certificate has proofs of possession, and so is genuine.
+    pub fn resume(&mut self, sharing: &Sharing) -> Result<(), Refusal> {
+        let certificate = self.certificate_of(sharing).cloned();
+        let package = certificate
+            .as_ref()
+            .map_or(&self.base, Certificate::package);
+        let is_held = self.held.contains(sharing) && Sharing::of(package) == *sharing;
+        let path = self.path_to(package).filter(|_| is_held);
+        let path = path.ok_or(Refusal::NotResumable { sharing: *sharing })?;
+        let known = self.chain.iter().chain(self.beside.values());
+        let proven = known.filter(|known| known.request().has_possession_proofs());
+        let highest = proven.map(Certificate::sharing).max();
+        if let Some(certified) = highest.filter(|highest| highest > sharing) {
+            return Err(Refusal::Passed { certified });
         }
-        let (length, same) = self.place_on_chain(parent)?;
-        let near = name.epoch.0.saturating_add(1) >= active.0;
-        (same && near).then_some((length, None))
+        self.follow(&path);
+        self.beside.retain(|other, _| other < sharing);
+        self.settle();
+        self.proofs_required = true;
+        Ok(())
+    }
+
+    /// Finds a sharing on the chain or beside it. `None` unless exactly this record and all its
+    /// ancestors are known.
+    fn path_to(&self, package: &PublicKeyPackage) -> Option<Path> {
+        let (mut package, mut beside) = (package, Vec::new());
+        // Each step goes down one epoch.
+        while let Some(certificate) = self.beside.get(&Sharing::of(package)) {
+            if !certificate.verify_new(package) {
+                return None;
+            }
+            beside.push(certificate.sharing());
+            package = certificate.request().active();
+        }
+        beside.reverse();
+        let (on_chain, same) = self.place_on_chain(package)?;
+        same.then_some(Path { on_chain, beside })
     }
 
     /// How many certificates of the chain lead to this sharing, and whether the record is the one known here.
@@ -365,30 +448,55 @@ impl Lineage {
         found.map(|(length, certificate)| (length, certificate.verify_new(package)))
     }
 
-    /// Makes the sharing of `certificate` the active one.
-    fn go(&mut self, (length, over): (usize, Option<Sharing>), certificate: Certificate) {
-        let left: Vec<Certificate> = self.chain.drain(length..).collect();
-        if let Some(over) = over.and_then(|over| self.beside.remove(&over)) {
-            self.chain.push(over);
-        }
-        for certificate in left {
-            self.history.remove(&certificate.sharing());
-            self.note(certificate);
-        }
-        self.active = certificate.package().clone();
+    /// Makes the sharing of `certificate` the active one. `path` leads to its parent.
+    fn activate(&mut self, path: &Path, certificate: Certificate) {
+        self.proofs_required |= certificate.request().has_possession_proofs();
+        self.follow(path);
         self.chain.push(certificate);
-        self.history = self.chain.iter().map(Certificate::sharing).collect();
-        self.history.insert(Sharing::of(&self.base));
-        // Only attempts of the active epoch can still lead anywhere; those of the one before tell a fork from a gap.
-        let least = self.active.epoch().0.saturating_sub(1);
-        self.beside.retain(|sharing, _| sharing.epoch.0 >= least);
+        self.settle();
     }
 
-    /// Keeps a certificate beside the chain.
-    fn note(&mut self, certificate: Certificate) {
-        self.beside.insert(certificate.sharing(), certificate);
-        while self.beside.len() > MAX_BESIDE {
-            self.beside.pop_first();
+    /// Makes `path` the chain. Certificates that leave the chain are kept beside it.
+    fn follow(&mut self, path: &Path) {
+        let left = self.chain.drain(path.on_chain..);
+        self.beside.extend(left.map(|left| (left.sharing(), left)));
+        let joining = path.beside.iter();
+        let joining = joining.filter_map(|sharing| self.beside.remove(sharing));
+        self.chain.extend(joining);
+    }
+
+    /// Updates what follows from the chain.
+    fn settle(&mut self) {
+        let last = self.chain.last();
+        self.active = last.map_or(&self.base, Certificate::package).clone();
+        self.history = self.chain.iter().map(Certificate::sharing).collect();
+        self.history.insert(Sharing::of(&self.base));
+        // Others may have gone on from recent attempts, and an operator may resume a held one.
+        let least = self.active.epoch().0.saturating_sub(1);
+        let mut needed = self.held.clone();
+        for (sharing, certificate) in self.beside.iter().rev() {
+            if sharing.epoch.0 >= least || needed.contains(sharing) {
+                needed.extend([*sharing, Sharing::of(certificate.request().active())]);
+            }
+        }
+        self.beside.retain(|sharing, _| needed.contains(sharing));
+        self.limit_beside(&[]);
+    }
+
+    /// Drops the lowest certificates beside the chain that exceed the bound. Those of `branch`, of
+    /// held shares and of their ancestors go last, so that forged ones cannot displace them.
+    fn limit_beside(&mut self, branch: &[Sharing]) {
+        let excess = self.beside.len().saturating_sub(MAX_BESIDE);
+        if excess == 0 {
+            return;
+        }
+        let held = self.held.iter().filter_map(|held| self.beside.get(held));
+        let paths = held.filter_map(|certificate| self.path_to(certificate.package()));
+        let held: Vec<Sharing> = paths.flat_map(|path| path.beside).collect();
+        let mut order: Vec<Sharing> = self.beside.keys().copied().collect();
+        order.sort_by_key(|sharing| (held.contains(sharing), branch.contains(sharing)));
+        for sharing in order.iter().take(excess) {
+            self.beside.remove(sharing);
         }
     }
 
@@ -402,114 +510,4 @@ impl Lineage {
     pub fn lose(&mut self, sharing: &Sharing) {
         self.held.remove(sharing);
     }
-
-    /// The one encoding of this lineage.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        fn count(items: usize) -> u16 {
-            u16::try_from(items).unwrap_or(u16::MAX)
-        }
-        let mut out = Writer::default();
-        out.u8(VERSION).var(&self.base.encode());
-        out.u32(u32::try_from(self.chain.len()).unwrap_or(u32::MAX));
-        for certificate in &self.chain {
-            out.var(&certificate.encode());
-        }
-        out.u16(count(self.beside.len()));
-        for certificate in self.beside.values() {
-            out.var(&certificate.encode());
-        }
-        out.u16(count(self.held.len()));
-        for sharing in &self.held {
-            write_sharing(&mut out, sharing);
-        }
-        out.u16(count(self.signed.len()));
-        for ((epoch, attempt), id) in &self.signed {
-            let (epoch, attempt, id) = (*epoch, *attempt, *id);
-            write_sharing(&mut out, &Sharing { epoch, attempt, id });
-        }
-        out.finish()
-    }
-
-    /// Decodes a lineage that this node has stored. It must come from a place that nobody else can write to: the signatures of its
-    /// certificates were checked when they were learned, and are not checked again. What they say is.
-    ///
-    /// # Errors
-    /// The first field that is wrong; `chain` for certificates that do not continue each other.
-    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        if reader.u8("version")? != VERSION {
-            return Err(DecodeError::new("version", Problem::Unknown));
-        }
-        let base = PublicKeyPackage::decode(reader.var("package", MAX_PACKAGE)?)?;
-        let mut lineage = Self::new(base, false);
-        for _ in 0..reader.u32("certificates")? {
-            let certificate = Certificate::stored(reader.var("certificate", MAX_CERTIFICATE)?)?;
-            let higher = certificate.sharing().epoch > lineage.sharing().epoch;
-            match lineage.way_to(&certificate) {
-                Some(way) if higher => lineage.go(way, certificate),
-                _ => return Err(DecodeError::new("chain", Problem::Unknown)),
-            }
-        }
-        for _ in 0..reader.u16("beside")? {
-            let certificate = Certificate::stored(reader.var("certificate", MAX_CERTIFICATE)?)?;
-            lineage.read_beside(certificate)?;
-        }
-        for sharing in read_sharings("held", &mut reader)? {
-            lineage.held.insert(sharing);
-        }
-        for sharing in read_sharings("signed", &mut reader)? {
-            // What a node has signed twice for one place it would never have stored.
-            if lineage.signed.insert(sharing.place(), sharing.id).is_some() {
-                return Err(DecodeError::new("signed", Problem::NotCanonical));
-            }
-        }
-        reader.finish("lineage")?;
-        Ok(lineage)
-    }
-
-    /// Takes one of the certificates beside the chain, which come in ascending order.
-    fn read_beside(&mut self, certificate: Certificate) -> Result<(), DecodeError> {
-        let sharing = certificate.sharing();
-        let ascending = self
-            .beside
-            .last_key_value()
-            .is_none_or(|(last, _)| *last < sharing);
-        let least = self.active.epoch().0.saturating_sub(1);
-        let belongs = certificate.request().key_id() == self.key_id()
-            && sharing.epoch.0 >= least
-            && !self.history.contains(&sharing)
-            && self.beside.len() < MAX_BESIDE;
-        if !ascending || !belongs {
-            return Err(DecodeError::new("beside", Problem::NotCanonical));
-        }
-        self.beside.insert(sharing, certificate);
-        Ok(())
-    }
-}
-
-fn write_sharing(out: &mut Writer, sharing: &Sharing) {
-    out.u32(sharing.epoch.0)
-        .u32(sharing.attempt.0)
-        .bytes(sharing.id.as_bytes());
-}
-
-/// A list in strictly ascending order.
-fn read_sharings(
-    field: &'static str,
-    reader: &mut Reader<'_>,
-) -> Result<Vec<Sharing>, DecodeError> {
-    let mut sharings: Vec<Sharing> = Vec::new();
-    for _ in 0..reader.u16(field)? {
-        let sharing = Sharing {
-            epoch: Epoch(reader.u32(field)?),
-            attempt: Attempt(reader.u32(field)?),
-            id: SharingId::from_bytes(reader.array(field)?),
-        };
-        if sharings.last().is_some_and(|last| *last >= sharing) {
-            return Err(DecodeError::new(field, Problem::NotCanonical));
-        }
-        sharings.push(sharing);
-    }
-    Ok(sharings)
 }

@@ -12,6 +12,8 @@
 //! RESHARE/R3   1 | E_2 32 | T' 32 | epoch 4 | attempt 4 | (member:) n' - 1 times pid 32 (ECDSA) | signature 64 | (dealer:) signature 64
 //!              2 | complaint as in a key generation
 //! ```
+//! With [`Request::with_possession_proofs`], a member's vote ends with a proof that it knows its new share.
+//!
 //! # Batches
 //! Sessions of many keys can share one signature in each round, and with it the signatures of their certificates: see
 //! [`Resharing::start_batched`]. (Specification, 9.1.1.)
@@ -19,7 +21,7 @@
 //! # Activation
 //! A new sharing counts with its [`Certificate`]: the signatures of all new members, each given after its share was durable, and of all
 //! dealers, each given after it had checked the request. Until then the old sharing stays what it is; a holder erases its share only
-//! when it durably holds a certificate of a higher sharing. [`crate::lineage`] has these rules.
+//! when it durably holds a certificate that it has signed, or that descends from that share. [`crate::lineage`] has these rules.
 //!
 //! # Security
 //! Fewer than the threshold of the old committee cannot learn the key or move it to others: at least one honest holder has signed as a

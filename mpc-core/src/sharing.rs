@@ -57,6 +57,8 @@ pub(crate) struct Succession {
     pub(crate) request: [u8; 32],
     pub(crate) epoch: Epoch,
     pub(crate) attempt: Attempt,
+    /// Whether members prove possession of their new shares.
+    pub(crate) possession_proofs: bool,
 }
 
 impl Succession {

@@ -9,8 +9,9 @@ use super::plan::{Plan, Seat, Slot};
 use crate::Rejection;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::{Envelope, Recipient, Seal};
-use crate::id::{Attempt, Epoch, NodeId, PairId, SessionId};
+use crate::id::{Attempt, Epoch, NodeId, PairId, SessionId, Suite};
 use crate::identity::IdentityKey;
+use crate::possession::PossessionProof;
 use crate::sharing::Holding;
 
 const FORM_CERTIFICATE: u8 = 1;
@@ -27,6 +28,8 @@ pub(crate) struct Certificate {
     pub(crate) dealing: Option<[u8; 64]>,
     /// In the place of both signatures, where the seal of the message stands for them: the names of its author's setups.
     pub(crate) bare: Option<Box<[PairId]>>,
+    /// A receiver's proof, if the request asks for proofs.
+    pub(crate) possession: Option<PossessionProof>,
 }
 
 impl Certificate {
@@ -36,6 +39,7 @@ impl Certificate {
             holding: None,
             dealing: None,
             bare: Some(pairs.into()),
+            possession: None,
         }
     }
 
@@ -64,6 +68,7 @@ impl Certificate {
             holding,
             dealing: deals.then(|| identity.sign(&outcome.dealer_digest())),
             bare: None,
+            possession: None,
         }
     }
 
@@ -82,7 +87,7 @@ impl Certificate {
 /// What a party says in round 3.
 #[derive(Clone, Debug)]
 pub(crate) enum Verdict {
-    Certificate(Certificate),
+    Certificate(Box<Certificate>),
     Complaint(Box<Complaint>),
 }
 
@@ -94,6 +99,8 @@ pub(crate) struct Form {
     /// Of how many peers a receiver speaks; `None` for who gets no share.
     pub(super) holding: Option<usize>,
     pub(super) dealing: bool,
+    /// The curve of the proof of possession, if there is one.
+    possession: Option<Suite>,
     /// Whether it may be bare. Older judges would take that for malformed, so it stands only in envelopes that they cannot open.
     batched: bool,
 }
@@ -109,6 +116,7 @@ impl Form {
             attempt: plan.certified_attempt(),
             holding: receives.then(|| plan.paired_peers(node)),
             dealing: deals && plan.key.is_some(),
+            possession: (receives && plan.has_possession_proofs()).then(|| plan.purpose.suite()),
             batched: message.is_batched(),
         }
     }
@@ -120,18 +128,27 @@ impl Form {
             attempt: Attempt(0),
             holding: Some(pairs),
             dealing: false,
+            possession: None,
             batched: false,
         }
     }
 
     fn len(&self) -> usize {
         let holding = self.holding.map_or(0, |pairs| 64 + 32 * pairs);
-        73 + holding + if self.dealing { 64 } else { 0 }
+        73 + holding + if self.dealing { 64 } else { 0 } + self.proof_len()
+    }
+
+    fn bare_len(&self) -> usize {
+        73 + 32 * self.holding.unwrap_or(0) + self.proof_len()
+    }
+
+    fn proof_len(&self) -> usize {
+        self.possession.map_or(0, PossessionProof::length)
     }
 }
 
 /// `form || E_2 || ..`: 137 bytes for a certificate, and 32 more per peer for keys with pair setups; 193 for a complaint. A dealer's
-/// signature is 64 bytes more, or takes the place of a receiver's. A bare certificate has no signatures.
+/// signature is 64 bytes more, or takes the place of a receiver's. A bare certificate has no signatures. A proof of possession comes last.
 #[derive(Clone, Debug)]
 pub(crate) struct Vote {
     /// `E_2`: echo of round 2.
@@ -143,15 +160,12 @@ impl Vote {
     pub(super) fn encode(&self, plan: &Plan) -> Vec<u8> {
         let mut out = Writer::default();
         match &self.verdict {
-            Verdict::Certificate(Certificate {
-                transcript,
-                bare: Some(pairs),
-                ..
-            }) => {
-                let place = (plan.epoch(), plan.certified_attempt());
-                return bare_body(&self.echo, transcript, place, pairs);
-            }
             Verdict::Certificate(certificate) => {
+                let proof = certificate.possession.as_ref();
+                if let Some(pairs) = &certificate.bare {
+                    let place = (plan.epoch(), plan.certified_attempt());
+                    return bare_body(&self.echo, &certificate.transcript, place, pairs, proof);
+                }
                 out.u8(FORM_CERTIFICATE)
                     .bytes(&self.echo)
                     .bytes(&certificate.transcript)
@@ -166,6 +180,7 @@ impl Vote {
                 if let Some(signature) = &certificate.dealing {
                     out.bytes(signature);
                 }
+                out.bytes(proof.map_or(&[], PossessionProof::as_bytes));
             }
             Verdict::Complaint(complaint) => {
                 out.u8(FORM_COMPLAINT).bytes(&self.echo);
@@ -180,7 +195,7 @@ impl Vote {
         let len = match bytes.first() {
             Some(&FORM_CERTIFICATE) => expected.len(),
             Some(&FORM_COMPLAINT) => 193,
-            Some(&FORM_BARE) if expected.batched => 73 + 32 * expected.holding.unwrap_or(0),
+            Some(&FORM_BARE) if expected.batched => expected.bare_len(),
             _ => return Err(DecodeError::new("form", Problem::Unknown)),
         };
         let mut reader = Reader::measured("body", bytes, len)?;
@@ -188,19 +203,25 @@ impl Vote {
         let echo = reader.array("echo")?;
         let verdict = match form {
             FORM_COMPLAINT => Verdict::Complaint(Box::new(Complaint::read(&mut reader)?)),
-            _ => Verdict::Certificate(read_certificate(expected, form, &mut reader)?),
+            _ => {
+                let mut certificate = read_certificate(expected, form, &mut reader)?;
+                let proof = |suite| PossessionProof::read(suite, &mut reader);
+                certificate.possession = expected.possession.map(proof).transpose()?;
+                Verdict::Certificate(Box::new(certificate))
+            }
         };
         reader.finish("body")?;
         Ok(Self { echo, verdict })
     }
 }
 
-/// `3 || E_2 || T || epoch || attempt || pair names`.
+/// `3 || E_2 || T || epoch || attempt || pair names || proof of possession`.
 pub(crate) fn bare_body(
     echo: &[u8; 32],
     transcript: &[u8; 32],
     (epoch, attempt): (Epoch, Attempt),
     pairs: &[PairId],
+    proof: Option<&PossessionProof>,
 ) -> Vec<u8> {
     let mut out = Writer::default();
     out.u8(FORM_BARE).bytes(echo).bytes(transcript);
@@ -208,6 +229,7 @@ pub(crate) fn bare_body(
     for pair in pairs {
         out.bytes(pair.as_bytes());
     }
+    out.bytes(proof.map_or(&[], PossessionProof::as_bytes));
     out.finish()
 }
 
@@ -246,6 +268,7 @@ fn read_certificate(
         holding,
         dealing,
         bare: None,
+        possession: None,
     })
 }
 
@@ -282,5 +305,5 @@ pub(crate) fn open_part(plan: &Plan, bytes: &[u8]) -> Result<(Envelope, Certific
     let Verdict::Certificate(certificate) = message.map_err(Rejection::Malformed)?.verdict else {
         return Err(Rejection::InvalidCertificate("a part is a complaint"));
     };
-    Ok((envelope, certificate))
+    Ok((envelope, *certificate))
 }

@@ -15,6 +15,7 @@ use crate::codec::DecodeError;
 use crate::envelope::Envelope;
 use crate::group::{Ed25519, Secp256k1};
 use crate::id::{NodeId, SessionId, Suite};
+use crate::keys::PublicPoints;
 
 const fn not_proven(why: &'static str) -> EvidenceError {
     EvidenceError::NotProven(why)
@@ -255,34 +256,39 @@ fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
         Verdict::Certificate(certificate) => {
             let sharing = round3::agree(plan, session, &first, &second);
             let sharing = sharing.map_err(|_| not_proven("there is nothing to certify"))?;
-            check_certificate(plan, culprit, certificate, &sharing.transcript, is_batched)
-                .map_or_else(
-                    |fault| Ok((culprit, fault)),
-                    |()| Err(not_proven("the certificate is right")),
-                )
+            let agreed = (&sharing.transcript, &sharing.points);
+            check_certificate(plan, culprit, certificate, agreed, is_batched).map_or_else(
+                |fault| Ok((culprit, fault)),
+                |()| Err(not_proven("the certificate is right")),
+            )
         }
     }
 }
 
 /// Checks the certificate of a party against the transcript. It is bare if and only if all of round 1 was signed in batches.
-pub(super) fn check_certificate(
+pub(super) fn check_certificate<G: Finish>(
     plan: &Plan,
     node: NodeId,
     certificate: &Certificate,
-    transcript: &[u8; 32],
+    (transcript, points): (&[u8; 32], &PublicPoints<G>),
     is_batched: bool,
 ) -> Result<(), Fault> {
     if certificate.transcript != *transcript || certificate.bare.is_some() != is_batched {
         return Err(Fault::CertificateMismatch);
     }
-    if certificate.verify(plan, &node) {
-        Ok(())
-    } else {
-        Err(Fault::InvalidProof {
-            proof: "certificate",
-            number: 0,
-        })
+    let invalid = |proof| Err(Fault::InvalidProof { proof, number: 0 });
+    if !certificate.verify(plan, &node) {
+        return invalid("certificate");
     }
+    // The form of the vote says whether there is a proof.
+    let proof = certificate
+        .possession
+        .as_ref()
+        .zip(plan.roster.index(&node));
+    if proof.is_some_and(|(proof, index)| !proof.verify(transcript, index, points)) {
+        return invalid("possession");
+    }
+    Ok(())
 }
 
 fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {

@@ -470,7 +470,8 @@ impl<G: Finish> Machine<G> {
                     self.close_round2(&dealt, now_ms)?;
                 }
                 Phase::Prepared(summed, echo) => {
-                    if let Some(suspects) = self.judge_round3(&summed.sharing.transcript)? {
+                    let agreed = (&summed.sharing.transcript, &summed.sharing.points);
+                    if let Some(suspects) = self.judge_round3(agreed)? {
                         self.start_comparing(2, suspects, now_ms)?;
                     } else if let Some(failure) = self.pairing.as_ref().and_then(Pairing::failure) {
                         return Err(failure.clone().into());

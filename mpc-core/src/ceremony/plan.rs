@@ -299,6 +299,12 @@ impl Plan {
         }
     }
 
+    /// Whether receivers prove possession of their shares in round 3.
+    pub(super) fn has_possession_proofs(&self) -> bool {
+        let succession = self.succession.as_ref();
+        succession.is_some_and(|next| next.possession_proofs)
+    }
+
     /// Whether dealers contribute to a new chain code.
     pub(super) const fn draws_chain_code(&self) -> bool {
         self.key.is_none()

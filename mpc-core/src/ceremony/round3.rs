@@ -16,6 +16,7 @@ use crate::group::{Point, Ristretto255, Scalar};
 use crate::id::{NodeId, PartyIndex, SessionId, SharingId};
 use crate::keys::{KeyFacts, KeyGroup, KeyShare, PublicKeyPackage, PublicPoints};
 use crate::polynomial::PublicPolynomial;
+use crate::possession::PossessionProof;
 use crate::secret::SecretScalar;
 use crate::sharing::key_id;
 use crate::transcript::{self, Tag};
@@ -29,7 +30,7 @@ pub(super) struct PublicSharing<G: KeyGroup> {
     /// Digest of the messages, which a reshare's `T` contains.
     pub(super) messages: [u8; 32],
     chain_code: [u8; 32],
-    points: PublicPoints<G>,
+    pub(super) points: PublicPoints<G>,
 }
 
 /// Adds up what all dealers have revealed. Every message has been checked by itself.
@@ -116,6 +117,8 @@ pub(super) enum Received<G: KeyGroup> {
 pub(super) struct SummedShare<G: KeyGroup> {
     pub(super) sharing: PublicSharing<G>,
     secret: Option<SecretScalar<G>>,
+    /// This party's proof for its vote, if it gets a share and the request asks for proofs.
+    pub(super) possession: Option<PossessionProof>,
 }
 
 /// This party's side of a session when round 2 is complete.
@@ -139,7 +142,18 @@ impl<G: KeyGroup + Finish> Receiver<'_, G> {
             }
         }
         let sharing = agree(self.plan, self.session, self.first, self.second)?;
-        Ok(Received::Certify(Box::new(SummedShare { sharing, secret })))
+        let prover = seat.receiver.zip(secret.as_ref());
+        let prover = prover.filter(|_| self.plan.has_possession_proofs());
+        let possession = prover.and_then(|(index, secret)| {
+            let share = (secret, *sharing.points.verifying_shares.get(&index)?);
+            let proof = PossessionProof::prove(&sharing.transcript, index, share, &dealt.hedge);
+            Some(proof)
+        });
+        Ok(Received::Certify(Box::new(SummedShare {
+            sharing,
+            secret,
+            possession,
+        })))
     }
 
     fn add_up(
@@ -183,7 +197,9 @@ impl<G: KeyGroup + Finish> SummedShare<G> {
         plan: &Plan,
         index: Option<PartyIndex>,
     ) -> Result<(PublicKeyPackage, Option<KeyShare>), Error> {
-        let Self { sharing, secret } = self;
+        let Self {
+            sharing, secret, ..
+        } = self;
         let facts = KeyFacts {
             key_id: match &plan.succession {
                 Some(succession) => succession.previous.key_id,

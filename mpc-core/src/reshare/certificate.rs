@@ -6,6 +6,7 @@
 //!      | for each dealer, ascending by node: signature 64
 //! u8 2 | the same up to the digest of the messages | votes, of a sharing that was made in a batch
 //! ```
+//! If the request asks for proofs of possession, those of all members follow, ascending by node.
 //! (Specification, 9.2.)
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use crate::envelope::Envelope;
 use crate::id::{KeyId, NodeId, PairId, SharingId};
 use crate::keys::PublicKeyPackage;
 use crate::known::Known;
+use crate::possession::PossessionProof;
 use crate::sharing::{Holding, Sharing, disagreeing_pair, named_pair};
 
 const VERSION: u8 = 1;
@@ -46,6 +48,7 @@ pub(crate) struct Part {
     holding: Option<Holding>,
     dealing: Option<[u8; 64]>,
     bare: Option<BareVote>,
+    possession: Option<PossessionProof>,
 }
 
 impl Part {
@@ -56,6 +59,7 @@ impl Part {
             bare: BareVote::of(message, &signed),
             holding: signed.holding,
             dealing: signed.dealing,
+            possession: signed.possession,
         }
     }
 }
@@ -76,14 +80,17 @@ pub struct Certificate {
     package: PublicKeyPackage,
     messages: [u8; 32],
     signatures: Signatures,
+    /// One for each member if the request asks for them, otherwise none.
+    proofs: BTreeMap<NodeId, PossessionProof>,
 }
 
 impl Certificate {
     /// Puts together what a session has checked part by part.
     pub(crate) fn collected(facts: &Facts<'_>, parts: impl IntoIterator<Item = Part>) -> Self {
         let (mut holdings, mut dealings) = (BTreeMap::new(), BTreeMap::new());
-        let mut votes = Vec::new();
+        let (mut votes, mut proofs) = (Vec::new(), BTreeMap::new());
         for part in parts {
+            proofs.extend(part.possession.map(|proof| (part.node, proof)));
             votes.extend(part.bare.map(|vote| (part.node, vote)));
             if let Some(holding) = part.holding {
                 holdings.insert(part.node, holding);
@@ -100,6 +107,7 @@ impl Certificate {
                 Some(votes) => Signatures::Batched(votes),
                 None => Signatures::Single(holdings, dealings),
             },
+            proofs,
         }
     }
 
@@ -193,11 +201,14 @@ impl Certificate {
             }
             Signatures::Batched(votes) => votes.write(&mut out),
         }
+        for proof in self.proofs.values() {
+            out.bytes(proof.as_bytes());
+        }
         out.finish()
     }
 
-    /// Decodes a certificate and checks everything that can be checked without knowing the sharing it continues: the transcript and all
-    /// signatures.
+    /// Decodes a certificate and checks everything that can be checked without knowing the sharing it continues: the transcript, all
+    /// signatures, and the proofs of possession.
     ///
     /// # Errors
     /// `Malformed`, `InvalidCertificate` or `BadSignature`.
@@ -252,12 +263,20 @@ impl Certificate {
         } else {
             Self::read_signatures(&mut reader, &request)?
         };
+        let mut proofs = BTreeMap::new();
+        if request.has_possession_proofs() {
+            let suite = request.active().purpose().suite();
+            for node in request.roster().nodes() {
+                proofs.insert(node, PossessionProof::read(suite, &mut reader)?);
+            }
+        }
         reader.finish("certificate")?;
         Ok(Self {
             request,
             package,
             messages,
             signatures,
+            proofs,
         })
     }
 
@@ -282,7 +301,19 @@ impl Certificate {
 
     fn check(&self) -> Result<(), Rejection> {
         self.check_content()?;
-        self.check_signatures()
+        self.check_signatures()?;
+        self.check_proofs()
+    }
+
+    fn check_proofs(&self) -> Result<(), Rejection> {
+        let proves = |(index, node)| {
+            let proof = self.proofs.get(&node);
+            proof.is_some_and(|proof| proof.verify_for(&self.package, index))
+        };
+        if self.request.has_possession_proofs() && !self.request.roster().by_index().all(proves) {
+            return Err(invalid("a member does not prove possession of its share"));
+        }
+        Ok(())
     }
 
     fn check_content(&self) -> Result<(), Rejection> {
@@ -324,7 +355,9 @@ impl Certificate {
         let transcript = self.package.sharing();
         match &self.signatures {
             Signatures::Single(holdings, dealings) => self.check_single(holdings, dealings)?,
-            Signatures::Batched(votes) => votes.check(&self.request, transcript.as_bytes())?,
+            Signatures::Batched(votes) => {
+                votes.check(&self.request, transcript.as_bytes(), &self.proofs)?;
+            }
         }
         let roster = self.request.roster();
         let named = |node| Some((node, self.pairs_of(&node)?));

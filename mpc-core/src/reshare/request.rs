@@ -4,7 +4,7 @@
 //! u8 1 | u32be length, package of the active sharing | u16 d | d times IK 32, ascending by node
 //!      | u16 n' | n' times (u16 index, IK 32, EK 32), by index | u16 t' | u32 attempt | u8 fresh pairs | request id 32
 //! ```
-//! (Specification, 9.1.)
+//! The first byte is 2 if the members prove possession of their new shares. (Specification, 9.1.)
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +19,7 @@ use crate::sharing::Succession;
 use crate::transcript::{self, Tag};
 
 const VERSION: u8 = 1;
+const VERSION_WITH_PROOFS: u8 = 2;
 const MAX_PACKAGE: usize = 1 << 16;
 
 /// A reshare, as everybody who takes part has to approve it. Public; valid by construction.
@@ -35,6 +36,7 @@ pub struct Request {
     attempt: Attempt,
     fresh_pairs: bool,
     request_id: RequestId,
+    possession_proofs: bool,
 }
 
 /// What [`Request::new`] puts together.
@@ -58,6 +60,9 @@ pub struct Proposal {
 }
 
 impl Request {
+    /// A request that every release of this crate can take part in. Unless a participant runs a
+    /// release without [`Self::with_possession_proofs`], call that too.
+    ///
     /// # Errors
     /// [`Misuse::InvalidSigners`] for dealers that cannot deal, [`Misuse::InvalidParams`] for a threshold that does not fit, and
     /// [`Misuse::InvalidKey`] at the last epoch.
@@ -102,7 +107,26 @@ impl Request {
             attempt,
             fresh_pairs,
             request_id,
+            possession_proofs: false,
         })
+    }
+
+    /// Makes every member prove that it knows its new share. The proofs become part of the
+    /// certificate, which identity keys alone then cannot forge.
+    ///
+    /// Builds without this method cannot decode the request, its certificate, or a lineage that
+    /// has seen either. A [`Lineage`](crate::lineage::Lineage) that has signed or activated such a
+    /// reshare requires proofs in all later ones.
+    #[must_use]
+    pub const fn with_possession_proofs(mut self) -> Self {
+        self.possession_proofs = true;
+        self
+    }
+
+    /// Whether the members prove that they know their new shares.
+    #[must_use]
+    pub const fn has_possession_proofs(&self) -> bool {
+        self.possession_proofs
     }
 
     /// The sharing that is to be replaced.
@@ -204,7 +228,11 @@ impl Request {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
-        out.u8(VERSION).var(&self.active.encode());
+        let version = match self.possession_proofs {
+            true => VERSION_WITH_PROOFS,
+            false => VERSION,
+        };
+        out.u8(version).var(&self.active.encode());
         out.u16(u16::try_from(self.dealers.len()).unwrap_or(u16::MAX));
         for identity in self.dealers.values() {
             out.bytes(identity.as_bytes());
@@ -241,18 +269,22 @@ impl Request {
     /// # Errors
     /// The first field that is wrong.
     pub fn key_of(bytes: &[u8]) -> Result<KeyId, DecodeError> {
-        PublicKeyPackage::key_of(Self::read_active(&mut Reader::new(bytes))?)
+        let (_, active) = Self::read_start(&mut Reader::new(bytes))?;
+        PublicKeyPackage::key_of(active)
     }
 
-    fn read_active<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], DecodeError> {
-        if reader.u8("version")? != VERSION {
+    /// Reads the version and the encoded package of the active sharing.
+    fn read_start<'a>(reader: &mut Reader<'a>) -> Result<(u8, &'a [u8]), DecodeError> {
+        let version = reader.u8("version")?;
+        if ![VERSION, VERSION_WITH_PROOFS].contains(&version) {
             return Err(DecodeError::new("version", Problem::Unknown));
         }
-        reader.var("package", MAX_PACKAGE)
+        Ok((version, reader.var("package", MAX_PACKAGE)?))
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>, known: &Known<'_>) -> Result<Self, DecodeError> {
-        let active = PublicKeyPackage::decode_known(Self::read_active(reader)?, known)?;
+        let (version, active) = Self::read_start(reader)?;
+        let active = PublicKeyPackage::decode_known(active, known)?;
         let count = reader.u16("dealers")?;
         if count > MAX_PARTIES {
             return Err(DecodeError::new("dealers", Problem::Length));
@@ -286,13 +318,17 @@ impl Request {
             fresh_pairs,
             request_id,
         };
-        Self::new(proposal).map_err(|misuse| {
+        let request = Self::new(proposal).map_err(|misuse| {
             let field = match misuse {
                 Misuse::InvalidSigners(_) => "dealers",
                 Misuse::InvalidKey(_) => "package",
                 _ => "threshold",
             };
             DecodeError::new(field, Problem::Unknown)
+        })?;
+        Ok(Self {
+            possession_proofs: version == VERSION_WITH_PROOFS,
+            ..request
         })
     }
 
@@ -303,6 +339,7 @@ impl Request {
             request: self.digest(),
             epoch: self.epoch,
             attempt: self.attempt,
+            possession_proofs: self.possession_proofs,
         }
     }
 

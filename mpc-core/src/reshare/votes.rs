@@ -14,6 +14,7 @@ use crate::ceremony::certificate::{BareVote, bare_body};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::envelope::{Header, Kind, Recipient, Seal};
 use crate::id::{NodeId, PairId, SessionId};
+use crate::possession::PossessionProof;
 
 /// The votes of all participants of one session.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +64,12 @@ impl Votes {
     }
 
     /// Whether every participant has voted for the sharing with this transcript.
-    pub(super) fn check(&self, request: &Request, transcript: &[u8; 32]) -> Result<(), Rejection> {
+    pub(super) fn check(
+        &self,
+        request: &Request,
+        transcript: &[u8; 32],
+        proofs: &BTreeMap<NodeId, PossessionProof>,
+    ) -> Result<(), Rejection> {
         if !self.by.keys().copied().eq(request.participants()) {
             return Err(invalid("a part is missing"));
         }
@@ -76,7 +82,8 @@ impl Votes {
                 from: *node,
                 to: Recipient::Everyone,
             };
-            let leaf = header.leaf(&bare_body(&self.echo, transcript, place, pairs));
+            let body = bare_body(&self.echo, transcript, place, pairs, proofs.get(node));
+            let leaf = header.leaf(&body);
             let key = request.identity(node);
             if pairs.len() != named_by(request, node)
                 || !key.is_some_and(|key| seal.holds(&key, &leaf))

@@ -46,6 +46,8 @@ tags! {
     BOT_POPF = "bot/popf";
     /// Certificate of a sharing.
     CERT = "cert";
+    /// Knowledge of a new share.
+    CERT_POSSESSION = "cert/pop";
     /// Agreed chain code.
     DKG_CC = "dkg/cc";
     /// A block of what a participant draws. Never sent.

@@ -16,7 +16,7 @@ use crate::ceremony::round3::{self, Received, SummedShare};
 use crate::ceremony::{judge, round1, round2};
 use crate::envelope::{Envelope, Header, Recipient};
 use crate::id::{NodeId, SessionId};
-use crate::keys::PublicKeyPackage;
+use crate::keys::{PublicKeyPackage, PublicPoints};
 use crate::session::Outbound;
 use crate::sharing::disagreeing_pair;
 use crate::{Abort, Error, Fault};
@@ -219,7 +219,7 @@ impl<G: Finish> Machine<G> {
     pub(super) fn certify(
         &mut self,
         echo: [u8; 32],
-        summed: SummedShare<G>,
+        mut summed: SummedShare<G>,
         now_ms: u64,
     ) -> Result<Milestone, Error> {
         let session = self
@@ -231,7 +231,7 @@ impl<G: Finish> Machine<G> {
             .map(Pairing::names)
             .unwrap_or_default();
         let (transcript, messages) = (summed.sharing.transcript, summed.sharing.messages);
-        let seat = self.party.seat;
+        let (seat, possession) = (self.party.seat, summed.possession.take());
         let (package, share) = summed.finish(&self.plan, seat.receiver)?;
         let certificate = if self.first.is_batched() {
             Certificate::bare(transcript, pairs)
@@ -240,7 +240,10 @@ impl<G: Finish> Machine<G> {
         };
         let message = certificate::Vote {
             echo,
-            verdict: Verdict::Certificate(certificate),
+            verdict: Verdict::Certificate(Box::new(Certificate {
+                possession,
+                ..certificate
+            })),
         };
         let own = self.broadcast(session, 3, &message.encode(&self.plan))?;
         let candidate = Box::new(Candidate {
@@ -281,7 +284,7 @@ impl<G: Finish> Machine<G> {
     /// Judges the round-3 messages that have come. Those whose echo differs are returned, if there are any.
     pub(super) fn judge_round3(
         &self,
-        transcript: &[u8; 32],
+        agreed: (&[u8; 32], &PublicPoints<G>),
     ) -> Result<Option<BTreeSet<NodeId>>, Error> {
         let session = self
             .session
@@ -301,7 +304,7 @@ impl<G: Finish> Machine<G> {
                 Verdict::Certificate(certificate) => {
                     let (plan, is_batched) = (&self.plan, self.first.is_batched());
                     let checked =
-                        judge::check_certificate(plan, *node, certificate, transcript, is_batched);
+                        judge::check_certificate(plan, *node, certificate, agreed, is_batched);
                     checked.err().map(|fault| (*node, fault))
                 }
                 Verdict::Complaint(complaint) => {
@@ -342,7 +345,7 @@ impl<G: Finish> Machine<G> {
         self.third
             .iter()
             .filter_map(|(_, signed)| match &signed.message.verdict {
-                Verdict::Certificate(certificate) => Some((&signed.envelope, certificate)),
+                Verdict::Certificate(certificate) => Some((&signed.envelope, &**certificate)),
                 Verdict::Complaint(_) => None,
             })
     }
@@ -352,7 +355,9 @@ impl<G: Finish> Machine<G> {
         candidate: Box<Candidate>,
         now_ms: u64,
     ) -> Result<Option<Milestone>, Error> {
-        if let Some(suspects) = self.judge_round3(&candidate.transcript)? {
+        let points = candidate.package.view::<G>();
+        let points = points.ok_or(Error::Unreachable("a sharing of another curve"))?;
+        if let Some(suspects) = self.judge_round3((&candidate.transcript, points))? {
             self.start_comparing(2, suspects, now_ms)?;
             return Ok(None);
         }
