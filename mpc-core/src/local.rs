@@ -271,7 +271,8 @@ impl Committee {
             attempt: Attempt(0),
             fresh_pairs: true,
             request_id: RequestId::from_bytes(fresh(rng)),
-        })?;
+        })?
+        .with_possession_proofs();
         let outputs = run(identities, |me, identity| {
             let holder = self.holders.get(&me);
             let setup = reshare::Setup {

@@ -7,5 +7,7 @@ mod import;
 mod known;
 mod lineage;
 mod misbehaviour;
+mod possession;
 mod protocol;
+mod search;
 pub(crate) mod world;

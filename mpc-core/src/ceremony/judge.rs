@@ -281,11 +281,9 @@ pub(super) fn check_certificate<G: Finish>(
         return invalid("certificate");
     }
     // The form of the vote says whether there is a proof.
-    let proof = certificate
-        .possession
-        .as_ref()
-        .zip(plan.roster.index(&node));
-    if proof.is_some_and(|(proof, index)| !proof.verify(transcript, index, points)) {
+    if let (Some(proof), Some(index)) = (&certificate.possession, plan.roster.index(&node))
+        && !proof.verify(transcript, index, points)
+    {
         return invalid("possession");
     }
     Ok(())

@@ -142,10 +142,12 @@ impl<G: KeyGroup + Finish> Receiver<'_, G> {
             }
         }
         let sharing = agree(self.plan, self.session, self.first, self.second)?;
-        let prover = seat.receiver.zip(secret.as_ref());
-        let prover = prover.filter(|_| self.plan.has_possession_proofs());
-        let possession = prover.and_then(|(index, secret)| {
-            let share = (secret, *sharing.points.verifying_shares.get(&index)?);
+        let prover = seat.receiver.filter(|_| self.plan.has_possession_proofs());
+        let possession = prover.and_then(|index| {
+            let share = (
+                secret.as_ref()?,
+                *sharing.points.verifying_shares.get(&index)?,
+            );
             let proof = PossessionProof::prove(&sharing.transcript, index, share, &dealt.hedge);
             Some(proof)
         });

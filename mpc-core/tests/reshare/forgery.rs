@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use quorate_core::group::Ed25519;
-use quorate_core::id::{Attempt, PartyIndex, Purpose, RequestId};
-use quorate_core::keys::{KeyFacts, KeyShare, PublicKeyPackage};
+use quorate_core::codec::Writer;
+use quorate_core::group::{Ed25519, Point, Scalar};
+use quorate_core::id::{Attempt, PartyIndex, Purpose, RequestId, SharingId};
+use quorate_core::keys::{KeyFacts, KeyShare, PublicKeyPackage, PublicPoints};
 use quorate_core::lineage::{Learned, Lineage, Refusal};
 use quorate_core::reshare::{Certificate, Proposal, Request, Session, Setup};
 use quorate_core::secret::SecretScalar;
 use quorate_core::testing::{Committee, Simulator, Stage, TIMEOUT_MS, rng};
+use quorate_core::transcript::{self, Tag};
 
 use super::world::World;
 
@@ -18,10 +20,61 @@ fn world() -> World {
 
 /// A certificate of this request, without anybody taking it over.
 fn certify(world: &mut World, request: &Request) -> Certificate {
-    let mut stage = world.start(request);
-    stage.run();
-    let (_, result) = stage.results.into_iter().next().unwrap();
-    result.unwrap().certificate
+    world.certify(request).0
+}
+
+/// Encodes a certificate for a request of threshold 2 from the participants' identity keys alone,
+/// following the specification, 9.1 and 9.2. Nobody knows the shares `x + i` that it names.
+pub(super) fn forge_with_identity_keys(world: &World, request: &Request) -> Vec<u8> {
+    let (parent, roster) = (request.active(), request.roster());
+    let (epoch, attempt) = (request.epoch(), request.attempt());
+    let group_key = parent.view::<Ed25519>().unwrap().group_key;
+    let point = |index| group_key + Point::mul_base(&Scalar::from_index(index));
+    let shares = roster.by_index().map(|(index, _)| (index, point(index)));
+    let points = PublicPoints {
+        group_key,
+        verifying_shares: shares.collect(),
+    };
+    let encoded = points.verifying_shares.values();
+    let messages = [0; 32];
+    let name = transcript::hash(Tag::DKG_TRANSCRIPT)
+        .field("reshare")
+        .field(parent.key_id())
+        .field(parent.purpose().as_str())
+        .u32(parent.epoch().0)
+        .u32(epoch.0)
+        .u32(attempt.0)
+        .field(parent.sharing())
+        .field(request.digest())
+        .field(parent.public_key())
+        .field(*parent.chain_code())
+        .u16(2)
+        .u16(request.params().parties())
+        .field(roster.params_hash(parent.purpose(), 2))
+        .list(encoded.map(|point| point.encode().as_slice().to_vec()))
+        .field(messages)
+        .digest();
+    let facts = KeyFacts {
+        sharing: SharingId::from_bytes(name),
+        epoch,
+        attempt,
+        ..*parent.facts()
+    };
+    let package = PublicKeyPackage::new(facts, roster.by_index().collect(), points).unwrap();
+    let mut out = Writer::default();
+    out.u8(1).var(&request.encode()).var(&package.encode());
+    out.bytes(&messages);
+    let vote = |role: &str| {
+        let hash = transcript::hash(Tag::CERT).field(role).field(name);
+        hash.u32(epoch.0).u32(attempt.0)
+    };
+    let holding = vote("reshare").list(Vec::<Vec<u8>>::new()).digest();
+    let members = roster.nodes().map(|node| (node, holding));
+    let dealers = request.dealers().into_iter();
+    for (node, digest) in members.chain(dealers.map(|node| (node, vote("dealer").digest()))) {
+        out.bytes(&world.node(world.number(&node)).identity.sign(&digest));
+    }
+    out.finish()
 }
 
 /// A certificate that strangers make among themselves, on top of a record of their own that merely carries the name of the key. It

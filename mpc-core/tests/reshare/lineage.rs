@@ -1,8 +1,9 @@
 //! Which sharing counts, and which share may be erased.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_core::id::{Attempt, Epoch, Purpose, RequestId, SharingId};
+use quorate_core::id::{Attempt, Epoch, NodeId, Purpose, RequestId, SharingId};
 use quorate_core::lineage::{Learned, Lineage, Refusal, Sharing};
 use quorate_core::reshare::{Certificate, Prepared, Proposal, Request};
 use quorate_core::{Error, Rejection};
@@ -15,10 +16,7 @@ fn world() -> World {
 
 /// A certificate of this request, without anybody taking it over.
 fn certify(world: &mut World, request: &Request) -> Certificate {
-    let mut stage = world.start(request);
-    stage.run();
-    let (_, result) = stage.results.into_iter().next().unwrap();
-    result.unwrap().certificate
+    world.certify(request).0
 }
 
 fn lineage(world: &World, number: u16) -> Lineage {
@@ -192,8 +190,8 @@ fn a_node_follows_others_that_went_on_from_a_lower_attempt() {
     // Then the higher attempt turns up here, before the certificate of what the others have gone on to.
     let activation = activated(three.learn(certified.clone(), &me).unwrap());
     assert_eq!(
-        (activation.now, activation.erase),
-        (certified.sharing(), vec![first.sharing()])
+        (activation.now, activation.erase, three.retained()),
+        (certified.sharing(), vec![], vec![first.sharing()])
     );
     let stored = Lineage::decode(&three.encode()).unwrap();
     assert_eq!(stored, three);
@@ -210,6 +208,45 @@ fn a_node_follows_others_that_went_on_from_a_lower_attempt() {
     activated(one.learn(above, &me).unwrap());
     assert_eq!(one.learn(certified, &me), Ok(Learned::Known));
     assert_eq!(one.sharing(), three.sharing());
+}
+
+/// Node 3 withholds its vote in four refreshes, so that it alone has their certificates.
+#[test]
+fn one_dishonest_member_cannot_split_the_honest_ones() {
+    let mut world = world();
+    let mut honest = [1, 2].map(|number| (lineage(&world, number), world.id(number)));
+    let mut refresh = |honest: &mut [(Lineage, NodeId); 2], shares: &BTreeMap<_, _>, attempt| {
+        for (number, node) in &mut world.nodes {
+            node.share = shares.get(number).cloned().or_else(|| node.share.take());
+        }
+        let (parent, all) = (honest[0].0.active(), [1, 2, 3]);
+        let request = world.request_over(parent, &all, (&all, 2), attempt);
+        let (certificate, shares) = world.certify(&request);
+        for (lineage, me) in honest {
+            let prepared = lineage.prepare(certificate.sharing(), &request, me, true);
+            prepared.unwrap();
+        }
+        (certificate, shares)
+    };
+    let show = |nodes: &mut [(Lineage, NodeId)], certificate: &Certificate| {
+        for (lineage, me) in nodes {
+            lineage.learn(certificate.clone(), me).unwrap();
+        }
+    };
+    let (low, low_shares) = refresh(&mut honest, &BTreeMap::new(), 0);
+    let (high, high_shares) = refresh(&mut honest, &BTreeMap::new(), 1);
+    show(&mut honest, &low);
+    let (over_low, _) = refresh(&mut honest, &low_shares, 0);
+    show(&mut honest, &high);
+    let (over_high, _) = refresh(&mut honest, &high_shares, 1);
+    show(&mut honest[..1], &over_low);
+    show(&mut honest[1..], &over_high);
+    show(&mut honest, &over_low);
+    show(&mut honest, &over_high);
+    for (lineage, _) in honest {
+        assert_eq!(lineage.sharing(), over_high.sharing());
+        assert_eq!(*lineage.held(), [over_high.sharing()].into());
+    }
 }
 
 #[test]

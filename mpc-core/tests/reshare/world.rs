@@ -37,6 +37,8 @@ pub(crate) struct World {
     pub(crate) base: PublicKeyPackage,
     /// The nodes whose sessions give out drafts.
     pub(crate) batching: BTreeSet<u16>,
+    /// Whether requests ask for proofs of possession.
+    pub(crate) with_proofs: bool,
     seed: u64,
 }
 
@@ -77,6 +79,7 @@ impl World {
             nodes,
             base,
             batching: BTreeSet::new(),
+            with_proofs: false,
             seed: 1000,
         }
     }
@@ -122,11 +125,37 @@ impl World {
         threshold: u16,
         attempt: u32,
     ) -> Request {
+        self.request_over(&self.active(), dealers, (members, threshold), attempt)
+    }
+
+    /// A request that continues any sharing.
+    pub(crate) fn request_over(
+        &mut self,
+        parent: &PublicKeyPackage,
+        dealers: &[u16],
+        (members, threshold): (&[u16], u16),
+        attempt: u32,
+    ) -> Request {
         self.seed += 1;
+        let request = self.plain_request(parent, dealers, (members, threshold), attempt);
+        match self.with_proofs {
+            true => request.with_possession_proofs(),
+            false => request,
+        }
+    }
+
+    /// A request without proofs of possession.
+    pub(crate) fn plain_request(
+        &self,
+        parent: &PublicKeyPackage,
+        dealers: &[u16],
+        (members, threshold): (&[u16], u16),
+        attempt: u32,
+    ) -> Request {
         let mut request_id = [0; 32];
         request_id[..8].copy_from_slice(&self.seed.to_be_bytes());
         Request::new(Proposal {
-            active: self.active(),
+            active: parent.clone(),
             dealers: dealers
                 .iter()
                 .map(|number| self.identity(*number))
@@ -182,6 +211,26 @@ impl World {
             Session::start
         };
         start(setup, identity, &mut rng(self.seed), 0, TIMEOUT_MS)
+    }
+
+    /// The certificate and the new shares of a request, which nobody takes over.
+    pub(crate) fn certify(
+        &mut self,
+        request: &Request,
+    ) -> (Certificate, BTreeMap<u16, Arc<KeyShare>>) {
+        let mut stage = self.start(request);
+        stage.run();
+        let (mut certificate, mut shares) = (None, BTreeMap::new());
+        for (id, result) in stage.results {
+            let output = result.unwrap();
+            shares.extend(
+                output
+                    .share
+                    .map(|share| (self.number(&id), Arc::new(share))),
+            );
+            certificate = Some(output.certificate);
+        }
+        (certificate.unwrap(), shares)
     }
 
     /// A whole reshare: everybody takes over what came out.
