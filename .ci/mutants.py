@@ -38,6 +38,7 @@ REPEATABLE = {
 class Findings:
     """What `--resume` goes on from. Mutants go by their keys, tests by their program and name."""
 
+    only: str = ""
     stay_const: list[str] = field(default_factory=list)
     verdicts: dict[str, str] = field(default_factory=dict)
     killers: dict[str, str] = field(default_factory=dict)
@@ -58,7 +59,7 @@ def offset(lines: list[str], line: int, column: int) -> int:
     return len(("".join(lines[: line - 1]) + lines[line - 1][: column - 1]).encode())
 
 
-def list_mutants(crate: str, files: dict[str, bytes]) -> list[Mutant]:
+def list_mutants(crate: str, files: dict[str, bytes], only: str) -> list[Mutant]:
     with tempfile.TemporaryDirectory() as folder:
         # cargo-mutants passes over methods called `new`, and ours check their arguments.
         write_changed(Path(folder), {name: re.sub(rb"fn new\b", b"fn NEW", content) for name, content in files.items()})
@@ -66,6 +67,8 @@ def list_mutants(crate: str, files: dict[str, bytes]) -> list[Mutant]:
     listed = json.loads(said.replace(b"::NEW", b"::new"))
     mutants: list[Mutant] = []
     for entry in listed:
+        if not re.search(only, entry["name"]):
+            continue
         file, span, replacement = entry["file"], entry["span"], entry["replacement"]
         lines = files[file].decode().splitlines(keepends=True)
         start, end = offset(lines, **span["start"]), offset(lines, **span["end"])
@@ -80,11 +83,11 @@ def list_mutants(crate: str, files: dict[str, bytes]) -> list[Mutant]:
 class Trial:
     """The mutants of one crate and its tests."""
 
-    def __init__(self, crate: str, copy: Path, found: Findings) -> None:
-        self.crate, self.copy, self.found = crate, copy, found
+    def __init__(self, crate: str, copy: Path, found: Findings, tests: str) -> None:
+        self.crate, self.copy, self.found, self.tests = crate, copy, found, tests
         names = subprocess.check_output(["git", "ls-files", "-co", "--exclude-standard"], cwd=ROOT, text=True).splitlines()
         self.files = {name: (ROOT / name).read_bytes() for name in names if (ROOT / name).is_file()}
-        self.mutants = list_mutants(crate, self.files)
+        self.mutants = list_mutants(crate, self.files, found.only)
         self.programs: dict[str, str] = {}
         self.traced: set[str] = set()
 
@@ -127,7 +130,8 @@ class Trial:
         for line in said:
             if line.get("executable") and line["profile"]["test"]:
                 names = re.findall(r"(?m)^(.*): test$", subprocess.check_output([line["executable"], "--list"], text=True))
-                self.programs |= {f"{line['target']['name']} {name}": line["executable"] for name in names if not name.startswith(SKIPPED)}
+                names = [name for name in names if re.search(self.tests, name) and not name.startswith(SKIPPED)]
+                self.programs |= {f"{line['target']['name']} {name}": line["executable"] for name in names}
 
     def run(self, test: str, limit: float, **variables: str) -> tuple[int, float]:
         """The exit code of a test, and its time."""
@@ -202,6 +206,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("crate", choices=["mpc-core", "policy"])
     parser.add_argument("--only", default="", metavar="REGEX", help="mutants whose file or name matches")
+    parser.add_argument("--tests", default="", metavar="REGEX", help="tests whose name matches")
     parser.add_argument("--budget", type=float, default=math.inf, metavar="SECONDS", help="of tests for each mutant")
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
     parser.add_argument("--resume", action="store_true", help="keep earlier findings; only tests may have been added since")
@@ -210,18 +215,20 @@ def main() -> None:
     options.scratch.mkdir(parents=True, exist_ok=True)
     kept = options.scratch / f"{options.crate}.json"
     found = Findings(**json.loads(kept.read_text())) if options.resume else Findings()
-    trial = Trial(options.crate, options.scratch / options.crate, found)
-    chosen = [mutant for mutant in trial.mutants if re.search(options.only, mutant.name)]
+    if found.only != options.only:
+        # Traces cover only the mutants that were compiled in.
+        found.only, found.events = options.only, {}
+    trial = Trial(options.crate, options.scratch / options.crate, found, options.tests)
     try:
         trial.build()
         with ThreadPoolExecutor(options.jobs) as pool:
             list(pool.map(trial.trace, [test for test in trial.programs if test not in found.events]))
             # Whole functions last: what caught a change inside one is likely to miss its body too.
-            undecided = sorted((m for m in chosen if m.key not in found.verdicts), key=lambda m: m.genre == "FnValue")
+            undecided = sorted((m for m in trial.mutants if m.key not in found.verdicts), key=lambda m: m.genre == "FnValue")
             list(pool.map(lambda mutant: trial.judge(mutant, options.budget), undecided))
     finally:
         kept.write_text(json.dumps(asdict(found)))
-    trial.report(chosen)
+    trial.report(trial.mutants)
 
 
 if __name__ == "__main__":

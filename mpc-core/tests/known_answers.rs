@@ -78,7 +78,10 @@ fn every_stored_key_generation_and_import_is_finished() {
 
 #[test]
 fn every_stored_reshare_is_activated() {
-    for record in blocks("reshare").into_iter().chain(blocks("batch")) {
+    for record in ["reshare", "batch", "possession"]
+        .into_iter()
+        .flat_map(blocks)
+    {
         let prepared = Prepared::dangerous_from_bytes(&record.bytes("stored Share")).unwrap();
         let certificate = Certificate::decode(&record.bytes("stored Certificate")).unwrap();
         let share = prepared.activate(&certificate).unwrap().share.unwrap();

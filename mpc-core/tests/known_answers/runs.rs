@@ -24,7 +24,7 @@ use crate::reshare::world::World;
 const LONGEST: usize = 9000;
 
 /// The files: name and text.
-pub(super) fn all() -> [(&'static str, String); 8] {
+pub(super) fn all() -> [(&'static str, String); 9] {
     let schnorr = [Purpose::Ed25519, Purpose::Bip340];
     let all = [Purpose::Ed25519, Purpose::Bip340, Purpose::Ecdsa];
     let imports = [
@@ -34,7 +34,14 @@ pub(super) fn all() -> [(&'static str, String); 8] {
     [
         ("dkg", all.map(generate).join("\n")),
         ("import", imports.join("\n")),
-        ("reshare", all.map(reshare).join("\n")),
+        (
+            "reshare",
+            all.map(|purpose| reshare(purpose, false)).join("\n"),
+        ),
+        (
+            "possession",
+            schnorr.map(|purpose| reshare(purpose, true)).join("\n"),
+        ),
         ("batch", batch()),
         ("backup", schnorr.map(back_up).join("\n")),
         ("complaint", cheat(|body| body.len() - 96)),
@@ -174,10 +181,11 @@ fn import<G: Group>(purpose: Purpose) -> String {
 }
 
 /// Node 1 only deals, node 2 stays, and the last one is new.
-fn reshare(purpose: Purpose) -> String {
+fn reshare(purpose: Purpose, with_proofs: bool) -> String {
     let size = parties(purpose);
     let nodes: Vec<u16> = (1..=size + 1).collect();
     let mut world = World::new(purpose, 2, size, size + 1);
+    world.with_proofs = with_proofs;
     let mut block = Block::new(purpose, &world.roster(&nodes));
     let request = world.request(&[1, 2], &nodes[1..], size, 5);
     block.value("request", &request.encode());
