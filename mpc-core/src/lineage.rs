@@ -16,6 +16,7 @@
 //!   once this node has signed or activated a reshare with proofs.
 
 mod encoding;
+mod recovery;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,8 +91,8 @@ pub enum Refusal {
         /// The active sharing.
         active: Sharing,
     },
-    /// This node lacks the share or the certificate of the sharing that was to be resumed.
-    #[error("this node lacks the share or the certificate of {sharing}")]
+    /// This node lacks the share or the certificates of the sharing that was to be resumed.
+    #[error("this node lacks the share or the certificates of {sharing}")]
     NotResumable {
         /// The sharing that was asked for.
         sharing: Sharing,
@@ -323,6 +324,25 @@ impl Lineage {
     /// [`Refusal::OtherKey`], [`Refusal::Gap`], [`Refusal::Unproven`], [`Refusal::Fork`] or
     /// [`Refusal::Conflict`].
     pub fn learn(&mut self, certificate: Certificate, me: &NodeId) -> Result<Learned, Refusal> {
+        self.accept(certificate, me, false)
+    }
+
+    /// Takes a certificate that [`Self::learn`] accepted earlier, for callers that store
+    /// certificates instead of the lineage and replay them lowest first. In that order `learn`
+    /// may refuse a change of branch that it allowed at the time.
+    ///
+    /// # Errors
+    /// As [`Self::learn`], but never [`Refusal::Fork`].
+    pub fn replay(&mut self, certificate: Certificate, me: &NodeId) -> Result<Learned, Refusal> {
+        self.accept(certificate, me, true)
+    }
+
+    fn accept(
+        &mut self,
+        certificate: Certificate,
+        me: &NodeId,
+        is_trusted: bool,
+    ) -> Result<Learned, Refusal> {
         let (now, active) = (certificate.sharing(), self.sharing());
         if certificate.request().key_id() != self.key_id() {
             return Err(Refusal::OtherKey);
@@ -331,7 +351,7 @@ impl Lineage {
             return Ok(Learned::Known);
         }
         let is_signed = self.signed.get(&now.place()) == Some(&now.id);
-        let is_genuine = is_signed || certificate.request().has_possession_proofs();
+        let is_genuine = is_trusted || is_signed || has_proofs(&certificate);
         let is_old = now.epoch.0.saturating_add(1) < active.epoch.0;
         if is_old && !is_genuine {
             return Ok(Learned::Behind);
@@ -343,7 +363,9 @@ impl Lineage {
                 false => Err(Refusal::Gap { active }),
             };
         };
-        if self.proofs_required && !is_genuine {
+        let parent = self.certificate_of(&Sharing::of(certificate.request().active()));
+        let is_downgrade = parent.is_some_and(has_proofs) && !has_proofs(&certificate);
+        if is_downgrade || (self.proofs_required && !is_genuine) {
             return Err(Refusal::Unproven { active });
         }
         let mut known = self.history.iter().chain(self.beside.keys());
@@ -354,15 +376,18 @@ impl Lineage {
                 false => Err(Refusal::Conflict { one, other: now }),
             };
         }
+        // The chain has one certificate for each epoch.
+        let is_deep_fork = self.chain.len().saturating_sub(path.on_chain) > 1;
+        if is_deep_fork && !is_genuine && now.epoch >= active.epoch {
+            return match now.place() < active.place() {
+                true => Ok(Learned::Behind),
+                false => Err(Refusal::Fork { active }),
+            };
+        }
         if now.place() < active.place() {
             self.beside.insert(now, certificate);
             self.limit_beside(&[&path.beside[..], &[now]].concat());
             return Ok(Learned::Noted);
-        }
-        // The chain has one certificate for each epoch.
-        let is_recent_fork = self.chain.len().saturating_sub(path.on_chain) <= 1;
-        if !is_genuine && !is_recent_fork {
-            return Err(Refusal::Fork { active });
         }
         let member = certificate.request().is_member(me);
         self.activate(&path, certificate);
@@ -388,36 +413,6 @@ impl Lineage {
             self.signed.retain(|place, _| *place > now);
         }
         erase
-    }
-
-    /// Makes a sharing that this node holds the active one again, forgets the certificates above it,
-    /// and requires proofs of possession from now on.
-    ///
-    /// This is the recovery from a forged certificate, and an operator's decision: never call it
-    /// because of a message. Refresh the key right afterwards.
-    ///
-    /// # Errors
-    /// [`Refusal::NotResumable`] without the share or the certificate of `sharing`;
-    /// [`Refusal::Passed`] if a higher certificate has proofs of possession, and so is genuine.
-    pub fn resume(&mut self, sharing: &Sharing) -> Result<(), Refusal> {
-        let certificate = self.certificate_of(sharing).cloned();
-        let package = certificate
-            .as_ref()
-            .map_or(&self.base, Certificate::package);
-        let is_held = self.held.contains(sharing) && Sharing::of(package) == *sharing;
-        let path = self.path_to(package).filter(|_| is_held);
-        let path = path.ok_or(Refusal::NotResumable { sharing: *sharing })?;
-        let known = self.chain.iter().chain(self.beside.values());
-        let proven = known.filter(|known| known.request().has_possession_proofs());
-        let highest = proven.map(Certificate::sharing).max();
-        if let Some(certified) = highest.filter(|highest| highest > sharing) {
-            return Err(Refusal::Passed { certified });
-        }
-        self.follow(&path);
-        self.beside.retain(|other, _| other < sharing);
-        self.settle();
-        self.proofs_required = true;
-        Ok(())
     }
 
     /// Finds a sharing on the chain or beside it. `None` unless exactly this record and all its
@@ -450,7 +445,7 @@ impl Lineage {
 
     /// Makes the sharing of `certificate` the active one. `path` leads to its parent.
     fn activate(&mut self, path: &Path, certificate: Certificate) {
-        self.proofs_required |= certificate.request().has_possession_proofs();
+        self.proofs_required |= has_proofs(&certificate);
         self.follow(path);
         self.chain.push(certificate);
         self.settle();
@@ -510,4 +505,8 @@ impl Lineage {
     pub fn lose(&mut self, sharing: &Sharing) {
         self.held.remove(sharing);
     }
+}
+
+const fn has_proofs(certificate: &Certificate) -> bool {
+    certificate.request().has_possession_proofs()
 }

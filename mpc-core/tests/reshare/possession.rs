@@ -182,6 +182,61 @@ fn a_sharing_that_proofs_have_superseded_is_not_resumed() {
     );
 }
 
+/// A node that is at attempt 1 without proofs, and has noted attempt 0 with them.
+fn mixed_attempts() -> (World, Lineage, [Certificate; 2]) {
+    let mut world = proving(Purpose::Ed25519, 3);
+    let proven = world.request(&[1, 2], &[1, 2], 2, 0);
+    let certificates = [world.certify(&proven).0, forged(&world, 1)];
+    let mut lineage = Lineage::new(world.base.clone(), true);
+    for certificate in certificates.iter().rev() {
+        lineage.learn(certificate.clone(), &world.id(3)).unwrap();
+    }
+    (world, lineage, certificates)
+}
+
+#[test]
+fn a_sharing_with_proofs_has_no_successor_without_them() {
+    let (world, mut lineage, [proven, _]) = mixed_attempts();
+    let parent = proven.verify(&world.base).unwrap();
+    let request = world.plain_request(&parent, &[1, 2], (&[1, 2], 2), 0);
+    let successor = Certificate::decode(&forge_with_identity_keys(&world, &request)).unwrap();
+    let active = lineage.sharing();
+    let refusal = lineage.learn(successor, &world.id(3));
+    assert_eq!(refusal, Err(Refusal::Unproven { active }));
+}
+
+#[test]
+fn stored_certificates_replay_to_the_same_sharing() {
+    let (world, lineage, certificates) = mixed_attempts();
+    let mut restarted = Lineage::new(world.base.clone(), true);
+    for certificate in certificates {
+        restarted.replay(certificate, &world.id(3)).unwrap();
+    }
+    assert_eq!(restarted.chain(), lineage.chain());
+}
+
+#[test]
+fn an_operator_brings_a_stranded_node_back_with_the_chain() {
+    let mut world = proving(Purpose::Ed25519, 3);
+    let (mut lineage, me) = (world.node(3).lineage.clone().unwrap(), world.id(3));
+    let aborted = world.request(&[1, 2], &[1, 2, 3], 2, 0);
+    let prepared = world.certify(&aborted).0.sharing();
+    lineage.prepare(prepared, &aborted, &me, true).unwrap();
+    for with_proofs in [false, true] {
+        world.with_proofs = with_proofs;
+        world.reshare(&[1, 2], &[1, 2], 2);
+    }
+    let chain = world.node(1).lineage.as_ref().unwrap().chain().to_vec();
+    let active = lineage.sharing();
+    let refusal = lineage.learn(chain[0].clone(), &me);
+    assert_eq!(refusal, Err(Refusal::Unproven { active }));
+    let refusal = lineage.resume_chain(chain[1..].to_vec());
+    assert_eq!(refusal, Err(Refusal::Gap { active }));
+    lineage.resume_chain(chain).unwrap();
+    assert_eq!(*lineage.active(), world.active());
+    assert_eq!(lineage.retained(), [active, prepared]);
+}
+
 #[test]
 fn a_node_follows_a_fork_of_many_epochs_with_proofs() {
     let branch = |attempt: u32, epochs: usize| {

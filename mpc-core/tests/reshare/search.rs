@@ -4,7 +4,8 @@
 //! role that it can have in each attempt. Everybody else is hostile: they withhold any vote, deliver
 //! certificates in any order and any number of times, and forge certificates with the identity keys
 //! of former holders. If that node always ends at the highest certified sharing, all honest nodes
-//! agree.
+//! agree. Two exceptions exist without proofs of possession: a node may report a certificate that it
+//! has not signed instead of following it, and a forged one may stop it until an operator steps in.
 
 mod scenario;
 
@@ -13,7 +14,7 @@ use std::collections::{BTreeSet, HashMap};
 use quorate_core::id::NodeId;
 use quorate_core::lineage::{Learned, Lineage, Refusal, Sharing};
 
-use self::scenario::{Factory, Scenario, Step};
+use self::scenario::{Factory, Proofs, Scenario, Step};
 
 /// The honest node, and what the search knows about it independently of its lineage.
 #[derive(Clone, PartialEq)]
@@ -30,6 +31,8 @@ struct State {
 struct Search<'a> {
     scenario: &'a Scenario,
     me: NodeId,
+    /// Whether every state is also stored and read back.
+    restarts: bool,
     violations: &'a mut BTreeSet<&'static str>,
 }
 
@@ -112,21 +115,39 @@ impl Search<'_> {
             let learned = self.show(&mut state, at);
             // Without proofs, a node cannot tell a deep fork that it did not sign from a forgery.
             let may_alert = !step.request().has_possession_proofs() && !state.signed.contains(&at);
-            let alerts = may_alert && matches!(learned, Err(Refusal::Fork { .. }));
+            let alerts = match learned {
+                Err(Refusal::Fork { .. }) => may_alert,
+                Err(Refusal::Unproven { .. }) => may_alert && state.has_seen_proofs,
+                // It has reported the parent.
+                Ok(Learned::Behind) | Err(Refusal::Gap { .. }) => {
+                    state.has_seen_proofs
+                        && !state.signed.contains(&at)
+                        && scenario.has_parent_without_proofs(at)
+                }
+                _ => false,
+            };
             let agrees = state.lineage.sharing() == highest;
             self.check(agrees || alerts, "honest members disagree");
         }
     }
 
-    /// An operator can return from any forged certificate to a genuine sharing that the node holds.
+    /// An operator can return from any forged certificate to the highest genuine one. A member then
+    /// has its share, unless the identity keys of its fellow holders have forged a successor.
     fn check_recovery(&mut self, state: &State) {
-        let is_known = |step: &&Step| state.lineage.certificate_of(&step.sharing()).is_some();
-        let genuine = self.scenario.steps.iter().filter(|step| !step.is_forged);
-        let highest = genuine.filter(is_known).map(Step::sharing).max();
-        if let Some(sharing) = highest.filter(|sharing| state.lineage.held().contains(sharing)) {
-            let mut lineage = state.lineage.clone();
-            let resumed = lineage.resume(&sharing).is_ok() && lineage.sharing() == sharing;
-            self.check(resumed, "a retained share cannot be resumed");
+        let steps = &self.scenario.steps;
+        let is_genuine = |at: &usize| !steps[*at].is_forged && self.exists(state, *at);
+        let Some(at) = (0..steps.len()).rfind(is_genuine) else {
+            return;
+        };
+        let chain = steps[at].parent.into_iter().chain([at]);
+        let chain = chain.map(|at| steps[at].certificate.clone()).collect();
+        let mut lineage = state.lineage.clone();
+        let resumed =
+            lineage.resume_chain(chain).is_ok() && lineage.sharing() == steps[at].sharing();
+        self.check(resumed, "a key cannot be resumed");
+        let is_replaced = |step: &Step| step.is_forged && step.parent == Some(at);
+        if steps[at].request().is_member(&self.me) && !steps.iter().any(is_replaced) {
+            self.check(lineage.holds_active(), "a forgery destroys a share");
         }
     }
 
@@ -152,6 +173,13 @@ impl Search<'_> {
                 true => self.check_recovery(&state),
                 false => self.check_agreement(&state),
             }
+            if self.restarts {
+                let stored = Lineage::decode(&state.lineage.encode());
+                self.check(
+                    stored.as_ref() == Ok(&state.lineage),
+                    "a restart changes the lineage",
+                );
+            }
             // Most certificates change nothing, so one copy serves until one does.
             let mut next = state.clone();
             for at in 0..scenario.steps.len() {
@@ -169,15 +197,17 @@ impl Search<'_> {
     }
 }
 
-fn search(with_proofs: bool) {
+fn search(proofs: Proofs) {
     let mut violations = BTreeSet::new();
     let (mut scenarios, mut states) = (0, 0);
     for is_first_holder in [true, false] {
-        let mut factory = Factory::new(is_first_holder, with_proofs);
+        let mut factory = Factory::new(is_first_holder, proofs);
         for scenario in factory.scenarios() {
             let mut search = Search {
                 scenario: &scenario,
                 me: factory.honest_node(),
+                // Decoding is slow, so only a sample of the scenarios does it.
+                restarts: scenarios % 97 == 0,
                 violations: &mut violations,
             };
             states += search.run();
@@ -190,10 +220,15 @@ fn search(with_proofs: bool) {
 
 #[test]
 fn no_share_is_lost_and_members_agree_without_proofs() {
-    search(false);
+    search(Proofs::Never);
 }
 
 #[test]
 fn no_share_is_lost_and_all_nodes_agree_with_proofs() {
-    search(true);
+    search(Proofs::Always);
+}
+
+#[test]
+fn no_share_is_lost_and_members_agree_while_proofs_are_introduced() {
+    search(Proofs::InEvenAttempts);
 }

@@ -42,6 +42,11 @@ pub(super) struct Scenario {
 }
 
 impl Scenario {
+    pub(super) fn has_parent_without_proofs(&self, at: usize) -> bool {
+        let parent = self.steps[at].parent;
+        parent.is_some_and(|parent| !self.steps[parent].request().has_possession_proofs())
+    }
+
     /// The sharings that a certificate descends from.
     pub(super) fn ancestors(&self, at: usize) -> Vec<Sharing> {
         match self.steps[at].parent {
@@ -49,6 +54,14 @@ impl Scenario {
             None => vec![Sharing::of(&self.base)],
         }
     }
+}
+
+/// The attempts that have proofs of possession. Successors of those always have them.
+#[derive(Clone, Copy)]
+pub(super) enum Proofs {
+    Never,
+    Always,
+    InEvenAttempts,
 }
 
 /// The part of the honest node in an attempt. As a member it also deals, if it can.
@@ -71,21 +84,21 @@ type Tree = Vec<(Option<usize>, Rc<Reshared>)>;
 /// Runs each distinct reshare once.
 pub(super) struct Factory {
     world: World,
-    with_proofs: bool,
+    proofs: Proofs,
     first_shares: BTreeMap<u16, Arc<KeyShare>>,
     reshared: BTreeMap<(Sharing, u32, Role), Rc<Reshared>>,
     forged: BTreeMap<(Sharing, u32), Certificate>,
 }
 
 impl Factory {
-    pub(super) fn new(is_first_holder: bool, with_proofs: bool) -> Self {
+    pub(super) fn new(is_first_holder: bool, proofs: Proofs) -> Self {
         let world = World::new(Purpose::Ed25519, 2, 2 + u16::from(is_first_holder), 7);
         let nodes = world.nodes.iter();
         let shares = nodes.filter_map(|(number, node)| Some((*number, node.share.clone()?)));
         Self {
             first_shares: shares.collect(),
             world,
-            with_proofs,
+            proofs,
             reshared: BTreeMap::new(),
             forged: BTreeMap::new(),
         }
@@ -141,7 +154,14 @@ impl Factory {
         for (number, node) in &mut self.world.nodes {
             node.share = shares.get(number).cloned();
         }
-        self.world.with_proofs = self.with_proofs;
+        self.world.with_proofs = match self.proofs {
+            Proofs::Never => false,
+            Proofs::Always => true,
+            Proofs::InEvenAttempts => {
+                attempt.is_multiple_of(2)
+                    || (parent.epoch().0 > 0 && parent.attempt().0.is_multiple_of(2))
+            }
+        };
         let request = self
             .world
             .request_over(parent, &dealers, (&members, 2), attempt);
