@@ -6,6 +6,7 @@ use crate::claim::{Evidence, EvidenceError};
 use crate::codec::DecodeError;
 use crate::envelope::Kind;
 use crate::id::{NodeId, Purpose};
+use crate::sharing::Sharing;
 
 /// The outcome of a refused or failed protocol step.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -353,6 +354,18 @@ pub enum Misuse {
     /// The caller is not in the roster.
     #[error("this node is not in the roster")]
     NotAMember,
+    /// The share and the request are of different sharings of one key, so one side has missed a
+    /// refresh or reshare. Nothing that depends on the share was sent, and nobody is accused.
+    #[error(
+        "sharing mismatch: this node has {local}, the other side has {remote}; \
+         update the side with the lower sharing, then retry"
+    )]
+    SharingMismatch {
+        /// The sharing of this node's share.
+        local: Sharing,
+        /// The sharing that the request or the peer uses.
+        remote: Sharing,
+    },
     /// BIP 341 defines no output key for this internal key and tweak. Use another script tree.
     #[error("bip341 defines no output key for this tweak")]
     TweakUndefined,
