@@ -1,6 +1,6 @@
 //! Hashes of fixed short inputs that fit one SHA-256 block: the expanders of the pair protocols.
 //!
-//! There are four, told apart by length and place of use, and none of their inputs can be the start of a tagged hash, which is
+//! There are three, told apart by length and place of use, and none of their inputs can be the start of a tagged hash, which is
 //! always longer than a block. Each costs one compression. (Specification, 6.2 and 6.3.)
 //!
 //! | function | input | bytes |
