@@ -140,11 +140,22 @@ impl Challenge {
 
 /// Encrypts `share` to the recovery key whose public half is `recipient` (32 bytes, as [`ExchangeKey::public`] gives it).
 ///
-/// Constant time in the share.
+/// Constant time in the share. The rows are hedged with the share and the recipient: two backups with
+/// the same rows and different challenges would reveal the share.
 ///
 /// # Errors
 /// [`BackupError::Malformed`] if `recipient` is not a key.
 pub fn create(
+    share: &KeyShare,
+    recipient: &[u8; 32],
+    rng: &mut impl rand_core::CryptoRng,
+) -> Result<Backup, BackupError> {
+    let rng = &mut share.hedge("backup/share", &[recipient], rng);
+    create_unhedged(share, recipient, rng)
+}
+
+/// As [`create`], with the rows drawn directly from `rng`.
+pub(crate) fn create_unhedged(
     share: &KeyShare,
     recipient: &[u8; 32],
     rng: &mut impl rand_core::CryptoRng,

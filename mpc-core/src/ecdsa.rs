@@ -29,6 +29,23 @@
 //! Secure with abort against all but one of the signers. Failed checks of extension, multiplication and products leak a bit of a secret:
 //! [`crate::Abort::poisons`] says which pair setup must never be used again, and that has to be durable before anything else happens.
 //! Nobody can make two honest nodes fail such a check with each other: all that enters it is signed by one of the two.
+//!
+//! # Randomness
+//! Every secret value is hedged (specification, 4.2). A generator that others can predict reveals
+//! nothing without the identity key. With a generator that repeats, runs still have unrelated
+//! secrets if they differ in identity key, signers, pool id or pair setups, or in the request of a
+//! [`Fused`] run. Pool entries are made without a key, so different keys do not separate them.
+//!
+//! Hedging does not cover these cases:
+//!
+//! | case | protection |
+//! |---|---|
+//! | the same setup and the same random bytes twice | the store refuses the second [`Replay`] write, before any message is released |
+//! | one entry opened twice | the store refuses the second [`Entry`] write |
+//! | either of these after the store was rolled back too, as in a VM snapshot | none in this crate (specification, 9.7) |
+//!
+//! [`Replay`]: crate::session::WriteKind::Replay
+//! [`Entry`]: crate::session::WriteKind::Entry
 
 mod accusation;
 pub mod blame;
@@ -51,6 +68,8 @@ pub use preprocess::{Preprocessing, Setup};
 pub use request::{Payload, SigningRequest};
 #[cfg(feature = "blame")]
 pub use sign::Responded;
+#[cfg(any(test, feature = "testing"))]
+pub(crate) use sign::open_unhedged;
 pub use sign::{HeldOpening, Opened, open};
 
 use std::collections::BTreeSet;

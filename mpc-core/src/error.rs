@@ -6,7 +6,7 @@ use crate::claim::{Evidence, EvidenceError};
 use crate::codec::DecodeError;
 use crate::envelope::Kind;
 use crate::id::{NodeId, Purpose};
-use crate::sharing::Sharing;
+use crate::keys::Sharing;
 
 /// The outcome of a refused or failed protocol step.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -369,7 +369,8 @@ pub enum Misuse {
     /// BIP 341 defines no output key for this internal key and tweak. Use another script tree.
     #[error("bip341 defines no output key for this tweak")]
     TweakUndefined,
-    /// Nonces, share and package belong to different keys or epochs.
+    /// Nonces, share and package belong to different keys or epochs. A share of another sharing of
+    /// the same key gives [`Self::SharingMismatch`] instead.
     #[error("nonces, share and package are not of one key and epoch")]
     WrongKey,
     /// A key is asked for something it is not for.

@@ -84,11 +84,22 @@ pub struct Opened {
 
 /// Encrypts this node's share for the recipient. `reason` is 32 bytes that say what was approved, the digest of the order.
 ///
-/// 131 bytes. Constant time in the share.
+/// 131 bytes. Constant time in the share. The ephemeral key is hedged with the share.
 ///
 /// # Errors
 /// [`ExportError::Malformed`] for a recipient that is no ristretto255 point.
 pub fn seal(
+    share: &KeyShare,
+    recipient: &[u8; 32],
+    reason: &[u8; 32],
+    rng: &mut impl CryptoRng,
+) -> Result<Vec<u8>, ExportError> {
+    let rng = &mut share.hedge("export", &[recipient, reason], rng);
+    seal_unhedged(share, recipient, reason, rng)
+}
+
+/// As [`seal`], with the ephemeral key drawn directly from `rng`.
+pub(crate) fn seal_unhedged(
     share: &KeyShare,
     recipient: &[u8; 32],
     reason: &[u8; 32],

@@ -1,8 +1,8 @@
 //! Threshold Schnorr signatures: FROST (RFC 9591) for Ed25519 and for BIP 340 with BIP 341 key path spends.
 //!
 //! # Protocol
-//! 1. *Round one.* Each signer draws a pair of [`Nonces`] and publishes the [`Commitment`] to it: [`commit`], or ahead of time a
-//!    [`Pool`] of them.
+//! 1. *Round one.* Each signer draws a pair of [`Nonces`] and publishes the [`Commitment`] to it: [`commit`] or
+//!    [`commit_for_session`], or ahead of time a [`Pool`] of them.
 //! 2. *Round two.* From `threshold` or more commitments, one [`SigningRequest`] and its own record of the key, each signer builds
 //!    the [`Package`] and answers with a [`SignatureShare`]: [`sign`].
 //! 3. Anybody adds the shares up: [`aggregate`] returns a verified [`Signature`] or the names of those whose share is wrong.
@@ -58,7 +58,7 @@ pub(crate) mod vectors;
 
 pub use aggregate::{Signature, aggregate, verify_share};
 pub use commitment::Commitment;
-pub use nonces::{Nonces, commit};
+pub use nonces::{Nonces, commit, commit_for_session};
 pub use package::Package;
 pub use pool::Pool;
 pub use request::{MAX_MESSAGE, SigningRequest, Tweak};

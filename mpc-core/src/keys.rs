@@ -3,18 +3,23 @@
 //! The curve is erased at the surface, because a node holds keys of several curves; protocols get the typed inside with
 //! [`PublicKeyPackage::view`] and [`KeyShare::view`]. A value of these types is consistent by construction.
 
+mod sharing;
+
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
+use rand_core::CryptoRng;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
+pub use self::sharing::Sharing;
 use crate::Misuse;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::group::{Ed25519, EncodedPoint, Group, Point, PointBytes, Scalar, Secp256k1};
 use crate::id::{Attempt, Epoch, KeyId, NodeId, Params, PartyIndex, Purpose, SharingId, Suite};
 use crate::known::Known;
 use crate::polynomial;
-use crate::secret::SecretScalar;
+use crate::secret::hedge::HedgedRng;
+use crate::secret::{SecretBytes, SecretScalar};
 
 const VERSION: u8 = 2;
 
@@ -510,6 +515,21 @@ impl KeyShare {
     #[must_use]
     pub fn view<G: KeyGroup>(&self) -> Option<(&PublicPoints<G>, &SecretScalar<G>)> {
         Some((self.public.view()?, G::secret(&self.secret)?))
+    }
+
+    /// Creates a generator that is hedged with this share, its public record and `context`.
+    pub(crate) fn hedge(
+        &self,
+        label: &str,
+        context: &[&[u8]],
+        rng: &mut impl CryptoRng,
+    ) -> HedgedRng {
+        HedgedRng::new(
+            label,
+            &SecretBytes::random(rng),
+            &self.dangerous_to_bytes(),
+            context,
+        )
     }
 
     /// The share as bytes, to be sealed at rest: `u8 1 | u16 index | secret 32 | package`.

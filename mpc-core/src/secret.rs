@@ -5,6 +5,8 @@
 //!
 //! Wiping is best effort all the same: the compiler may have spilled copies to the stack, and arithmetic passes values in registers.
 
+pub(crate) mod hedge;
+
 use core::fmt;
 
 use rand_core::CryptoRng;

@@ -12,6 +12,7 @@
 
 mod signers;
 mod stage;
+pub mod unhedged;
 
 use core::convert::Infallible;
 use core::ops::{Deref, DerefMut};

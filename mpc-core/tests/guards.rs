@@ -6,8 +6,10 @@ mod certificates;
 mod ecdsa_judges;
 mod ecdsa_sessions;
 mod frost;
+mod hedging;
 mod lineage;
 mod pairing;
+mod stale_share;
 
 use std::fmt::Debug;
 

@@ -21,7 +21,8 @@ use super::BackupError;
 use crate::codec::Reader;
 use crate::group::{EncodedPoint, Point, PointBytes, Ristretto255};
 use crate::identity::{ExchangeKey, IdentityKey, IdentityPublic, exchange_point};
-use crate::secret::SecretScalar;
+use crate::secret::hedge::HedgedRng;
+use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag};
 
 /// Length of the sealed keys of a node in bytes.
@@ -90,6 +91,14 @@ pub fn seal_node_keys(
         exchange: exchange.public(),
     };
     let recipient = EncodedPoint::new(exchange_point(recipient)?);
+    let (seed, scalar) = (identity.dangerous_to_seed(), exchange.dangerous_to_bytes());
+    let public = [recipient.as_slice(), &context.exchange];
+    let rng = &mut HedgedRng::new(
+        "backup/node",
+        &SecretBytes::random(rng),
+        seed.as_slice(),
+        &public,
+    );
     let coins = SecretScalar::<Ristretto255>::random(rng);
     let shared = Shared {
         sent: coins.mul_base().encode(),
@@ -97,7 +106,6 @@ pub fn seal_node_keys(
         recipient,
         context: &context,
     };
-    let (seed, scalar) = (identity.dangerous_to_seed(), exchange.dangerous_to_bytes());
     let mut padded = [seed.as_slice(), scalar.as_slice()].concat();
     mask(&mut padded, &shared.pad());
     let mac = shared.mac(&padded);

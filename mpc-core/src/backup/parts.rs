@@ -23,7 +23,8 @@ use crate::group::Ristretto255;
 use crate::id::{Params, PartyIndex};
 use crate::identity::ExchangeKey;
 use crate::polynomial::{SecretPolynomial, lagrange_at_zero};
-use crate::secret::SecretScalar;
+use crate::secret::hedge::HedgedRng;
+use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag};
 
 const VERSION: u8 = 1;
@@ -79,6 +80,14 @@ fn set_name(key: &ExchangeKey) -> [u8; 8] {
 #[must_use]
 pub fn split(key: &ExchangeKey, params: Params, rng: &mut impl CryptoRng) -> Vec<RecoveryPart> {
     let set = set_name(key);
+    let (fresh, secret) = (SecretBytes::random(rng), key.dangerous_to_bytes());
+    let [threshold, parties] = [params.threshold(), params.parties()].map(u16::to_be_bytes);
+    let rng = &mut HedgedRng::new(
+        "backup/parts",
+        &fresh,
+        secret.as_slice(),
+        &[&threshold, &parties],
+    );
     let polynomial = SecretPolynomial::with_constant(key.secret(), params.threshold(), rng);
     params
         .indices()

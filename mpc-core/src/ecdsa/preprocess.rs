@@ -19,6 +19,7 @@ use super::accusation::Run;
 use super::entry::{PoolEntry, ZeroShare};
 use super::judge::judge;
 use super::names::{first_name, nonce_commitment, session_name, zero_commitment};
+use super::request::SigningRequest;
 use super::sign::Half;
 use super::wire::{Commit, Extend, Signed, header};
 use super::{PointBytes, SecretScalar, has_zero_shares, peers};
@@ -31,6 +32,7 @@ use crate::pair::extension::{self, Direction};
 use crate::pair::{PairRecord, vole};
 use crate::roster::Roster;
 use crate::secret::SecretBytes;
+use crate::secret::hedge::HedgedRng;
 use crate::session::{self, Effects, Inbound, Outbound, Step, Write, WriteKind};
 use crate::{Error, Rejection};
 
@@ -47,6 +49,28 @@ pub struct Setup {
     pub pool_id: PoolId,
     /// The active setup with every other signer.
     pub pairs: BTreeMap<NodeId, Arc<PairRecord>>,
+}
+
+impl Setup {
+    /// Creates the hedged generator of this run. `request` is given if it is already known.
+    pub(super) fn hedge(
+        &self,
+        identity: &IdentityKey,
+        request: Option<&SigningRequest>,
+        rng: &mut impl CryptoRng,
+    ) -> HedgedRng {
+        let name = first_name(&self.signers, &self.pool_id);
+        let pairs = self.pairs.values().flat_map(|pair| *pair.name().as_bytes());
+        let pairs: Vec<u8> = pairs.collect();
+        let request = request.map_or(&[][..], |request| request.name());
+        let (fresh, secret) = (SecretBytes::random(rng), identity.dangerous_to_seed());
+        HedgedRng::new(
+            "ecdsa/run",
+            &fresh,
+            secret.as_slice(),
+            &[name.as_bytes(), &pairs, request],
+        )
+    }
 }
 
 /// What this node has drawn.
@@ -110,12 +134,31 @@ impl Preprocessing {
     /// Starts a run. The first step waits for the write of the run's name ([`WriteKind::Replay`]); a store that has the name already
     /// must refuse it, and the run is abandoned.
     ///
-    /// Both rounds together may take `timeout_ms`. All randomness is drawn here: contribution, nonce, blind, zero shares, choices of
-    /// every extension, factors of every multiplication, peers in ascending order.
+    /// Both rounds together may take `timeout_ms`.
+    ///
+    /// # Security
+    /// Takes 32 bytes from `rng` and hedges them with the identity key, the signers, the pool id and
+    /// the pair setups. Runs that differ in any of these have unrelated secrets, even if `rng`
+    /// repeats. The same setup with the same 32 bytes gives the same nonce, and two signatures with
+    /// it reveal the key: only the refused [`WriteKind::Replay`] write prevents that. See the
+    /// [module documentation](super#randomness).
     ///
     /// # Errors
     /// [`crate::Misuse`] when the setup contradicts itself.
     pub fn start(
+        setup: Setup,
+        identity: Arc<IdentityKey>,
+        rng: &mut impl CryptoRng,
+        now_ms: u64,
+        timeout_ms: u64,
+    ) -> Result<(Self, Step<PoolEntry>), Error> {
+        let rng = &mut setup.hedge(&identity, None, rng);
+        Self::start_unhedged(setup, identity, rng, now_ms, timeout_ms)
+    }
+
+    /// Starts a run with values drawn directly from `rng`, in this order: contribution, nonce, blind,
+    /// zero shares, choices of every extension, factors of every multiplication. Peers ascend.
+    pub(crate) fn start_unhedged(
         setup: Setup,
         identity: Arc<IdentityKey>,
         rng: &mut impl CryptoRng,
@@ -216,13 +259,23 @@ impl Preprocessing {
     /// # Security
     /// Call it before each message is handled wherever this memory may be resumed twice: three multiplications with the same factors give
     /// them away, and with them the key share that they hide later. The nonce is committed to and stays (specification, 9.7).
+    ///
+    /// The factors are hedged, so they differ between runs and peers even if `rng` repeats. Two copies
+    /// of one run get different factors only if `rng` gives them different bytes.
     pub fn redraw(&mut self, rng: &mut impl CryptoRng) {
-        if let Phase::Running(own) = &mut self.phase {
-            for factors in own
-                .peers
-                .values_mut()
-                .filter_map(|drawn| drawn.factors.as_mut())
-            {
+        let Phase::Running(own) = &mut self.phase else {
+            return;
+        };
+        // The nonce is secret, and is itself hedged with everything that identifies the run.
+        let (fresh, secret) = (SecretBytes::random(rng), own.nonce.dangerous_to_bytes());
+        for (peer, drawn) in &mut own.peers {
+            if let Some(factors) = &mut drawn.factors {
+                let rng = &mut HedgedRng::new(
+                    "ecdsa/factors",
+                    &fresh,
+                    secret.as_slice(),
+                    &[peer.as_bytes()],
+                );
                 *factors = vole::Factors::random(rng);
             }
         }

@@ -7,7 +7,7 @@ use crate::Misuse;
 use crate::group::Secp256k1;
 use crate::hd::{self, DerivationPath};
 use crate::id::{NodeId, PartyIndex, Purpose, RequestId, SessionId};
-use crate::keys::PublicKeyPackage;
+use crate::keys::{KeyFacts, PublicKeyPackage};
 use crate::polynomial;
 use crate::transcript::ciphersuite::{keccak256, sha256};
 use crate::transcript::{self, Tag};
@@ -72,6 +72,7 @@ impl Payload<'_> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SigningRequest {
     name: [u8; 32],
+    facts: KeyFacts,
     signers: BTreeMap<NodeId, PartyIndex>,
     /// `lambda_i` and `S_i` for every signer.
     shares: BTreeMap<NodeId, (Scalar, Point)>,
@@ -141,6 +142,7 @@ impl SigningRequest {
             .digest();
         Ok(Self {
             name,
+            facts: *key.facts(),
             signers: indexed,
             shares,
             digest,
@@ -171,6 +173,11 @@ impl SigningRequest {
     #[must_use]
     pub const fn signers(&self) -> &BTreeMap<NodeId, PartyIndex> {
         &self.signers
+    }
+
+    /// The key and sharing that the request was built for.
+    pub(super) const fn facts(&self) -> &KeyFacts {
+        &self.facts
     }
 
     pub(super) fn signer_set(&self) -> BTreeSet<NodeId> {

@@ -26,6 +26,8 @@ use crate::identity::IdentityKey;
 use crate::keys::KeyShare;
 use crate::pair::vole::SenderOutput;
 use crate::roster::Roster;
+use crate::secret::SecretBytes;
+use crate::secret::hedge::HedgedRng;
 use crate::session::{Held, Write, WriteKind};
 use crate::{Error, Misuse, Rejection};
 
@@ -82,9 +84,25 @@ pub type HeldOpening = Held<(Opened, Vec<u8>)>;
 /// Constant time in all secrets. The caller has approved the request.
 ///
 /// # Errors
-/// [`Misuse::InvalidSigners`] if entry and request are not for the same signers, [`Misuse::WrongKey`] if the share is not of the key of
-/// the request. The entry is spent either way.
+/// [`Misuse::InvalidSigners`] if entry and request are not for the same signers,
+/// [`Misuse::SharingMismatch`] if the request is for another sharing of the share's key,
+/// [`Misuse::WrongKey`] if it is for another key. The entry is spent in every case, so compare
+/// sharings first with [`crate::keys::Sharing::ensure_matches`].
 pub fn open(
+    entry: PoolEntry,
+    share: &KeyShare,
+    request: SigningRequest,
+    identity: &IdentityKey,
+    rng: &mut impl CryptoRng,
+) -> Result<(Write, HeldOpening), Error> {
+    let (fresh, secret) = (SecretBytes::random(rng), entry.nonce.dangerous_to_bytes());
+    let context = [&entry.name.as_bytes()[..], request.name()];
+    let rng = &mut HedgedRng::new("ecdsa/mask", &fresh, secret.as_slice(), &context);
+    open_unhedged(entry, share, request, identity, rng)
+}
+
+/// As [`open`], with the mask `phi_i` drawn directly from `rng`.
+pub(crate) fn open_unhedged(
     entry: PoolEntry,
     share: &KeyShare,
     request: SigningRequest,

@@ -13,10 +13,16 @@ use super::Erased;
 use super::commitment::{Commitment, Pair};
 use super::suite::Suite;
 use crate::group::{Ed25519, Group, Scalar, Secp256k1};
-use crate::id::{Epoch, KeyId, PartyIndex, Purpose};
+use crate::id::{Epoch, KeyId, PartyIndex, Purpose, SessionId};
 use crate::keys::KeyShare;
-use crate::secret::SecretScalar;
+use crate::secret::{SecretScalar, hedge};
 use crate::{Error, Misuse};
+
+/// A public value that separates nonces which were made from the same random bytes.
+pub(super) struct Context<'a> {
+    pub(super) label: &'static str,
+    pub(super) value: &'a [u8],
+}
 
 /// The two secret scalars behind a commitment. On the heap, so that moving the owner leaves no copy behind.
 pub(crate) struct SecretPair<G: Group>(Box<[SecretScalar<G>; 2]>);
@@ -50,6 +56,7 @@ impl<G: Group> SecretPair<G> {
     /// Fresh nonces: each is a hash of 32 random bytes and the share, so that a weak generator alone does not give them away.
     fn generate<S: Suite<Group = G>>(
         share: &SecretScalar<G>,
+        context: Option<&Context<'_>>,
         rng: &mut impl CryptoRng,
     ) -> Result<(Self, Pair<S>), Error> {
         let [mut hiding, mut binding] = [Zeroizing::new([0; 32]), Zeroizing::new([0; 32])];
@@ -58,6 +65,13 @@ impl<G: Group> SecretPair<G> {
         // A generator that repeats itself would make two sessions share their nonces, which gives the share away.
         if hiding == binding {
             return Err(Error::RandomnessUnavailable);
+        }
+        if let Some(Context { label, value }) = context {
+            let secret = share.dangerous_to_bytes();
+            for random in [&mut hiding, &mut binding] {
+                **random =
+                    *hedge::derive(label, random, secret.as_slice(), &[value]).expose_secret();
+            }
         }
         Ok(Self::derive(&hiding, &binding, share))
     }
@@ -108,21 +122,56 @@ impl fmt::Debug for Nonces {
 
 /// Round one: makes a pair of nonces for one signature and the commitment to publish (RFC 9591, section 5.1).
 ///
+/// # Security
+/// The nonces are hedged with the share only. A generator that gives the same 64 bytes to two calls
+/// gives the same nonces, which reveals the share, and this function cannot notice it. Prefer
+/// [`commit_for_session`] or a [`super::Pool`].
+///
 /// # Errors
-/// [`Error::RandomnessUnavailable`] if the generator repeats itself; [`Misuse::InvalidRequest`] for a key that does not sign by
+/// [`Error::RandomnessUnavailable`] if the generator gives the same 32 bytes twice in this call; [`Misuse::InvalidRequest`] for a key that does not sign by
 /// FROST.
 ///
 /// # Timing
 /// Constant in the share and the nonces.
 pub fn commit(share: &KeyShare, rng: &mut impl CryptoRng) -> Result<(Nonces, Commitment), Error> {
+    commit_with(share, None, rng)
+}
+
+/// As [`commit`], with the nonces also hedged with a session id that the caller chooses. Different
+/// ids give unrelated nonces even if the generator repeats. Other signers need not know the id.
+///
+/// # Security
+/// The same id with the same random bytes gives the same nonces, which reveals the share even if the
+/// message is the same. Use a new id for every attempt, and store it durably before the commitment
+/// is sent so that a second use can be refused.
+///
+/// # Errors
+/// Those of [`commit`].
+pub fn commit_for_session(
+    share: &KeyShare,
+    session: SessionId,
+    rng: &mut impl CryptoRng,
+) -> Result<(Nonces, Commitment), Error> {
+    let context = Context {
+        label: "frost/session",
+        value: session.as_bytes(),
+    };
+    commit_with(share, Some(&context), rng)
+}
+
+pub(super) fn commit_with(
+    share: &KeyShare,
+    context: Option<&Context<'_>>,
+    rng: &mut impl CryptoRng,
+) -> Result<(Nonces, Commitment), Error> {
     let public = share.public();
     let (secrets, commitment) = match public.purpose() {
         Purpose::Ed25519 => {
-            let (secrets, pair) = draw(share, rng)?;
+            let (secrets, pair) = draw(share, context, rng)?;
             (Erased::Ed25519(secrets), Erased::Ed25519(pair))
         }
         Purpose::Bip340 => {
-            let (secrets, pair) = draw(share, rng)?;
+            let (secrets, pair) = draw(share, context, rng)?;
             (Erased::Taproot(secrets), Erased::Taproot(pair))
         }
         Purpose::Ecdsa | Purpose::EcdsaRaw => {
@@ -142,10 +191,11 @@ pub fn commit(share: &KeyShare, rng: &mut impl CryptoRng) -> Result<(Nonces, Com
 
 fn draw<S: Suite>(
     share: &KeyShare,
+    context: Option<&Context<'_>>,
     rng: &mut impl CryptoRng,
 ) -> Result<(SecretPair<S::Group>, Pair<S>), Error> {
     let (_, secret) = share.view().ok_or(Error::Unreachable(
         "the curve of a key is that of its purpose",
     ))?;
-    SecretPair::generate(secret, rng)
+    SecretPair::generate(secret, context, rng)
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use rand_core::CryptoRng;
 
 use super::commitment::Commitment;
-use super::nonces::{Nonces, commit};
+use super::nonces::{Context, Nonces, commit_with};
 use crate::Error;
 use crate::keys::KeyShare;
 
@@ -15,20 +15,31 @@ use crate::keys::KeyShare;
 /// # Security
 /// Whatever is taken is gone. There is no way to write a pool down, because a restored copy would use nonces a second time. A snapshot
 /// of the process's memory is such a copy: [`Self::clear`] the pool on any sign of one (specification, 9.7).
+///
+/// One pool never gives out the same nonces twice, even if the generator repeats. Two pools with the
+/// same share and the same random bytes do, for example before and after a restart.
 #[derive(Default)]
-pub struct Pool(BTreeMap<Vec<u8>, Nonces>);
+pub struct Pool {
+    unused: BTreeMap<Vec<u8>, Nonces>,
+    /// Counts removals, and hedges new nonces. A repeated pair was therefore made since the last
+    /// removal, and is detected in `unused`.
+    removals: u64,
+}
 
 impl Pool {
     /// An empty pool.
     #[must_use]
     pub const fn new() -> Self {
-        Self(BTreeMap::new())
+        Self {
+            unused: BTreeMap::new(),
+            removals: 0,
+        }
     }
 
     /// Makes `count` pairs of nonces and returns their commitments.
     ///
     /// # Errors
-    /// Those of [`commit`]; [`Error::RandomnessUnavailable`] also if the generator makes a pair that is here already. What was made
+    /// Those of [`super::commit`]; [`Error::RandomnessUnavailable`] also if the generator makes a pair that is here already. What was made
     /// before the error stays in the pool.
     pub fn generate(
         &mut self,
@@ -37,9 +48,13 @@ impl Pool {
         rng: &mut impl CryptoRng,
     ) -> Result<Vec<Commitment>, Error> {
         let mut commitments = Vec::with_capacity(count);
+        let context = Context {
+            label: "frost/pool",
+            value: &self.removals.to_be_bytes(),
+        };
         for _ in 0..count {
-            let (nonces, commitment) = commit(share, rng)?;
-            if self.0.insert(commitment.encode(), nonces).is_some() {
+            let (nonces, commitment) = commit_with(share, Some(&context), rng)?;
+            if self.unused.insert(commitment.encode(), nonces).is_some() {
                 return Err(Error::RandomnessUnavailable);
             }
             commitments.push(commitment);
@@ -50,24 +65,27 @@ impl Pool {
     /// Takes the nonces behind a commitment out of the pool; nothing if they are not, or no longer, here.
     #[must_use]
     pub fn take(&mut self, commitment: &Commitment) -> Option<Nonces> {
-        self.0.remove(&commitment.encode())
+        let nonces = self.unused.remove(&commitment.encode())?;
+        self.removals = self.removals.wrapping_add(1);
+        Some(nonces)
     }
 
     /// How many pairs are left.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.unused.len()
     }
 
     /// Whether none is left.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.unused.is_empty()
     }
 
     /// Destroys all nonces, as a new epoch demands.
     pub fn clear(&mut self) {
-        self.0.clear();
+        self.unused.clear();
+        self.removals = self.removals.wrapping_add(1);
     }
 }
 

@@ -59,7 +59,9 @@ impl fmt::Debug for SignatureShare {
 /// have built the package itself, from a request it has judged itself: a package is what a coordinator *proposes* until then.
 ///
 /// # Errors
-/// All are [`Misuse`] and nothing was signed: [`Misuse::WrongKey`] if share, nonces and package are not of one key and epoch,
+/// All are [`Misuse`] and nothing was signed: [`Misuse::SharingMismatch`] if the package is for
+/// another sharing of the share's key (see [`crate::keys::Sharing::ensure_matches`]),
+/// [`Misuse::WrongKey`] if share, nonces and package are otherwise not of one key and epoch,
 /// [`Misuse::NonceMismatch`] if the package has another commitment for this signer than the one to these nonces,
 /// [`Misuse::InvalidSigners`] if this signer is not in the package.
 ///
@@ -76,6 +78,7 @@ impl fmt::Debug for SignatureShare {
 /// # }
 /// ```
 pub fn sign(nonces: Nonces, share: &KeyShare, package: &Package) -> Result<SignatureShare, Error> {
+    share.check_sharing(package.facts())?;
     let index = share.index();
     let public = share.public();
     let owner = (nonces.key_id, nonces.epoch, nonces.index);

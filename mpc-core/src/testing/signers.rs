@@ -1,4 +1,6 @@
 //! Signers of threshold ECDSA in one process: keys and pair setups are dealt, messages go from hand to hand.
+//!
+//! Randomness is not hedged, so that a seed gives the messages of the published known answers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -150,8 +152,8 @@ impl Signers {
             let setup = self.setup(signers, *node, PoolId::from_bytes(pool_id));
             let identity = Arc::clone(self.committee.identity_of(node));
             let mut source = rng(seed.wrapping_mul(1000).wrapping_add(number));
-            let (run, step) =
-                Preprocessing::start(setup, identity, &mut source, 0, 1000).expect("a setup");
+            let (run, step) = Preprocessing::start_unhedged(setup, identity, &mut source, 0, 1000)
+                .expect("a setup");
             letters.extend(post(*node, carry_out(step).send));
             runs.insert(*node, run);
             results.insert(*node, None);
@@ -214,7 +216,8 @@ impl Signers {
         rng: &mut impl CryptoRng,
     ) -> Result<(Opened, Vec<u8>), Error> {
         let identity = self.committee.identity_of(node);
-        let (write, held) = ecdsa::open(entry, self.share(node), request.clone(), identity, rng)?;
+        let (write, held) =
+            ecdsa::open_unhedged(entry, self.share(node), request.clone(), identity, rng)?;
         held.release(write.stored())
     }
 

@@ -9,7 +9,7 @@ use quorate_core::hd::DerivationPath;
 use quorate_core::id::{NodeId, PoolId, Purpose};
 use quorate_core::keys::KeyShare;
 use quorate_core::session::{Effects, Inbound, Ready, Session, Step, WriteKind};
-use quorate_core::testing::{Letter, Signers, rng};
+use quorate_core::testing::{Letter, Signers, Stage, rng};
 use quorate_core::{Error, Fault, Misuse};
 
 use super::signing::verify;
@@ -261,23 +261,17 @@ fn a41_the_fused_form_of_two_requests_ends_without_consequences() {
     let (signers, set, request) = stage();
     let path = DerivationPath::new([44, 1]).unwrap();
     let other = signers.request(&set, &path, &Payload::Keccak256(b"fused"));
-    // One node is asked for something else: its letters come from another run of the same preprocessing.
     let nodes: Vec<_> = set.iter().copied().collect();
-    let mut theirs = Vec::new();
-    run(&signers, &other, &set, 1, |letter| {
-        if letter.from == nodes[0] {
-            theirs.push(letter.clone());
-        }
-        vec![letter]
-    });
-    let mut number = 0;
-    let run = run(&signers, &request, &set, 1, |letter| {
-        if letter.from != nodes[0] {
-            return vec![letter];
-        }
-        number += 1;
-        theirs.get(number - 1).cloned().into_iter().collect()
-    });
+    let mut run = Stage::new(set.clone());
+    for (node, request) in [(nodes[0], other), (nodes[1], request)] {
+        let setup = signers.setup(&set, node, PoolId::from_bytes([7; 32]));
+        let identity = Arc::clone(signers.committee.identity_of(&node));
+        let share = own(signers.share(&node));
+        let (fused, step) =
+            Fused::start(setup, request, share, identity, &mut rng(1), 0, 1000).unwrap();
+        run.enter(node, fused, step);
+    }
+    run.run();
     let Some(Err(Error::Aborted(abort))) = run.results.get(&nodes[1]) else {
         panic!("another request was signed")
     };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::codec::Writer;
-use quorate_core::ecdsa::preprocess::{Preprocessing, Setup};
+use quorate_core::ecdsa::preprocess::Setup;
 use quorate_core::ecdsa::{self, Payload, PoolEntry, SigningRequest};
 use quorate_core::envelope::{Envelope, Kind, Recipient};
 use quorate_core::group::{Point, Secp256k1};
@@ -17,7 +17,7 @@ use quorate_core::pair::PairRecord;
 use quorate_core::roster::{Member, Roster};
 use quorate_core::secret::SecretScalar;
 use quorate_core::session::{Effects, Inbound, Ready, Session, Step};
-use quorate_core::testing::{Script, rng};
+use quorate_core::testing::{Script, rng, unhedged};
 use quorate_core::transcript::body_digest;
 use zeroize::Zeroizing;
 
@@ -194,7 +194,8 @@ impl<'a> Case<'a> {
             let mut script = Script::default().then(&draws);
             let identity = Arc::clone(&self.identities[number]);
             let (run, step) =
-                Preprocessing::start(self.setup(*number), identity, &mut script, 0, 1000).unwrap();
+                unhedged::start_preprocessing(self.setup(*number), identity, &mut script, 0, 1000)
+                    .unwrap();
             assert_eq!(script.remaining(), 0, "all draws are used");
             runs.insert(self.node(*number), (*number, run));
             letters.extend(carry_out(step).send.into_iter().map(|sent| (*number, sent)));
@@ -263,7 +264,8 @@ fn every_message_of_a_signature_matches_the_model() {
             let mut script = Script::default().then(&draws);
             let identity = &case.identities[&number];
             let (write, held) =
-                ecdsa::open(entry, &share, request.clone(), identity, &mut script).unwrap();
+                unhedged::open_entry(entry, &share, request.clone(), identity, &mut script)
+                    .unwrap();
             assert_eq!(script.remaining(), 0);
             let (state, opening) = held.release(write.stored()).unwrap();
             case.compare(&opening);

@@ -7,7 +7,7 @@ use quorate_core::frost::{
     self, Commitment, MAX_MESSAGE, Nonces, Package, Pool, SignatureShare, SigningRequest, Tweak,
 };
 use quorate_core::id::{KeyId, PartyIndex, Purpose};
-use quorate_core::keys::{KeyFacts, KeyShare, PublicKeyPackage};
+use quorate_core::keys::{KeyFacts, KeyShare, PublicKeyPackage, Sharing};
 use quorate_core::secret::SecretScalar;
 use quorate_core::{Error, Fault, Misuse, Strength};
 use static_assertions::{assert_impl_all, assert_not_impl_any};
@@ -263,16 +263,18 @@ fn a44_share_nonces_and_package_are_of_one_key_epoch_and_party() {
         });
         let same_name = Committee::deal(purpose, 2, 3, 14 + 256);
         assert_eq!(same_name.public.key_id(), committee.public.key_id());
-        for share in [
-            &next_epoch,
-            &other_key,
-            committee.share(2),
-            same_name.share(1),
+        let [old, new] = [&committee.public, next_epoch.public()].map(Sharing::of);
+        let mismatch = |local, remote| Misuse::SharingMismatch { local, remote };
+        for (share, expected) in [
+            (&next_epoch, mismatch(new, old)),
+            (&other_key, Misuse::WrongKey),
+            (committee.share(2), Misuse::WrongKey),
+            (same_name.share(1), Misuse::WrongKey),
         ] {
             let (mut nonces, commitments) = committee.commit(&[1, 2], 15);
             let package = Package::new(&committee.public, commitments, &request).unwrap();
             let refused = frost::sign(nonces.remove(&index(1)).unwrap(), share, &package);
-            assert_eq!(refused, Err(Misuse::WrongKey.into()));
+            assert_eq!(refused, Err(expected.into()));
         }
         let (mut nonces, commitments) = committee.commit(&[1, 2], 16);
         let package = Package::new(next_epoch.public(), commitments, &request).unwrap();
@@ -281,6 +283,11 @@ fn a44_share_nonces_and_package_are_of_one_key_epoch_and_party() {
             committee.share(1),
             &package,
         );
+        assert_eq!(refused, Err(mismatch(old, new).into()));
+        // Only the nonces are of the earlier epoch.
+        let (mut nonces, commitments) = committee.commit(&[1, 2], 16);
+        let package = Package::new(next_epoch.public(), commitments, &request).unwrap();
+        let refused = frost::sign(nonces.remove(&index(1)).unwrap(), &next_epoch, &package);
         assert_eq!(refused, Err(Misuse::WrongKey.into()));
     }
 }

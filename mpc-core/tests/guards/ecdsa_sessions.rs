@@ -11,7 +11,7 @@ use quorate_core::hd::DerivationPath;
 use quorate_core::id::{PoolId, Purpose, RequestId};
 use quorate_core::keys::KeyShare;
 use quorate_core::session::{Inbound, Session};
-use quorate_core::testing::{Flight, Script, Signers, Stage, TIMEOUT_MS, bytes, rng};
+use quorate_core::testing::{Flight, Script, Signers, Stage, TIMEOUT_MS, bytes, rng, unhedged};
 use quorate_core::{Error, Fault, Misuse, Rejection, polynomial};
 
 use super::{abort, elsewhere, header};
@@ -238,7 +238,8 @@ fn zero_shares_that_cancel_one_signers_part_of_the_key_stop_every_signer() {
             signers.setup(&set, *me, POOL),
             Arc::clone(signers.committee.identity_of(me)),
         );
-        let (run, step) = Preprocessing::start(setup, identity, script, 0, TIMEOUT_MS).unwrap();
+        let (run, step) =
+            unhedged::start_preprocessing(setup, identity, script, 0, TIMEOUT_MS).unwrap();
         stage.enter(*me, run, step);
     }
     stage.run();

@@ -14,8 +14,10 @@ use quorate_core::import::{Announcement, Dealer};
 use quorate_core::roster::Roster;
 use quorate_core::secret::SecretBytes;
 use quorate_core::session::Session;
-use quorate_core::testing::{Committee, Flight, Signers, Simulator, Stage, TIMEOUT_MS, rng};
-use quorate_core::{Abort, Error, backup, export, transcript};
+use quorate_core::testing::{
+    Committee, Flight, Signers, Simulator, Stage, TIMEOUT_MS, rng, unhedged,
+};
+use quorate_core::{Abort, Error, transcript};
 
 use crate::reshare::batch::{all_batching, begin, run};
 use crate::reshare::world::World;
@@ -215,11 +217,13 @@ fn back_up(purpose: Purpose) -> String {
     block.value("recovery key", key.dangerous_to_bytes().as_slice());
     block.value(
         "backup",
-        &backup::create(share, &key.public(), rng).unwrap().encode(),
+        &unhedged::create_backup(share, &key.public(), rng)
+            .unwrap()
+            .encode(),
     );
     block.value("reason", &reason);
     for index in [1, 2] {
-        let gift = export::seal(&run.output(index).share, &key.public(), &reason, rng);
+        let gift = unhedged::seal_export(&run.output(index).share, &key.public(), &reason, rng);
         block.value(&format!("export {index}"), &gift.unwrap());
     }
     block.text

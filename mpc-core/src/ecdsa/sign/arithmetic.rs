@@ -24,6 +24,7 @@ pub(super) fn key_part(
     request: &SigningRequest,
     me: &NodeId,
 ) -> Result<SecretScalar, Misuse> {
+    share.check_sharing(request.facts())?;
     let (lambda, point) = request.share(me).ok_or(Misuse::NotAMember)?;
     let (points, secret) = share.view::<Secp256k1>().ok_or(Misuse::WrongKey)?;
     // A key share is never made without its secret matching its public point.

@@ -1,0 +1,82 @@
+//! The identifier of a sharing, and the check for stale shares.
+
+use core::fmt;
+
+use super::{KeyFacts, KeyShare, PublicKeyPackage};
+use crate::Misuse;
+use crate::id::{Attempt, Epoch, SharingId};
+
+/// Names a sharing, ordered by epoch, then by attempt: the higher of two replaces the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Sharing {
+    /// How often the shares had been replaced before.
+    pub epoch: Epoch,
+    /// Which try of that epoch it is.
+    pub attempt: Attempt,
+    /// Its transcript.
+    pub id: SharingId,
+}
+
+impl Sharing {
+    /// That of a public record.
+    #[must_use]
+    pub const fn of(package: &PublicKeyPackage) -> Self {
+        Self::from_facts(package.facts())
+    }
+
+    /// Its place in the order of sharings; two different sharings must never both be certified for one place.
+    #[must_use]
+    pub const fn place(&self) -> (Epoch, Attempt) {
+        (self.epoch, self.attempt)
+    }
+
+    /// Checks that a peer or coordinator uses this sharing, the one of the local share.
+    ///
+    /// Protocol messages carry the sharing only inside a hash. A node that builds its request from
+    /// its own key record therefore notices a stale share only after it has sent messages, as
+    /// [`crate::Fault::RequestMismatch`] or [`crate::Rejection::WrongSession`]. To fail early, send
+    /// the three fields with each request and call this before [`crate::ecdsa::open`],
+    /// [`crate::ecdsa::Fused::start`], [`crate::frost::sign`] or
+    /// [`crate::reshare::Resharing::start`]. The pool entry or nonces then stay unused.
+    ///
+    /// # Security
+    /// `remote` is an unverified claim. Only a certificate justifies replacing or erasing a share.
+    ///
+    /// # Errors
+    /// [`Misuse::SharingMismatch`] if the two differ in epoch, attempt or id.
+    pub fn ensure_matches(self, remote: Self) -> Result<(), Misuse> {
+        if self == remote {
+            Ok(())
+        } else {
+            Err(Misuse::SharingMismatch {
+                local: self,
+                remote,
+            })
+        }
+    }
+
+    const fn from_facts(facts: &KeyFacts) -> Self {
+        Self {
+            epoch: facts.epoch,
+            attempt: facts.attempt,
+            id: facts.sharing,
+        }
+    }
+}
+
+impl fmt::Display for Sharing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{} ({})", self.epoch.0, self.attempt.0, self.id)
+    }
+}
+
+impl KeyShare {
+    /// Refuses a request for another sharing of this key. Requests for other keys pass: the caller
+    /// reports those as [`Misuse::WrongKey`].
+    pub(crate) fn check_sharing(&self, requested: &KeyFacts) -> Result<(), Misuse> {
+        if self.public().key_id() != requested.key_id {
+            return Ok(());
+        }
+        Sharing::of(self.public()).ensure_matches(Sharing::from_facts(requested))
+    }
+}
