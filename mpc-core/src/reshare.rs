@@ -95,7 +95,8 @@ impl Resharing {
     /// The request must have been approved at this node, by its operator or its policy, before it is given in here.
     ///
     /// # Errors
-    /// [`Misuse`] when the setup contradicts the request.
+    /// [`Misuse`] when the setup contradicts the request; [`Misuse::SharingMismatch`] if a dealer's
+    /// share is of another sharing than the request replaces.
     pub fn start(
         setup: Setup,
         identity: Arc<IdentityKey>,
@@ -143,6 +144,9 @@ impl Resharing {
         }
         if !request.active().purpose().needs_pairs() || !request.is_member(&me) {
             pairs.clear();
+        }
+        if let Some(share) = share.as_ref().filter(|_| request.is_dealer(&me)) {
+            share.check_sharing(request.active().facts())?;
         }
         let constant = match (request.is_dealer(&me), share) {
             (true, Some(share)) if request.active().index_of(&me) == Some(share.index()) => {

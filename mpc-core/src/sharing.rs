@@ -1,47 +1,12 @@
 //! What sharings and keys are called, and what is signed to certify a sharing (specification, 4.1 and 9.1).
 
-use core::fmt;
 use std::collections::BTreeMap;
 
-use crate::id::{Attempt, Epoch, KeyId, NodeId, PairId, Params, SharingId};
-use crate::keys::{KeyFacts, PublicKeyPackage};
+use crate::id::{Attempt, Epoch, KeyId, NodeId, PairId, Params};
+use crate::keys::KeyFacts;
+pub use crate::keys::Sharing;
 use crate::roster::Roster;
 use crate::transcript::{self, Tag};
-
-/// Names a sharing, ordered by epoch, then by attempt: the higher of two replaces the other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Sharing {
-    /// How often the shares had been replaced before.
-    pub epoch: Epoch,
-    /// Which try of that epoch it is.
-    pub attempt: Attempt,
-    /// Its transcript.
-    pub id: SharingId,
-}
-
-impl Sharing {
-    /// That of a public record.
-    #[must_use]
-    pub const fn of(package: &PublicKeyPackage) -> Self {
-        Self {
-            epoch: package.epoch(),
-            attempt: package.attempt(),
-            id: package.sharing(),
-        }
-    }
-
-    /// Its place in the order of sharings; two different sharings must never both be certified for one place.
-    #[must_use]
-    pub const fn place(&self) -> (Epoch, Attempt) {
-        (self.epoch, self.attempt)
-    }
-}
-
-impl fmt::Display for Sharing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{} ({})", self.epoch.0, self.attempt.0, self.id)
-    }
-}
 
 /// `key_id = H("key"; T)`.
 pub(crate) fn key_id(transcript: &[u8; 32]) -> KeyId {

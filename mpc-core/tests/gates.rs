@@ -102,8 +102,6 @@ fn a5_message_handlers_do_not_zip() {
         // Our roster without one node, with what was read once for each other member: the names in a certificate, and the offers.
         ("sharing.rs", 2),
         ("ceremony/machine/rounds.rs", 1),
-        // A part of at most 32 bytes with a block of 32.
-        ("ceremony/coins.rs", 1),
         // Two values that are there or not: no sequences.
         ("ceremony/round1.rs", 1),
         ("ceremony/round3.rs", 1),

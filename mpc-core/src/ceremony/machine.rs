@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::certificate::{self, Form};
-use super::coins::Coins;
+use super::coins::session_rng;
 use super::collect::{Collect, Insert};
 use super::finish::Finish;
 use super::front::{Candidate, Certified};
@@ -109,7 +109,7 @@ impl<G: Finish> Machine<G> {
         let constant = constant.transpose().map_err(|_| Misuse::WrongKey)?;
         let live = pairs.iter().filter(|(_, pair)| pair.live.is_some());
         let live: Vec<NodeId> = live.map(|(peer, _)| *peer).collect();
-        let rng = &mut Coins::new(fresh, &party.identity, dealt, plan.ssid0, &live);
+        let rng = &mut session_rng(fresh, &party.identity, dealt, plan.ssid0, &live);
         let offers = if plan.purpose.needs_pairs() && party.seat.receiver.is_some() {
             let peers = plan.roster.nodes().filter(|node| *node != party.me);
             Some(Offers::draw(pairs, peers, rng)?)

@@ -77,8 +77,12 @@ impl Fused {
     /// Two steps wait for a write: the first for [`crate::session::WriteKind::Replay`], the second for
     /// [`crate::session::WriteKind::Entry`].
     ///
+    /// # Security
+    /// Randomness is hedged as in [`Preprocessing::start`], and also with the request.
+    ///
     /// # Errors
-    /// [`Misuse`] when setup, request and share do not belong together, or there are more than two signers.
+    /// [`Misuse`] when setup, request and share do not belong together, or there are more than two signers;
+    /// [`Misuse::SharingMismatch`] if the request is for another sharing of the share's key.
     pub fn start(
         setup: Setup,
         request: SigningRequest,
@@ -96,8 +100,10 @@ impl Fused {
             return Err(Misuse::InvalidSigners("the request is for other signers").into());
         }
         let roster = setup.roster.clone();
+        share.check_sharing(request.facts())?;
+        let rng = &mut setup.hedge(&identity, Some(&request), rng);
         let (run, step) =
-            Preprocessing::start(setup, Arc::clone(&identity), rng, now_ms, timeout_ms)?;
+            Preprocessing::start_unhedged(setup, Arc::clone(&identity), rng, now_ms, timeout_ms)?;
         let fused = Self {
             run,
             roster,

@@ -80,6 +80,8 @@ tags! {
     HD_ED25519 = "hd/ed25519";
     /// Chain code of a child of an Ed25519 key.
     HD_ED25519_CC = "hd/ed25519/cc";
+    /// Hedged seed of the secret values of a signature, backup or export. Never sent.
+    HEDGE = "hedge";
     /// Name of a key.
     KEY = "key";
     /// Name of a node.

@@ -226,5 +226,7 @@ fn a66_a_share_of_another_epoch_does_not_sign_along() {
     let request = frost_request(Purpose::Ed25519);
     let package = Package::new(new.public(), commitments, &request).unwrap();
     let refused = frost::sign(nonces, &old, &package);
-    assert_eq!(refused, Err(Error::Misuse(Misuse::WrongKey)));
+    let [local, remote] = [old.public(), new.public()].map(quorate_core::keys::Sharing::of);
+    let mismatch = Misuse::SharingMismatch { local, remote };
+    assert_eq!(refused, Err(Error::Misuse(mismatch)));
 }
