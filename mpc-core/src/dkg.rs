@@ -36,9 +36,14 @@
 //! poisoned, because its secret was never used. New setups are stored together with the share, before the certificate leaves, and
 //! are active with the certificate.
 //!
+//! A party whose setup fails, or is overdue, broadcasts a [`Kind::PairReport`]. The others then end with
+//! [`Fault::PairFailureReported`](crate::Fault::PairFailureReported), which names the pair and accuses neither node. An overdue setup is
+//! reported after half the timeout, so tick the session at every deadline that it gives.
+//!
 //! # Security
 //! Secure against any number of corrupted parties below the threshold as to secrecy, and against all but one as to
-//! correctness. A run never goes on without an accused party: it aborts and names it.
+//! correctness. A run never goes on without an accused party. A fault in a broadcast names its author; a fault in a
+//! pair setup names the pair.
 
 mod pending;
 pub(crate) mod plan;

@@ -105,6 +105,8 @@ kinds! {
     FrostCommitment = "FROST.C";
     /// Share of a signature.
     FrostShare = "FROST.Z";
+    /// Key generation, import or reshare: the sender's new pair setup with one peer has failed or is overdue.
+    PairReport = "PAIR/REPORT";
 }
 
 impl Kind {

@@ -8,6 +8,7 @@ mod edges;
 mod fused;
 mod keygen;
 mod misbehaviour;
+mod pair_reports;
 mod pairing;
 mod signing;
 mod vectors;

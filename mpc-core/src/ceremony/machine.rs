@@ -1,12 +1,14 @@
 //! The machine: routes messages to rounds, keeps deadlines, and turns faults into evidence.
 
 mod compare;
+mod reports;
 mod rounds;
 
 use core::mem;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use self::reports::Reports;
 use super::certificate::{self, Form};
 use super::coins::Coins;
 use super::collect::{Collect, Insert};
@@ -20,7 +22,7 @@ use super::round3::SummedShare;
 use super::{judge, round1, round2};
 use crate::claim::Evidence;
 use crate::codec::DecodeError;
-use crate::envelope::{Envelope, Header, Recipient};
+use crate::envelope::{Envelope, Header, Kind, Recipient};
 use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
 use crate::secret::{SecretBytes, SecretScalar};
@@ -82,6 +84,7 @@ pub(super) struct Machine<G: Finish> {
     offers: Option<Offers>,
     /// The pair setups in the making, from then on.
     pairing: Option<Pairing>,
+    reports: Reports,
     /// Authenticated messages for a session whose name is not known yet.
     early: Vec<Envelope>,
     /// The same of others' messages, by who has passed them on: the first few from each.
@@ -129,6 +132,7 @@ impl<G: Finish> Machine<G> {
             has_shown: [false; 2],
             offers,
             pairing: None,
+            reports: Reports::default(),
             early: Vec::new(),
             passed_on: BTreeMap::new(),
             accepted: BTreeSet::new(),
@@ -190,11 +194,8 @@ impl<G: Finish> Machine<G> {
         match &self.phase {
             _ if self.due || !self.outbox.is_empty() => Some(0),
             Phase::Failed(_) | Phase::Finished => None,
-            Phase::Committed(_)
-            | Phase::Dealt(_)
-            | Phase::Prepared(..)
-            | Phase::Signed(_)
-            | Phase::Comparing(_) => Some(self.deadline),
+            Phase::Dealt(_) | Phase::Prepared(..) => Some(self.reports.next_tick(self.deadline)),
+            Phase::Committed(_) | Phase::Signed(_) | Phase::Comparing(_) => Some(self.deadline),
         }
     }
 
@@ -218,9 +219,7 @@ impl<G: Finish> Machine<G> {
 
     /// Ends the session because of silence. The secrets of the round are wiped with its state; a stored share stays.
     fn time_out(&mut self) -> Result<Turn, Error> {
-        let error = Error::TimedOut {
-            missing: self.waiting_for(),
-        };
+        let error = self.timeout_error();
         self.outbox.clear();
         self.fail(error.clone());
         Err(error)
@@ -324,6 +323,9 @@ impl<G: Finish> Machine<G> {
     /// Puts a message into its place.
     fn accept(&mut self, channel: &NodeId, envelope: Envelope) -> Result<(), Error> {
         let header = *envelope.header();
+        if header.kind == Kind::PairReport {
+            return self.accept_report(channel, envelope);
+        }
         let is_passed_on = header.from != *channel;
         match (self.plan.slot(header.kind), header.round) {
             (Some(Slot::Round1 | Slot::Originals), 1) => {
@@ -419,11 +421,8 @@ impl<G: Finish> Machine<G> {
         let Some(pairing) = pairing else {
             return Err(Rejection::Unexpected { kind }.into());
         };
-        let accepted = pairing.accept(&from, slot, envelope.body());
-        accepted.map_err(|error| {
-            let message = kind;
-            Abort::local(from, Fault::Malformed { message, error }).into()
-        })
+        pairing.accept(&from, slot, kind, envelope.body());
+        Ok(())
     }
 
     fn malformed(&self, accused: &Envelope, error: DecodeError) -> Error {
@@ -472,24 +471,26 @@ impl<G: Finish> Machine<G> {
                 Phase::Prepared(summed, echo) => {
                     if let Some(suspects) = self.judge_round3(&summed.sharing.transcript)? {
                         self.start_comparing(2, suspects, now_ms)?;
-                    } else if let Some(failure) = self.pairing.as_ref().and_then(Pairing::failure) {
-                        return Err(failure.clone().into());
-                    } else if self.pairing.as_ref().is_none_or(Pairing::is_done) {
-                        return self.certify(echo, *summed, now_ms).map(Some);
-                    } else {
-                        self.phase = Phase::Prepared(summed, echo);
-                        return Ok(None);
+                        continue;
                     }
+                    self.abort_on_failed_setup()?;
+                    if self.pairing.as_ref().is_none_or(Pairing::is_done) {
+                        return self.certify(echo, *summed, now_ms).map(Some);
+                    }
+                    self.phase = Phase::Prepared(summed, echo);
+                    break;
                 }
                 Phase::Signed(candidate) => {
                     return self.check_round3(candidate, now_ms);
                 }
                 phase => {
                     self.phase = phase;
-                    return Ok(None);
+                    break;
                 }
             }
         }
+        self.report_overdue(now_ms)?;
+        Ok(None)
     }
 }
 

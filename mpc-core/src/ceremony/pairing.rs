@@ -17,7 +17,7 @@ use rand_core::CryptoRng;
 
 use super::plan::{Plan, Slot};
 use super::round1::PairOffer;
-use crate::codec::{DecodeError, Problem, Reader, Writer};
+use crate::codec::{DecodeError, Reader, Writer};
 use crate::envelope::Kind;
 use crate::id::{NodeId, PairId, SessionId};
 use crate::pair::base_ot::{self, Draws, Offer, Reply, Run};
@@ -218,38 +218,14 @@ impl Pairing {
         Ok((pairing, letters))
     }
 
-    /// Keeps the first message of each kind from a peer.
-    pub(super) fn accept(
-        &mut self,
-        from: &NodeId,
-        slot: Slot,
-        body: &[u8],
-    ) -> Result<(), DecodeError> {
-        let Some(making) = self.making.get_mut(from) else {
-            return Err(DecodeError::new("body", Problem::Unknown));
-        };
-        let mut reader = Reader::new(body);
-        match slot {
-            Slot::Reply => {
-                let reply = Reply::read(&mut reader)?;
-                reader.finish("body")?;
-                making.reply.get_or_insert(reply);
-            }
-            Slot::TrialExtension => {
-                let name = PairId::from_bytes(reader.array("pid")?);
-                let message = extension::Extension::read(&mut reader)?;
-                reader.finish("body")?;
-                making.trial.get_or_insert((name, message));
-            }
-            _ => {
-                let echo = reader.array("echo")?;
-                let message = vole::Multiplication::read(&mut reader)?;
-                reader.finish("body")?;
-                let message = message.into_owned();
-                making.multiplication.get_or_insert((echo, message));
-            }
+    /// Keeps the first message of each kind from a peer. If it does not decode, the setup has failed.
+    pub(super) fn accept(&mut self, from: &NodeId, slot: Slot, message: Kind, body: &[u8]) {
+        if let Some(making) = self.making.get_mut(from)
+            && making.failed.is_none()
+            && let Err(error) = making.accept(slot, body)
+        {
+            making.failed = Some(Abort::local(*from, Fault::Malformed { message, error }));
         }
-        Ok(())
     }
 
     /// Goes on with every peer as far as its messages allow.
@@ -351,11 +327,11 @@ impl Pairing {
         Ok(letters)
     }
 
-    /// What keeps a new setup from counting, if anything does. Look at it when the echoes of round 1 are known to be the same.
-    pub(super) fn failure(&self) -> Option<&Abort> {
+    /// The first peer whose new setup has failed, and why. Look at it when the echoes of round 1 are known to be the same.
+    pub(super) fn failure(&self) -> Option<(NodeId, &Abort)> {
         self.making
-            .values()
-            .find_map(|making| making.failed.as_ref())
+            .iter()
+            .find_map(|(peer, making)| Some((*peer, making.failed.as_ref()?)))
     }
 
     /// Whether a new setup with this peer is made.
@@ -405,6 +381,25 @@ impl Pairing {
 }
 
 impl Making {
+    /// Later messages of a kind are not read: they must not fail a setup that this node has voted for.
+    fn accept(&mut self, slot: Slot, body: &[u8]) -> Result<(), DecodeError> {
+        let mut reader = Reader::new(body);
+        match slot {
+            Slot::Reply if self.reply.is_none() => self.reply = Some(Reply::read(&mut reader)?),
+            Slot::TrialExtension if self.trial.is_none() => {
+                let name = PairId::from_bytes(reader.array("pid")?);
+                self.trial = Some((name, extension::Extension::read(&mut reader)?));
+            }
+            Slot::TrialMultiply if self.multiplication.is_none() => {
+                let echo = reader.array("echo")?;
+                let message = vole::Multiplication::read(&mut reader)?;
+                self.multiplication = Some((echo, message.into_owned()));
+            }
+            _ => return Ok(()),
+        }
+        reader.finish("body")
+    }
+
     /// Builds the record once the peer's reply is here.
     fn complete(&mut self, me: NodeId, peer: NodeId, session: SessionId) -> Result<(), Error> {
         let Some(reply) = &self.reply else {

@@ -169,7 +169,12 @@ impl<S: Session> Stage<S> {
 
     /// Lets the time of the current round run out everywhere.
     pub fn expire(&mut self) {
-        self.now_ms = self.now_ms.saturating_add(TIMEOUT_MS);
+        self.set_time(self.now_ms.saturating_add(TIMEOUT_MS));
+    }
+
+    /// Sets the clock and ticks every session that is due.
+    pub fn set_time(&mut self, now_ms: u64) {
+        self.now_ms = now_ms;
         let nodes: Vec<_> = self.sessions.keys().copied().collect();
         for node in nodes {
             self.tick_due(node);

@@ -12,7 +12,7 @@ use quorate_core::hd::DerivationPath;
 use quorate_core::id::{NodeId, PairId, PoolId, Purpose, RequestId};
 use quorate_core::session::{Inbound, Ready, Recipient, Session as _, WriteKind};
 use quorate_core::testing::{Committee, Flight, Simulator, rng};
-use quorate_core::{Error, Fault, Strength};
+use quorate_core::{Abort, Error, Fault, Strength};
 
 use super::signing::verify;
 
@@ -376,7 +376,15 @@ fn a19_what_a_relay_changes_is_dropped() {
             "{kind}: it waits for the genuine message"
         );
         run.expire();
-        assert!(matches!(run.error(1), Error::TimedOut { .. }), "{kind}");
+        let peer = run.committee.node(2);
+        // If only T2 is lost the peer has voted, so it is not silent.
+        let expected = if kind == Kind::DkgTrialMultiply {
+            Abort::unattributed(Fault::PairSetupFailed { peer }).into()
+        } else {
+            let missing = [peer].into();
+            Error::TimedOut { missing }
+        };
+        assert_eq!(*run.error(1), expected, "{kind}");
         assert!(run.error(1).culprits().is_empty());
     }
 }

@@ -47,6 +47,13 @@ impl<G: Finish> Machine<G> {
         self.session = Some(session);
         self.phase = Phase::Dealt(Box::new(dealt));
         self.start_pairing(session, echo)?;
+        if self
+            .pairing
+            .as_ref()
+            .is_some_and(|pairing| !pairing.is_done())
+        {
+            self.reports.start_timer(now_ms, self.party.timeout_ms);
+        }
         self.next_deadline(now_ms);
         let own = self.broadcast(session, 2, &message.encode(&self.plan))?;
         self.second.insert(own, |_| Ok(message));
@@ -357,6 +364,7 @@ impl<G: Finish> Machine<G> {
             return Ok(None);
         }
         if !self.third.is_complete() {
+            self.abort_on_failure_report()?;
             self.accepted = self.third.iter().map(|(node, _)| *node).collect();
             self.phase = Phase::Signed(candidate);
             return Ok(None);
