@@ -133,6 +133,15 @@ pub struct Links {
     pub dkg_timeout: Duration,
 }
 
+impl Links {
+    /// The time that nodes get for one round of a key generation or reshare. It ends before
+    /// `dkg_timeout`: only the nodes know which peer a stalled session waits for.
+    pub(crate) fn round_timeout_ms(&self) -> u64 {
+        let total_ms = u64::try_from(self.dkg_timeout.as_millis()).unwrap_or(u64::MAX);
+        total_ms.saturating_sub(total_ms / 4)
+    }
+}
+
 /// How long the store keeps what has ended, and where it goes then.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -267,8 +267,7 @@ impl Engine {
     }
 
     fn start_on(self: &Arc<Self>, link: Arc<Link>, row: &KeyRow, import: Option<v1::Import>) {
-        let deadline_ms =
-            u64::try_from(self.config.links.dkg_timeout.as_millis()).unwrap_or(u64::MAX);
+        let deadline_ms = self.config.links.round_timeout_ms();
         let start = v1::StartDkg {
             name: row.name.clone(),
             scheme: row.scheme.clone(),
@@ -350,7 +349,7 @@ impl Engine {
         refuse(
             FailureCode::TimedOut,
             message,
-            "look at these nodes, then ask for a new key",
+            "these nodes may be waiting for a peer: check the logs of all members, then ask for a new key",
         )
     }
 
@@ -405,6 +404,7 @@ impl Engine {
         let mut told = Failure::new(failure.code(), message)
             .hint("look at the named nodes, then ask for a new key");
         told.culprits = failure.culprits;
+        told.reasons = failure.reasons;
         Err(told)
     }
 

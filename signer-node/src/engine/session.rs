@@ -250,6 +250,23 @@ impl Engine {
         }
     }
 
+    /// Names the two nodes of a failed pair setup by their numbers. Neither is accused.
+    fn failed_pair(&self, fault: &Fault) -> Option<Refusal> {
+        let pair = match fault {
+            Fault::PairSetupFailed { peer } => [self.0.who.node, *peer],
+            Fault::PairFailureReported { pair } => [pair.0, pair.1],
+            _ => return None,
+        };
+        let [reporter, peer] = <[u32; 2]>::try_from(self.indices(&pair)).ok()?;
+        Some(Refusal::new(
+            FailureCode::Aborted,
+            format!(
+                "node {reporter} reports that its pair setup with node {peer} failed; either node or their link may be at fault"
+            ),
+            "check both nodes and their link, then start again",
+        ))
+    }
+
     /// What to say of an error of a protocol.
     pub(super) fn explain(&self, error: &Error) -> (Refusal, Vec<u8>) {
         let retry = "start another attempt";
@@ -260,11 +277,13 @@ impl Engine {
                     .as_ref()
                     .map(mpc_core::evidence::Evidence::encode)
                     .unwrap_or_default();
-                let refusal = Refusal::new(
-                    FailureCode::Aborted,
-                    error.to_string(),
-                    "look at the accused nodes before starting again",
-                );
+                let refusal = self.failed_pair(&abort.fault).unwrap_or_else(|| {
+                    Refusal::new(
+                        FailureCode::Aborted,
+                        error.to_string(),
+                        "look at the accused nodes before starting again",
+                    )
+                });
                 (
                     refusal.with_culprits(self.indices(&error.culprits())),
                     evidence,

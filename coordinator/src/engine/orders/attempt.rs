@@ -241,8 +241,7 @@ impl Engine {
         key: &Arc<Key>,
         request: &Request,
     ) {
-        let deadline_ms =
-            u64::try_from(self.config.links.dkg_timeout.as_millis()).unwrap_or(u64::MAX);
+        let deadline_ms = self.config.links.round_timeout_ms();
         let statements = match right {
             Right::Ordered(_) => self.orders.look(id, |status| status.statements.clone()),
             Right::Standing { .. } => None,
@@ -501,5 +500,6 @@ fn too_late(running: &Running) -> Failure {
         .filter(|number| !running.parts.contains_key(number))
         .collect();
     let message = format!("the attempt took too long; nothing of nodes {silent:?}");
-    refuse(FailureCode::TimedOut, message, "look at these nodes")
+    let hint = "these nodes may be waiting for a peer: check the logs of all participants";
+    refuse(FailureCode::TimedOut, message, hint)
 }
