@@ -262,6 +262,12 @@ pub enum Fault {
     /// The zero share that it gave is not the one that it had committed to.
     #[error("a zero share does not match its commitment")]
     ZeroShareMismatch,
+    /// Another node reports that its new pair setup failed. Either of the two, or the link between them, may be at fault.
+    #[error("{} reports that its new pair setup with {} failed; check both nodes, then start again", .pair.0, .pair.1)]
+    PairFailureReported {
+        /// The reporter, then its peer; neither is accused.
+        pair: Box<(NodeId, NodeId)>,
+    },
 }
 
 /// Why an input was refused without consequence. It could be spoofed, late, or meant for somebody else.
