@@ -2,30 +2,49 @@
 
 use std::collections::BTreeMap;
 
-use quorate_policy::document::PolicyHash;
+use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::Phase;
-use quorate_policy::records::{Book, Record, RecordId, Role, Testimony};
+use quorate_policy::records::{Book, Origin, Record, RecordId, Role, Testimony};
 use quorate_policy::statement::{Statement, Suspend};
 
 use crate::restrictions::at;
 use crate::support::*;
 
 const MONTH: u64 = NOW + 30 * 24 * HOUR;
+/// The quorum for a loosening.
+const ALL: &[&str] = &["erin", "frank", "grace"];
 
 fn first() -> Record {
     Record::Policy(signed_document(&document(""), &["erin", "frank"], NOW))
 }
 
-/// Version 2 with another fee than the 100000 of version 1.
-fn second(max_fee: &str, names: &[&str], at_ms: u64) -> Record {
-    let parent = PolicyHash::of(document("").as_bytes());
+/// The version after `parent`, with another fee than the 100000 of version 1.
+fn child(parent: &Record, max_fee: &str, names: &[&str], at_ms: u64) -> Record {
+    let Record::Policy(signed) = parent else {
+        panic!("not a policy version")
+    };
+    let number = Document::parse(&signed.document).unwrap().version() + 1;
+    let parent = PolicyHash::of(&signed.document);
     let wallet = wallet().replace("100000", max_fee);
-    let text = document_of(2, Some(&parent), &[GOVERNANCE, &people(), &wallet]);
+    let text = document_of(number, Some(&parent), &[GOVERNANCE, &people(), &wallet]);
     Record::Policy(signed_document(&text, names, at_ms))
 }
 
+fn second(max_fee: &str, names: &[&str], at_ms: u64) -> Record {
+    child(&first(), max_fee, names, at_ms)
+}
+
+/// The same record as a hostile peer can show it: its id does not cover the signatures.
+fn with_bad_signatures(version: &Record) -> Record {
+    let Record::Policy(signed) = version else {
+        panic!("not a policy version")
+    };
+    let text = str::from_utf8(&signed.document).unwrap();
+    Record::Policy(signed_document(text, &["nobody"], NOW))
+}
+
 fn loosening() -> Record {
-    second("900000", &["erin", "frank", "grace"], NOW)
+    second("900000", ALL, NOW)
 }
 
 fn veto() -> Record {
@@ -72,11 +91,123 @@ fn attestations_of_an_earlier_release_bring_no_vetoed_version_back() {
     assert_eq!(learn(&[loosening()], &vetoed), first().id());
     assert_eq!(learn(&[loosening(), veto()], &vetoed), veto().id());
     // That release dropped a version for a rival of an earlier date, and listed both.
-    let dropped = second("900000", &["erin", "frank", "grace"], NOW + 2 * HOUR);
+    let dropped = second("900000", ALL, NOW + 2 * HOUR);
     let both = legacy_attestations(&[first(), veto(), dropped.clone()], MONTH);
     assert_eq!(learn(&[dropped], &both), first().id());
     let applied = legacy_attestations(&[first(), loosening()], MONTH);
     assert_eq!(learn(&[loosening()], &applied), loosening().id());
+}
+
+#[test]
+fn attestations_of_an_earlier_release_bring_no_dropped_tightening_back() {
+    let late = accepted(&[first()]);
+    // The rival was a tightening, or a loosening whose wait had ended.
+    for (rival, dropped_ms) in [(veto(), NOW + 2 * HOUR), (loosening(), NOW + 49 * HOUR)] {
+        let dropped = second("60000", &["erin"], dropped_ms);
+        let said = legacy_attestations(&[first(), rival.clone(), dropped.clone()], MONTH);
+        for (shown, expected) in [
+            (None, first()),
+            (Some(with_bad_signatures(&rival)), first()),
+            (Some(rival.clone()), rival.clone()),
+        ] {
+            let shown = shown.into_iter().chain([dropped.clone()]);
+            let after = late.replicate(shown, &said, Role::Node, at(MONTH)).book;
+            assert_eq!(in_force(&after), expected.id());
+        }
+    }
+}
+
+#[test]
+fn no_version_is_skipped_that_could_continue_the_chain() {
+    let third = child(&veto(), "40000", ALL, NOW + 2 * HOUR);
+    let fourth = child(&third, "30000", ALL, NOW + 3 * HOUR);
+    let history = [first(), veto(), third.clone(), fourth.clone()];
+    let said = by_two_nodes(&accepted(&history).attestation(&at(MONTH)), MONTH);
+    let late = accepted(&[first()]);
+    let [bad_second, bad_third] = [&veto(), &third].map(with_bad_signatures);
+    for role in [Role::Node, Role::Coordinator] {
+        for shown in [
+            vec![bad_second.clone(), third.clone()],
+            vec![bad_second.clone(), bad_third.clone(), fourth.clone()],
+            vec![bad_third.clone(), fourth.clone()],
+            vec![third.clone(), fourth.clone()],
+        ] {
+            let result = late.replicate(shown, &said, role, at(MONTH));
+            assert_eq!(result.accepted, [], "{role:?}");
+            assert!(!result.disagreements.is_empty());
+        }
+        let after = late.replicate(history.clone(), &said, role, at(MONTH)).book;
+        assert_eq!(in_force(&after), fourth.id());
+        assert_eq!(after.versions().len(), history.len());
+    }
+}
+
+#[test]
+fn a_fork_ends_without_the_refused_versions_of_the_other_branch() {
+    let other = second("60000", &["erin"], NOW + HOUR);
+    let third = child(&other, "55000", ALL, NOW + 2 * HOUR);
+    let peers = accepted(&[first(), other, third.clone()]);
+    let said = by_two_nodes(&peers.attestation(&at(MONTH)), MONTH);
+    let own = accepted(&[first(), veto()]);
+    let result = own.replicate([third.clone()], &said, Role::Node, at(MONTH));
+    assert_eq!(result.accepted, [third.id()]);
+}
+
+/// A fork that operators have ended at two nodes with a tightening of the first node's branch.
+struct EndedFork {
+    parent: Record,
+    version: Record,
+    /// By the node that has the parent, and by the one that took the version as a loosening.
+    attestations: [Testimony; 2],
+}
+
+impl EndedFork {
+    const TIGHTENED_MS: u64 = NOW + 2 * HOUR;
+
+    fn new() -> Self {
+        let parent = second("60000", &["erin"], NOW + HOUR);
+        let version = child(&parent, "55000", ALL, Self::TIGHTENED_MS);
+        let one = accepted(&[first(), parent.clone(), version.clone()]);
+        let other = accepted(&[first(), veto()])
+            .submit(version.clone(), Origin::Host, at(Self::TIGHTENED_MS))
+            .unwrap();
+        let [one, _] = by_two_nodes(&one.attestation(&at(MONTH)), MONTH);
+        let [_, other] = by_two_nodes(&other.attestation(&at(MONTH)), MONTH);
+        Self {
+            parent,
+            version,
+            attestations: [one, other],
+        }
+    }
+}
+
+#[test]
+fn the_end_of_a_fork_is_followed_though_few_nodes_have_its_parent() {
+    let fork = EndedFork::new();
+    let own = accepted(&[first(), veto()]);
+    for (role, from_ms) in [
+        (Role::Node, MONTH),
+        (Role::Coordinator, EndedFork::TIGHTENED_MS),
+    ] {
+        let shown = [fork.parent.clone(), fork.version.clone()];
+        let result = own.replicate(shown, &fork.attestations, role, at(MONTH));
+        assert_eq!(result.accepted, [fork.version.id()], "{role:?}");
+        let newest = result.book.newest().unwrap();
+        assert_eq!(newest.effective_ms(), from_ms + 48 * HOUR);
+    }
+}
+
+#[test]
+fn the_time_of_another_branch_is_neither_used_nor_attested() {
+    let fork = EndedFork::new();
+    let (said, id) = (&fork.attestations, fork.version.id());
+    let own = accepted(&[first(), fork.parent.clone()]);
+    let result = own.replicate([fork.version.clone()], said, Role::Node, at(MONTH));
+    assert_eq!(result.accepted, []);
+
+    let shown = [first(), fork.parent.clone(), fork.version.clone()];
+    let result = Book::new(cluster()).replicate(shown, said, Role::Operator, at(MONTH));
+    assert_eq!(result.book.attestation(&at(MONTH))[&id], MONTH);
 }
 
 #[test]
@@ -94,13 +225,10 @@ fn a_coordinator_follows_a_veto_that_it_missed_and_a_node_alerts() {
 #[test]
 fn a_tightening_of_another_branch_waits_in_full_here() {
     let other = second("60000", &["erin"], NOW + HOUR);
-    let parent = PolicyHash::from_bytes(*other.id().as_bytes());
-    let wallet = wallet().replace("100000", "55000");
-    let text = document_of(3, Some(&parent), &[GOVERNANCE, &people(), &wallet]);
-    let third = |names: &[&str], at_ms| Record::Policy(signed_document(&text, names, at_ms));
+    let third = |names: &[&str], at_ms| child(&other, "55000", names, at_ms);
     let peers = accepted(&[first(), other.clone(), third(&["erin"], NOW + HOUR)]);
     let said = by_two_nodes(&peers.attestation(&at(MONTH)), MONTH);
-    let shown = [other, third(&["erin", "frank", "grace"], MONTH)];
+    let shown = [other.clone(), third(ALL, MONTH)];
     let own = accepted(&[first(), veto()]);
     let after = own.replicate(shown, &said, Role::Node, at(MONTH)).book;
     let after = after.replicate([], &said, Role::Node, at(MONTH)).book;

@@ -1,6 +1,7 @@
 //! Accepting governance records on the attestations of nodes.
 
 mod attestations;
+mod deferral;
 mod disagreement;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +43,9 @@ pub struct Replication {
     pub accepted: Vec<RecordId>,
     /// The records that were evaluated and refused.
     pub refused: Vec<(RecordId, RecordError)>,
+    /// The attested policy versions that cannot be evaluated yet. They may depend on records that
+    /// were refused before, so those must be shown again.
+    pub deferred: Vec<RecordId>,
     /// The records that another node has applied and this party has not.
     pub disagreements: Vec<Disagreement>,
 }
@@ -54,8 +58,16 @@ struct Candidate {
     version: Option<(u64, Option<RecordId>)>,
 }
 
+impl Candidate {
+    fn parent(&self) -> Option<RecordId> {
+        self.version.and_then(|(_, parent)| parent)
+    }
+}
+
 struct Replicator<'a> {
     result: Replication,
+    /// Sorted by id.
+    candidates: &'a [Candidate],
     attestations: Attestations<'a>,
     role: Role,
     now: Moment,
@@ -114,14 +126,16 @@ impl Book {
                 book: self.clone(),
                 accepted: Vec::new(),
                 refused: Vec::new(),
+                deferred: Vec::new(),
                 disagreements: Vec::new(),
             },
+            candidates: &candidates,
             attestations,
             role,
             now,
             visible,
         };
-        replicator.run(&candidates)
+        replicator.run()
     }
 
     /// The known records on which attestations can still have an effect or raise a disagreement.
@@ -141,9 +155,9 @@ impl Book {
 }
 
 impl Replicator<'_> {
-    fn run(mut self, candidates: &[Candidate]) -> Replication {
+    fn run(mut self) -> Replication {
         let (mut attested, mut unconfirmed, mut known) = (Vec::new(), Vec::new(), Vec::new());
-        for candidate in candidates {
+        for candidate in self.candidates {
             match self.attestations.time(&candidate.id, |_, _| true) {
                 Some(at) if self.result.book.follows(&candidate.id) => known.push((candidate, at)),
                 Some(at) => attested.push((candidate, at)),
@@ -160,14 +174,17 @@ impl Replicator<'_> {
         for (candidate, at) in attested {
             match self.evaluate_attested(candidate, at).transpose() {
                 Some(outcome) => self.conclude(candidate, outcome),
-                None => unconfirmed.push(candidate),
+                None => {
+                    self.result.deferred.push(candidate.id);
+                    unconfirmed.push(candidate);
+                }
             }
         }
         for (candidate, at) in known.iter().filter(|(it, _)| it.version.is_none()) {
             self.end_wait(candidate, *at);
         }
         self.accept_unconfirmed(unconfirmed);
-        self.finish(candidates)
+        self.finish()
     }
 
     fn evaluate(&self, candidate: &Candidate, at: Moment) -> Result<Acceptance, RecordError> {
@@ -196,24 +213,20 @@ impl Replicator<'_> {
     /// parent with versions that the nodes do not attest. This happens when nodes get a veto on
     /// their hosts while the coordinator is down.
     fn abandoned_base(&self, candidate: &Candidate) -> Option<RecordId> {
-        let (chain, parent) = (&self.result.book.chain, candidate.version?.1?);
+        let (chain, parent) = (&self.result.book.chain, candidate.parent()?);
         let mut own = chain.ids().rev();
         let last_shared = own.find(|id| *id == parent || self.attestations.is_applied(id));
         let is_applied = self.attestations.is_applied(&candidate.id);
         last_shared.filter(|id| *id == parent && is_applied)
     }
 
-    /// `None` if a version's attested parent has yet to arrive, or too few attestations show that its
-    /// wait ended without a veto.
+    /// `None` if a version must wait for an ancestor, or too few attestations confirm it.
     fn evaluate_attested(
         &self,
         candidate: &Candidate,
         at: Moment,
     ) -> Result<Option<Acceptance>, RecordError> {
-        let parent = candidate.version.and_then(|(_, parent)| parent);
-        if parent
-            .is_some_and(|it| self.attestations.is_applied(&it) && !self.visible.contains_key(&it))
-        {
+        if self.awaits_ancestor(candidate) {
             return Ok(None);
         }
         let acceptance = self.evaluate(candidate, at)?;
@@ -222,42 +235,6 @@ impl Replicator<'_> {
             Some(later) => self.evaluate(candidate, later).map(Some),
             None => Ok(None),
         }
-    }
-
-    /// The attested time of a record, without attestations of earlier releases that leave open
-    /// whether a version was vetoed. Such a node lists a version from its acceptance on, and also
-    /// lists the veto. So it counts only if it signed after the wait, and if every record that it
-    /// dates between the version's parent and the end of the wait is at hand and is no rival.
-    fn confirmed_time(&self, candidate: &Candidate, acceptance: &Acceptance) -> Option<Moment> {
-        let wait_ms = match acceptance.effect {
-            Effect::Version {
-                base: Some(_),
-                effective_ms,
-                ..
-            } => effective_ms.saturating_sub(acceptance.at.wall_ms),
-            _ => 0,
-        };
-        let number = candidate.version.map(|(number, _)| number);
-        let parent = candidate.version.and_then(|(_, parent)| parent);
-        self.attestations.time(&candidate.id, |said, from_ms| {
-            let parent_ms = parent.and_then(|parent| said.entries.get(&parent));
-            // A node of another branch has accepted it under another quorum.
-            if parent.is_some() && parent_ms.is_none() {
-                return false;
-            }
-            let since_ms = parent_ms.map_or(0, |parent_ms| from_ms.min(*parent_ms));
-            let wait = since_ms..from_ms.saturating_add(wait_ms);
-            let is_no_veto = |(id, at_ms): (&RecordId, &u64)| {
-                *id == candidate.id
-                    || !wait.contains(at_ms)
-                    || self
-                        .visible
-                        .get(id)
-                        .is_some_and(|version| *version != number)
-            };
-            let is_over = wait.end <= said.said_ms || self.attestations.reports_waiting(said);
-            wait_ms == 0 || said.is_applied_only() || is_over && said.entries.iter().all(is_no_veto)
-        })
     }
 
     /// Dates a known record back to its attested time, if that ends its wait here or lets an
@@ -336,7 +313,8 @@ impl Replicator<'_> {
             // This node's attestation must not turn the time of a single node into that of a threshold.
             let threshold = usize::from(self.result.book.cluster.threshold);
             if self.role == Role::Operator {
-                let attested = self.attestations.time_by(threshold, id, |_, _| true);
+                let same_branch = |said: &Testimony, _| deferral::lists_parent(said, candidate);
+                let attested = self.attestations.time_by(threshold, id, same_branch);
                 acceptance.at = acceptance.at.max(attested.unwrap_or(self.now));
             }
             acceptance
@@ -347,12 +325,13 @@ impl Replicator<'_> {
         }
     }
 
-    fn finish(mut self, candidates: &[Candidate]) -> Replication {
+    fn finish(mut self) -> Replication {
         let result = &mut self.result;
+        result.deferred.retain(|id| !result.book.follows(id));
         if !result.accepted.is_empty() {
             result.book.index();
         }
-        for candidate in candidates {
+        for candidate in self.candidates {
             let node = self.attestations.applied_by(&candidate.id).next();
             let number = candidate.version.map(|(number, _)| number);
             let disagreement =

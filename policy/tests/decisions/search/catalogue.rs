@@ -96,7 +96,7 @@ pub(super) struct Item {
     pub(super) signers: &'static [&'static str],
     /// Whether node operators also submit it with `--despite-suspension`.
     pub(super) is_recovery: bool,
-    /// A version's parent without its consents. A node looks at a version only once it has seen that.
+    /// A version's parent without its consents, as a hostile peer can show it.
     pub(super) unsigned_parent: Option<Record>,
 }
 

@@ -1,0 +1,116 @@
+//! The conditions under which an attested policy version is deferred instead of accepted.
+
+use super::{Candidate, Replicator, Role};
+use crate::document::Document;
+use crate::governance::{Change, classify};
+use crate::records::acceptance::Effect;
+use crate::records::chain::id_of;
+use crate::records::{Acceptance, Moment, RecordId, Testimony};
+
+/// Whether an attestation lists a version's parent, if it has one. A node of another branch has
+/// accepted the version under another quorum, so its time says nothing about this branch.
+pub(super) fn lists_parent(said: &Testimony, candidate: &Candidate) -> bool {
+    let parent = candidate.parent();
+    parent.is_none_or(|parent| said.entries.contains_key(&parent))
+}
+
+impl Replicator<'_> {
+    fn candidate(&self, id: &RecordId) -> Option<&Candidate> {
+        let position = self.candidates.binary_search_by_key(id, |it| it.id);
+        self.candidates.get(position.ok()?)
+    }
+
+    /// Whether an attested ancestor that is not accepted here could continue this party's chain.
+    /// The version would skip it, and with it what it reinstates and lifts.
+    ///
+    /// That the ancestor was refused proves nothing: an id covers the document but not the
+    /// signatures, so a hostile peer can show a bad copy.
+    pub(super) fn awaits_ancestor(&self, candidate: &Candidate) -> bool {
+        let book = &self.result.book;
+        let is_attested = |id: &RecordId| match self.role {
+            // It must not fall behind the nodes for a version that most of them have skipped.
+            Role::Coordinator => self.attestations.is_applied(id),
+            Role::Node | Role::Operator => self.attestations.earliest(id).is_some(),
+        };
+        let base = match self.role {
+            Role::Coordinator => book.chain.ids().rfind(is_attested),
+            Role::Node | Role::Operator => book.in_force(&self.now).map(|it| id_of(it.hash())),
+        };
+        let base_number = base.and_then(|base| self.visible.get(&base).copied().flatten());
+        let next_number = base_number.unwrap_or_default().saturating_add(1);
+        let mut version = candidate.version;
+        while let Some((number, Some(parent))) = version {
+            if number <= next_number || book.follows(&parent) || !is_attested(&parent) {
+                break;
+            }
+            version = self.candidate(&parent).and_then(|it| it.version);
+            if version.is_none_or(|it| it == (next_number, base)) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// The attested time of a record. For a version, only the attestations count that confirm it.
+    pub(super) fn confirmed_time(
+        &self,
+        candidate: &Candidate,
+        acceptance: &Acceptance,
+    ) -> Option<Moment> {
+        let Effect::Version {
+            base, effective_ms, ..
+        } = acceptance.effect
+        else {
+            return self.attestations.time(&candidate.id, |_, _| true);
+        };
+        let wait_ms = base.map_or(0, |_| effective_ms.saturating_sub(acceptance.at.wall_ms));
+        // A fork waits from now whatever is attested, and a coordinator's waits protect nothing.
+        let needs_branch = self.role != Role::Coordinator && base == candidate.parent();
+        self.attestations.time(&candidate.id, |said, from_ms| {
+            (!needs_branch || lists_parent(said, candidate))
+                && (said.is_applied_only() || self.has_survived(candidate, said, from_ms, wait_ms))
+        })
+    }
+
+    /// Whether an attestation of an earlier release shows that a version was neither vetoed nor
+    /// dropped for a rival. Such a node lists a version from its acceptance on, and also lists the
+    /// rival. So it must have signed after the wait, and every record that it dates between the
+    /// version's parent and the end of the wait must be at hand and be no rival.
+    fn has_survived(
+        &self,
+        candidate: &Candidate,
+        said: &Testimony,
+        from_ms: u64,
+        wait_ms: u64,
+    ) -> bool {
+        let number = candidate.version.map(|(number, _)| number);
+        let parent_ms = candidate.parent().and_then(|it| said.entries.get(&it));
+        let since_ms = parent_ms.map_or(0, |parent_ms| from_ms.min(*parent_ms));
+        let span = since_ms..from_ms.saturating_add(wait_ms);
+        let is_no_rival = |(id, at_ms): (&RecordId, &u64)| {
+            *id == candidate.id
+                || !span.contains(at_ms)
+                || self.visible.get(id).is_some_and(|other| *other != number)
+                || wait_ms == 0 && self.was_vetoed(id, candidate, from_ms.saturating_sub(*at_ms))
+        };
+        let is_over =
+            wait_ms == 0 || span.end <= said.said_ms || self.attestations.reports_waiting(said);
+        is_over && said.entries.iter().all(is_no_rival)
+    }
+
+    /// Whether `rival` is a loosening of the same parent that still waited when `candidate` came,
+    /// `later_ms` after it. Only the documents decide this, because signatures can be replaced.
+    fn was_vetoed(&self, rival: &RecordId, candidate: &Candidate, later_ms: u64) -> bool {
+        let documents = || {
+            let rival = self.candidate(rival);
+            let rival = rival.filter(|it| it.version == candidate.version)?;
+            let parent = self.result.book.chain.installed(&rival.parent()?).ok()?;
+            let rival = Document::parse(&rival.record.version()?.document).ok()?;
+            Some((parent, rival))
+        };
+        documents().is_some_and(|(parent, rival)| {
+            later_ms < parent.document().authority().loosen.delay.as_ms()
+                && classify(parent.document(), &rival).change == Change::Loosen
+        })
+    }
+}
