@@ -10,6 +10,8 @@
 //! 4 | 3 | Records                     records and attestations
 //! ```
 
+mod refused;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use mpc_core::id::NodeId;
@@ -21,6 +23,7 @@ use proto::convert::records::{record_names, testimonies};
 use proto::v1::{Records, RecordsQuery};
 use tonic::codegen::Bytes;
 
+use self::refused::RefusedRecords;
 use super::governance::{Decision, Source};
 use super::{Engine, State, names};
 use crate::clock::Now;
@@ -58,7 +61,7 @@ pub(crate) struct Heard {
     asked: BTreeSet<NodeId>,
     /// The records that each peer has shown and this node has refused. Kept by peer, so that a bad
     /// copy from one does not hide a good one from another.
-    refused: BTreeMap<NodeId, BTreeSet<RecordId>>,
+    refused: BTreeMap<NodeId, RefusedRecords>,
     /// The records that other nodes have applied and this one has not.
     disagreements: BTreeMap<RecordId, Disagreement>,
     /// Until when they are not asked for, by the boot clock.
@@ -94,6 +97,13 @@ impl Heard {
             }
         }
     }
+}
+
+/// The records of one message that were not accepted.
+struct Unaccepted {
+    refused: BTreeMap<RecordId, RecordError>,
+    /// Whether an attested policy version cannot be evaluated yet.
+    has_deferred: bool,
 }
 
 impl Engine {
@@ -163,6 +173,10 @@ impl Engine {
         call: &Records,
         role: Role,
     ) -> Result<BTreeMap<RecordId, RecordError>, Refusal> {
+        Ok(self.replicate(call, role).await?.refused)
+    }
+
+    async fn replicate(&self, call: &Records, role: Role) -> Result<Unaccepted, Refusal> {
         let who = &self.0.who;
         let mut said = testimonies(call, &who.cluster);
         said.remove(&who.index.get());
@@ -198,17 +212,21 @@ impl Engine {
         let evaluate = move |book: &Book, now| {
             let result = book.replicate(shown.iter().cloned(), &attestations, role, now);
             let (book, accepted) = (result.book, result.accepted);
+            let unaccepted = Unaccepted {
+                refused: result.refused.into_iter().collect(),
+                has_deferred: !result.deferred.is_empty(),
+            };
             Ok((
                 Decision { book, accepted },
-                (result.refused, result.disagreements),
+                (unaccepted, result.disagreements),
             ))
         };
-        let (refused, disagreements) = self.govern(Source::Replicated, evaluate).await?;
-        for (record, error) in &refused {
+        let (unaccepted, disagreements) = self.govern(Source::Replicated, evaluate).await?;
+        for (record, error) in &unaccepted.refused {
             tracing::warn!(%record, %error, "a replicated governance record is refused");
         }
         self.state().heard.note(disagreements);
-        Ok(refused.into_iter().collect())
+        Ok(unaccepted)
     }
 
     /// Compares records with the other nodes once a minute.
@@ -264,7 +282,8 @@ impl Engine {
                 }
                 state.heard.asked.insert(from);
                 let known = state.policies.book().records().map(|(id, ..)| id);
-                let have = known.chain(state.heard.refused.get(&from).into_iter().flatten());
+                let refused = state.heard.refused.get(&from).into_iter();
+                let have = known.chain(refused.flat_map(RefusedRecords::ids));
                 let have = have.map(|id| id.as_bytes().to_vec().into());
                 let query = RecordsQuery {
                     have: have.collect(),
@@ -291,12 +310,11 @@ impl Engine {
                 };
                 let engine = self.clone();
                 tokio::spawn(async move {
-                    match engine.take_records(&records, Role::Node).await {
-                        Ok(refused) => {
+                    match engine.replicate(&records, Role::Node).await {
+                        Ok(unaccepted) => {
                             let mut state = engine.state();
                             let known = state.heard.refused.entry(from).or_default();
-                            let room = MAX_RECORDS.saturating_sub(known.len());
-                            known.extend(refused.into_keys().take(room));
+                            known.note(unaccepted.refused.into_keys(), unaccepted.has_deferred);
                         }
                         Err(refusal) => {
                             tracing::warn!(peer = %from, %refusal, "records of a peer were not taken");
