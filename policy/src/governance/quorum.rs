@@ -47,13 +47,13 @@ pub(crate) struct Consent {
     /// Those who signed with a suspended credential. They count only where a group has too few others: whoever may suspend a credential
     /// must not be able to keep a quorum from ever being reached.
     suspended: Signers,
-    /// Those who signed with a credential that is in force, but of a kind that no group of theirs in the quorum takes.
-    set_aside: BTreeSet<PersonId>,
+    /// The unsuspended keys with which each person signed, whether or not a group accepts them.
+    used_keys: BTreeMap<PersonId, BTreeSet<CredentialKey>>,
     pub(super) ignored: Vec<String>,
     /// The positions in `ignored` whose only fault is a suspension.
     only_suspended: BTreeMap<usize, (PersonId, Assurance)>,
     /// Set under [`SignatureCheck::Legacy`].
-    suspended_suffice: bool,
+    is_legacy: bool,
 }
 
 impl Consent {
@@ -65,7 +65,7 @@ impl Consent {
         about: impl Fn(&Statement) -> Result<(), String>,
     ) -> Self {
         let mut consent = Self {
-            suspended_suffice: matches!(when, SignatureCheck::Legacy(_)),
+            is_legacy: matches!(when, SignatureCheck::Legacy(_)),
             ..Self::default()
         };
         for signed in signatures {
@@ -90,6 +90,8 @@ impl Consent {
                                     signed.credential()
                                 ));
                             }
+                            let used = consent.used_keys.entry(person.id.clone());
+                            used.or_default().insert(key);
                             Ok((person.id.clone(), assurance))
                         }
                         Some((Voter::Machine(_), _)) => {
@@ -129,10 +131,13 @@ impl Consent {
             let members = document.people_of(&one.group);
             let agreed =
                 |signers: &Signers, id: &PersonId| counts_in(document, &one.group, signers, id);
-            // The document cannot tell of every credential that the group will refuse it. Its owner shows that by signing with it.
+            // The document does not show every credential that the group will refuse, so its owner
+            // shows that by signing with it. One that the document rules out shows nothing new.
+            let options = document.group_options(&one.group);
             let was_refused = |id: &PersonId| {
-                self.set_aside.contains(id)
-                    || self.people.contains_key(id) && !agreed(&self.people, id)
+                let mut keys = self.used_keys.get(id).into_iter().flatten();
+                keys.any(|key| self.is_legacy || options.may_count(key))
+                    && !agreed(&self.people, id)
             };
             let able = members
                 .iter()
@@ -181,7 +186,7 @@ impl Consent {
                 .iter()
                 .any(|id| counts_in(document, &one.group, &self.people, id))
         };
-        !self.suspended_suffice
+        !self.is_legacy
             && !self.suspended.is_empty()
             && !quorum.iter().chain(governing).any(has_signed)
     }
@@ -229,9 +234,6 @@ impl Consent {
                     .extend(objection.iter().map(|why| format!("{id} ({why})")));
                 objection.is_none()
             });
-            if assurances.is_empty() {
-                self.set_aside.insert(id.clone());
-            }
             !assurances.is_empty()
         });
         self

@@ -421,6 +421,26 @@ fn a_passkey_that_turns_out_to_be_synced_does_not_lock_governance() {
 }
 
 #[test]
+fn a_passkey_that_the_policy_rules_out_makes_no_suspended_key_count() {
+    for (option, enrolment) in [(NO_PASSKEYS, "rp_id"), (NO_SYNCED, "synced = true\nrp_id")] {
+        let spare = table("spare", &CredentialKey::Ed25519(public("erin", "spare")));
+        let text = text(&group("security", option))
+            .replace("rp_id", enrolment)
+            .replace(&laptop("erin"), &(laptop("erin") + &spare));
+        // Erin can still sign with her spare key. A thief has her other two credentials.
+        let book = suspend(&book(&text), "erin", "laptop");
+        let looser = successor(&text).replace(option, "");
+        let mut signed = signed_document(&looser, &GOVERNORS, NOW);
+        let touched = consented(&looser, SYNCED).signatures.into_iter();
+        signed
+            .signatures
+            .extend(touched.filter(|one| one.person() == "erin"));
+        let outcome = book.with(Record::Policy(signed), Moment::of_wall(NOW));
+        says(&outcome.map(drop).unwrap_err(), "1 more of security");
+    }
+}
+
+#[test]
 fn asking_more_of_approvers_tightens_and_every_other_change_loosens() {
     let change = |old: &str, new: &str| classify(&parse(old), &parse(new)).change;
     let plain = text("");
