@@ -60,9 +60,9 @@ pub(super) fn find(
         return Ok(None);
     }
     let id = hex::encode(earlier.signed.digest());
-    // A cancellation pays nobody, and has to be valid before the payment that it replaces.
     let cancels = purpose.is_none() && asked.remarks.purpose.is_some();
-    if !cancels && let Some(term) = request.remarks.terms.difference_from(&asked.remarks.terms) {
+    let (terms, approved) = (&request.remarks.terms, &asked.remarks.terms);
+    if let Some(term) = terms.difference_from(approved, cancels) {
         let message =
             format!("it replaces request {id}, whose approvals do not hold for another {term}");
         return Err(Reason::new(Code::ApprovalIgnored, message));

@@ -18,14 +18,20 @@ pub(crate) struct Terms {
 
 impl Terms {
     /// Names the first term in which a replacement differs from the approved transaction. It may add inputs to pay its fee.
-    pub(crate) fn difference_from(&self, approved: &Self) -> Option<&'static str> {
+    /// A cancellation may also drop locks, so that it is valid before the payment that it replaces.
+    pub(crate) fn difference_from(&self, approved: &Self, cancels: bool) -> Option<&'static str> {
+        let keeps_lock_time =
+            self.lock_time == approved.lock_time || cancels && self.lock_time == 0;
+        let is_approved = |(input, lock)| approved.relative_locks.get(input) == Some(lock);
+        let keeps_relative_locks = self.relative_locks == approved.relative_locks
+            || cancels && self.relative_locks.iter().all(is_approved);
         let is_known =
             |path| approved.change_paths.contains(path) || approved.input_paths.contains(path);
         if self.version != approved.version {
             Some("transaction version")
-        } else if self.lock_time != approved.lock_time {
+        } else if !keeps_lock_time {
             Some("lock time")
-        } else if self.relative_locks != approved.relative_locks {
+        } else if !keeps_relative_locks {
             Some("relative lock time")
         } else if !self.change_paths.iter().all(is_known) {
             Some("change address")

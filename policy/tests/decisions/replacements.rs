@@ -334,6 +334,14 @@ fn bitcoin_approvals_hold_only_with_the_same_locks_and_change() {
         case.outputs[1].script = psbt::script(&case.keys, &path);
         case.outputs[1].hint = Some(path);
     }
+    let cancel = |sequence, change: fn(&mut psbt::Case)| {
+        let (first, mut next) = (case(sequence), case(sequence));
+        change(&mut next);
+        next.outputs.remove(0);
+        next.outputs[0].satoshi = 97_000;
+        let (earlier, later) = (ask(&first, "a"), ask(&next, "b"));
+        decide_after(&policy, &first.keys, &earlier, &later, NOW)
+    };
     const UNLOCKED: u32 = 0xffff_fffd;
     const BLOCKS: u32 = 1_000;
 
@@ -368,6 +376,16 @@ fn bitcoin_approvals_hold_only_with_the_same_locks_and_change() {
         ),
         ("transaction version", bump(BLOCKS, |it| it.version = 1)),
         ("change address", bump(UNLOCKED, move_change)),
+        ("lock time", cancel(UNLOCKED, |it| it.lock_time += 1)),
+        (
+            "relative lock time",
+            cancel(UNLOCKED, |it| it.inputs[0].sequence = BLOCKS),
+        ),
+        (
+            "relative lock time",
+            cancel(BLOCKS, |it| it.inputs[0].sequence += 1),
+        ),
+        ("change address", cancel(UNLOCKED, move_change)),
     ] {
         assert_eq!(
             needs(&verdict),
@@ -381,9 +399,8 @@ fn bitcoin_approvals_hold_only_with_the_same_locks_and_change() {
         &bump(UNLOCKED, |it| it.inputs[1].sequence = UNLOCKED)
     ));
     assert!(is_approved(&bump(BLOCKS, |it| add_input(it, UNLOCKED))));
-    let cancellation = bump(UNLOCKED, |it| {
-        it.outputs.remove(0);
-        (it.outputs[0].satoshi, it.lock_time) = (97_000, 0);
-    });
-    assert!(is_approved(&cancellation));
+    assert!(is_approved(&cancel(BLOCKS, |_| {})));
+    assert!(is_approved(&cancel(BLOCKS, |it| {
+        (it.lock_time, it.inputs[0].sequence) = (0, UNLOCKED);
+    })));
 }
