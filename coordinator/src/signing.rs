@@ -177,6 +177,17 @@ pub(crate) enum NoSignature {
     Never(v1::Failure),
 }
 
+impl NoSignature {
+    /// A fault of this program. Shares may have left the nodes in this attempt or an earlier one,
+    /// so the hint must not say that nothing was signed.
+    fn internal(message: impl Into<String>) -> Self {
+        let failure = v1::Failure::new(v1::FailureCode::Internal, message);
+        Self::Never(failure.hint(
+            "report this error; the request may have been signed, so check the chain and the nodes' audit logs before you pay it another way",
+        ))
+    }
+}
+
 /// A node that broke the protocol.
 #[derive(Debug)]
 pub(crate) struct Culprit {
@@ -352,12 +363,8 @@ impl Signing {
         let keys = PackageKeys(&job.key.package);
         let holds = |signed: &TaskSigned| task.is_signed_by(&keys, &signed.signature);
         if outcome.result.as_ref().is_ok_and(|signed| !holds(signed)) {
-            let failure = v1::Failure::new(
-                v1::FailureCode::Internal,
-                "the assembled signature does not verify",
-            );
-            let failure = failure.hint("nothing was released; please report it");
-            outcome.result = Err(NoSignature::Never(failure));
+            let message = "the assembled signature does not verify";
+            outcome.result = Err(NoSignature::internal(message));
         }
         outcome
     }

@@ -230,17 +230,13 @@ impl<'a> Run<'a> {
     }
 
     fn request(&self, set: &Set) -> Result<SigningRequest, NoSignature> {
-        let internal = |message: String| {
-            let failure = Failure::new(FailureCode::Internal, message);
-            NoSignature::Never(failure.hint("nothing was released; please report it"))
-        };
         let payload = match self.task.hash {
             Hash::DoubleSha256 => Payload::DoubleSha256(&self.task.message),
             Hash::Keccak256 => Payload::Keccak256(&self.task.message),
-            Hash::None => return Err(internal("ecdsa signs no message unhashed".into())),
+            Hash::None => return Err(NoSignature::internal("ecdsa signs no message unhashed")),
         };
         let path = DerivationPath::new(self.task.path.as_slice())
-            .map_err(|error| internal(error.to_string()))?;
+            .map_err(|error| NoSignature::internal(error.to_string()))?;
         let package = &self.job.key.package;
         let signers: BTreeSet<NodeId> = set
             .iter()
@@ -248,7 +244,7 @@ impl<'a> Run<'a> {
             .map(|link| link.node())
             .collect();
         SigningRequest::new(package, &signers, &path, &payload, self.job.id)
-            .map_err(|error| internal(error.to_string()))
+            .map_err(|error| NoSignature::internal(error.to_string()))
     }
 
     /// Two rounds with one entry, which is spent whatever comes of it.

@@ -17,7 +17,7 @@ use policy::transaction::{self, Task};
 use prost::bytes::Bytes;
 use proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
-    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
+    v1::{self, FailureCode, coordinator_frame, node_frame},
 };
 
 use super::{
@@ -134,7 +134,7 @@ impl<'a> Run<'a> {
     pub(super) async fn finish(mut self) -> TaskOutcome {
         let result = match self.work().await {
             Ok(()) => self.conclude(),
-            Err(error) => Err(NoSignature::Never(internal(&error))),
+            Err(error) => Err(NoSignature::internal(error.to_string())),
         };
         self.tidy();
         TaskOutcome {
@@ -560,9 +560,4 @@ impl<'a> Run<'a> {
             });
         }
     }
-}
-
-fn internal(error: &Error) -> Failure {
-    Failure::new(FailureCode::Internal, error.to_string())
-        .hint("nothing was released; please report it")
 }
