@@ -55,7 +55,7 @@ pub(crate) async fn deliver(
 ) -> Result<String, Fail> {
     // Only the store's path is used, and `Submission` checks it against the configuration's owner.
     let config = ConfigFile::read(config)?;
-    let store = config.node_settings()?.store;
+    let (owner, store) = (config.owner()?, config.node_settings()?.store);
     let failed = |error: std::io::Error| {
         let folder = host::folder(&store);
         let message = format!("cannot use {}: {error}", folder.display());
@@ -66,7 +66,7 @@ pub(crate) async fn deliver(
         }
     };
     let whole = interrupt::defer()?;
-    let submission = Submission::new(&store, config.owner, ending, bytes).map_err(failed)?;
+    let submission = Submission::new(&store, owner, ending, bytes).map_err(failed)?;
     drop(whole);
     let _progress = context.output.spinner("waiting for the node");
     let begun = Instant::now();

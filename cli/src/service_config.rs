@@ -1,15 +1,14 @@
 //! Loads `node.toml` and `coordinator.toml` for subcommands that act on them.
 //!
 //! A configuration chooses the PKCS#11 module to load, the secrets to send and the files to write. Root therefore refuses one that
-//! another user owns.
+//! another user can write, replace or redirect.
 
 use std::{
-    fs::File,
     io::{self, Read as _},
-    os::unix::fs::MetadataExt as _,
     path::Path,
 };
 
+use keystore::UntrustedPath;
 use proto::settings::{ConfigError, MAX_FILE_BYTES, Problem};
 
 use crate::fail::Fail;
@@ -19,41 +18,38 @@ pub(crate) fn config_error(error: impl std::fmt::Display) -> Fail {
     Fail::invalid(error).hint("`quorate check-config FILE` reports every problem at once")
 }
 
-/// The text of a configuration file, and the owner of the file it was read from.
+/// The text of a configuration file, and who could have chosen it.
 pub(crate) struct ConfigFile<'a> {
     path: &'a Path,
     text: String,
-    pub(crate) owner: u32,
+    /// The part of the path that another user controls, if root runs this process.
+    untrusted: Option<UntrustedPath>,
 }
 
 impl<'a> ConfigFile<'a> {
-    /// Reads the file, and refuses it if root runs this process and another user owns it.
+    /// Reads the file, and refuses it if root runs this process and another user controls its path.
     pub(crate) fn trusted(path: &'a Path) -> Result<Self, Fail> {
         let file = Self::read(path)?;
-        let (shown, owner) = (path.display(), file.owner);
-        if owner == 0 || !rustix::process::geteuid().is_root() {
-            return Ok(file);
+        match &file.untrusted {
+            Some(untrusted) => Err(refusal(untrusted)),
+            None => Ok(file),
         }
-        Err(Fail::invalid(format_args!(
-            "{shown} belongs to user {owner}, who would choose what root loads, sends and writes"
-        ))
-        .hint(format_args!(
-            "run the command as that user: sudo -u '#{owner}' quorate …; or review the file and make root its owner"
-        )))
+    }
+
+    /// The user for whom root acts on this file, or 0 if there is none. Root refuses a file that
+    /// a group or everybody could have chosen.
+    pub(crate) fn owner(&self) -> Result<u32, Fail> {
+        let untrusted = self.untrusted.as_ref();
+        untrusted.map_or(Ok(0), |it| it.owner().ok_or_else(|| refusal(it)))
     }
 
     /// Reads the file, whoever owns it.
     pub(crate) fn read(path: &'a Path) -> Result<Self, Fail> {
         let read = || {
             let mut text = String::new();
-            let file = File::open(path)?;
-            let (target, name) = (file.metadata()?, path.symlink_metadata()?);
-            // Whoever owns a link chooses its target.
-            let owner = if target.uid() == 0 {
-                name.uid()
-            } else {
-                target.uid()
-            };
+            let (file, untrusted) = UntrustedPath::open(path)?;
+            let untrusted = untrusted.filter(|_| rustix::process::geteuid().is_root());
+            let target = file.metadata()?;
             let mut file = file.take(MAX_FILE_BYTES.saturating_add(1));
             file.read_to_string(&mut text)?;
             if file.limit() == 0 {
@@ -66,7 +62,11 @@ impl<'a> ConfigFile<'a> {
                     "not a file on disk, or it changed while it was read",
                 ));
             }
-            Ok(Self { path, text, owner })
+            Ok(Self {
+                path,
+                text,
+                untrusted,
+            })
         };
         read().map_err(|error| invalid(path, vec![Problem::of_file(error.to_string())]))
     }
@@ -97,6 +97,13 @@ impl<'a> ConfigFile<'a> {
         let config = config.filter(|_| problems.is_empty());
         config.ok_or_else(|| invalid(self.path, problems))
     }
+}
+
+fn refusal(untrusted: &UntrustedPath) -> Fail {
+    Fail::invalid(format_args!(
+        "{untrusted}, who would choose what root loads, sends and writes"
+    ))
+    .hint(untrusted.remedy())
 }
 
 fn invalid(path: &Path, problems: Vec<Problem>) -> Fail {

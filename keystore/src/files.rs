@@ -11,7 +11,7 @@ use proto::settings::{check_secret_file, sync_folder_of};
 use rustix::fs::{Mode, OFlags};
 use zeroize::Zeroizing;
 
-use crate::{Cause, DeviceError};
+use crate::{Cause, DeviceError, UntrustedPath};
 
 /// The largest PIN, token, credential or key file, in bytes.
 pub(crate) const MAX_BYTES: usize = 64 << 10;
@@ -47,44 +47,39 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, DeviceError> {
     read_owned(path).map(|(bytes, _)| bytes)
 }
 
-/// A file that was read, and the user who could have written it.
+/// The origin of a file that was read: the part of its path that another user controls, if any.
 #[derive(Debug)]
-pub(crate) struct Origin {
-    path: PathBuf,
-    owner: u32,
-}
+pub(crate) struct Origin(Option<UntrustedPath>);
 
 impl Origin {
     /// Refuses a file by which another user would choose the code that this process runs, or the secret that it sends.
     pub(crate) fn check(&self) -> Result<(), DeviceError> {
-        let (path, owner) = (self.path.display(), self.owner);
-        if owner == 0 || owner == rustix::process::geteuid().as_raw() {
+        let Some(untrusted) = &self.0 else {
             return Ok(());
-        }
+        };
         Err(Cause::File.error(format_args!(
-            "{path} belongs to user {owner}, who would choose the module that is loaded or the secret that is sent; \
-             run the command as that user: sudo -u '#{owner}' quorate …"
+            "{untrusted}, who would choose the module that is loaded or the secret that is sent; {}",
+            untrusted.remedy()
         )))
     }
 }
 
-/// The owner is that of the very file whose bytes these are.
+/// Reads a file, and finds out who could have chosen its bytes.
 pub(crate) fn read_owned(path: &Path) -> Result<(Zeroizing<Vec<u8>>, Origin), DeviceError> {
     // Whoever opens a pipe waits for its other end.
     if std::fs::metadata(path).is_ok_and(|found| !found.is_file()) {
         let message = format_args!("{} is not a regular file", path.display());
         return Err(Cause::File.error(message));
     }
-    let read = File::open(path).and_then(|file| Ok((read_all(&file)?, file.metadata()?)));
-    let (bytes, found) = read.map_err(|error| unusable(path, &error))?;
+    let read = UntrustedPath::open(path)
+        .and_then(|(file, untrusted)| Ok((read_all(&file)?, file.metadata()?, untrusted)));
+    let (bytes, found, untrusted) = read.map_err(|error| unusable(path, &error))?;
     // Files under /proc have no length, can belong to root and hold another user's text.
     if found.len() == 0 && !bytes.is_empty() {
         let message = format_args!("{} is not a file on disk", path.display());
         return Err(Cause::File.error(message));
     }
-    let owner = found.uid();
-    let path = path.to_path_buf();
-    Ok((bytes, Origin { path, owner }))
+    Ok((bytes, Origin(untrusted)))
 }
 
 /// Refuses a secret that others can read. systemd guards credentials by an access list, which looks like a right of the group.

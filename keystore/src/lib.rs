@@ -17,6 +17,7 @@ mod pkcs11;
 mod signing;
 mod tls;
 mod transit;
+mod untrusted_path;
 
 pub use device::{Device, Issued, Key, Places};
 pub use error::{Cause, DeviceError};
@@ -28,3 +29,4 @@ pub use initiator::Initiator;
 pub use key_file::{DeviceFile, KeyFile};
 pub use signing::{Curve, PublicKey, Signer};
 pub use tls::use_for_tls;
+pub use untrusted_path::UntrustedPath;

@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    os::unix::fs::{MetadataExt as _, chown, symlink},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, lchown, symlink},
     path::Path,
 };
 
@@ -107,4 +107,46 @@ fn root_does_not_trust_or_take_over_the_files_of_a_service() {
     for path in [submission.path(), &host::folder(&store)] {
         assert_eq!(path.metadata().expect("it exists").uid(), SERVICE_USER);
     }
+}
+
+#[test]
+fn root_checks_the_whole_path_of_a_configuration_or_device_file() {
+    if !rustix::process::geteuid().is_root() {
+        crate::skip::report("root", "run the tests as root");
+        return;
+    }
+    let (cluster, _dir) = stopped_cluster();
+    let root = cluster.layout().root();
+    let link = |name: &str, target: &str, owner| {
+        symlink(target, root.join(name)).expect("a link");
+        lchown(root.join(name), Some(owner), None).expect("an owner");
+    };
+    let chmod = |name: &str, mode| {
+        fs::set_permissions(root.join(name), fs::Permissions::from_mode(mode)).expect("a mode");
+    };
+    let refuses = |file: &str, message: &str| {
+        assert_fails(root, &format!("node seal list --config {file}"), message);
+        let keygen = format!("device keygen --device {file} --out new.key");
+        assert_fails(root, &keygen, message);
+    };
+    link("own", "node-2/../node-1", 0);
+    chmod("node-1", 0o1777);
+    let list = ["node", "seal", "list", "--config", "own/node.toml"];
+    let output = quorate(root, &list);
+    assert!(output.status.success(), "{output:?}");
+
+    link("folder", "node-1", SERVICE_USER);
+    link("node-1/file.toml", "node.toml", SERVICE_USER);
+    link("chain.toml", "folder/node.toml", 0);
+    link("loop.toml", "loop.toml", 0);
+    refuses("folder/node.toml", "folder belongs to user 54321");
+    refuses("node-1/file.toml", "file.toml belongs to user 54321");
+    refuses("chain.toml", "folder belongs to user 54321");
+    refuses("loop.toml", "symbolic links");
+    chown(root.join("node-2"), Some(SERVICE_USER), None).expect("an owner");
+    refuses("node-2/node.toml", "node-2 belongs to user 54321");
+    chmod("node-3", 0o770);
+    refuses("node-3/node.toml", "node-3 is writable by other users");
+    chmod("node-1/node.toml", 0o660);
+    refuses("node-1/node.toml", "node.toml is writable by other users");
 }

@@ -36,11 +36,14 @@ fn add_token(rig: &Rig, seal: &str, key: &str) {
 fn no_link_in_the_folder_of_a_store_is_written_through() {
     let (rig, _cluster, _dir) = Rig::new();
     rig.configure(1, SPARE);
+    // As on an installed host: the configuration's folder is root's, and the store has its own.
+    fs::create_dir(rig.path("c/state")).expect("a folder");
+    fs::rename(rig.path("c/node-1/node.db"), rig.path("c/state/node.db")).expect("the store");
+    rig.replace("c/node-1/node.toml", "\"node.db\"", "\"../state/node.db\"");
     let (add, lock) = (
         format!("node seal add spare {NODE}"),
-        rig.path("c/node-1/node.db.lock"),
+        rig.path("c/state/node.db.lock"),
     );
-    let _if_there = fs::remove_file(&lock);
     symlink(rig.path("made"), &lock).expect("a link");
     let (code, answer) = rig.run(&add);
     assert!(
@@ -50,11 +53,11 @@ fn no_link_in_the_folder_of_a_store_is_written_through() {
     assert!(!rig.path("made").exists());
     fs::remove_file(&lock).expect("the link");
 
-    let entries = rig.path("c/node-1/node-db.entries");
+    let entries = rig.path("c/state/node-db.entries");
     fs::create_dir(rig.path("elsewhere")).expect("a folder");
     symlink(rig.path("elsewhere"), &entries).expect("a link");
     let owner = is_root().then_some(STRANGER);
-    chown(rig.path("c/node-1"), owner, None).expect("an owner");
+    chown(rig.path("c/state"), owner, None).expect("an owner");
     assert!(rig.ok(&add)["unrecorded"].is_string());
     assert_eq!(
         fs::read_dir(rig.path("elsewhere"))
@@ -63,21 +66,18 @@ fn no_link_in_the_folder_of_a_store_is_written_through() {
         0
     );
     let owner_of = |name: &str| rig.path(name).metadata().expect("it is there").uid();
-    assert_eq!(owner_of("c/node-1/node.db.lock"), owner_of("c/node-1"));
+    assert_eq!(owner_of("c/state/node.db.lock"), owner_of("c/state"));
 
     if !has_softhsm() {
         return;
     }
     rig.make_token(TOKEN);
     add_token(&rig, "hsm", "one");
-    let files = fs::read_dir(rig.path("c/node-1")).expect("a folder");
+    let files = fs::read_dir(rig.path("c/state")).expect("a folder");
     let mut files = files.map(|file| file.expect("a file").path());
     let notes = files.find(|path| path.extension().is_some_and(|end| end == "tries"));
     let notes = notes.expect("the notes");
-    assert_eq!(
-        notes.metadata().expect("a file").uid(),
-        owner_of("c/node-1")
-    );
+    assert_eq!(notes.metadata().expect("a file").uid(), owner_of("c/state"));
     rig.write("other", "another's");
     for is_hard in [false, true] {
         fs::remove_file(&notes).expect("it was there");
