@@ -24,18 +24,20 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use ed25519_dalek::SigningKey;
 use policy::{
+    chain::Chain,
     digest::{Tag, hash},
     initiator::InitiatorKey,
 };
+use proto::convert::holder_of_key;
 
 use crate::{
     admin::Wallet,
     connect::Client,
-    error::Error,
+    error::{Error, Fix},
     input,
-    order::{Order, Prepared},
+    order::Order,
     status::RequestId,
-    verify::Released,
+    verify::{Released, own_intent},
 };
 
 /// How long a signature is waited for unless told otherwise.
@@ -57,7 +59,7 @@ impl Signer {
     /// A signer for a wallet of the active policy; `initiator` and `key` are those of the machine or person that asks.
     ///
     /// # Errors
-    /// [`crate::Fix::Unknown`] when there is no such wallet.
+    /// [`Fix::Unknown`] when there is no such wallet.
     pub async fn new(
         client: Client,
         wallet: &str,
@@ -121,15 +123,14 @@ impl Signer {
     /// Submits a transaction, waits for the policy, and gives the signature that was verified here.
     ///
     /// The same bytes are the same request, in this process and after a restart: two calls never count twice against a
-    /// limit, for as long as the policy keeps idempotency keys (`names` in `[ledger]`).
+    /// limit, for as long as the policy keeps idempotency keys (`names` in `[ledger]`). Equal bytes of two Ethereum
+    /// accounts are two requests; while the first account's request is archived, the second needs another prefix.
     ///
     /// # Errors
-    /// [`Error::Ask`] when people or time are missing when the patience ends, [`crate::Fix::Denied`] when the policy says no.
-    /// [`crate::Fix::Conflict`] when the earlier request cannot be read, as after it was archived: it may have been paid.
+    /// [`Error::Ask`] when people or time are missing when the patience ends, [`Fix::Denied`] when the policy says no.
+    /// [`Fix::Conflict`] when the earlier request cannot be read, as after it was archived: it may have been paid.
     pub async fn sign(&self, raw_tx: Vec<u8>) -> Result<Released, Error> {
-        let prepared = self.prepare(&raw_tx).await?;
-        let id = self.client.submit_or_find(&prepared).await?.id;
-        self.client.wait(id, self.patience).await
+        self.request(&raw_tx, None).await
     }
 
     /// As [`sign`](Self::sign), for a new version of request `replaced`, such as a fee bump.
@@ -137,25 +138,65 @@ impl Signer {
     /// # Errors
     /// As [`Client::replace`].
     pub async fn replace(&self, replaced: RequestId, raw_tx: Vec<u8>) -> Result<Released, Error> {
-        let prepared = self.prepare(&raw_tx).await?;
-        self.client
-            .replace(replaced, &prepared, self.patience)
-            .await
+        self.request(&raw_tx, Some(replaced)).await
     }
 
-    async fn prepare(&self, raw_tx: &[u8]) -> Result<Prepared, Error> {
+    /// Tries the idempotency key of the bytes alone first, because earlier releases used it and a
+    /// retry must find their request. The key that includes the account is the fallback.
+    async fn request(&self, raw_tx: &[u8], replaced: Option<RequestId>) -> Result<Released, Error> {
         // One transaction has one idempotency key, in whatever form it comes.
         let raw_tx = input::read(raw_tx, &self.wallet)?.raw_tx;
-        let name = hex::encode(hash(Tag::RAW_TRANSACTION, &[&raw_tx]));
-        let name = name.get(..32).unwrap_or(&name);
-        let mut order = Order::new(
-            &self.wallet.id,
-            raw_tx,
-            format!("{}{name}", self.prefix),
-            &self.initiator,
-        );
+        let outcome = self.send(&self.order(&raw_tx, &[&raw_tx]), replaced).await;
+        if let Err(Error::Fix(Fix::Conflict { message })) = &outcome
+            && self.is_key_of_other_account(message).await?
+        {
+            let (chain, key) = (self.wallet.chain.as_bytes(), &self.wallet.public_key);
+            let order = self.order(&raw_tx, &[&raw_tx, chain, key]);
+            return self.send(&order, replaced).await;
+        }
+        outcome
+    }
+
+    /// An order whose idempotency key is derived from `identity`.
+    fn order(&self, raw_tx: &[u8], identity: &[&[u8]]) -> Order {
+        let digest = hex::encode(hash(Tag::RAW_TRANSACTION, identity));
+        let key = format!("{}{}", self.prefix, digest.get(..32).unwrap_or(&digest));
+        let mut order = Order::new(&self.wallet.id, raw_tx.to_vec(), key, &self.initiator);
         order.note.clone_from(&self.note);
-        self.client.prepare_with(&order, &*self.key).await
+        order
+    }
+
+    async fn send(&self, order: &Order, replaced: Option<RequestId>) -> Result<Released, Error> {
+        let (client, patience) = (&self.client, self.patience);
+        let prepared = client.prepare_with(order, &*self.key).await?;
+        if let Some(replaced) = replaced {
+            return client.replace(replaced, &prepared, patience).await;
+        }
+        let id = client.submit_or_find(&prepared).await?.id;
+        client.wait(id, patience).await
+    }
+
+    /// Whether a conflict is about an idempotency key that another account's request holds. A
+    /// request that cannot be read, or whose wallet is gone, may be this account's own.
+    async fn is_key_of_other_account(&self, conflict: &str) -> Result<bool, Error> {
+        // On other chains the bytes name the payer, so equal bytes are one payment.
+        let is_ethereum = matches!(Chain::parse(&self.wallet.chain), Ok(Chain::Ethereum(_)));
+        let holder = holder_of_key(conflict).and_then(|id| id.parse::<RequestId>().ok());
+        let Some(id) = holder.filter(|_| is_ethereum) else {
+            return Ok(false);
+        };
+        let own = &self.wallet;
+        match self.wallet_of(id).await {
+            Ok(other) if other.public_key.is_empty() => Ok(false),
+            Ok(other) => Ok(other.chain != own.chain || other.public_key != own.public_key),
+            Err(Error::Fix(_)) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn wallet_of(&self, id: RequestId) -> Result<Wallet, Error> {
+        let signed = own_intent(id, &self.client.status(id).await?)?;
+        self.client.wallet(&signed.intent().wallet).await
     }
 }
 
@@ -171,6 +212,6 @@ impl fmt::Debug for Signer {
 
 /// The refusal to sign what nobody could read.
 #[cfg(any(feature = "alloy", feature = "solana"))]
-const fn blind(what: &'static str) -> crate::Fix {
-    crate::Fix::Blind { what }
+const fn blind(what: &'static str) -> Fix {
+    Fix::Blind { what }
 }

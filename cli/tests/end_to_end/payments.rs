@@ -12,11 +12,12 @@ use cli::{
     sample::{self, SampleAsset, SampleWallet},
     transactions::{TRANSFER_GAS, Withdrawal, ethereum_at},
 };
-use client::{Client, Order, Released, RequestId, State, Status};
+use client::{Client, Order, Released, RequestId, Signer, State, Status};
 use ed25519_dalek::SigningKey;
 use policy::{
     approval::Decision,
     chain::{Address, BitcoinAddress, BitcoinScript, Network},
+    digest::{Tag, hash},
     token::{Call, Token},
 };
 use serde_json::{Value, json};
@@ -237,6 +238,27 @@ async fn two_senders_sign_equal_bytes_once_each() {
         assert!(again.why().contains(&duplicate), "{}", again.why());
     }
     assert_eq!(treasury.keys(""), ["deposit", "hot"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn signers_of_two_wallets_find_their_own_requests_for_equal_bytes() {
+    let treasury = Treasury::new().await;
+    let (sweep, bump) = (transfer(0, 2, PAYEE, 1_000), transfer(0, 3, PAYEE, 1_000));
+    let digest = hex::encode(hash(Tag::RAW_TRANSACTION, &[&sweep]));
+    let released_key = format!("tx-{digest:.32}");
+    let before_upgrade = treasury.pay("hot", &released_key, sweep.clone(), &[]).await;
+    let mut requests = Vec::new();
+    for wallet in ["deposit", "hot", "deposit", "hot"] {
+        let (client, key) = (treasury.client.clone(), treasury.initiator.clone());
+        let signer = Signer::new(client, wallet, sample::INITIATOR, key).await;
+        let signer = signer.expect("a wallet");
+        let first = signer.sign(sweep.clone()).await.expect("released");
+        let bumped = signer.replace(first.status().id, bump.clone()).await;
+        requests.push([first.status().id, bumped.expect("released").status().id]);
+    }
+    assert_eq!(requests[1][0], before_upgrade.status().id);
+    assert_eq!(requests[..2], requests[2..]);
+    assert!(requests[0].iter().all(|id| !requests[1].contains(id)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
