@@ -124,7 +124,8 @@ impl Signer {
     ///
     /// The same bytes are the same request, in this process and after a restart: two calls never count twice against a
     /// limit, for as long as the policy keeps idempotency keys (`names` in `[ledger]`). Equal bytes of two Ethereum
-    /// accounts are two requests; while the first account's request is archived, the second needs another prefix.
+    /// accounts are two requests, but the second account's is found again only until the first is archived: give each
+    /// account its own prefix if retries can come that late.
     ///
     /// # Errors
     /// [`Error::Ask`] when people or time are missing when the patience ends, [`Fix::Denied`] when the policy says no.

@@ -20,8 +20,8 @@ pub struct UntrustedPath {
 }
 
 impl UntrustedPath {
-    /// Opens a file for reading. Also returns the file if another user owns it, and otherwise the
-    /// first part of its path that another user controls, with links followed.
+    /// Opens a file for reading. Also returns the first part of its path that another user
+    /// controls, with links followed, or the file itself if that user owns it.
     ///
     /// For root, that is anything from `/` down that another user owns, or that a group or everybody
     /// can write, except folders with the sticky bit. Other users share folders with their groups
@@ -38,7 +38,12 @@ impl UntrustedPath {
             path: path.to_path_buf(),
             owner: Some(owner),
         });
-        Ok((file, of_file.or(on_path)))
+        // Whoever controls the path could otherwise make root act for the owner of any file.
+        let untrusted = match on_path {
+            Some(part) if part.owner.is_some_and(|other| other != owner) => Some(part),
+            on_path => of_file.or(on_path),
+        };
+        Ok((file, untrusted))
     }
 
     fn find(path: &Path) -> io::Result<Option<Self>> {

@@ -145,6 +145,9 @@ fn root_checks_the_whole_path_of_a_configuration_or_device_file() {
     refuses("loop.toml", "symbolic links");
     chown(root.join("node-2"), Some(SERVICE_USER), None).expect("an owner");
     refuses("node-2/node.toml", "node-2 belongs to user 54321");
+    link("other", "node-2", SERVICE_USER + 1);
+    chown(root.join("node-2/node.toml"), Some(SERVICE_USER), None).expect("an owner");
+    refuses("other/node.toml", "other belongs to user 54322");
     chmod("node-3", 0o770);
     refuses("node-3/node.toml", "node-3 is writable by other users");
     chmod("node-1/node.toml", 0o660);

@@ -143,6 +143,23 @@ fn no_version_is_skipped_that_could_continue_the_chain() {
 }
 
 #[test]
+fn one_node_cannot_defer_a_version_with_an_ancestor_that_the_others_skipped() {
+    let third = child(&veto(), "40000", ALL, NOW + 2 * HOUR);
+    let late = accepted(&[first()]);
+    let honest = late.submit(third.clone(), Origin::Host, at(NOW + 2 * HOUR));
+    let [one, two] = by_two_nodes(&honest.unwrap().attestation(&at(MONTH)), MONTH);
+    let whole_chain = accepted(&[first(), veto(), third.clone()]);
+    let hostile = Testimony {
+        node: 3,
+        entries: whole_chain.attestation(&at(MONTH)),
+        ..one.clone()
+    };
+    let said = [one, two, hostile];
+    let result = late.replicate([veto(), third.clone()], &said, Role::Node, at(MONTH));
+    assert_eq!(result.accepted, [third.id()]);
+}
+
+#[test]
 fn a_fork_ends_without_the_refused_versions_of_the_other_branch() {
     let other = second("60000", &["erin"], NOW + HOUR);
     let third = child(&other, "55000", ALL, NOW + 2 * HOUR);

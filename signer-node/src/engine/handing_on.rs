@@ -102,8 +102,8 @@ impl Heard {
 /// The records of one message that were not accepted.
 struct Unaccepted {
     refused: BTreeMap<RecordId, RecordError>,
-    /// Whether an attested policy version cannot be evaluated yet.
-    has_deferred: bool,
+    /// The attested policy versions that cannot be evaluated yet.
+    deferred: Vec<RecordId>,
 }
 
 impl Engine {
@@ -214,7 +214,7 @@ impl Engine {
             let (book, accepted) = (result.book, result.accepted);
             let unaccepted = Unaccepted {
                 refused: result.refused.into_iter().collect(),
-                has_deferred: !result.deferred.is_empty(),
+                deferred: result.deferred,
             };
             Ok((
                 Decision { book, accepted },
@@ -314,7 +314,7 @@ impl Engine {
                         Ok(unaccepted) => {
                             let mut state = engine.state();
                             let known = state.heard.refused.entry(from).or_default();
-                            known.note(unaccepted.refused.into_keys(), unaccepted.has_deferred);
+                            known.note(unaccepted.refused.into_keys(), &unaccepted.deferred);
                         }
                         Err(refusal) => {
                             tracing::warn!(peer = %from, %refusal, "records of a peer were not taken");

@@ -8,22 +8,31 @@ use super::MAX_RECORDS;
 
 /// The records that one peer has shown and this node has refused. They are not requested again.
 #[derive(Debug, Default)]
-pub(super) struct RefusedRecords(BTreeSet<RecordId>);
+pub(super) struct RefusedRecords {
+    refused: BTreeSet<RecordId>,
+    /// The deferred versions for which the cache was emptied already.
+    retried: BTreeSet<RecordId>,
+}
 
 impl RefusedRecords {
     pub(super) fn ids(&self) -> impl Iterator<Item = &RecordId> {
-        self.0.iter()
+        self.refused.iter()
     }
 
-    /// Notes the refusals of one answer. A deferred version may need records that the cache kept
-    /// out of that answer, so the cache is emptied and the next answer has them all at once. If
-    /// the version stays deferred, every second answer still has room for other records.
-    pub(super) fn note(&mut self, refused: impl Iterator<Item = RecordId>, has_deferred: bool) {
-        if has_deferred && !self.0.is_empty() {
-            self.0.clear();
+    /// Notes the outcome of one answer. A deferred version may need records that the cache kept
+    /// out of that answer, so the cache is emptied. That happens once for each version: otherwise
+    /// old refused records could fill every answer and keep a new freeze out.
+    pub(super) fn note(&mut self, refused: impl Iterator<Item = RecordId>, deferred: &[RecordId]) {
+        let retried = self.retried.len();
+        if !self.refused.is_empty() {
+            let room = MAX_RECORDS.saturating_sub(retried);
+            self.retried.extend(deferred.iter().take(room));
+        }
+        if self.retried.len() > retried {
+            self.refused.clear();
         } else {
-            let room = MAX_RECORDS.saturating_sub(self.0.len());
-            self.0.extend(refused.take(room));
+            let room = MAX_RECORDS.saturating_sub(self.refused.len());
+            self.refused.extend(refused.take(room));
         }
     }
 }
@@ -33,16 +42,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deferred_version_has_refused_records_requested_again() {
+    fn each_deferred_version_has_refused_records_requested_again_once() {
+        let id = |byte: u8| RecordId::from_bytes([byte; 32]);
         let mut cache = RefusedRecords::default();
-        let mut cached_after = |refused: u8, has_deferred| {
-            let id = RecordId::from_bytes([refused; 32]);
-            cache.note([id].into_iter(), has_deferred);
+        let mut cached_after = |refused: u8, deferred: &[RecordId]| {
+            cache.note([id(refused)].into_iter(), deferred);
             cache.ids().count()
         };
-        assert_eq!(cached_after(1, false), 1);
-        assert_eq!(cached_after(2, false), 2);
-        assert_eq!(cached_after(3, true), 0);
-        assert_eq!(cached_after(1, true), 1);
+        assert_eq!(cached_after(1, &[]), 1);
+        assert_eq!(cached_after(2, &[]), 2);
+        assert_eq!(cached_after(3, &[id(8)]), 0);
+        assert_eq!(cached_after(1, &[id(8)]), 1);
+        assert_eq!(cached_after(2, &[id(8)]), 2);
+        assert_eq!(cached_after(3, &[id(8), id(9)]), 0);
     }
 }

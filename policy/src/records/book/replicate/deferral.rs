@@ -43,6 +43,11 @@ impl Replicator<'_> {
             if number <= next_number || book.follows(&parent) || !is_attested(&parent) {
                 break;
             }
+            // One of a threshold of nodes is honest. If they all skipped it, it may never come.
+            let omits_it = |said: &Testimony, _| !said.entries.contains_key(&parent);
+            if self.attestations.time(&candidate.id, omits_it).is_some() {
+                break;
+            }
             version = self.candidate(&parent).and_then(|it| it.version);
             if version.is_none_or(|it| it == (next_number, base)) {
                 return true;
