@@ -329,12 +329,16 @@ impl Lineage {
 
     /// Takes a certificate that [`Self::learn`] accepted earlier, for callers that store
     /// certificates instead of the lineage and replay them lowest first. In that order `learn`
-    /// may refuse a change of branch that it allowed at the time.
+    /// may refuse a change of branch that it allowed at the time. Not for participants: they must
+    /// store what they have signed.
     ///
     /// # Errors
     /// As [`Self::learn`], but never [`Refusal::Fork`].
     pub fn replay(&mut self, certificate: Certificate, me: &NodeId) -> Result<Learned, Refusal> {
-        self.accept(certificate, me, true)
+        let learned = self.accept(certificate, me, true);
+        // A sharing with proofs that the replay only passes through was never active.
+        self.proofs_required = self.chain.last().is_some_and(has_proofs);
+        learned
     }
 
     fn accept(
@@ -409,7 +413,8 @@ impl Lineage {
         let erase: Vec<Sharing> = self.held.iter().copied().filter(is_replaced).collect();
         self.held.retain(|held| !erase.contains(held));
         // After `resume`, the places that this node has signed must still count as used.
-        if self.retained().is_empty() {
+        let is_genuine = has_signed || self.chain.last().is_some_and(has_proofs);
+        if is_genuine && self.retained().is_empty() {
             self.signed.retain(|place, _| *place > now);
         }
         erase

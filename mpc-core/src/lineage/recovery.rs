@@ -30,21 +30,26 @@ impl Lineage {
     /// remembers the active sharing, and refresh the key right afterwards.
     ///
     /// # Errors
-    /// [`Refusal::Gap`] if the certificates do not continue each other; [`Refusal::Passed`] if a
-    /// higher certificate has proofs of possession, and so is genuine.
+    /// [`Refusal::Gap`] if the certificates do not continue each other; [`Refusal::Unproven`] if
+    /// one without proofs of possession continues one with them; [`Refusal::Passed`] if a known
+    /// certificate for the same place or a higher one has proofs, and so is genuine.
     pub fn resume_chain(&mut self, chain: Vec<Certificate>) -> Result<(), Refusal> {
-        let mut last = &self.base;
+        let (mut last, mut is_proven) = (&self.base, false);
         for certificate in &chain {
+            let active = Sharing::of(last);
             if certificate.request().active() != last {
-                let active = Sharing::of(last);
                 return Err(Refusal::Gap { active });
             }
-            last = certificate.package();
+            if is_proven && !has_proofs(certificate) {
+                return Err(Refusal::Unproven { active });
+            }
+            (last, is_proven) = (certificate.package(), has_proofs(certificate));
         }
+        let target = Sharing::of(last);
         let known = self.chain.iter().chain(self.beside.values());
         let proven = known.filter(|known| has_proofs(known));
-        let highest = proven.map(Certificate::sharing).max();
-        if let Some(certified) = highest.filter(|highest| *highest > Sharing::of(last)) {
+        let is_rival = |other: &Sharing| *other != target && other.place() >= target.place();
+        if let Some(certified) = proven.map(Certificate::sharing).filter(is_rival).max() {
             return Err(Refusal::Passed { certified });
         }
         self.chain = chain;

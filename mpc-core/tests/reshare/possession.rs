@@ -201,18 +201,39 @@ fn a_sharing_with_proofs_has_no_successor_without_them() {
     let request = world.plain_request(&parent, &[1, 2], (&[1, 2], 2), 0);
     let successor = Certificate::decode(&forge_with_identity_keys(&world, &request)).unwrap();
     let active = lineage.sharing();
-    let refusal = lineage.learn(successor, &world.id(3));
+    let refusal = lineage.learn(successor.clone(), &world.id(3));
     assert_eq!(refusal, Err(Refusal::Unproven { active }));
+    let (active, certified) = (proven.sharing(), proven.sharing());
+    let refusal = lineage.resume_chain(vec![proven, successor]);
+    assert_eq!(refusal, Err(Refusal::Unproven { active }));
+    let refusal = lineage.resume_chain(vec![forged(&world, 0)]);
+    assert_eq!(refusal, Err(Refusal::Passed { certified }));
+}
+
+#[test]
+fn a_place_stays_signed_through_a_forgery_and_its_recovery() {
+    let mut world = World::new(Purpose::Ed25519, 2, 3, 3);
+    let (mut lineage, me) = (world.node(3).lineage.clone().unwrap(), world.id(3));
+    let leaving = world.request(&[1, 2, 3], &[1, 2], 2, 0);
+    let signed = world.certify(&leaving).0.sharing();
+    lineage.prepare(signed, &leaving, &me, false).unwrap();
+    lineage.learn(forged(&world, 5), &me).unwrap();
+    lineage.resume_chain(Vec::new()).unwrap();
+    world.with_proofs = true;
+    let again = world.request(&[1, 2], &[1, 2, 3], 2, 0);
+    let (epoch, attempt) = signed.place();
+    let refusal = Refusal::AttemptUsed { epoch, attempt };
+    assert_eq!(lineage.admit(&again, &me), Err(refusal));
 }
 
 #[test]
 fn stored_certificates_replay_to_the_same_sharing() {
     let (world, lineage, certificates) = mixed_attempts();
-    let mut restarted = Lineage::new(world.base.clone(), true);
+    let mut restarted = Lineage::new(world.base.clone(), false);
     for certificate in certificates {
         restarted.replay(certificate, &world.id(3)).unwrap();
     }
-    assert_eq!(restarted.chain(), lineage.chain());
+    assert_eq!(restarted, lineage);
 }
 
 #[test]
