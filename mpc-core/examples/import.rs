@@ -13,13 +13,14 @@ use quorate_core::dkg::{KeyGeneration, Setup};
 use quorate_core::id::{Attempt, Params, PartyIndex, Purpose, RequestId};
 use quorate_core::identity::{ExchangeKey, IdentityKey};
 use quorate_core::import::{Announcement, Dealer};
+use quorate_core::io::FileStore;
 use quorate_core::keys::KeyShare;
 use quorate_core::rand_core::Rng as _;
 use quorate_core::roster::{Member, Roster};
 use quorate_core::secret::SecretBytes;
 use quorate_core::{Transport as _, drive, os_rng};
 
-use self::node::{Channels, Folder};
+use self::node::Channels;
 
 // The master key of BIP 32's first test vector.
 const SECRET: &str = "e8f32e723decf4051aefac8e2c93c9c5b214313817cdb01a1494b917c8436b35";
@@ -65,21 +66,21 @@ async fn import() -> Result<Vec<KeyShare>, Failure> {
         pairs: BTreeMap::new(),
     };
 
+    let disk = tempfile::tempdir()?;
     let mut tasks = Vec::new();
     for (key, mut channels) in nodes.into_iter().zip(network) {
         let (told, now_ms) = (announcement.clone(), channels.now_ms());
         let session = KeyGeneration::import(setup(&key), told, key, rng, now_ms, ROUND_MS)?;
-        let disk = tempfile::tempdir()?;
+        let mut store = FileStore::open(disk.path().join(tasks.len().to_string()))?;
         tasks.push(tokio::spawn(async move {
-            drive(session, &mut channels, &mut Folder(disk.path().to_owned())).await
+            drive(session, &mut channels, &mut store).await
         }));
     }
 
     let secret = SecretBytes::take(&mut hex::FromHex::from_hex(SECRET)?);
     let (setup, now_ms) = (setup(&dealer), dealers_channels.now_ms());
     let session = Dealer::start(setup, announcement, secret, dealer, rng, now_ms, ROUND_MS)?;
-    let disk = tempfile::tempdir()?;
-    let mut stays_empty = Folder(disk.path().to_owned());
+    let mut stays_empty = FileStore::open(disk.path().join("dealer"))?;
     drive(session, &mut dealers_channels, &mut stays_empty).await?;
 
     let mut shares = Vec::new();

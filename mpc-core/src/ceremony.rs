@@ -158,12 +158,14 @@ impl<F: Front> Ceremony<F> {
             }
             Some(Milestone::Signed) => {
                 let uncertified = on_curve!(&self.machine, machine => machine.uncertified())?;
-                Write::new(WriteKind::Share, self.front.record(&uncertified)?)
+                let sharing = uncertified.candidate.transcript;
+                Write::new(WriteKind::Share, self.front.record(&uncertified)?).about(sharing)
             }
             Some(Milestone::Certified(certified)) => {
+                let sharing = certified.candidate.transcript;
                 let (certificate, output) = self.front.finish(*certified)?;
                 effects.output = Some(output);
-                Write::new(WriteKind::Certificate, Zeroizing::new(certificate))
+                Write::new(WriteKind::Certificate, Zeroizing::new(certificate)).about(sharing)
             }
         };
         Ok(Step::after(write, effects))

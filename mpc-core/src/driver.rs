@@ -1,7 +1,7 @@
 //! Carries a session to its end over the caller's channels and disk, on any asynchronous runtime.
 
-use crate::Error;
-use crate::session::{Inbound, Outbound, Ready, Session, Step, Write};
+use crate::session::{Inbound, Outbound, PoisonFlag, Ready, Session, Step, Write};
+use crate::{Error, Misuse};
 
 /// This node's channels to the other participants of one session, and its clock.
 ///
@@ -29,7 +29,8 @@ pub trait Store {
     /// Why something was not stored.
     type Error;
 
-    /// Returns when the write is synced. Its [kind](crate::session::WriteKind) says whether it is secret, and when it has to be refused.
+    /// Returns when the write is synced. Its [kind](crate::session::WriteKind) says whether it is secret. Store it under
+    /// [`Write::key`], which says when it has to be refused.
     fn commit(&mut self, write: &Write) -> impl Future<Output = Result<(), Self::Error>>;
 }
 
@@ -49,19 +50,23 @@ pub enum DriveError<T, S> {
 }
 
 /// Runs what a protocol's `start` has returned until there is a result. Nothing is sent before the write that it waits for is stored.
-/// Messages that the session refuses are dropped.
+/// Messages that the session refuses are dropped, those of the next session included.
 ///
 /// `examples/three_nodes.rs` generates a key this way.
 ///
 /// # Security
-/// What spans several sessions is left to the caller.
+/// **Prefer [`Party`](crate::party::Party)**, which does all of the following. This function leaves it to the caller.
 /// * A reshare (specification, 9.2): ask [`Lineage::admit`](crate::lineage::Lineage::admit) before it starts, and have the store refuse the
 ///   share unless [`Lineage::prepare`](crate::lineage::Lineage::prepare) agrees. Otherwise this node may sign two sharings for one place.
 /// * ECDSA (specification, 6.4): a pair setup that an abort [poisons](crate::Abort::poisons) is marked durably, and its other sessions are
-///   stopped, before the peer learns of it.
+///   stopped, before the peer learns of it. This function refuses that [`PairRecord`](crate::pair::PairRecord) from then on, but only
+///   the value in memory: one that is decoded from a store again is accepted.
 /// * So that a crash cannot hide such an abort, [`Transport::receive`] stores a peer's two first-round messages of preprocessing before it
 ///   gives them out, for [`recheck`](crate::ecdsa::preprocess::recheck) at the next start: the first ones that verify and are of this
 ///   session, round and receiver, and no others in their place.
+/// * An old share is erased when the lineage no longer holds it: see [`Write::share_key`].
+/// * The session is owned here, so nobody can call [`redraw`](crate::ecdsa::Preprocessing::redraw). Do not run preprocessing this way in
+///   a process whose memory may be resumed twice.
 ///
 /// # Errors
 /// [`DriveError`].
@@ -71,6 +76,15 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
     store: &mut S,
 ) -> Result<P::Output, DriveError<T::Error, S::Error>> {
     let (mut session, mut step) = started;
+    let flags = session.poison_flags();
+    let check_pairs = || {
+        let why = "a pair setup is poisoned; replace it in a reshare with fresh pairs";
+        if flags.values().any(PoisonFlag::is_set) {
+            return Err(Error::from(Misuse::InvalidSigners(why)));
+        }
+        Ok(())
+    };
+    check_pairs()?;
     loop {
         let effects = match step.split() {
             Ready::Now(effects) => effects,
@@ -99,13 +113,30 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
         } else {
             None
         };
-        let next = match input {
-            Some(input) => session.handle(input, transport.now_ms()),
-            None => session.tick(transport.now_ms()),
-        };
-        step = match next {
-            Err(Error::Rejected(_)) => Step::idle(),
-            next => next?,
-        };
+        // Another session may have poisoned a pair while this one waited.
+        check_pairs()?;
+        let next = advance(&mut session, input, transport.now_ms());
+        if let Err(Error::Aborted(abort)) = &next
+            && let Some(flag) = abort.poisons().and_then(|peer| flags.get(&peer))
+        {
+            flag.set();
+        }
+        step = next?;
+    }
+}
+
+/// Gives a session a message, or the time if there is none. A refused message changes nothing.
+pub(crate) fn advance<P: Session>(
+    session: &mut P,
+    input: Option<Inbound>,
+    now_ms: u64,
+) -> Result<Step<P::Output>, Error> {
+    let next = match input {
+        Some(input) => session.handle(input, now_ms),
+        None => session.tick(now_ms),
+    };
+    match next {
+        Err(Error::Rejected(_)) => Ok(Step::idle()),
+        next => next,
     }
 }

@@ -6,7 +6,8 @@
 //! * Protocols as state machines behind one trait, [`session::Session`]: [`dkg`], [`import`], [`reshare`], [`ecdsa`]; and [`frost`].
 //! * What comes out: [`keys`], and [`evidence`] against a party that broke the protocol.
 //! * The life of a key: [`lineage`] says which sharing counts and which share may be erased, [`backup`] and [`export`] what may leave.
-//! * Running them: [`local`] in one process, [`drive()`] over real channels.
+//! * Running them: [`party`] for one node with its store and channels, [`local`] for a whole committee in one process, [`drive()`] for a
+//!   single session. The module `io` has a file store and a socket transport.
 //!
 //! # Errors
 //! Every fallible call of a protocol returns [`Error`], sorted by what the caller does next.
@@ -35,12 +36,15 @@ pub mod hd;
 pub mod id;
 pub mod identity;
 pub mod import;
+#[cfg(unix)]
+pub mod io;
 pub mod keys;
 pub mod known;
 pub mod lineage;
 pub mod local;
 mod os;
 pub mod pair;
+pub mod party;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod polynomial;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
@@ -60,3 +64,4 @@ pub use driver::{DriveError, Store, Transport, drive};
 pub use error::{Abort, Error, Fault, Misuse, Rejection, Strength};
 pub use os::os_rng;
 pub use rand_core;
+pub use zeroize::Zeroizing;

@@ -1,7 +1,7 @@
 //! A whole committee in one process, for tests and first steps. The [crate's first page](crate) has examples.
 //!
 //! It runs the same sessions as nodes do, with signed messages. But all shares are in one memory and none is stored, so it protects nothing:
-//! a key that holds funds needs a process for each member, see [`crate::drive()`].
+//! a key that holds funds needs a process for each member, see [`crate::party`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -91,7 +91,7 @@ impl Roster {
     }
 
     /// The entries in ascending order of their names.
-    pub(crate) fn members(&self) -> impl Iterator<Item = &Member> {
+    pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.members.values()
     }
 
@@ -114,7 +114,26 @@ impl Roster {
         self.by_index.iter().map(|(index, node)| (*index, *node))
     }
 
-    /// `u16 n | n times (u16 index, IK 32, EK 32)`, by index.
+    /// The canonical encoding: `u16 n | n times (u16 index, IK 32, EK 32)`, by index.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Writer::default();
+        self.write(&mut out);
+        out.finish()
+    }
+
+    /// Decodes a roster and checks its invariants.
+    ///
+    /// # Errors
+    /// The first field that is wrong.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes);
+        let roster = Self::read(&mut reader)?;
+        reader.finish("roster")?;
+        Ok(roster)
+    }
+
+    /// Appends [`Self::encode`].
     pub(crate) fn write(&self, out: &mut Writer) {
         out.u16(u16::try_from(self.len()).unwrap_or(u16::MAX));
         for member in self
@@ -233,6 +252,15 @@ mod tests {
             Roster::new(broken),
             Err(Misuse::InvalidRoster("an exchange key is not a point"))
         );
+    }
+
+    #[test]
+    fn a_roster_decodes_from_exactly_its_encoding() {
+        let roster = Roster::new(members(&[2, 1, 3])).unwrap();
+        let bytes = roster.encode();
+        assert_eq!(Roster::decode(&bytes), Ok(roster));
+        assert!(Roster::decode(&bytes[..bytes.len() - 1]).is_err());
+        assert!(Roster::decode(&[&bytes[..], &[0]].concat()).is_err());
     }
 
     #[test]

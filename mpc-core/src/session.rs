@@ -16,12 +16,14 @@
 //! [`Durable`] is an attestation, not magic: it puts the promise at one call that can be reviewed.
 
 use core::fmt;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use zeroize::Zeroizing;
 
 pub use crate::envelope::Recipient;
-use crate::id::NodeId;
+use crate::id::{NodeId, SessionId, SharingId};
 use crate::transcript;
 use crate::{Error, Misuse};
 
@@ -77,6 +79,27 @@ pub trait Session {
 
     /// Whose message the session is waiting for.
     fn waiting_for(&self) -> BTreeSet<NodeId>;
+
+    /// The flags of the pair setups that a new session uses, by peer. For [`crate::drive()`].
+    #[doc(hidden)]
+    fn poison_flags(&self) -> BTreeMap<NodeId, PoisonFlag> {
+        BTreeMap::new()
+    }
+}
+
+/// Marks a pair record in memory as poisoned. Shared by all sessions that use the record.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct PoisonFlag(Arc<AtomicBool>);
+
+impl PoisonFlag {
+    pub(crate) fn set(&self) {
+        self.0.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.load(Ordering::SeqCst)
+    }
 }
 
 /// What follows from an input: perhaps a write, then effects.
@@ -171,7 +194,8 @@ pub enum WriteKind {
     Entry,
     /// The name of a session that this node joins: refuse the write if it is there already.
     Replay,
-    /// A share that is not certified yet. Secret. Keep it until the certificate is there, whatever happens to the session.
+    /// A share that is not certified yet. Secret. Keep it whatever happens to the session. Erase it, under [`Write::share_key`], when a
+    /// stored [`Lineage`](crate::lineage::Lineage) no longer holds its sharing: otherwise old shares outlive every refresh.
     Share,
 }
 
@@ -183,6 +207,8 @@ struct WriteId([u8; 32]);
 pub struct Write {
     kind: WriteKind,
     id: WriteId,
+    /// The session, entry or sharing that the write is about.
+    subject: [u8; 32],
     bytes: Zeroizing<Vec<u8>>,
 }
 
@@ -191,11 +217,51 @@ impl Write {
     pub fn new(kind: WriteKind, bytes: Zeroizing<Vec<u8>>) -> Self {
         let id = transcript::body_digest(&bytes);
         let tagged = transcript::body_digest(&[&id[..], &[kind as u8]].concat());
+        let subject = match kind {
+            WriteKind::Entry | WriteKind::Replay => bytes.first_chunk().copied().unwrap_or(tagged),
+            WriteKind::Certificate | WriteKind::Share => tagged,
+        };
         Self {
             kind,
             id: WriteId(tagged),
+            subject,
             bytes,
         }
+    }
+
+    /// Names the sharing of a share or certificate.
+    pub(crate) const fn about(mut self, sharing: [u8; 32]) -> Self {
+        self.subject = sharing;
+        self
+    }
+
+    pub(crate) const fn subject(&self) -> [u8; 32] {
+        self.subject
+    }
+
+    /// The key to store it under. Not secret.
+    ///
+    /// | key | if the key exists |
+    /// |---|---|
+    /// | `replay.<session>`, `entry.<entry>` | refuse the write, whatever its bytes: it is a second use |
+    /// | `share.<sharing>`, `certificate.<sharing>` | replace the value |
+    ///
+    /// Names are 64 hex digits. A share or certificate made with [`Self::new`] is named by a digest of its bytes.
+    #[must_use]
+    pub fn key(&self) -> String {
+        let prefix = match self.kind {
+            WriteKind::Certificate => "certificate",
+            WriteKind::Entry => "entry",
+            WriteKind::Replay => "replay",
+            WriteKind::Share => return Self::share_key(SharingId::from_bytes(self.subject)),
+        };
+        format!("{prefix}.{}", SessionId::from_bytes(self.subject))
+    }
+
+    /// The [key](Self::key) of the share write of a sharing, to read or erase it.
+    #[must_use]
+    pub fn share_key(sharing: SharingId) -> String {
+        format!("share.{sharing}")
     }
 
     /// What it is.

@@ -130,7 +130,6 @@ fn a5_message_handlers_do_not_zip() {
 fn a79_a81_no_clock_no_own_randomness_no_unsafe() {
     for forbidden in [
         "SystemTime",
-        "Instant",
         "OsRng",
         "thread_rng",
         "HashMap",
@@ -139,9 +138,19 @@ fn a79_a81_no_clock_no_own_randomness_no_unsafe() {
     ] {
         assert_eq!(mentioning(forbidden), Vec::<String>::new(), "{forbidden}");
     }
-    // It is offered to callers, and used by nothing.
+    assert_eq!(mentioning("Instant"), ["io/unix_transport.rs"]);
+    // It is offered to callers and used by `Party`, never by a protocol.
     assert_eq!(mentioning("SysRng"), ["os.rs"]);
-    assert_eq!(mentioning("os_rng()"), ["os.rs"]);
+    assert_eq!(mentioning("os_rng()"), ["os.rs", "party.rs"]);
+}
+
+#[test]
+fn files_sockets_and_threads_stay_in_the_io_module() {
+    for needle in ["std::fs", "std::net", "std::os", "std::thread", "std::time"] {
+        let mut files = mentioning(needle);
+        files.retain(|file| file != "io.rs" && !file.starts_with("io/"));
+        assert_eq!(files, Vec::<String>::new(), "{needle}");
+    }
 }
 
 #[test]
@@ -257,13 +266,14 @@ fn a80_printing_any_type_shows_no_secret() {
 }
 
 /// Lowest first. What is not named (algebra, encodings, names, errors) is below all of them.
-const LAYERS: [&[&str]; 7] = [
+const LAYERS: [&[&str]; 8] = [
     &["sharing", "pair", "frost", "backup", "export"],
     &["ceremony", "ecdsa"],
     &["dkg", "reshare"],
     &["import"],
     &["lineage", "evidence"],
-    &["local", "testing"],
+    &["local", "party", "testing"],
+    &["io"],
     &["lib"],
 ];
 

@@ -21,5 +21,7 @@ mod known_answers;
 mod local;
 mod misbehaviour;
 mod pair;
+#[cfg(unix)]
+mod party;
 mod records;
 mod reshare;

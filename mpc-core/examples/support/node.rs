@@ -1,16 +1,12 @@
-//! What `drive` needs of a node: channels to the others, and a disk.
+//! In-process channels for the examples that call `drive`.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::io;
-use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_core::Transport;
 use quorate_core::id::NodeId;
-use quorate_core::session::{Inbound, Outbound, Recipient, Write};
-use quorate_core::{Store, Transport, transcript};
-use tokio::fs::File;
-use tokio::io::AsyncWriteExt as _;
+use quorate_core::session::{Inbound, Outbound, Recipient};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, timeout};
 
@@ -61,29 +57,5 @@ impl Transport for Channels {
     async fn receive(&mut self, deadline_ms: u64) -> Result<Option<Inbound>, Infallible> {
         let left = Duration::from_millis(deadline_ms.saturating_sub(self.now_ms()));
         Ok(timeout(left, self.inbox.recv()).await.ok().flatten())
-    }
-}
-
-/// A file for each write, named after its content, so that a session that was run before is refused. A real store encrypts the share,
-/// and keeps the node's identity and exchange keys as well.
-pub(crate) struct Folder(pub(crate) PathBuf);
-
-impl Store for Folder {
-    type Error = io::Error;
-
-    async fn commit(&mut self, write: &Write) -> io::Result<()> {
-        let digest = hex::encode(transcript::body_digest(write.bytes()));
-        let path = self.0.join(format!("{:?}-{digest}", write.kind()));
-        let mut options = File::options();
-        let mut file = options
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(path)
-            .await?;
-        file.write_all(write.bytes()).await?;
-        file.flush().await?;
-        file.sync_all().await?;
-        File::open(&self.0).await?.sync_all().await
     }
 }

@@ -12,7 +12,7 @@
 //! The signers send their responses to each other, and each combines and verifies.
 
 use core::fmt;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rand_core::CryptoRng;
@@ -27,7 +27,7 @@ use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
 use crate::keys::KeyShare;
 use crate::roster::Roster;
-use crate::session::{Effects, Inbound, Outbound, Session, Step, Write};
+use crate::session::{Effects, Inbound, Outbound, PoisonFlag, Session, Step, Write};
 use crate::{Error, Misuse, Rejection};
 
 /// How far a run has come.
@@ -276,5 +276,9 @@ impl Session for Fused {
             Phase::Failed(_) | Phase::Finished => BTreeSet::new(),
             _ => BTreeSet::from([self.peer]),
         }
+    }
+
+    fn poison_flags(&self) -> BTreeMap<NodeId, PoisonFlag> {
+        self.run.poison_flags()
     }
 }

@@ -7,6 +7,7 @@ use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 use super::{COLUMNS, ReceiverSeeds, SEED_BYTES, SenderSeeds};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::id::{NodeId, PairId};
+use crate::session::PoisonFlag;
 
 const VERSION: u8 = 1;
 
@@ -25,10 +26,12 @@ pub struct PairRecord {
     name: PairId,
     receiver: ReceiverSeeds,
     sender: SenderSeeds,
+    /// Not part of the encoding.
+    pub(crate) poison: PoisonFlag,
 }
 
 impl PairRecord {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         peer: NodeId,
         generation: u32,
         name: PairId,
@@ -41,6 +44,7 @@ impl PairRecord {
             name,
             receiver,
             sender,
+            poison: PoisonFlag::default(),
         }
     }
 
@@ -125,6 +129,7 @@ impl PairRecord {
             name,
             receiver: ReceiverSeeds::new(both),
             sender,
+            poison: PoisonFlag::default(),
         })
     }
 }

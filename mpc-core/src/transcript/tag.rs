@@ -106,6 +106,10 @@ tags! {
     OTX_V = "otx/V";
     /// Seed of the check matrix of an extension.
     OTX_X = "otx/X";
+    /// A party's operation: key name, method, arguments and participants.
+    PARTY_OPERATION = "party/op";
+    /// Name of the session that the parties of an operation agree on.
+    PARTY_SESSION = "party/ssid";
     /// Everything about a request of threshold ECDSA.
     REQ = "req";
     /// What a member was told about a key that is to be imported.

@@ -1,0 +1,106 @@
+//! Errors of a [`Party`](super::Party).
+
+use std::io;
+
+use crate::codec::DecodeError;
+use crate::id::{Epoch, NodeId};
+use crate::lineage::{Refusal, Sharing};
+use crate::{Error, Misuse, Rejection};
+
+/// A failed operation. No error loses a share.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum PartyError {
+    /// A peer asks for a reshare attempt far above this node's. Each retry accepts a higher one.
+    #[error("peer {0} asks for an implausibly high reshare attempt; retry, or reshare without it")]
+    AttemptTooHigh(NodeId),
+    /// A record in the store does not decode.
+    #[error("record {key} is corrupt ({source}); reshare the key to a node with an empty store")]
+    CorruptRecord {
+        /// The key of the record.
+        key: String,
+        /// The field that is wrong.
+        source: DecodeError,
+    },
+    /// The epoch asked for is not the next one, or belongs to another committee.
+    #[error("cannot make epoch {} from the active sharing {active}; ask for the epoch after it", requested.0)]
+    EpochMismatch {
+        /// The epoch asked for.
+        requested: Epoch,
+        /// The active sharing.
+        active: Sharing,
+    },
+    /// A peer sent a message that is not its own or not of this round.
+    #[error("invalid message from peer {peer} ({source}); sign without this peer")]
+    InvalidMessage {
+        /// The sender.
+        peer: NodeId,
+        /// Why it was refused.
+        source: Rejection,
+    },
+    /// The name is not a valid key name.
+    #[error("invalid key name; use 1 to 64 characters from a-z, 0-9, '-' and '_'")]
+    InvalidName,
+    /// The key's lineage refuses the operation.
+    #[error("refused by the key's lineage: {0}")]
+    Lineage(#[from] Refusal),
+    /// The name belongs to a key that was generated with other parameters.
+    #[error("key {0} exists with other parameters; choose another name")]
+    NameTaken(String),
+    /// This node holds no share of the active sharing.
+    #[error("this node holds no share of {0}; use other members, or reshare to this node")]
+    NoShare(Sharing),
+    /// The peer last announced another operation, or other arguments.
+    #[error("peer {0} runs another operation; call the same method with the same arguments")]
+    OperationMismatch(NodeId),
+    /// A pair setup with the peer failed a check, which may have leaked a bit of a secret.
+    #[error(
+        "ECDSA with peer {0} is blocked after a failed check; reshare without it, or unblock it and refresh"
+    )]
+    PeerBlocked(NodeId),
+    /// The peer restarted or gave up during the session.
+    #[error("peer {0} left the session; retry")]
+    PeerLeft(NodeId),
+    /// The protocol ended the session, or refused the arguments.
+    #[error(transparent)]
+    Protocol(#[from] Error),
+    /// A create-once record exists already: the session was run, or the entry spent, before.
+    #[error("record {0} exists, so a second use was refused; check the system's random source")]
+    Reused(String),
+    /// The peer has another active sharing, and certificates did not resolve the difference.
+    #[error(
+        "this node has {}, peer {peer} has {}; compare their lineages",
+        describe(local.as_ref()),
+        describe(remote.as_ref())
+    )]
+    SharingMismatch {
+        /// The peer.
+        peer: NodeId,
+        /// The active sharing of this node; `None` if it does not have the key.
+        local: Option<Sharing>,
+        /// The active sharing of the peer.
+        remote: Option<Sharing>,
+    },
+    /// The store failed. Nothing that waited for the write was sent.
+    #[error("store failed: {0}")]
+    Store(#[from] io::Error),
+    /// The transport failed.
+    #[error("transport failed: {0}")]
+    Transport(#[source] Box<dyn core::error::Error + Send + Sync>),
+    /// The store has no key of this name.
+    #[error("key {0} not found; generate it, or join it with a reshare")]
+    UnknownKey(String),
+}
+
+impl From<Misuse> for PartyError {
+    fn from(misuse: Misuse) -> Self {
+        Self::Protocol(misuse.into())
+    }
+}
+
+fn describe(sharing: Option<&Sharing>) -> String {
+    sharing.map_or_else(
+        || "no sharing".to_owned(),
+        |sharing| format!("sharing {sharing}"),
+    )
+}

@@ -1,0 +1,207 @@
+//! The handshake before every operation.
+//!
+//! Each participant sends a hello with its operation, its active sharing and a fresh nonce. When
+//! all hellos match, each derives the session from them and confirms it. A confirmation covers the
+//! receiver's nonce, so a hello left over from an earlier call cannot start a session.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::frame::{Frame, Hello};
+use super::link::{Agreement, Event};
+use super::records::KeyRecord;
+use super::{Party, PartyError, RecordStore, ReshareSpec, known, random_nonce};
+use crate::id::{Attempt, MAX_PARTIES, NodeId, SessionId};
+use crate::transcript::{self, Tag};
+use crate::{Error, Misuse, Transport};
+
+/// An operation that all participants must have called.
+#[derive(Debug)]
+pub(super) struct Operation<'a> {
+    pub(super) name: &'a str,
+    digest: [u8; 32],
+    pub(super) participants: BTreeSet<NodeId>,
+    deadline_ms: u64,
+    /// For a reshare: its parameters, and the lowest attempt that this node may sign.
+    pub(super) reshare: Option<(&'a ReshareSpec, Attempt)>,
+}
+
+impl<'a> Operation<'a> {
+    pub(super) fn new(
+        name: &'a str,
+        method: &str,
+        arguments: &[u8],
+        participants: impl IntoIterator<Item = NodeId>,
+        deadline_ms: u64,
+    ) -> Self {
+        let participants: BTreeSet<NodeId> = participants.into_iter().collect();
+        let hash = transcript::hash(Tag::PARTY_OPERATION).field(name);
+        let hash = hash.field(method).field(arguments).list(&participants);
+        Self {
+            name,
+            digest: hash.digest(),
+            participants,
+            deadline_ms,
+            reshare: None,
+        }
+    }
+}
+
+impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
+    /// Runs the handshake. Returns `None` if a peer's certificates changed `key`; the caller then
+    /// plans its operation again.
+    pub(super) async fn agree(
+        &mut self,
+        operation: &Operation<'_>,
+        key: &mut Option<KeyRecord>,
+    ) -> Result<Option<Agreement>, PartyError> {
+        let mut peers = operation.participants.clone();
+        if !peers.remove(&self.me) {
+            return Err(Misuse::NotAMember.into());
+        }
+        let own = Hello {
+            name: operation.name.to_owned(),
+            operation: operation.digest,
+            nonce: random_nonce(),
+            previous: self.link.previous(),
+            attempt: operation.reshare.map_or(Attempt(0), |(_, attempt)| attempt),
+            sharing: key.as_ref().map(|key| key.lineage.sharing()),
+        };
+        let hello = Frame::Hello(own.clone());
+        for peer in &peers {
+            self.link.send(*peer, &hello).await?;
+        }
+        let mut proposed: Option<Agreement> = None;
+        loop {
+            self.answer_peers(Some(operation)).await?;
+            proposed.take_if(|agreement| self.is_outdated(agreement));
+            if proposed.is_none() {
+                proposed = self.propose(&own, &peers).await?;
+            }
+            let unconfirmed = |agreement: &Agreement| -> BTreeSet<NodeId> {
+                let is_missing = |peer: &NodeId| !self.link.has_confirmed(peer, agreement.session);
+                peers.iter().copied().filter(is_missing).collect()
+            };
+            if let Some(agreement) = proposed.take_if(|agreement| unconfirmed(agreement).is_empty())
+            {
+                self.link.enter(&agreement);
+                return Ok(Some(agreement));
+            }
+            if self.link.now_ms() >= operation.deadline_ms {
+                return Err(match proposed.as_ref().map(unconfirmed) {
+                    Some(missing) => Error::TimedOut { missing }.into(),
+                    None => self.diagnose(&own, peers),
+                });
+            }
+            match self.link.poll(&peers, operation.deadline_ms).await? {
+                // The peer may have been down when this node's hello was sent.
+                Some(Event::Hello(peer)) if peers.contains(&peer) => {
+                    self.link.send(peer, &hello).await?;
+                }
+                Some(Event::History(peer, name, bytes)) if name == operation.name => {
+                    let changed = self.apply_history(operation, key, &peer, &bytes).await?;
+                    if changed {
+                        return Ok(None);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Runs the handshake of a signature. `check` refuses a key that cannot sign the request.
+    /// Membership is left to the caller: this node's sharing may be stale until the handshake ends.
+    pub(super) async fn agree_to_sign(
+        &mut self,
+        name: &str,
+        signers: &[NodeId],
+        (method, arguments): (&str, &[u8]),
+        check: impl Fn(&Self, &KeyRecord) -> Result<(), PartyError>,
+    ) -> Result<(KeyRecord, Agreement), PartyError> {
+        let (mut key, deadline_ms) = self.begin(name).await?;
+        if !(2..=usize::from(MAX_PARTIES)).contains(&signers.len()) {
+            return Err(Misuse::InvalidSigners("there must be 2 to 32 signers").into());
+        }
+        let nodes = signers.iter().copied();
+        let operation = Operation::new(name, method, arguments, nodes, deadline_ms);
+        if operation.participants.len() != signers.len() {
+            return Err(Misuse::InvalidSigners("a signer is named twice").into());
+        }
+        loop {
+            match &key {
+                Some(key) => check(self, key)?,
+                None => drop(self.committee(name, None).await?),
+            }
+            if let Some(agreement) = self.agree(&operation, &mut key).await? {
+                return Ok((known(name, key)?, agreement));
+            }
+        }
+    }
+
+    /// Derives and confirms the session, if every peer's hello matches `own`.
+    async fn propose(
+        &mut self,
+        own: &Hello,
+        peers: &BTreeSet<NodeId>,
+    ) -> Result<Option<Agreement>, PartyError> {
+        let matching = |peer: &NodeId| {
+            let hello = self.link.hello(peer)?;
+            let matches = (hello.operation, hello.sharing) == (own.operation, own.sharing);
+            matches.then(|| (*peer, hello.clone()))
+        };
+        let Some(hellos) = peers.iter().map(matching).collect() else {
+            return Ok(None);
+        };
+        let hellos: BTreeMap<NodeId, Hello> = hellos;
+        let all: BTreeMap<&NodeId, &Hello> = hellos.iter().chain([(&self.me, own)]).collect();
+        let attempt = all.values().map(|hello| hello.attempt).max();
+        let attempt = attempt.unwrap_or(own.attempt);
+        let sharing = own.sharing.map(|sharing| *sharing.id.as_bytes());
+        let hash = transcript::hash(Tag::PARTY_SESSION)
+            .field(own.operation)
+            .field(sharing.unwrap_or_default())
+            .u32(attempt.0)
+            .list(all.values().map(|hello| hello.nonce));
+        let session = SessionId::from_bytes(hash.digest());
+        let confirmation = Frame::Message(session, Vec::new());
+        for peer in peers {
+            self.link.send(*peer, &confirmation).await?;
+        }
+        Ok(Some(Agreement {
+            session,
+            hellos,
+            attempt,
+        }))
+    }
+
+    /// Whether a peer has started over without entering the session. One that did enter it is
+    /// merely ahead: all confirmations have been sent.
+    fn is_outdated(&self, agreement: &Agreement) -> bool {
+        agreement.hellos.iter().any(|(peer, agreed)| {
+            self.link.hello(peer).is_some_and(|hello| {
+                hello.nonce != agreed.nonce && hello.previous != agreement.session
+            })
+        })
+    }
+
+    /// Explains a handshake that timed out. A mismatch is not reported earlier, because the peer
+    /// may still catch up or finish another operation.
+    fn diagnose(&self, own: &Hello, mut peers: BTreeSet<NodeId>) -> PartyError {
+        let hellos = peers
+            .iter()
+            .filter_map(|peer| Some((*peer, self.link.hello(peer)?)));
+        let differs = |hello: &Hello| hello.name == own.name && hello.sharing != own.sharing;
+        if let Some((peer, hello)) = hellos.clone().find(|(_, hello)| differs(hello)) {
+            return PartyError::SharingMismatch {
+                peer,
+                local: own.sharing,
+                remote: hello.sharing,
+            };
+        }
+        let mut busy = hellos.filter(|(_, hello)| hello.operation != own.operation);
+        if let Some((peer, _)) = busy.next() {
+            return PartyError::OperationMismatch(peer);
+        }
+        peers.retain(|peer| self.link.hello(peer).is_none());
+        Error::TimedOut { missing: peers }.into()
+    }
+}

@@ -1,0 +1,198 @@
+//! Poisoned pair setups, and the recheck that finds those a crash would hide (specification, 6.4).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::frame::read_name;
+use super::records::{Records, VERSION, read_version};
+use super::{Party, PartyError, RecordStore};
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::ecdsa::preprocess::recheck;
+use crate::envelope::MAX_ENVELOPE;
+use crate::id::{NodeId, PairId};
+use crate::pair::PairRecord;
+use crate::{Error, Transport};
+
+const POISON_PREFIX: &str = "poison.";
+const RECHECK_PREFIX: &str = "recheck.";
+
+/// `u8 1 | pair 32 | peer 32 | u8 blocks the peer`.
+#[derive(Clone, Copy, Debug)]
+struct Poison {
+    pair: PairId,
+    peer: NodeId,
+    blocks_peer: bool,
+}
+
+impl Poison {
+    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes);
+        read_version(&mut reader)?;
+        let poison = Self {
+            pair: PairId::from_bytes(reader.array("pair")?),
+            peer: NodeId::from_bytes(reader.array("peer")?),
+            blocks_peer: reader.u8("blocks_peer")? != 0,
+        };
+        reader.finish("poison")?;
+        Ok(poison)
+    }
+
+    async fn save(&self, store: &mut impl RecordStore) -> Result<(), PartyError> {
+        let mut out = Writer::default();
+        out.u8(VERSION).bytes(self.pair.as_bytes());
+        out.bytes(self.peer.as_bytes()).u8(self.blocks_peer.into());
+        let key = format!("{POISON_PREFIX}{}", self.pair);
+        Ok(store.put(&key, &out.finish()).await?)
+    }
+}
+
+/// All poisoned pair setups. An entry takes effect in memory even if the store cannot take it.
+#[derive(Debug, Default)]
+pub(super) struct PoisonList {
+    entries: BTreeMap<PairId, Poison>,
+    unsaved: Vec<Poison>,
+}
+
+impl PoisonList {
+    pub(super) async fn load(records: &mut Records<impl RecordStore>) -> Result<Self, PartyError> {
+        let mut list = Self::default();
+        for key in records.store.list(POISON_PREFIX).await? {
+            let poison = records.read(&key, Poison::decode).await?;
+            list.entries
+                .extend(poison.map(|poison| (poison.pair, poison)));
+        }
+        Ok(list)
+    }
+
+    pub(super) fn add(&mut self, pair: &PairRecord) {
+        let poison = Poison {
+            pair: pair.name(),
+            peer: pair.peer(),
+            blocks_peer: true,
+        };
+        if self.entries.insert(poison.pair, poison).is_none() {
+            self.unsaved.push(poison);
+        }
+    }
+
+    pub(super) async fn save(
+        &mut self,
+        records: &mut Records<impl RecordStore>,
+    ) -> Result<(), PartyError> {
+        while let Some(poison) = self.unsaved.last() {
+            poison.save(&mut records.store).await?;
+            self.unsaved.pop();
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_pair(&self, pair: &PairRecord) -> Result<(), PartyError> {
+        if self.entries.contains_key(&pair.name()) {
+            return Err(PartyError::PeerBlocked(pair.peer()));
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_peers(
+        &self,
+        mut peers: impl Iterator<Item = NodeId>,
+    ) -> Result<(), PartyError> {
+        let is_blocked = |peer: &NodeId| {
+            let mut entries = self.entries.values();
+            entries.any(|poison| poison.blocks_peer && poison.peer == *peer)
+        };
+        let blocked = peers.find(is_blocked);
+        blocked.map_or(Ok(()), |peer| Err(PartyError::PeerBlocked(peer)))
+    }
+}
+
+/// A peer's first-round messages of preprocessing, stored before they are checked.
+pub(super) struct FirstRound {
+    pub(super) name: String,
+    pub(super) peer: NodeId,
+    pub(super) signers: BTreeSet<NodeId>,
+    pub(super) commit: Vec<u8>,
+    pub(super) extend: Vec<u8>,
+}
+
+impl FirstRound {
+    pub(super) fn key(peer: &NodeId) -> String {
+        format!("{RECHECK_PREFIX}{peer}")
+    }
+
+    /// `u8 1 | name | peer 32 | commit | extend | signers 32 each`; name and messages with a u32be
+    /// length.
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut out = Writer::default();
+        out.u8(VERSION).var(self.name.as_bytes());
+        out.bytes(self.peer.as_bytes());
+        out.var(&self.commit).var(&self.extend);
+        for signer in &self.signers {
+            out.bytes(signer.as_bytes());
+        }
+        out.finish()
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes);
+        read_version(&mut reader)?;
+        let mut record = Self {
+            name: read_name(&mut reader)?,
+            peer: NodeId::from_bytes(reader.array("peer")?),
+            commit: reader.var("commit", MAX_ENVELOPE)?.to_vec(),
+            extend: reader.var("extend", MAX_ENVELOPE)?.to_vec(),
+            signers: BTreeSet::new(),
+        };
+        while !reader.is_empty() {
+            let signer = NodeId::from_bytes(reader.array("signer")?);
+            record.signers.insert(signer);
+        }
+        Ok(record)
+    }
+}
+
+impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
+    /// Allows ECDSA operations with a blocked peer again. The poisoned pair setup stays unusable:
+    /// [refresh](Self::refresh) its key to get a new one.
+    ///
+    /// # Security
+    /// Each failed check may leak a bit of a secret to the peer. Call this only after an operator
+    /// has found the cause, never from a retry loop.
+    ///
+    /// # Errors
+    /// [`PartyError::Store`].
+    pub async fn unblock(&mut self, peer: &NodeId) -> Result<(), PartyError> {
+        self.recover().await?;
+        let entries = self.poison.entries.values_mut();
+        for poison in entries.filter(|poison| poison.peer == *peer) {
+            let unblocked = Poison {
+                blocks_peer: false,
+                ..*poison
+            };
+            unblocked.save(&mut self.records.store).await?;
+            *poison = unblocked;
+        }
+        Ok(())
+    }
+
+    /// Repeats the checks of an interrupted preprocessing. Runs before any key can change, so the
+    /// active sharing still has the pair setups that were in use.
+    pub(super) async fn recheck_messages(&mut self) -> Result<(), PartyError> {
+        for record in self.records.store.list(RECHECK_PREFIX).await? {
+            if let Some(round) = self.records.read(&record, FirstRound::decode).await?
+                && let Some(key) = self.records.key(&round.name).await?
+            {
+                let secrets = self.records.active_share(&round.name, &key).await?;
+                let (signers, commit, extend) = (&round.signers, &round.commit, &round.extend);
+                if let Some(pair) = secrets.pairs.get(&round.peer)
+                    && let Err(Error::Aborted(_)) =
+                        recheck(key.roster(), &self.me, pair, signers, commit, extend)
+                {
+                    self.poison.add(pair);
+                    self.poison.save(&mut self.records).await?;
+                }
+            }
+            self.records.store.erase(&record).await?;
+        }
+        Ok(())
+    }
+}

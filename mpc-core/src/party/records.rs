@@ -1,0 +1,306 @@
+//! The records of keys and shares, and the order in which they are written.
+//!
+//! The store changes one record at a time. A share is written before the key record that lists it,
+//! and erased after the key record that drops it, so a crash leaves at most a surplus share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::{PartyError, RecordStore};
+use crate::codec::{DecodeError, Problem, Reader, Writer};
+use crate::dkg::{DkgCertificate, Pending};
+use crate::id::{Epoch, NodeId, SharingId};
+use crate::keys::KeyShare;
+use crate::lineage::{Lineage, Refusal};
+use crate::pair::PairRecord;
+use crate::reshare::{Certificate, MAX_CERTIFICATE, Prepared};
+use crate::roster::Roster;
+use crate::session::Write;
+
+/// First byte of every frame, and of every record that this module defines.
+pub(super) const VERSION: u8 = 1;
+pub(super) const MAX_NAME: usize = 64;
+
+const KEY_PREFIX: &str = "key.";
+
+/// The public state of a key: `u8 1 | first roster | u32be length, its certificate | lineage`.
+#[derive(Clone, Debug)]
+pub(super) struct KeyRecord {
+    pub(super) first_roster: Roster,
+    /// The encoded [`DkgCertificate`].
+    pub(super) first_certificate: Vec<u8>,
+    pub(super) lineage: Lineage,
+    /// False while a joining node has the history from one dealer only. It is stored once all
+    /// dealers have dealt for the same sharing.
+    pub(super) is_stored: bool,
+}
+
+impl KeyRecord {
+    /// The committee of the active sharing.
+    pub(super) fn roster(&self) -> &Roster {
+        let certificate = self.lineage.certificate_of(&self.lineage.sharing());
+        certificate.map_or(&self.first_roster, |last| last.request().roster())
+    }
+
+    pub(super) fn has_uncertified_share(&self) -> bool {
+        let mut held = self.lineage.held().iter();
+        held.any(|sharing| sharing.epoch > self.lineage.sharing().epoch)
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let mut out = Writer::default();
+        self.first_roster.write(out.u8(VERSION));
+        out.var(&self.first_certificate);
+        out.bytes(&self.lineage.encode());
+        out.finish()
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes);
+        read_version(&mut reader)?;
+        Ok(Self {
+            first_roster: Roster::read(&mut reader)?,
+            first_certificate: reader.var("certificate", MAX_CERTIFICATE)?.to_vec(),
+            lineage: Lineage::decode(reader.rest())?,
+            is_stored: true,
+        })
+    }
+}
+
+/// The secrets of one sharing. Every sharing of an ECDSA key has its own pair setups.
+pub(super) struct Secrets {
+    pub(super) share: KeyShare,
+    pub(super) pairs: BTreeMap<NodeId, Arc<PairRecord>>,
+}
+
+impl Secrets {
+    fn new(share: KeyShare, pairs: Vec<PairRecord>) -> Self {
+        let pairs = pairs.into_iter().map(|pair| (pair.peer(), Arc::new(pair)));
+        let pairs = pairs.collect();
+        Self { share, pairs }
+    }
+
+    /// Completes a key generation, if `certificate` is the one that `pending` waits for.
+    pub(super) fn certified(pending: Pending, certificate: &[u8]) -> Option<Self> {
+        let certificate = DkgCertificate::decode(pending.roster(), certificate).ok()?;
+        let output = pending.finish(certificate.parts().values()).ok()?;
+        Some(Self::new(output.share, output.pairs))
+    }
+}
+
+pub(super) struct Records<S> {
+    pub(super) store: S,
+}
+
+impl<S> core::fmt::Debug for Records<S> {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Records").finish_non_exhaustive()
+    }
+}
+
+impl<S: RecordStore> Records<S> {
+    pub(super) const fn new(store: S) -> Self {
+        Self { store }
+    }
+
+    /// Reads and decodes a record.
+    pub(super) async fn read<R>(
+        &mut self,
+        key: &str,
+        decode: fn(&[u8]) -> Result<R, DecodeError>,
+    ) -> Result<Option<R>, PartyError> {
+        let bytes = self.store.get(key).await?;
+        let record = bytes.map(|bytes| decode(&bytes)).transpose();
+        record.map_err(corrupt(key))
+    }
+
+    /// Stores the name of a session or an entry, and fails if it was stored before.
+    pub(super) async fn spend(&mut self, write: &Write) -> Result<(), PartyError> {
+        let key = write.key();
+        if self.store.create(&key, write.bytes()).await? {
+            Ok(())
+        } else {
+            Err(PartyError::Reused(key))
+        }
+    }
+
+    pub(super) async fn key_names(&mut self) -> Result<Vec<String>, PartyError> {
+        let keys = self.store.list(KEY_PREFIX).await?;
+        let names = keys.iter().filter_map(|key| key.strip_prefix(KEY_PREFIX));
+        let mut names: Vec<String> = names.map(str::to_owned).collect();
+        names.sort();
+        Ok(names)
+    }
+
+    pub(super) async fn key(&mut self, name: &str) -> Result<Option<KeyRecord>, PartyError> {
+        if !is_valid_name(name) {
+            return Err(PartyError::InvalidName);
+        }
+        let key = format!("{KEY_PREFIX}{name}");
+        self.read(&key, KeyRecord::decode).await
+    }
+
+    /// As [`Self::key`], but fails for a key that a conflict has stopped.
+    pub(super) async fn usable_key(
+        &mut self,
+        name: &str,
+        me: &NodeId,
+    ) -> Result<Option<KeyRecord>, PartyError> {
+        let Some(key) = self.key(name).await? else {
+            return Ok(None);
+        };
+        if let Some(other) = self.read(&conflict_key(name), Certificate::stored).await? {
+            let fallback = Refusal::Conflict {
+                one: key.lineage.sharing(),
+                other: other.sharing(),
+            };
+            let refusal = key.lineage.clone().learn(other, me).err();
+            return Err(refusal.unwrap_or(fallback).into());
+        }
+        Ok(Some(key))
+    }
+
+    pub(super) async fn save_conflict(
+        &mut self,
+        name: &str,
+        certificate: &[u8],
+    ) -> Result<(), PartyError> {
+        Ok(self.store.put(&conflict_key(name), certificate).await?)
+    }
+
+    /// Stores a key record, then erases the shares that it no longer lists.
+    pub(super) async fn save_key(&mut self, name: &str, key: &KeyRecord) -> Result<(), PartyError> {
+        let record = format!("{KEY_PREFIX}{name}");
+        self.store.put(&record, &key.encode()).await?;
+        let stored = self.store.list(&format!("share.{name}.")).await?;
+        self.erase_old_shares(name, key, &stored).await
+    }
+
+    pub(super) async fn erase_all_old_shares(&mut self) -> Result<(), PartyError> {
+        let mut by_name: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for record in self.store.list("share.").await? {
+            if let Some(name) = record.split('.').nth(1).filter(|name| is_valid_name(name)) {
+                by_name.entry(name.to_owned()).or_default().push(record);
+            }
+        }
+        for (name, stored) in by_name {
+            match self.key(&name).await {
+                Ok(Some(key)) => self.erase_old_shares(&name, &key, &stored).await?,
+                // A corrupt key fails its own operations, and must not stop the other keys.
+                Ok(None) | Err(PartyError::CorruptRecord { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    async fn erase_old_shares(
+        &mut self,
+        name: &str,
+        key: &KeyRecord,
+        stored: &[String],
+    ) -> Result<(), PartyError> {
+        let held = key.lineage.held().iter();
+        let held: BTreeSet<String> = held
+            .map(|sharing| share_key(name, sharing.epoch, sharing.id))
+            .collect();
+        // A peer may hold the certificate of another attempt of the key generation. Those shares
+        // stay until a reshare shows that the committee uses this key.
+        let is_first = key.lineage.chain().is_empty();
+        let pending = pending_prefix(name);
+        for record in stored {
+            let is_kept = held.contains(record) || (is_first && record.starts_with(&pending));
+            if !is_kept {
+                self.store.erase(record).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores a share write of a session that makes a sharing of `epoch`.
+    pub(super) async fn save_share(
+        &mut self,
+        name: &str,
+        epoch: Epoch,
+        write: &Write,
+    ) -> Result<(), PartyError> {
+        let key = share_key(name, epoch, SharingId::from_bytes(write.subject()));
+        Ok(self.store.put(&key, write.bytes()).await?)
+    }
+
+    /// The share of a key generation, certified or not.
+    pub(super) async fn pending(
+        &mut self,
+        name: &str,
+        sharing: SharingId,
+    ) -> Result<Option<Pending>, PartyError> {
+        let key = share_key(name, Epoch(0), sharing);
+        self.read(&key, Pending::dangerous_from_bytes).await
+    }
+
+    /// The committee of a key generation in which this node has stored a share.
+    pub(super) async fn pending_roster(
+        &mut self,
+        name: &str,
+    ) -> Result<Option<Roster>, PartyError> {
+        let Some(key) = self.store.list(&pending_prefix(name)).await?.pop() else {
+            return Ok(None);
+        };
+        let pending = self.read(&key, Pending::dangerous_from_bytes).await?;
+        Ok(pending.map(|pending| pending.roster().clone()))
+    }
+
+    pub(super) async fn active_share(
+        &mut self,
+        name: &str,
+        key: &KeyRecord,
+    ) -> Result<Secrets, PartyError> {
+        let active = key.lineage.sharing();
+        let secrets = match key.lineage.certificate_of(&active) {
+            _ if !key.lineage.holds_active() => None,
+            None => {
+                let pending = self.pending(name, active.id).await?;
+                pending.and_then(|pending| Secrets::certified(pending, &key.first_certificate))
+            }
+            Some(certificate) => {
+                let record = share_key(name, active.epoch, active.id);
+                let prepared = self.read(&record, Prepared::dangerous_from_bytes).await?;
+                let output = prepared.map(|prepared| prepared.activate(certificate));
+                let output = output.transpose()?;
+                output.and_then(|output| Some(Secrets::new(output.share?, output.pairs)))
+            }
+        };
+        secrets.ok_or(PartyError::NoShare(active))
+    }
+}
+
+fn share_key(name: &str, epoch: Epoch, sharing: SharingId) -> String {
+    format!("share.{name}.{}.{sharing}", epoch.0)
+}
+
+fn pending_prefix(name: &str) -> String {
+    format!("share.{name}.0.")
+}
+
+fn conflict_key(name: &str) -> String {
+    format!("conflict.{name}")
+}
+
+pub(super) fn is_valid_name(name: &str) -> bool {
+    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
+    (1..=MAX_NAME).contains(&name.len()) && name.bytes().all(is_allowed)
+}
+
+pub(super) fn read_version(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    match reader.u8("version")? {
+        VERSION => Ok(()),
+        _ => Err(DecodeError::new("version", Problem::Unknown)),
+    }
+}
+
+pub(super) fn corrupt(key: &str) -> impl FnOnce(DecodeError) -> PartyError {
+    |source| PartyError::CorruptRecord {
+        key: key.to_owned(),
+        source,
+    }
+}

@@ -1,0 +1,287 @@
+//! Refresh and reshare.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::handshake::Operation;
+use super::link::Agreement;
+use super::records::KeyRecord;
+use super::{Party, PartyError, RecordStore, known, rng};
+use crate::codec::Writer;
+use crate::id::{Attempt, Epoch, KeyId, MAX_PARTIES, NodeId, Params, RequestId, SharingId};
+use crate::identity::IdentityPublic;
+use crate::keys::PublicKeyPackage;
+use crate::lineage::{Refusal, Sharing};
+use crate::reshare::{Certificate, Proposal, Request, Resharing, Setup};
+use crate::roster::Roster;
+use crate::session::{Ready, Write, WriteKind};
+use crate::{Error, Misuse, Transport};
+
+/// Attempts are finite and each can be signed once, so a peer must not skip to the last one.
+pub(super) const ATTEMPT_MARGIN: u32 = 1024;
+
+/// The parameters of a reshare, the same at every participant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReshareSpec {
+    pub(super) key_id: KeyId,
+    epoch: Epoch,
+    dealers: BTreeMap<NodeId, IdentityPublic>,
+    roster: Roster,
+    threshold: u16,
+}
+
+impl ReshareSpec {
+    /// Describes the reshare that makes `epoch` of a key, for `threshold` members of `roster`.
+    /// `dealers` hold shares of the epoch before, and are at least as many as its threshold.
+    ///
+    /// # Errors
+    /// [`Misuse`] for epoch 0, a threshold that does not fit, or fewer than 2 or over 32 dealers.
+    pub fn new(
+        key_id: KeyId,
+        epoch: Epoch,
+        dealers: impl IntoIterator<Item = IdentityPublic>,
+        roster: Roster,
+        threshold: u16,
+    ) -> Result<Self, Misuse> {
+        Params::new(threshold, u16::try_from(roster.len()).unwrap_or(u16::MAX))?;
+        if epoch == Epoch(0) {
+            return Err(Misuse::InvalidKey("a reshare makes epoch 1 or later"));
+        }
+        let dealers = dealers.into_iter().map(|key| (key.node_id(), key));
+        let dealers: BTreeMap<_, _> = dealers.collect();
+        if !(2..=usize::from(MAX_PARTIES)).contains(&dealers.len()) {
+            return Err(Misuse::InvalidSigners("there must be 2 to 32 dealers"));
+        }
+        Ok(Self {
+            key_id,
+            epoch,
+            dealers,
+            roster,
+            threshold,
+        })
+    }
+
+    pub(super) fn is_dealer(&self, node: &NodeId) -> bool {
+        self.dealers.contains_key(node)
+    }
+
+    fn operation<'a>(&'a self, name: &'a str, attempt: Attempt, deadline_ms: u64) -> Operation<'a> {
+        let mut arguments = Writer::default();
+        arguments.bytes(self.key_id.as_bytes()).u32(self.epoch.0);
+        self.roster.write(arguments.u16(self.threshold));
+        for dealer in self.dealers.keys() {
+            arguments.bytes(dealer.as_bytes());
+        }
+        let nodes = self.dealers.keys().copied().chain(self.roster.nodes());
+        let mut operation =
+            Operation::new(name, "reshare", &arguments.finish(), nodes, deadline_ms);
+        operation.reshare = Some((self, attempt));
+        operation
+    }
+
+    /// Builds every reshare request of a party.
+    fn request(&self, key: &KeyRecord, attempt: Attempt, id: [u8; 32]) -> Result<Request, Misuse> {
+        Request::new(Proposal {
+            active: key.lineage.active().clone(),
+            dealers: self.dealers.values().copied().collect(),
+            roster: self.roster.clone(),
+            threshold: self.threshold,
+            attempt,
+            fresh_pairs: true,
+            request_id: RequestId::from_bytes(id),
+        })
+    }
+
+    /// The lowest attempt that `me` may sign. Other refusals wait until after the handshake,
+    /// because certificates from a peer may resolve them.
+    fn next_attempt(&self, key: &KeyRecord, me: &NodeId) -> Attempt {
+        let probe = self.request(key, Attempt(0), [0; 32]);
+        match probe.map(|request| key.lineage.admit(&request, me)) {
+            Ok(Err(Refusal::AttemptUsed { attempt, .. })) => Attempt(attempt.0.saturating_add(1)),
+            _ => Attempt(0),
+        }
+    }
+
+    /// Whether the key's chain has this reshare already.
+    fn is_done(&self, key: &KeyRecord) -> Result<bool, PartyError> {
+        if key.lineage.key_id() != self.key_id {
+            return Err(Refusal::OtherKey.into());
+        }
+        let mut requests = key.lineage.chain().iter().map(Certificate::request);
+        match requests.find(|request| request.epoch() == self.epoch) {
+            None => Ok(false),
+            Some(done) if (done.roster(), done.threshold()) == (&self.roster, self.threshold) => {
+                Ok(true)
+            }
+            Some(_) => Err(self.epoch_mismatch(key)),
+        }
+    }
+
+    const fn epoch_mismatch(&self, key: &KeyRecord) -> PartyError {
+        PartyError::EpochMismatch {
+            requested: self.epoch,
+            active: key.lineage.sharing(),
+        }
+    }
+}
+
+impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
+    /// Gives every member a new share of the same key, and erases the old one. All members call
+    /// this with the epoch after the active one. If the key has reached `epoch` already, returns
+    /// its active sharing. To renew shares while a member is offline, [reshare](Self::reshare)
+    /// without it.
+    ///
+    /// # Errors
+    /// [`PartyError::EpochMismatch`] if `epoch` would skip one.
+    pub async fn refresh(
+        &mut self,
+        name: &str,
+        epoch: Epoch,
+    ) -> Result<PublicKeyPackage, PartyError> {
+        let (mut key, deadline_ms) = self.begin(name).await?;
+        loop {
+            let roster = self.committee(name, key.as_ref()).await?;
+            let Some(active) = key.as_ref().map(|key| key.lineage.active()) else {
+                // Only the certificate of the key generation can help here.
+                let operation = Operation::new(name, "refresh", &[], roster.nodes(), deadline_ms);
+                if self.agree(&operation, &mut key).await?.is_some() {
+                    return known(name, None);
+                }
+                continue;
+            };
+            if active.epoch() >= epoch {
+                return Ok(self.finish(active.clone()));
+            }
+            let dealers: Vec<_> = roster.members().map(|member| member.identity).collect();
+            let threshold = active.params().threshold();
+            let spec = ReshareSpec::new(active.key_id(), epoch, dealers, roster, threshold)?;
+            self.try_reshare(name, &spec, &mut key, deadline_ms).await?;
+        }
+    }
+
+    /// Moves a key to another committee or threshold. All dealers and all new members call this.
+    /// A joining member gets the key's history from the dealers. A dealer that leaves erases its
+    /// share; any other former member does so in its next [`Self::sync`]. If the reshare is done
+    /// already, returns the active sharing.
+    ///
+    /// # Errors
+    /// [`PartyError::EpochMismatch`] if the epoch would skip one, or has another committee.
+    pub async fn reshare(
+        &mut self,
+        name: &str,
+        spec: &ReshareSpec,
+    ) -> Result<PublicKeyPackage, PartyError> {
+        let (mut key, deadline_ms) = self.begin(name).await?;
+        self.link.reset_answers();
+        loop {
+            if let Some(key) = &key
+                && spec.is_done(key)?
+            {
+                if key.roster().get(&self.me).is_some() && !key.lineage.holds_active() {
+                    return Err(PartyError::NoShare(key.lineage.sharing()));
+                }
+                return Ok(self.finish(key.lineage.active().clone()));
+            }
+            self.try_reshare(name, spec, &mut key, deadline_ms).await?;
+        }
+    }
+
+    /// Moves `key` on: by the reshare, or by certificates that arrive during its handshake.
+    async fn try_reshare(
+        &mut self,
+        name: &str,
+        spec: &ReshareSpec,
+        key: &mut Option<KeyRecord>,
+        deadline_ms: u64,
+    ) -> Result<(), PartyError> {
+        let mut attempt = Attempt(0);
+        if let Some(key) = key {
+            if key.lineage.active().purpose().needs_pairs() && spec.roster.get(&self.me).is_some() {
+                self.poison.check_peers(spec.roster.nodes())?;
+            }
+            attempt = spec.next_attempt(key, &self.me);
+        }
+        let operation = spec.operation(name, attempt, deadline_ms);
+        let Some(agreement) = self.agree(&operation, key).await? else {
+            return Ok(());
+        };
+        let limit = attempt.0.saturating_add(self.attempt_margin);
+        let mut hellos = agreement.hellos.iter();
+        if let Some((peer, _)) = hellos.find(|(_, hello)| hello.attempt.0 > limit) {
+            self.attempt_margin = self.attempt_margin.saturating_add(ATTEMPT_MARGIN);
+            return Err(PartyError::AttemptTooHigh(*peer));
+        }
+        let key = known(name, key.as_mut())?;
+        if key.lineage.sharing().epoch.0.checked_add(1) != Some(spec.epoch.0) {
+            return Err(spec.epoch_mismatch(key));
+        }
+        let request = spec.request(key, agreement.attempt, *agreement.session.as_bytes())?;
+        key.lineage.admit(&request, &self.me)?;
+        self.run_reshare(name, key, &request, &agreement).await
+    }
+
+    async fn run_reshare(
+        &mut self,
+        name: &str,
+        key: &mut KeyRecord,
+        request: &Request,
+        agreement: &Agreement,
+    ) -> Result<(), PartyError> {
+        let mut setup = Setup {
+            request: request.clone(),
+            me: self.me,
+            share: None,
+            pairs: BTreeMap::new(),
+        };
+        if request.is_dealer(&self.me) {
+            setup.share = Some(Arc::new(self.records.active_share(name, key).await?.share));
+        }
+        let (identity, now_ms) = (Arc::clone(&self.identity), self.link.now_ms());
+        let (mut session, mut step) =
+            Resharing::start(setup, identity, &mut rng(), now_ms, self.timeout_ms)?;
+        loop {
+            let effects = match step.split() {
+                Ready::Now(effects) => effects,
+                Ready::AfterWrite(write, held) => {
+                    self.commit_reshare(name, key, request, &write).await?;
+                    held.release(write.stored())?
+                }
+            };
+            self.link.deliver(agreement, effects.send).await?;
+            if effects.output.is_some() {
+                return Ok(());
+            }
+            step = self.link.advance(agreement, &mut session).await?;
+        }
+    }
+
+    async fn commit_reshare(
+        &mut self,
+        name: &str,
+        key: &mut KeyRecord,
+        request: &Request,
+        write: &Write,
+    ) -> Result<(), PartyError> {
+        match write.kind() {
+            WriteKind::Replay | WriteKind::Entry => return self.records.spend(write).await,
+            WriteKind::Share => {
+                let sharing = Sharing {
+                    epoch: request.epoch(),
+                    attempt: request.attempt(),
+                    id: SharingId::from_bytes(write.subject()),
+                };
+                let is_member = request.is_member(&self.me);
+                key.lineage.prepare(sharing, request, &self.me, is_member)?;
+                if is_member {
+                    self.records.save_share(name, sharing.epoch, write).await?;
+                }
+            }
+            WriteKind::Certificate => {
+                let certificate = Certificate::decode(write.bytes()).map_err(Error::from)?;
+                key.lineage.learn(certificate, &self.me)?;
+            }
+        }
+        key.is_stored = true;
+        self.save_key(name, key).await
+    }
+}

@@ -1,0 +1,214 @@
+//! ECDSA signatures: two rounds of preprocessing, then two rounds that spend its entry.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::link::{Agreement, deadline_of};
+use super::poison::FirstRound;
+use super::records::KeyRecord;
+use super::{Party, PartyError, RecordStore, rng};
+use crate::codec::Writer;
+use crate::driver::advance;
+use crate::ecdsa::{
+    self, EcdsaSignature, Payload, PoolEntry, Preprocessing, Setup, SigningRequest,
+};
+use crate::envelope::{Envelope, Header, Kind};
+use crate::hd::DerivationPath;
+use crate::id::{NodeId, PoolId, Purpose, RequestId};
+use crate::keys::KeyShare;
+use crate::session::{Inbound, Ready, Recipient, Session as _, Step};
+use crate::transcript::body_digest;
+use crate::{Error, Misuse, Transport};
+
+impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
+    /// Signs with the child at `path` of an ECDSA key. All `signers` call this; they are exactly as
+    /// many as the threshold. Each gets the verified signature.
+    ///
+    /// # Errors
+    /// [`Error::Aborted`] names a signer that cheated. If the abort
+    /// [poisons](crate::Abort::poisons) a pair setup, that is stored first, and further ECDSA
+    /// operations with the peer fail with [`PartyError::PeerBlocked`].
+    pub async fn sign_ecdsa(
+        &mut self,
+        name: &str,
+        signers: &[NodeId],
+        path: &DerivationPath,
+        payload: &Payload<'_>,
+    ) -> Result<EcdsaSignature, PartyError> {
+        let (purpose, arguments) = describe(path, payload);
+        let check = |party: &Self, key: &KeyRecord| {
+            let (key, request) = (key.lineage.active().purpose(), purpose);
+            if key != request {
+                return Err(Misuse::WrongPurpose { key, request }.into());
+            }
+            party.poison.check_peers(signers.iter().copied())
+        };
+        let call = ("sign-ecdsa", &arguments[..]);
+        let (key, agreement) = self.agree_to_sign(name, signers, call, check).await?;
+        let mut secrets = self.records.active_share(name, &key).await?;
+        let signers: BTreeSet<NodeId> = signers.iter().copied().collect();
+        let session = *agreement.session.as_bytes();
+        let id = RequestId::from_bytes(session);
+        let request = SigningRequest::new(key.lineage.active(), &signers, path, payload, id)?;
+        secrets.pairs.retain(|peer, _| signers.contains(peer));
+        for pair in secrets.pairs.values() {
+            self.poison.check_pair(pair)?;
+        }
+        let setup = Setup {
+            roster: key.roster().clone(),
+            me: self.me,
+            signers,
+            pool_id: PoolId::from_bytes(session),
+            pairs: secrets.pairs,
+        };
+        let rounds = self.run_ecdsa(name, &setup, &secrets.share, &request, &agreement);
+        let result = rounds.await;
+        if let Err(PartyError::Protocol(Error::Aborted(abort))) = &result
+            && let Some(pair) = abort.poisons().and_then(|peer| setup.pairs.get(&peer))
+        {
+            self.poison.add(pair);
+            self.poison.save(&mut self.records).await?;
+        }
+        Ok(self.finish(result?))
+    }
+
+    async fn run_ecdsa(
+        &mut self,
+        name: &str,
+        setup: &Setup,
+        share: &KeyShare,
+        request: &SigningRequest,
+        agreement: &Agreement,
+    ) -> Result<EcdsaSignature, PartyError> {
+        let entry = self.preprocess(name, setup, agreement).await?;
+        for peer in setup.pairs.keys() {
+            self.records.store.erase(&FirstRound::key(peer)).await?;
+        }
+        let (roster, entry_name, timeout_ms) = (&setup.roster, entry.name(), self.timeout_ms);
+        let (write, held) = ecdsa::open(entry, share, request.clone(), &self.identity, &mut rng())?;
+        self.records.spend(&write).await?;
+        let (opened, own) = held.release(write.stored())?;
+        let round = self.link.exchange(agreement, roster, own, timeout_ms);
+        let openings = round.await?;
+        let own = opened.respond(roster, &self.identity, &openings)?;
+        let round = self.link.exchange(agreement, roster, own, timeout_ms);
+        let responses = round.await?;
+        let signature = ecdsa::combine(roster, request, &entry_name, &openings, &responses)?;
+        Ok(signature)
+    }
+
+    async fn preprocess(
+        &mut self,
+        name: &str,
+        setup: &Setup,
+        agreement: &Agreement,
+    ) -> Result<PoolEntry, PartyError> {
+        let (identity, now_ms) = (Arc::clone(&self.identity), self.link.now_ms());
+        let (mut session, mut step) =
+            Preprocessing::start(setup.clone(), identity, &mut rng(), now_ms, self.timeout_ms)?;
+        let mut gate = FirstRoundGate::default();
+        let mut ready: Vec<Inbound> = Vec::new();
+        loop {
+            let effects = match step.split() {
+                Ready::Now(effects) => effects,
+                Ready::AfterWrite(write, held) => {
+                    self.records.spend(&write).await?;
+                    held.release(write.stored())?
+                }
+            };
+            self.link.deliver(agreement, effects.send).await?;
+            if let Some(entry) = effects.output {
+                return Ok(entry);
+            }
+            if let Some(input) = ready.pop() {
+                session.redraw(&mut rng());
+                step = advance(&mut session, Some(input), self.link.now_ms())?;
+                continue;
+            }
+            // A peer that is not awaited may have sent its opening, which must stay buffered.
+            let (awaited, deadline_ms) = (session.waiting_for(), deadline_of(&session)?);
+            let input = self
+                .link
+                .receive(agreement, &awaited, &awaited, deadline_ms);
+            let Some(input) = input.await? else {
+                step = advance(&mut session, None, self.link.now_ms())?;
+                continue;
+            };
+            let from = input.from;
+            match gate.admit(setup, &session, input) {
+                Admission::None => {}
+                Admission::SecondRound(input) => ready.push(input),
+                Admission::FirstRound { commit, extend } => {
+                    let record = FirstRound {
+                        name: name.to_owned(),
+                        peer: from,
+                        signers: setup.signers.clone(),
+                        commit,
+                        extend,
+                    };
+                    let key = FirstRound::key(&from);
+                    self.records.store.put(&key, &record.encode()).await?;
+                    let messages = [record.extend, record.commit];
+                    ready.extend(messages.map(|bytes| Inbound { from, bytes }));
+                }
+            }
+            step = Step::idle();
+        }
+    }
+}
+
+/// Holds back each peer's two first-round messages until both are there, so that exactly the
+/// messages that are stored for a recheck reach the session.
+#[derive(Default)]
+struct FirstRoundGate(BTreeMap<(NodeId, Kind), Vec<u8>>);
+
+enum Admission {
+    None,
+    FirstRound { commit: Vec<u8>, extend: Vec<u8> },
+    SecondRound(Inbound),
+}
+
+impl FirstRoundGate {
+    fn admit(&mut self, setup: &Setup, session: &Preprocessing, input: Inbound) -> Admission {
+        let Ok(envelope) = Envelope::open(&setup.roster, &input.bytes) else {
+            return Admission::None;
+        };
+        let (kind, from) = (envelope.header().kind, input.from);
+        let to = match kind {
+            Kind::EcdsaCommit => Recipient::Everyone,
+            Kind::EcdsaExtend => Recipient::One(setup.me),
+            Kind::EcdsaMultiply => return Admission::SecondRound(input),
+            _ => return Admission::None,
+        };
+        let expected = Header {
+            kind,
+            session: session.first_name(),
+            round: 1,
+            from,
+            to,
+        };
+        if *envelope.header() != expected || self.0.contains_key(&(from, kind)) {
+            return Admission::None;
+        }
+        self.0.insert((from, kind), input.bytes);
+        let held = |kind| self.0.get(&(from, kind)).cloned();
+        match (held(Kind::EcdsaCommit), held(Kind::EcdsaExtend)) {
+            (Some(commit), Some(extend)) => Admission::FirstRound { commit, extend },
+            _ => Admission::None,
+        }
+    }
+}
+
+/// The purpose that the key must have, and the arguments that the signers compare.
+fn describe(path: &DerivationPath, payload: &Payload<'_>) -> (Purpose, Vec<u8>) {
+    let (purpose, kind, message) = match payload {
+        Payload::Sha256(message) => (Purpose::Ecdsa, 0, *message),
+        Payload::DoubleSha256(message) => (Purpose::Ecdsa, 1, *message),
+        Payload::Keccak256(message) => (Purpose::Ecdsa, 2, *message),
+        Payload::RawDigest(digest) => (Purpose::EcdsaRaw, 3, &digest[..]),
+    };
+    let mut out = Writer::default();
+    out.var(path.to_string().as_bytes());
+    out.u8(kind).bytes(&body_digest(message));
+    (purpose, out.finish())
+}

@@ -1,0 +1,70 @@
+//! Ed25519 and BIP 340 signatures.
+
+use std::collections::BTreeMap;
+
+use super::records::KeyRecord;
+use super::{Party, PartyError, RecordStore, rng};
+use crate::codec::Writer;
+use crate::frost::{self, Package, Signature, SigningRequest, Tweak, wire};
+use crate::id::{Attempt, NodeId, RequestId};
+use crate::{Misuse, Transport};
+
+/// Nonces never outlive one call, so there are no boots to tell apart.
+const BOOT_ID: [u8; 16] = [0; 16];
+
+impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'static>> Party<S, T> {
+    /// Signs with an Ed25519 or BIP 340 key, or with its child at the request's path. All `signers`
+    /// call this; they are at least as many as the threshold. Each gets the verified signature.
+    ///
+    /// # Errors
+    /// [`crate::Error::Aborted`] names a signer that cheated.
+    pub async fn sign(
+        &mut self,
+        name: &str,
+        signers: &[NodeId],
+        request: &SigningRequest,
+    ) -> Result<Signature, PartyError> {
+        let check = |_: &Self, key: &KeyRecord| Ok(request.check_purpose(key.lineage.active())?);
+        let call = ("sign", &arguments(request)[..]);
+        let (key, agreement) = self.agree_to_sign(name, signers, call, check).await?;
+        let (public, roster) = (key.lineage.active(), key.roster());
+        let share = self.records.active_share(name, &key).await?.share;
+        if signers.iter().any(|node| roster.get(node).is_none()) {
+            return Err(Misuse::InvalidSigners("a signer holds no share of the key").into());
+        }
+
+        let (nonces, commitment) = frost::commit(&share, &mut rng())?;
+        let own = wire::seal_commitment(&self.identity, public, &BOOT_ID, &commitment);
+        let round = self.link.exchange(&agreement, roster, own, self.timeout_ms);
+        let mut commitments = BTreeMap::new();
+        for bytes in round.await? {
+            let published = wire::open_commitment(roster, public, &bytes)?;
+            commitments.insert(published.index, published.commitment);
+        }
+
+        let package = Package::new(public, commitments, request)?;
+        let id = RequestId::from_bytes(*agreement.session.as_bytes());
+        let response = frost::sign(nonces, &share, &package)?;
+        let own = wire::seal_share(&self.identity, &package, id, Attempt(0), &response)?;
+        let round = self.link.exchange(&agreement, roster, own, self.timeout_ms);
+        let envelopes = round.await?;
+        let open = |bytes: &Vec<u8>| wire::open_share(roster, &package, id, Attempt(0), bytes);
+        let responses = envelopes.iter().map(open).collect::<Result<_, _>>()?;
+        Ok(self.finish(frost::aggregate(&package, &responses)?))
+    }
+}
+
+fn arguments(request: &SigningRequest) -> Vec<u8> {
+    let mut out = Writer::default();
+    out.var(request.path().to_string().as_bytes());
+    match request.tweak() {
+        Tweak::None => out.u8(0),
+        Tweak::PlainBip340 => out.u8(1),
+        Tweak::TaprootKeyPath { merkle_root: None } => out.u8(2),
+        Tweak::TaprootKeyPath {
+            merkle_root: Some(root),
+        } => out.u8(3).bytes(&root),
+    };
+    out.bytes(request.message());
+    out.finish()
+}

@@ -1,0 +1,34 @@
+//! The storage interface of a [`Party`](super::Party).
+
+use std::io;
+
+use zeroize::Zeroizing;
+
+/// Longest record key in bytes.
+pub const MAX_RECORD_KEY: usize = 200;
+
+/// A durable key-value store. Test an implementation with [`check_store`](super::check_store).
+///
+/// * Keys have 1 to [`MAX_RECORD_KEY`] characters from `a-z`, `0-9`, `-`, `_` and `.`, and start
+///   with a letter. Values may be secret.
+/// * Every change is atomic, and durable when its call returns. A change whose call failed or was
+///   interrupted may have taken effect, but must be durable before a read shows it.
+/// * Only one handle to a store is open at a time, across all processes.
+///
+/// Wrap the errors of a database with [`io::Error::other`].
+pub trait RecordStore {
+    /// Reads a record.
+    fn get(&mut self, key: &str) -> impl Future<Output = io::Result<Option<Zeroizing<Vec<u8>>>>>;
+
+    /// Lists the keys that start with `prefix`, in any order.
+    fn list(&mut self, prefix: &str) -> impl Future<Output = io::Result<Vec<String>>>;
+
+    /// Creates a record. If the key exists, with any value, changes nothing and returns `false`.
+    fn create(&mut self, key: &str, value: &[u8]) -> impl Future<Output = io::Result<bool>>;
+
+    /// Creates or replaces a record.
+    fn put(&mut self, key: &str, value: &[u8]) -> impl Future<Output = io::Result<()>>;
+
+    /// Removes a record and keeps no copy of it. A missing record is not an error.
+    fn erase(&mut self, key: &str) -> impl Future<Output = io::Result<()>>;
+}

@@ -1,0 +1,148 @@
+//! A failed check poisons the pair setup, whatever the caller or the disk does next.
+
+use std::sync::Arc;
+
+use quorate_core::ecdsa::{Preprocessing, Setup};
+use quorate_core::envelope::Envelope;
+use quorate_core::id::{Epoch, PoolId, Purpose};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::pair::PairRecord;
+use quorate_core::party::PartyError;
+use quorate_core::testing::rng;
+use quorate_core::{DriveError, Error, Fault, Misuse, drive};
+
+use super::cluster::{Cluster, Crash, FRAME_HEADER, KEY, envelope_of, now, sign};
+
+/// Node 1 changes one bit of each message of this kind, and signs it again.
+fn cheat(cluster: &Cluster, kind: &'static str, byte: usize) {
+    let (identity, roster) = (cluster.load(1).0.identity, cluster.roster(&[0, 1, 2]));
+    cluster.network.borrow_mut().tamper = Some(Box::new(move |from, frame| {
+        if let Some(bytes) = envelope_of(frame, kind)
+            && from == identity.public().node_id()
+        {
+            let envelope = Envelope::open(&roster, bytes).unwrap();
+            let mut body = envelope.body().to_vec();
+            body[byte] ^= 1;
+            frame.truncate(FRAME_HEADER);
+            frame.extend(Envelope::seal(&identity, envelope.header(), &body));
+        }
+    }));
+}
+
+/// The result at node 0 of a signature with `peer`.
+fn sign_with(cluster: &Cluster, key: &PublicKeyPackage, peer: usize) -> Result<(), PartyError> {
+    let signers = cluster.ids(&[0, peer]);
+    let mut results = cluster.call(&[0, peer], async |party| {
+        sign(party, KEY, key, &signers).await
+    });
+    results.remove(0)
+}
+
+fn is_blocked<T>(cluster: &Cluster, result: &Result<T, PartyError>) -> bool {
+    matches!(result, Err(PartyError::PeerBlocked(peer)) if *peer == cluster.id(1))
+}
+
+#[test]
+fn each_failed_check_blocks_the_peer_until_it_is_unblocked_and_refreshed() {
+    let (cluster, key) = Cluster::with_key(3, Purpose::Ecdsa);
+    let cheats = [("SIG/P1P", 100), ("SIG/P2", 100), ("SIG/S1", 160)];
+    for ((kind, byte), epoch) in cheats.into_iter().zip(1..) {
+        cheat(&cluster, kind, byte);
+        let result = sign_with(&cluster, &key, 1);
+        let Err(PartyError::Protocol(Error::Aborted(abort))) = &result else {
+            panic!("{result:?}")
+        };
+        assert_eq!(abort.poisons(), Some(cluster.id(1)), "{kind}");
+        assert_eq!(abort.fault == Fault::ExtensionCheck, epoch == 1);
+        cluster.network.borrow_mut().tamper = None;
+
+        let sent = cluster.sent(0, "SIG/").len();
+        assert!(is_blocked(&cluster, &sign_with(&cluster, &key, 1)));
+        assert!(is_blocked(
+            &cluster,
+            &now(cluster.open(0).refresh(KEY, Epoch(epoch)))
+        ));
+        now(cluster.open(0).unblock(&cluster.id(1))).unwrap();
+        assert!(is_blocked(&cluster, &sign_with(&cluster, &key, 1)));
+        assert_eq!(cluster.sent(0, "SIG/").len(), sent);
+
+        sign_with(&cluster, &key, 2).unwrap();
+        cluster.agree(&[0, 1, 2], async |party| {
+            party.refresh(KEY, Epoch(epoch)).await
+        });
+        sign_with(&cluster, &key, 1).unwrap();
+    }
+}
+
+#[test]
+fn a_crash_before_the_poison_is_stored_does_not_hide_it() {
+    let (cluster, key) = Cluster::with_key(3, Purpose::Ecdsa);
+    cheat(&cluster, "SIG/P1P", 100);
+    let (write, applied) = (2, false);
+    cluster.crashes[0].replace(Some(Crash { write, applied }));
+    assert!(matches!(
+        sign_with(&cluster, &key, 1),
+        Err(PartyError::Store(_))
+    ));
+    assert_eq!(cluster.records(0, "poison."), [""; 0]);
+    assert!(is_blocked(&cluster, &sign_with(&cluster, &key, 1)));
+    assert_eq!(cluster.records(0, "poison.").len(), 1);
+}
+
+#[test]
+fn a_poison_that_the_store_refused_is_written_before_a_retry() {
+    let (cluster, key) = Cluster::with_key(3, Purpose::Ecdsa);
+    cheat(&cluster, "SIG/P2", 100);
+    let (write, applied) = (2, false);
+    cluster.crashes[0].replace(Some(Crash { write, applied }));
+    let signers = cluster.ids(&[0, 1]);
+    let results = cluster.call(&[0, 1], async |party| {
+        let first = sign(party, KEY, &key, &signers).await;
+        (first, sign(party, KEY, &key, &signers).await)
+    });
+    assert!(matches!(results[0].0, Err(PartyError::Store(_))));
+    assert!(is_blocked(&cluster, &results[0].1));
+    assert_eq!(cluster.records(0, "poison.").len(), 1);
+}
+
+#[test]
+fn drive_refuses_a_pair_record_that_it_has_seen_poisoned() {
+    let cluster = Cluster::new(2);
+    let (nodes, roster) = ([cluster.id(0), cluster.id(1)], cluster.roster(&[0, 1]));
+    let pairs = PairRecord::deal(nodes, 1, &mut rng(1)).map(Arc::new);
+    let preprocess = |run: u8| {
+        let task = async |node: usize| {
+            let setup = Setup {
+                roster: roster.clone(),
+                me: nodes[node],
+                signers: nodes.into(),
+                pool_id: PoolId::from_bytes([run; 32]),
+                pairs: [(nodes[1 - node], Arc::clone(&pairs[node]))].into(),
+            };
+            let ((keys, mut store), mut channel) = (cluster.load(node), cluster.channel(node));
+            let (identity, now_ms) = (Arc::new(keys.identity), cluster.network.borrow().now_ms);
+            let rng = &mut rng(run.into());
+            let started = Preprocessing::start(setup, identity, rng, now_ms, 1000).unwrap();
+            match drive(started, &mut channel, &mut store).await {
+                Err(DriveError::Protocol(error)) => Some(error),
+                _ => None,
+            }
+        };
+        cluster.run(&[0, 1], task).remove(0)
+    };
+    let (identity, keys) = (cluster.load(1).0.identity, roster.clone());
+    cluster.network.borrow_mut().tamper = Some(Box::new(move |_, bytes| {
+        let envelope = Envelope::open(&keys, bytes).unwrap();
+        let mut body = envelope.body().to_vec();
+        if envelope.header().from == nodes[1] && body.len() > 100 {
+            body[100] ^= 1;
+            *bytes = Envelope::seal(&identity, envelope.header(), &body);
+        }
+    }));
+    assert!(matches!(preprocess(1), Some(Error::Aborted(abort)) if abort.poisons().is_some()));
+    cluster.network.borrow_mut().tamper = None;
+    assert!(matches!(
+        preprocess(2),
+        Some(Error::Misuse(Misuse::InvalidSigners(_)))
+    ));
+}
