@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the example ecdsa_lifecycle outside the checkout, from the committed HEAD by its git URL. Then kills one of its processes at each
 # fsync of each step, which is before and after every write, and runs the example again. Requires strace. Honours CARGO_HOME and
-# CARGO_TARGET_DIR.
+# CARGO_TARGET_DIR. With the absolute path of a built example as its argument, it builds nothing.
 set -euo pipefail
 shopt -s nullglob
 cd "$(dirname "$0")/.."
@@ -9,17 +9,21 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$work/target}
 
-mkdir "$work/src"
-git show HEAD:mpc-core/examples/ecdsa_lifecycle.rs >"$work/src/main.rs"
-cp Cargo.lock "$work/"
-{
-  printf '[package]\nname = "lifecycle"\nedition = "2024"\n'
-  # The manifest that the README gives.
-  sed -n '/^```toml/,/^```$/{/^```/d;p}' mpc-core/README.md |
-    sed "s|\"URL of this repository\"|\"file://$PWD\", rev = \"$(git rev-parse HEAD)\"|"
-} >"$work/Cargo.toml"
-cargo build --quiet --manifest-path "$work/Cargo.toml"
-example=$CARGO_TARGET_DIR/debug/lifecycle
+build() {
+  mkdir "$work/src"
+  git show HEAD:mpc-core/examples/ecdsa_lifecycle.rs >"$work/src/main.rs"
+  cp Cargo.lock "$work/"
+  {
+    printf '[package]\nname = "lifecycle"\nedition = "2024"\n'
+    # The manifest that the README gives.
+    sed -n '/^```toml/,/^```$/{/^```/d;p}' mpc-core/README.md |
+      sed "s|\"URL of this repository\"|\"file://$PWD\", rev = \"$(git rev-parse HEAD)\"|"
+  } >"$work/Cargo.toml"
+  cargo build --quiet --manifest-path "$work/Cargo.toml"
+}
+
+example=${1:-$CARGO_TARGET_DIR/debug/lifecycle}
+[ $# = 1 ] || build
 run=$work/run
 
 fail() {
