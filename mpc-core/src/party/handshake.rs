@@ -77,17 +77,15 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             if proposed.is_none() {
                 proposed = self.propose(&own, &peers).await?;
             }
-            let unconfirmed = |agreement: &Agreement| -> BTreeSet<NodeId> {
-                let is_missing = |peer: &NodeId| !self.link.has_confirmed(peer, agreement.session);
-                peers.iter().copied().filter(is_missing).collect()
-            };
-            if let Some(agreement) = proposed.take_if(|agreement| unconfirmed(agreement).is_empty())
+            let unconfirmed = proposed.as_ref().map(|it| self.link.unconfirmed(it));
+            if unconfirmed.as_ref().is_some_and(BTreeSet::is_empty)
+                && let Some(agreement) = proposed
             {
                 self.link.enter(&agreement);
                 return Ok(Some(agreement));
             }
             if self.link.now_ms() >= operation.deadline_ms {
-                return Err(match proposed.as_ref().map(unconfirmed) {
+                return Err(match unconfirmed {
                     Some(missing) => Error::TimedOut { missing }.into(),
                     None => self.diagnose(&own, peers),
                 });
@@ -143,15 +141,15 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         own: &Hello,
         peers: &BTreeSet<NodeId>,
     ) -> Result<Option<Agreement>, PartyError> {
-        let matching = |peer: &NodeId| {
-            let hello = self.link.hello(peer)?;
-            let matches = (hello.operation, hello.sharing) == (own.operation, own.sharing);
-            matches.then(|| (*peer, hello.clone()))
-        };
-        let Some(hellos) = peers.iter().map(matching).collect() else {
-            return Ok(None);
-        };
-        let hellos: BTreeMap<NodeId, Hello> = hellos;
+        let mut hellos: BTreeMap<NodeId, Hello> = BTreeMap::new();
+        for peer in peers {
+            match self.link.hello(peer) {
+                Some(hello) if (hello.operation, hello.sharing) == (own.operation, own.sharing) => {
+                    hellos.insert(*peer, hello.clone());
+                }
+                _ => return Ok(None),
+            }
+        }
         let all: BTreeMap<&NodeId, &Hello> = hellos.iter().chain([(&self.me, own)]).collect();
         let attempt = all.values().map(|hello| hello.attempt).max();
         let attempt = attempt.unwrap_or(own.attempt);

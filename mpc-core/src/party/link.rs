@@ -161,9 +161,12 @@ impl<T: Transport<Error: core::error::Error + Send + Sync + 'static>> Link<T> {
         }
     }
 
-    pub(super) fn has_confirmed(&self, peer: &NodeId, session: SessionId) -> bool {
-        let inbox = self.inboxes.get(peer);
-        inbox.is_some_and(|inbox| inbox.position(session).is_some())
+    /// The peers that have not confirmed the session yet.
+    pub(super) fn unconfirmed(&self, agreement: &Agreement) -> BTreeSet<NodeId> {
+        let confirmation = |peer: &NodeId| self.inboxes.get(peer)?.position(agreement.session);
+        let mut peers = agreement.peers();
+        peers.retain(|peer| confirmation(peer).is_none());
+        peers
     }
 
     /// Enters a confirmed session: drops each peer's confirmation and what came before it.

@@ -162,8 +162,10 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// [`PartyError::Store`].
     pub async fn unblock(&mut self, peer: &NodeId) -> Result<(), PartyError> {
         self.recover().await?;
-        let entries = self.poison.entries.values_mut();
-        for poison in entries.filter(|poison| poison.peer == *peer) {
+        for poison in self.poison.entries.values_mut() {
+            if poison.peer != *peer {
+                continue;
+            }
             let unblocked = Poison {
                 blocks_peer: false,
                 ..*poison
