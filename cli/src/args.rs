@@ -19,6 +19,7 @@ pub(crate) mod people;
 pub(crate) mod receipt;
 mod request;
 pub(crate) mod seal;
+pub(crate) mod share;
 pub(crate) mod sink;
 
 use std::path::PathBuf;

@@ -25,6 +25,7 @@ mod report;
 pub mod request;
 mod seal;
 pub mod services;
+mod share;
 mod sink;
 pub mod suspend;
 
@@ -78,6 +79,7 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
         Verb::NodeInit(args) => Box::pin(async move { crate::init::host::run(&context, &args) }),
         Verb::Device(verb) => Box::pin(async move { device::run(&verb) }),
         Verb::NodeSeal(verb) => Box::pin(async move { seal::run(&context, &verb) }),
+        Verb::NodeShare(command) => Box::pin(async move { share::run(&context, &command).await }),
         Verb::PersonCode(args) => Box::pin(async move { person::code(&args) }),
         Verb::PersonKeygen(args) => Box::pin(async move { person::keygen(&args) }),
         Verb::PolicyEdit(args) => Box::pin(async move { policy::edit::run(&context, &args).await }),

@@ -129,18 +129,23 @@ impl Keys {
             .insert(key.id(), key);
     }
 
-    /// Takes a stored certificate in.
+    /// Takes a stored certificate in. Rows are replayed by place, not in the order in which they were learnt, so the lineage may refuse
+    /// one that it once accepted. Such a row is skipped: the nodes show their chain again if it is needed.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`] if it does not continue the key's earlier ones.
+    /// [`StoreError::Damaged`] if it is invalid or its key is unknown.
     pub(crate) fn follow(&self, row: &SharingRow) -> Result<(), StoreError> {
         let damaged = StoreError::Damaged("a stored certificate does not hold");
         let Some(key) = self.get(&row.key_id) else {
             return Err(damaged);
         };
-        let certificate = Certificate::decode(&row.certificate).map_err(|_| damaged.clone())?;
-        let (key, _) = key.learn(certificate, row.at_ms).map_err(|_| damaged)?;
-        self.insert(Arc::new(key));
+        let certificate = Certificate::decode(&row.certificate).map_err(|_| damaged)?;
+        match key.learn(certificate, row.at_ms) {
+            Ok((key, _)) => self.insert(Arc::new(key)),
+            Err(refusal) => {
+                tracing::warn!(key = %key.row.name, epoch = row.epoch, attempt = row.attempt, %refusal, "stored reshare certificate skipped");
+            }
+        }
         Ok(())
     }
 

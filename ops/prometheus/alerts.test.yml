@@ -24,6 +24,24 @@ tests:
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateNodeConvicted",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_shares_retained{job="quorate",instance="a"}', values: 0+0x29 1+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateShareRetained"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateShareRetained",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_reshare_certificates_refused_total{job="quorate",instance="a",reason="unproven"}', values: 0+0x54 1+0x5}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateKeyFork"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateKeyFork",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_key_shares{job="quorate",instance="a",state="conflict"}', values: 0+0x29 1+0x30}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateKeyFork"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateKeyFork",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'quorate_pair_disputed{job="quorate",instance="a",node="1",peer="2"}', values: 0+0x29 1+0x30}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuoratePairDisputed"})', exp_samples: []}

@@ -23,6 +23,18 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} was caught breaking the protocol"
           runbook: docs/runbooks/alerts.md#quoratenodeconvicted
+      - alert: QuorateShareRetained
+        expr: quorate_shares_retained > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} keeps a share that the active sharing does not descend from"
+          runbook: docs/runbooks/alerts.md#quorateshareretained
+      - alert: QuorateKeyFork
+        expr: increase(quorate_reshare_certificates_refused_total[15m]) > 0 or quorate_key_shares{state="conflict"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} was shown a reshare certificate that contradicts a key's history"
+          runbook: docs/runbooks/alerts.md#quoratekeyfork
       - alert: QuoratePairDisputed
         expr: max by (job, node, peer) (quorate_pair_disputed) == 1
         labels: {severity: critical}

@@ -25,8 +25,11 @@ pub const BATCHES: u32 = 4;
 /// From this version on a node reads policies with the key `passkeys` in a `[[group]]` table.
 pub const PASSKEY_OPTION: u32 = 5;
 
+/// From this version on nodes and coordinators read reshare requests and certificates with proofs of possession.
+pub const POSSESSION_PROOFS: u32 = 6;
+
 /// Name and version of this software, as services say it, with the highest version of frames that it speaks.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.5");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.6");
 
 /// What each version adds, in words.
 const ADDED: &[(u32, &str)] = &[
@@ -44,6 +47,10 @@ const ADDED: &[(u32, &str)] = &[
     ),
     (BATCHES, "certificates that many keys share"),
     (PASSKEY_OPTION, "groups that accept no passkeys"),
+    (
+        POSSESSION_PROOFS,
+        "proofs of possession in reshare certificates",
+    ),
 ];
 
 /// What is off with somebody who speaks no higher version than this.
@@ -63,7 +70,7 @@ impl Versions {
     /// What this build speaks.
     pub const OURS: Self = Self {
         lowest: GREETING,
-        highest: PASSKEY_OPTION,
+        highest: POSSESSION_PROOFS,
     };
 
     /// What somebody has said. Zero stands for [`GREETING`], and a highest below the lowest for the lowest.
@@ -184,7 +191,7 @@ mod tests {
     #[test]
     fn nothing_is_off_between_two_of_this_build() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 5);
+        assert_eq!(off_at(GREETING).count(), 6);
     }
 
     #[test]

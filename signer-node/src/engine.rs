@@ -38,6 +38,7 @@ mod record;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod records;
 mod reshare;
+pub mod retained;
 mod retire;
 mod session;
 pub(crate) mod sharings;

@@ -22,6 +22,7 @@ use super::{
     },
     receipt::{ReceiptCommand, ReceiptVerb},
     seal::{DeviceVerb, DeviceVerbs, NodeVerbs, SealVerb},
+    share::{NodeShareCommands, ShareCommand},
     sink::{SinkVerb, SinkVerbs},
 };
 use crate::offline::Source;
@@ -46,6 +47,7 @@ const GRAFTS: &[(&[&str], Graft)] = &[
     (&["node", "enroll"], NodeEnrollFlags::augment_args),
     (&[], DeviceVerbs::augment_subcommands),
     (&["node"], NodeVerbs::augment_subcommands),
+    (&["node"], NodeShareCommands::augment_subcommands),
     (&["node", "order"], NodeOrderFlags::augment_args),
     (&["policy"], PolicyVerbs::augment_subcommands),
     (&["policy", "sign"], PolicySignFlags::augment_args),
@@ -102,6 +104,7 @@ pub(crate) enum Verb {
     NodeInit(NodeInitArgs),
     Device(DeviceVerb),
     NodeSeal(SealVerb),
+    NodeShare(ShareCommand),
     PersonCode(PersonCodeArgs),
     PersonKeygen(PersonKeygenArgs),
     PolicyEdit(PolicyEditArgs),
@@ -187,6 +190,9 @@ impl Line {
             ["node", "init"] => Verb::NodeInit(read(last)?),
             ["device", _] => Verb::Device(DeviceVerb::of(&all)?),
             ["node", "seal", _] => Verb::NodeSeal(SealVerb::of(&all)?),
+            ["node", "share", _] => {
+                Verb::NodeShare(read(noun.subcommand_matches("share").unwrap_or(last))?)
+            }
             ["person", "code"] => Verb::PersonCode(read(last)?),
             ["person", "keygen"] => Verb::PersonKeygen(read(last)?),
             ["policy", "edit"] => Verb::PolicyEdit(read(last)?),

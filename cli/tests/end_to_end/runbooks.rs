@@ -150,6 +150,11 @@ fn governance_disagreement() {
 }
 
 #[test]
+fn key_fork() {
+    follow("key-fork.md", "");
+}
+
+#[test]
 fn suspected_compromise() {
     follow("suspected-compromise.md", "");
 }

@@ -8,7 +8,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use mpc_core::id::{Attempt, Epoch, RequestId};
+use mpc_core::{
+    id::{Attempt, Epoch, RequestId},
+    lineage::Sharing,
+};
 use policy::{
     governance::{Matter, OrderError, authorise},
     statement::{Plan, SignedStatement},
@@ -99,6 +102,8 @@ pub(super) struct Orders {
     spreading: Mutex<BTreeSet<(KeyName, u16)>>,
     /// Keys of which two sharings are certified for one place, and that was said; with the nodes that say so.
     contradicted: Mutex<BTreeSet<(KeyName, Option<u16>)>>,
+    /// For each key, the active sharing at the last alert about a refused certificate. A node on a fork shows its chain every second.
+    refusal_alerts: Mutex<BTreeMap<KeyName, Sharing>>,
     /// Keys whose interval has passed without a refresh, and that was said.
     overdue: Mutex<BTreeSet<KeyName>>,
     /// Keys at a time.
@@ -130,6 +135,7 @@ impl Orders {
             acked: Box::new(core::array::from_fn(|_| Notify::new())),
             spreading: Mutex::default(),
             contradicted: Mutex::default(),
+            refusal_alerts: Mutex::default(),
             overdue: Mutex::default(),
             slots: Semaphore::new(KEYS_AT_ONCE),
             pairs: tokio::sync::Mutex::default(),

@@ -43,7 +43,8 @@ async fn a_link_speaks_the_highest_version_that_both_sides_know() {
         ((1, 2), 2, (1, 2)),
         ((1, 3), 3, (1, 3)),
         ((1, 4), 4, (1, 4)),
-        ((2, 6), 5, (2, 6)),
+        ((1, 5), 5, (1, 5)),
+        ((2, 7), 6, (2, 7)),
     ] {
         let hello = v1::Hello {
             lowest_version: said.0,
@@ -59,10 +60,10 @@ async fn a_link_speaks_the_highest_version_that_both_sides_know() {
         assert_eq!(asked.version, chosen, "after the greeting");
         let node = connected(&cluster, &running, true).await;
         assert_eq!((node.lowest_version, node.highest_version), shown);
-        assert_eq!(node.behind.is_empty(), chosen == 5, "{:?}", node.behind);
+        assert_eq!(node.behind.is_empty(), chosen == 6, "{:?}", node.behind);
         // A frame of another version than the agreed one ends the link.
         let frame = NodeFrame {
-            version: chosen % 5 + 1,
+            version: chosen % 6 + 1,
             call_id: 0,
             body: Some(Answer::Status(v1::NodeStatus::default())),
         };
@@ -82,28 +83,28 @@ async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
         };
         greet_with(&cluster, &running, &cluster.identities[0], hello)
     };
-    let refused = greeting((6, 7)).await.expect_err("too new");
+    let refused = greeting((7, 8)).await.expect_err("too new");
     let failure = Failure::from(&refused);
     assert_eq!(failure.code(), FailureCode::Version);
     assert_eq!(
         failure.message,
-        "node 1 speaks versions 6 to 7 of the frames, this coordinator versions 1 to 5"
+        "node 1 speaks versions 7 to 8 of the frames, this coordinator versions 1 to 6"
     );
     assert_eq!(failure.hint, "upgrade the coordinator");
     let node = first_node(&cluster, &running).await;
     assert!(!node.connected);
-    assert_eq!((node.lowest_version, node.highest_version), (6, 7));
+    assert_eq!((node.lowest_version, node.highest_version), (7, 8));
     assert_eq!(
         node.behind,
         [
-            "it speaks versions 6 to 7 of the frames and the coordinator versions 1 to 5",
+            "it speaks versions 7 to 8 of the frames and the coordinator versions 1 to 6",
             "upgrade the coordinator"
         ]
     );
     // The node comes back with a build that has a version in common.
-    let _link = greeting((1, 5)).await.expect("greets");
+    let _link = greeting((1, 6)).await.expect("greets");
     let node = connected(&cluster, &running, true).await;
-    assert_eq!((node.highest_version, node.behind), (5, Vec::new()));
+    assert_eq!((node.highest_version, node.behind), (6, Vec::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -321,7 +321,7 @@ pub fn ordered(
     })?)
 }
 
-/// The refresh that the policy's interval permits: same nodes, same indices, same threshold. Dealers, attempt and the request's
+/// The refresh that the policy's interval permits: same nodes, same indices, same threshold. Dealers, attempt, proofs of possession and the request's
 /// name are free. A party compares it with what it was sent: `standing(&sent, own record, own cluster file)? == sent`.
 ///
 /// # Errors
@@ -332,14 +332,19 @@ pub fn standing(
     cluster: &Roster,
 ) -> Result<Request, PlanError> {
     let dealers: Vec<NodeId> = sent.dealers().into_iter().collect();
-    refresh(
+    let request = refresh(
         active,
         &dealers,
         sent.attempt(),
         sent.fresh_pairs(),
         sent.request_id(),
         cluster,
-    )
+    )?;
+    Ok(if sent.has_possession_proofs() {
+        request.with_possession_proofs()
+    } else {
+        request
+    })
 }
 
 /// A refresh: new shares for the same nodes under the same threshold.

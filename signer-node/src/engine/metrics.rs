@@ -49,6 +49,14 @@ const KEYS: Figure = Figure::gauge(
     "key_shares",
     "Keys that this node knows, by their state here",
 );
+const RETAINED: Figure = Figure::gauge(
+    "shares_retained",
+    "Shares that this node keeps because the active sharing does not descend from them",
+);
+const REFUSED_CERTIFICATES: Figure = Figure::counter(
+    "reshare_certificates_refused",
+    "Reshare certificates that this node refused as a fork or for lack of proofs of possession",
+);
 const POOL: Figure = Figure::gauge(
     "pool_entries",
     "ECDSA signatures that are prepared, over all sets of signers with this node",
@@ -136,6 +144,23 @@ enum Answer {
     Refused(FailureCode),
 }
 
+/// The reason for which a reshare certificate raised an alert.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum CertificateRefusal {
+    Fork,
+    Unproven,
+}
+
+impl CertificateRefusal {
+    /// The value of `reason` in metrics and audit entries.
+    pub(super) const fn label(self) -> &'static str {
+        match self {
+            Self::Fork => "fork",
+            Self::Unproven => "unproven",
+        }
+    }
+}
+
 /// What limits let through, by the policy and the summary of all records: a restriction adds limits to a policy that stays.
 type Limits = ((PolicyHash, [u8; 32]), Arc<BTreeMap<Meter, Amount>>);
 
@@ -145,6 +170,7 @@ pub(super) struct Figures {
     limits: Mutex<Option<Limits>>,
     timings: BTreeMap<Call, Timings>,
     answers: Tally<Answer>,
+    refused_certificates: Tally<CertificateRefusal>,
 }
 
 impl Default for Figures {
@@ -154,6 +180,7 @@ impl Default for Figures {
                 .map(|(call, _)| (call, Timings::default()))
                 .into(),
             answers: Tally::default(),
+            refused_certificates: Tally::default(),
             limits: Mutex::default(),
         }
     }
@@ -174,7 +201,15 @@ impl Figures {
         }
     }
 
+    pub(super) fn count_refused_certificate(&self, reason: CertificateRefusal) {
+        self.refused_certificates.count(reason);
+    }
+
     fn report(&self, scrape: &mut Scrape) {
+        for reason in [CertificateRefusal::Fork, CertificateRefusal::Unproven] {
+            let count = self.refused_certificates.of(&reason);
+            scrape.put(&REFUSED_CERTIFICATES, &[("reason", reason.label())], count);
+        }
         for (call, word) in Call::WORDS {
             if let Some(timings) = self.timings.get(&call) {
                 timings.report(scrape, &CALL_TIME, &[("call", word)]);
@@ -269,6 +304,11 @@ impl Engine {
         {
             let state = self.state();
             scrape.put(&CATCHING_UP, &[], !Self::open_challenge(&state).is_empty());
+            let retained = state
+                .sharings
+                .values()
+                .map(|held| held.lineage.retained().len());
+            scrape.put(&RETAINED, &[], retained.sum::<usize>());
             for (key, held) in &state.sharings {
                 let word = held.word(&self.0.who.node);
                 states.count(word);

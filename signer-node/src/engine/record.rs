@@ -109,6 +109,12 @@ impl Engine {
             .with("attempt", place.map(|(_, attempt)| attempt))
     }
 
+    /// Notes a refused reshare certificate. A coordinator may show it every second, so repetitions are folded.
+    pub(super) fn note_certificate_refused(&self, key: &[u8], place: (u32, u32), reason: &str) {
+        let entry = self.key_entry(Kind::EVIDENCE, "certificate-refused", key, Some(place));
+        self.recorder().note_folded(entry.with("reason", reason));
+    }
+
     pub(super) fn note_reshare_failed(&self, key: &[u8], place: (u32, u32), why: &Refusal) {
         let entry = self.key_entry(Kind::CEREMONY, "reshare-failed", key, Some(place));
         self.recorder().note(failed(entry, why));

@@ -28,7 +28,7 @@ use proto::v1::{
     Chain, ChainQuery, FailureCode, NodeFrame, ReshareProgress, StartReshare, StopReshare,
     node_frame,
 };
-use proto::versions::BATCHES;
+use proto::versions::{BATCHES, POSSESSION_PROOFS};
 use rand_core::UnwrapErr;
 
 pub(super) use self::last_order::LastOrder;
@@ -36,9 +36,8 @@ pub(super) use self::lockstep::Lockstep;
 use super::Engine;
 use super::dkg::{Slot, is_name};
 use super::pairs::Pairs;
-use super::sharings::{Held, Place, place_of, prepared_label, share_label, sharing_of};
+use super::sharings::{Held, Place, place_of, sharing_of};
 use crate::failure::Refusal;
-use crate::store::Change;
 
 /// The longest chain of certificates that a call may carry.
 const MAX_CHAIN: usize = 4_096;
@@ -147,15 +146,44 @@ impl Engine {
         Ok(answer)
     }
 
-    /// Whether every node of the cluster file and every coordinator has said that it reads batches. Those that take no part count too: a
-    /// certificate stays in the key's chain, and they may have to follow that.
     fn may_batch(&self) -> bool {
+        self.0.limits.reshare_batches && self.cluster_speaks(BATCHES)
+    }
+
+    /// Whether every node of the cluster file and every coordinator has said that it speaks this version. Those that take no part count
+    /// too: a certificate stays in the key's chain, and they may have to follow that.
+    fn cluster_speaks(&self, version: u32) -> bool {
         let who = &self.0.who;
         let mut peers = who.roster.nodes().filter(|node| *node != who.node);
-        self.0.limits.reshare_batches
-            && self.links_up().len() >= who.cluster.coordinator.addresses().count()
-            && self.version() >= BATCHES
-            && peers.all(|peer| self.peer_version(&peer) >= Some(BATCHES))
+        self.links_up().len() >= who.cluster.coordinator.addresses().count()
+            && self.version() >= version
+            && peers.all(|peer| self.peer_version(&peer) >= Some(version))
+    }
+
+    /// Refuses a request that omits proofs of possession without need, and a key's first request with proofs while a connected
+    /// coordinator could not read its certificate. Coordinators do not know each other's versions, so the nodes check this.
+    fn check_possession_proofs(&self, request: &Request) -> Result<(), Refusal> {
+        let required = {
+            let state = self.state();
+            let held = state.sharings.get(request.key_id().as_bytes());
+            held.is_some_and(|held| held.lineage.requires_possession_proofs())
+        };
+        if request.has_possession_proofs() {
+            if !required && self.version() < POSSESSION_PROOFS {
+                return Err(Refusal::new(
+                    FailureCode::Version,
+                    "a connected coordinator cannot read certificates with proofs of possession",
+                    "upgrade every coordinator, then order the reshare again",
+                ));
+            }
+        } else if required || self.cluster_speaks(POSSESSION_PROOFS) {
+            return Err(Refusal::new(
+                FailureCode::Version,
+                "this node requires proofs of possession, and the reshare request has none",
+                "upgrade the coordinators and every node that takes part, then order the reshare again",
+            ));
+        }
+        Ok(())
     }
 
     /// Decodes a request. What this node knows of the key and of its peers is not checked again.
@@ -233,6 +261,7 @@ impl Engine {
         if call.statements.len() > MAX_STATEMENTS {
             return Err(Refusal::malformed("an order has at most 64 statements"));
         }
+        self.check_possession_proofs(request)?;
         let statements = self.state().last_order.read(&call.statements);
         let statements = statements.map_err(Refusal::malformed)?;
         let key = *request.key_id().as_bytes();
@@ -417,16 +446,4 @@ impl Engine {
         })?;
         Ok(chain)
     }
-}
-
-/// Shares of sharings that a certificate has made worthless, in both places where one could be.
-fn erasures(key: [u8; 32], place: Place) -> [Change; 2] {
-    [
-        Change::Erase {
-            label: share_label(key, place),
-        },
-        Change::Erase {
-            label: prepared_label(key, place),
-        },
-    ]
 }

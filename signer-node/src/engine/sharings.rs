@@ -1,7 +1,8 @@
 //! What this node knows of the sharings of every key, and which one it signs with: the highest certified one, never another.
 //!
 //! For a key there is one [`Lineage`], the rules of activation without secrets, and beside it the shares: the active one, and what is
-//! prepared for sharings without a certificate. A share is removed only because a certificate of a higher sharing is durable here.
+//! prepared for sharings without a certificate. A share is erased only for a durable certificate that descends from its sharing or that this node
+//! has signed. Any other share stays on disk as a retained share, unused, until an operator resumes or erases it.
 
 mod load;
 mod record;
@@ -29,6 +30,10 @@ use crate::store::{Change, Table};
 pub(crate) use load::{load, lost, origin};
 pub(crate) use record::{Place, Record};
 
+/// The hint for every refusal that is caused by contradicting certificates.
+pub(super) const FORK_HINT: &str =
+    "keep the certificates as evidence and follow docs/runbooks/key-fork.md";
+
 /// What is stored of a sharing that has no certificate here.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Stored {
@@ -54,7 +59,7 @@ impl Stored {
     }
 }
 
-/// Why a key signs no more at this node, for good. The later ones outweigh the earlier ones.
+/// Why a key signs no more at this node. Only a conflict can be lifted, by an operator. The later ones outweigh the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stop {
     /// People ordered it.
@@ -113,7 +118,10 @@ pub(crate) struct Held {
     pub(crate) stopped: Option<Stop>,
     /// It came out of a backup, and peers have not confirmed it yet.
     pub(crate) unconfirmed: bool,
+    /// The prepared sharings above the active one.
     pub(crate) prepared: BTreeMap<Place, Stored>,
+    /// How often an operator has resumed a sharing of the key.
+    resumptions: u32,
     /// This node's signature for people and backends: the name belongs to the public key. Made once.
     confirmation: OnceLock<[u8; 64]>,
 }
@@ -149,6 +157,7 @@ impl Held {
             stopped: None,
             unconfirmed: false,
             prepared: BTreeMap::new(),
+            resumptions: 0,
             confirmation: OnceLock::new(),
         }
     }
@@ -178,9 +187,22 @@ impl Held {
         append(&record)
     }
 
+    /// Like [`append`], for a row that can recur after a resumption: a place that a forged certificate took is free again then.
+    pub(crate) fn append_recurring(&self, record: &Record) -> Change {
+        let mut key = record.key();
+        if self.resumptions > 0 {
+            key.extend(self.resumptions.to_be_bytes());
+        }
+        Change::Append {
+            table: Table::Sharings,
+            key,
+            body: record.encode(),
+        }
+    }
+
     /// What a backup says about the key beside its share; nothing of it is secret.
     pub(crate) fn history(&self) -> Vec<u8> {
-        // Of what is only prepared nothing travels: an uncertified share in a backup could never be erased.
+        // Prepared and retained shares do not travel: in a backup they could never be erased.
         let (mut lineage, active) = (self.lineage.clone(), self.lineage.sharing());
         for other in self.lineage.held().iter().filter(|held| **held != active) {
             lineage.lose(other);
@@ -257,7 +279,7 @@ impl Held {
             Some(Stop::Conflict) => Err(Refusal::new(
                 FailureCode::SecurityAbort,
                 "two sharings of the key are certified for one place",
-                "this node keeps both certificates; have the key handed out (`quorate key export`) and move what it holds to another one",
+                FORK_HINT,
             )),
         }
     }
@@ -330,6 +352,18 @@ pub(crate) const fn prepared_label(key: [u8; 32], place: Place) -> Label {
     Label::new(Kind::Prepared, key, place.0, place.1)
 }
 
+/// Erases the share of a sharing under both labels that it can have.
+pub(super) const fn erasures(key: [u8; 32], place: Place) -> [Change; 2] {
+    [
+        Change::Erase {
+            label: share_label(key, place),
+        },
+        Change::Erase {
+            label: prepared_label(key, place),
+        },
+    ]
+}
+
 /// The place of a key's lineage.
 pub(crate) const fn lineage_label(key: [u8; 32]) -> Label {
     Label::new(Kind::Lineage, key, 0, 0)
@@ -396,7 +430,7 @@ pub(super) fn same_sharing(
         return refuse(
             FailureCode::SecurityAbort,
             "this node knows another sharing of that epoch and attempt",
-            "this cannot happen with one honest node among its members; an operator has to decide",
+            FORK_HINT,
         );
     }
     Ok(())

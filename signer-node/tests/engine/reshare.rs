@@ -3,6 +3,7 @@
 mod batch;
 mod conflict;
 mod crash;
+mod forgery;
 mod hostile;
 mod many;
 
@@ -16,6 +17,7 @@ use proto::convert::reshare::{Draft, key_ref, ordered};
 use proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
+use proto::versions::POSSESSION_PROOFS;
 
 use crate::cluster::*;
 
@@ -85,6 +87,11 @@ impl Cluster {
         let start = |name: &&str| {
             let package = &self.keys[*name];
             let request = ordered(&plan, name, package, wish.attempt, &self.roster).unwrap();
+            let request = if self.version >= POSSESSION_PROOFS {
+                request.with_possession_proofs()
+            } else {
+                request
+            };
             let call = v1::StartReshare {
                 request: request.encode().into(),
                 statements: statements.to_vec(),

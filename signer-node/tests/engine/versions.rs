@@ -134,8 +134,8 @@ async fn a62_what_a_node_of_a_later_build_says_is_dropped_and_the_session_goes_o
         .call(node, Call::StartDkg(order.clone()))
         .await
         .unwrap();
-    let agreed = patiently(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 5));
-    assert_eq!(agreed.await, Some(5), "it has read the last message");
+    let agreed = patiently(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 6));
+    assert_eq!(agreed.await, Some(6), "it has read the last message");
     assert_eq!(sessions.load(Ordering::SeqCst), 1, "in the first session");
     assert!(cluster.evidence.lock().unwrap().is_empty());
     assert!(cluster.alarms.lock().unwrap().is_empty());
@@ -152,8 +152,8 @@ async fn nodes_of_this_build_agree_on_its_highest_version() {
         let peer = cluster.id(peer);
         let agreed = patiently(|| {
             let version = cluster.engine(node).peer_version(&peer);
-            version.filter(|version| *version == 5)
+            version.filter(|version| *version == 6)
         });
-        assert_eq!(agreed.await, Some(5));
+        assert_eq!(agreed.await, Some(6));
     }
 }

@@ -15,6 +15,7 @@ use policy::{
 use proto::{
     convert::reshare,
     v1::{self, Failure, FailureCode},
+    versions::POSSESSION_PROOFS,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -211,6 +212,7 @@ impl Engine {
             self.next_attempt(name, epoch).max(first)
         };
         let mut pause = PAUSE;
+        let mut nodes_require_proofs = false;
         loop {
             let key = self.keys.get(name).ok_or_else(unknown)?;
             if key.package.epoch().0 >= epoch {
@@ -230,6 +232,7 @@ impl Engine {
             }
             let request = right.request(self, id, &key, attempt)?;
             self.await_present(&request, right, stop).await?;
+            let request = self.choose_possession_proofs(&key, request, nodes_require_proofs)?;
             // The number is used up from here on, whatever happens.
             self.show_key(id, name, |one| {
                 one.attempt = attempt;
@@ -241,6 +244,7 @@ impl Engine {
             match self.attempt(id, right, &key, &request, stop).await? {
                 Ok(()) => {}
                 Err(failure) => {
+                    nodes_require_proofs |= failure.code() == FailureCode::Version;
                     tracing::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "an attempt to replace the shares failed");
                     self.show_key(id, name, |one| {
                         "queued".clone_into(&mut one.stage);
@@ -259,6 +263,42 @@ impl Engine {
                 }
             }
         }
+    }
+
+    /// Adds proofs of possession to a request unless a connected node could not read them. An absent node does not count: proofs matter
+    /// most when a compromised node is removed. If the key or its nodes require proofs, only the participants count.
+    ///
+    /// # Errors
+    /// `VERSION` if proofs are required and a participant cannot read them.
+    fn choose_possession_proofs(
+        &self,
+        key: &Key,
+        request: Request,
+        nodes_require_proofs: bool,
+    ) -> Result<Request, Failure> {
+        let mut older = self.links.all();
+        older.retain(|link| link.version() < POSSESSION_PROOFS);
+        let required = nodes_require_proofs || key.lineage.requires_possession_proofs();
+        if required {
+            let participants = request.participants();
+            older.retain(|link| participants.contains(&link.node()));
+        }
+        let older: Vec<u16> = older.iter().map(|link| link.index()).collect();
+        if older.is_empty() {
+            return Ok(request.with_possession_proofs());
+        }
+        if required {
+            let message = format!(
+                "the key requires proofs of possession, and the build of nodes {older:?} cannot make them"
+            );
+            return Err(refuse(
+                FailureCode::Version,
+                message,
+                "upgrade these nodes, or order a reshare without them",
+            ));
+        }
+        tracing::warn!(key = %key.row.name, nodes = ?older, "resharing without proofs of possession; upgrade these nodes, then refresh the key again");
+        Ok(request)
     }
 
     /// The lowest attempt of an epoch that no order is known to have used. What the nodes say they have signed counts as far as so many

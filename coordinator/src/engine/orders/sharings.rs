@@ -80,11 +80,11 @@ impl Engine {
                 if matches!(refusal, Refusal::Conflict { .. }) && self.is_new(&name, None) {
                     self.show_conflict(&name, bytes);
                 }
-                return Err(refuse(
-                    FailureCode::Stale,
-                    refusal.to_string(),
-                    "show the certificates in between first",
-                ));
+                let hint = match refusal {
+                    Refusal::Gap { .. } => "show the certificates in between first",
+                    _ => "follow docs/runbooks/key-fork.md",
+                };
+                return Err(refuse(FailureCode::Stale, refusal.to_string(), hint));
             }
         };
         if matches!(learned, Learned::Known | Learned::Behind) {
@@ -197,10 +197,19 @@ impl Engine {
     }
 
     async fn report_refusal(&self, key: &Key, refusal: &Refusal) {
-        let (Refusal::Conflict { .. } | Refusal::Fork { .. }) = refusal else {
-            return;
+        let is_due = match refusal {
+            Refusal::Conflict { .. } => true,
+            Refusal::Fork { .. } | Refusal::Unproven { .. } => {
+                let alerts = self.orders.refusal_alerts.lock();
+                let mut alerts = alerts.unwrap_or_else(PoisonError::into_inner);
+                alerts.insert(key.id(), key.sharing()) != Some(key.sharing())
+            }
+            _ => false,
         };
-        tracing::error!(key = %key.row.name, %refusal, "alert: a certificate contradicts what is certified");
+        if !is_due {
+            return;
+        }
+        tracing::error!(key = %key.row.name, %refusal, "alert: a certificate contradicts what is certified; follow docs/runbooks/key-fork.md");
         let detail = serde_json::json!({
             "what": "contradicting certificate",
             "key": hex::encode(key.id()),
@@ -259,7 +268,8 @@ impl Engine {
     }
 
     /// As [`Engine::bring_up`], for a node that says itself that something is missing: what it acknowledged before does not count, and
-    /// it is shown all of its own epoch, where it may be beside the chain.
+    /// it is shown all of its own epoch, where it may be beside the chain. If that is not enough, it is on a deeper fork and is shown the
+    /// whole chain.
     pub(super) async fn bring_up_again(&self, link: &Link, key: &Key) {
         self.orders
             .acks
@@ -268,7 +278,10 @@ impl Engine {
             .remove(&(key.id(), link.index()));
         let (epoch, _) = stated(link, &key.id()).unwrap_or_default();
         let below = (epoch.min(key.sharing().epoch), Attempt(0));
-        self.show_certificates(link, key, below).await;
+        let origin = (Epoch(0), Attempt(0));
+        if !self.show_certificates(link, key, below).await && below != origin {
+            self.show_certificates(link, key, origin).await;
+        }
     }
 
     /// False if the node refused one because it does not know what that one continues.

@@ -1,4 +1,5 @@
-//! Activation: a certificate, whoever brings it, moves this node up to a higher sharing. Nothing else does, and nothing moves it down.
+//! Activation: a certificate, whoever brings it, moves this node up to a higher sharing. Only an operator moves it down, with
+//! [`crate::engine::retained`].
 
 use std::sync::Arc;
 
@@ -11,14 +12,15 @@ use mpc_core::reshare::{Certificate, Prepared};
 use proto::convert::array;
 use proto::v1::{Activate, FailureCode, ReshareProgress, node_frame};
 
+use super::Approved;
 use super::lockstep::Gate;
-use super::{Approved, erasures};
 use crate::engine::Engine;
 use crate::engine::dkg::sealed_digest;
 use crate::engine::keys::Key;
+use crate::engine::metrics::CertificateRefusal;
 use crate::engine::sharings::{
-    self, Held, Place, Record, Stop, place_in_order as place, place_of, prepared_label,
-    seal_lineage, share_label,
+    self, FORK_HINT, Held, Place, Record, Stop, erasures, place_in_order as place, place_of,
+    prepared_label, seal_lineage, share_label,
 };
 use crate::failure::Refusal;
 use crate::store::{Change, StoreError};
@@ -195,6 +197,7 @@ impl Engine {
             Ok(learned) => learned,
             Err(refusal) => {
                 let said = refused(&refusal).with_sharing(active);
+                self.alert_refused(key, &certificate.sharing(), &refusal);
                 let mpc_core::lineage::Refusal::Conflict { one, .. } = refusal else {
                     return Err(said);
                 };
@@ -239,8 +242,20 @@ impl Engine {
         })))
     }
 
-    /// Two sharings are certified for one place, which takes more broken holders than the protocol can bear: nothing that is signed with
-    /// this key from here on can be trusted to be wanted. It signs no more at this node, and both certificates are kept.
+    /// Raises an alert if the refused certificate continues the key's history and so was signed by holders of the key, present or former.
+    fn alert_refused(&self, key: &[u8; 32], shown: &Sharing, refusal: &mpc_core::lineage::Refusal) {
+        let reason = match refusal {
+            mpc_core::lineage::Refusal::Fork { .. } => CertificateRefusal::Fork,
+            mpc_core::lineage::Refusal::Unproven { .. } => CertificateRefusal::Unproven,
+            _ => return,
+        };
+        tracing::error!(key = %hex::encode(key), sharing = %shown, %refusal, "alert: reshare certificate refused; follow docs/runbooks/key-fork.md");
+        self.0.figures.count_refused_certificate(reason);
+        self.note_certificate_refused(key, place(shown), reason.label());
+    }
+
+    /// Two sharings are certified for one place, so one certificate is forged or its signers broke the protocol. The key signs no more at
+    /// this node until an operator resumes it, and both certificates are kept.
     async fn stop_for(
         &self,
         key: &[u8; 32],
@@ -264,9 +279,10 @@ impl Engine {
             one,
             other: other.encode(),
         };
-        match self.commit_now(vec![sharings::append(&record)]).await {
+        let row = self.recurring_row(key, &record)?;
+        match self.commit_now(vec![row]).await {
             Ok(()) => {
-                tracing::error!(key = %hex::encode(key), %refusal, "alert: two sharings of a key are certified for one place; this node signs with it no more and keeps both certificates");
+                tracing::error!(key = %hex::encode(key), %refusal, "alert: two sharings of a key are certified for one place; this node signs with it no more and keeps both certificates; follow docs/runbooks/key-fork.md");
                 self.note_key(Kind::EVIDENCE, "sharing-conflict", &key[..], None);
                 self.send(&node_frame::Body::Status(self.status()));
             }
@@ -277,6 +293,13 @@ impl Engine {
         Ok(refusal)
     }
 
+    fn recurring_row(&self, key: &[u8; 32], record: &Record) -> Result<Change, Refusal> {
+        let state = self.state();
+        let held = state.sharings.get(key);
+        let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
+        Ok(held.append_recurring(record))
+    }
+
     /// Stores a certificate that changes nothing here, but that a later one may continue.
     async fn note(
         &self,
@@ -284,26 +307,28 @@ impl Engine {
         certificate: &Certificate,
         lineage: Lineage,
     ) -> Result<ReshareProgress, Refusal> {
+        let is_stored = self
+            .state()
+            .sharings
+            .get(key)
+            .is_some_and(|held| held.lineage == lineage);
+        if is_stored {
+            return self.answer_active(key);
+        }
         let (seal, digest) = seal_lineage(&self.0.vault, &lineage).map_err(StoreError::from)?;
         let row = Record::Noted {
             key: *key,
             place: place(&certificate.sharing()),
             lineage: digest,
         };
-        match self.commit_now(vec![seal, sharings::append(&row)]).await {
-            Ok(()) => {
-                if let Some(held) = self.state().sharings.get_mut(key) {
-                    held.lineage = lineage;
-                }
-            }
-            // It was noted before.
-            Err(refusal) if refusal.code() == FailureCode::Replayed => {}
-            Err(refusal) => return Err(refusal),
+        self.commit_now(vec![seal, sharings::append(&row)]).await?;
+        if let Some(held) = self.state().sharings.get_mut(key) {
+            held.lineage = lineage;
         }
         self.answer_active(key)
     }
 
-    /// One write: the certificate, the new share in its place, the setups, and every share that is worthless now removed.
+    /// One write: the certificate, the new share in its place, the setups, and the erasure of every share that the lineage has released.
     async fn activate_move(
         &self,
         key: &[u8; 32],
@@ -334,20 +359,22 @@ impl Engine {
             setups = wanted;
             share = Some(gained);
         }
-        changes.extend(self.worthless(key, at));
+        let retained = lineage.retained();
+        changes.extend(self.obsolete_prepared(key, at, &retained));
         for old in erase.iter().filter(|old| place(old) != at) {
             changes.extend(erasures(*key, place(old)));
         }
         let (seal, digest) = seal_lineage(vault, &lineage).map_err(StoreError::from)?;
         let at_ms = self.state().clock.mark().wall_ms;
         changes.push(seal);
-        changes.push(sharings::append(&Record::Active {
+        let active = Record::Active {
             key: *key,
             place: at,
             at_ms,
             sealed,
             lineage: digest,
-        }));
+        };
+        changes.push(self.recurring_row(key, &active)?);
         let settles = {
             let mut state = self.state();
             let unsettled = Self::unsettled(&state);
@@ -372,6 +399,15 @@ impl Engine {
             let place = Some((old.epoch.0, old.attempt.0));
             self.note_key(Kind::CEREMONY, "share-erased", &key[..], place);
         }
+        for kept in &retained {
+            tracing::error!(key = %hex::encode(key), sharing = %kept, active = %now, "alert: share retained, because the active sharing does not descend from it; follow docs/runbooks/key-fork.md");
+            self.note_key(
+                Kind::EVIDENCE,
+                "share-retained",
+                &key[..],
+                Some(place(kept)),
+            );
+        }
         if lost {
             tracing::error!(key = %hex::encode(key), "alert: the share of the active sharing is lost; this node signs no more with that key until it is refreshed");
             self.note_key(Kind::EVIDENCE, "share-lost", &key[..], Some(at));
@@ -381,13 +417,15 @@ impl Engine {
         Ok(answer)
     }
 
-    /// What was prepared for this sharing or a lower one, with a share or without.
-    fn worthless(&self, key: &[u8; 32], at: Place) -> Vec<Change> {
+    /// Erases what was prepared for this sharing or a lower one, except retained shares.
+    fn obsolete_prepared(&self, key: &[u8; 32], at: Place, retained: &[Sharing]) -> Vec<Change> {
         let state = self.state();
         let held = state.sharings.get(key).into_iter();
         let places = held.flat_map(|held| held.prepared.keys()).copied();
         places
-            .filter(|place| *place <= at)
+            .filter(|prepared| {
+                *prepared <= at && retained.iter().all(|kept| place(kept) != *prepared)
+            })
             .map(|place| Change::Erase {
                 label: prepared_label(*key, place),
             })
@@ -442,11 +480,9 @@ fn refused(refusal: &mpc_core::lineage::Refusal) -> Refusal {
             message,
             "send the certificates above this node's own sharing, lowest first",
         ),
-        Why::Conflict { .. } | Why::Fork { .. } => Refusal::new(
-            FailureCode::SecurityAbort,
-            message,
-            "keep both certificates as evidence; an operator has to decide",
-        ),
+        Why::Conflict { .. } | Why::Fork { .. } | Why::Unproven { .. } => {
+            Refusal::new(FailureCode::SecurityAbort, message, FORK_HINT)
+        }
         _ => Refusal::malformed(message),
     }
 }

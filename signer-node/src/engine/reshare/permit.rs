@@ -90,7 +90,13 @@ impl Engine {
             let Matter::Reshare(plan) = matter else {
                 return Err(refuse("the order is not about new shares".to_owned()));
             };
-            ordered(&plan, &held.name, active, sent.attempt().0, &who.roster)
+            let request = ordered(&plan, &held.name, active, sent.attempt().0, &who.roster);
+            // An order does not say whether proofs are used: the builds in the cluster decide that.
+            if sent.has_possession_proofs() {
+                request.map(Request::with_possession_proofs)
+            } else {
+                request
+            }
         };
         let rebuilt = rebuilt.map_err(Failure::from)?;
         if rebuilt.digest() != sent.digest() {

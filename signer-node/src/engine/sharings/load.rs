@@ -6,8 +6,8 @@ use std::sync::Arc;
 use mpc_core::lineage::Lineage;
 
 use super::{
-    Held, Origin, Place, Record, Sharings, Stop, Stored, lineage_label, place_of, prepared_label,
-    share_label,
+    Held, Origin, Place, Record, Sharings, Stop, Stored, lineage_label, place_in_order, place_of,
+    prepared_label, share_label,
 };
 use crate::codec::Malformed;
 use crate::engine::dkg::sealed_digest;
@@ -30,9 +30,30 @@ struct Told {
     prepared: BTreeMap<Place, (Stored, [u8; 32])>,
     /// The place and the sealed share of the last activation.
     active: Option<(Place, [u8; 32])>,
+    /// When each sharing became active whose share was stored here.
+    activated_ms: BTreeMap<Place, u64>,
+    /// Retired or exported. A conflict is kept apart, because it can be lifted.
     stopped: Option<Stop>,
-    unconfirmed: bool,
+    has_conflict: bool,
+    /// The sharing whose share came out of a backup and was never confirmed.
+    unconfirmed: Option<Place>,
+    resumptions: u32,
     row: u64,
+}
+
+impl Told {
+    /// Follows a row that makes a sharing active; `sealed` is all zeros if this node has no share of it.
+    fn activate(&mut self, place: Place, sealed: [u8; 32], at_ms: u64) {
+        // A prepared share at or below the place may be retained. The lineage decides that in `settle`.
+        self.prepared
+            .retain(|other, (stored, _)| *other > place || stored.holds);
+        self.since_ms = at_ms;
+        if sealed != [0; 32] {
+            self.prepared.remove(&place);
+            self.since_ms = *self.activated_ms.entry(place).or_insert(at_ms);
+        }
+        self.active = Some((place, sealed));
+    }
 }
 
 fn damaged(row: u64, what: impl Into<String>) -> StoreError {
@@ -128,8 +149,11 @@ fn follow(
                 lineage,
                 prepared: BTreeMap::new(),
                 active: None,
+                activated_ms: BTreeMap::new(),
                 stopped: None,
-                unconfirmed: false,
+                has_conflict: false,
+                unconfirmed: None,
+                resumptions: 0,
                 row: row.number,
             };
             told.insert(key, fresh);
@@ -164,10 +188,21 @@ fn follow(
             lineage,
         } => {
             let told = told.get_mut(&key).ok_or_else(unknown)?;
-            told.prepared.retain(|other, _| *other > place);
-            told.active = Some((place, sealed));
-            told.unconfirmed = false;
-            (told.since_ms, told.lineage, told.row) = (at_ms, lineage, row.number);
+            told.activate(place, sealed, at_ms);
+            (told.lineage, told.row) = (lineage, row.number);
+        }
+        Record::Resumed {
+            key,
+            place,
+            at_ms,
+            sealed,
+            lineage,
+        } => {
+            let told = told.get_mut(&key).ok_or_else(unknown)?;
+            told.activate(place, sealed, at_ms);
+            told.has_conflict = false;
+            told.resumptions = told.resumptions.saturating_add(1);
+            (told.lineage, told.row) = (lineage, row.number);
         }
         Record::Noted { key, lineage, .. } => {
             let told = told.get_mut(&key).ok_or_else(unknown)?;
@@ -184,14 +219,11 @@ fn follow(
             let told = told.get_mut(&key).ok_or_else(unknown)?;
             told.stopped = told.stopped.max(Some(Stop::Exported));
         }
-        Record::Conflict { key, .. } => {
-            let told = told.get_mut(&key).ok_or_else(unknown)?;
-            told.stopped = told.stopped.max(Some(Stop::Conflict));
+        Record::Conflict { key, .. } => told.get_mut(&key).ok_or_else(unknown)?.has_conflict = true,
+        Record::Restored { key, place, .. } => {
+            told.get_mut(&key).ok_or_else(unknown)?.unconfirmed = Some(place);
         }
-        Record::Restored { key, .. } => told.get_mut(&key).ok_or_else(unknown)?.unconfirmed = true,
-        Record::Confirmed { key, .. } => {
-            told.get_mut(&key).ok_or_else(unknown)?.unconfirmed = false;
-        }
+        Record::Confirmed { key, .. } => told.get_mut(&key).ok_or_else(unknown)?.unconfirmed = None,
     }
     Ok(())
 }
@@ -205,8 +237,16 @@ fn settle(
     let row = told.row;
     let label = lineage_label(*key);
     let bytes = vault.open(&label, sealed_as(contents, &label, &told.lineage, row)?)?;
-    let lineage = Lineage::decode(&bytes)
+    let mut lineage = Lineage::decode(&bytes)
         .map_err(|error| damaged(row, format!("the {label} does not decode: {error}")))?;
+    // Earlier builds erased a share that was prepared for the active place under another id, and left it in the lineage.
+    for sharing in lineage.retained() {
+        let place = place_in_order(&sharing);
+        let labels = [share_label(*key, place), prepared_label(*key, place)];
+        if labels.iter().all(|label| contents.sealed(label).is_none()) {
+            lineage.lose(&sharing);
+        }
+    }
     let public = lineage.active();
     if public.key_id().as_bytes() != key {
         return Err(damaged(row, format!("the {label} is another key's")));
@@ -227,14 +267,25 @@ fn settle(
     };
     let mut prepared = BTreeMap::new();
     for (place, (mut stored, digest)) in told.prepared {
+        let is_erased = stored.holds
+            && !lineage
+                .held()
+                .iter()
+                .any(|held| place_in_order(held) == place);
+        if place <= place_of(public) || is_erased {
+            continue;
+        }
         let label = prepared_label(*key, place);
         stored.sealed = sealed_as(contents, &label, &digest, row)?.to_vec();
         prepared.insert(place, stored);
     }
     let held = Held {
-        stopped: told.stopped,
-        unconfirmed: told.unconfirmed,
+        stopped: told
+            .stopped
+            .max(told.has_conflict.then_some(Stop::Conflict)),
+        unconfirmed: told.unconfirmed == Some(place_of(public)),
         prepared,
+        resumptions: told.resumptions,
         ..Held::new(
             told.name,
             told.request,

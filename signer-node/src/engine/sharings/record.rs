@@ -50,7 +50,16 @@ pub(crate) enum Record {
         sealed: [u8; 32],
         lineage: [u8; 32],
     },
-    /// A certificate of a lower attempt beside the active sharing was learnt: others may go on from there.
+    /// An operator made a sharing active again whose share this node holds. This also lifts an earlier [`Self::Conflict`].
+    Resumed {
+        key: [u8; 32],
+        place: Place,
+        at_ms: u64,
+        /// Digest of the sealed share.
+        sealed: [u8; 32],
+        lineage: [u8; 32],
+    },
+    /// The lineage changed and the active sharing did not: a certificate beside the chain was learnt, or a retained share was erased.
     Noted {
         key: [u8; 32],
         place: Place,
@@ -120,7 +129,13 @@ impl Record {
             Self::Known { key, .. } => Writer::new().u8(1).fixed(key).finish(),
             Self::Prepared { key, place, .. } => at(2, key, *place).finish(),
             Self::Active { key, place, .. } => at(3, key, *place).finish(),
-            Self::Noted { key, place, .. } => at(7, key, *place).finish(),
+            // A certificate that was dropped from beside the chain can be noted again.
+            Self::Noted {
+                key,
+                place,
+                lineage,
+            } => at(7, key, *place).fixed(lineage).finish(),
+            Self::Resumed { key, place, .. } => at(16, key, *place).finish(),
             Self::Blind { .. } => Writer::new().u8(8).finish(),
             Self::Nodes { from_ms, .. } => Writer::new().u8(13).u64(*from_ms).finish(),
             Self::Late { .. } => Writer::new().u8(14).finish(),
@@ -225,6 +240,13 @@ impl Record {
                 challenge,
                 at_ms,
             } => Writer::new().u8(6).fixed(key).fixed(challenge).u64(*at_ms),
+            Self::Resumed {
+                key,
+                place,
+                at_ms,
+                sealed,
+                lineage,
+            } => at(16, key, *place).u64(*at_ms).fixed(sealed).fixed(lineage),
             Self::Blind { before_ms } => Writer::new().u8(8).fixed(&[0; 32]).u64(*before_ms),
             Self::Late { before_ms } => Writer::new().u8(14).fixed(&[0; 32]).u64(*before_ms),
             Self::Nodes { from_ms, nodes } => Writer::new()
@@ -327,6 +349,13 @@ impl Record {
             14 if key == [0; 32] => Self::Late {
                 before_ms: reader.u64()?,
             },
+            16 => Self::Resumed {
+                key,
+                place: place(&mut reader)?,
+                at_ms: reader.u64()?,
+                sealed: reader.array()?,
+                lineage: reader.array()?,
+            },
             _ => return Err(BAD),
         };
         reader.finish()?;
@@ -388,6 +417,13 @@ mod tests {
                 place,
                 at_ms: 9,
                 sealed: [0; 32],
+                lineage: [8; 32],
+            },
+            Record::Resumed {
+                key,
+                place,
+                at_ms: 9,
+                sealed: [1; 32],
                 lineage: [8; 32],
             },
             Record::Noted {

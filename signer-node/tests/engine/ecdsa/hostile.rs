@@ -57,7 +57,7 @@ impl Cluster {
         self.start(node).await.unwrap();
     }
 
-    pub(super) fn identity(&self, node: usize) -> Arc<IdentityKey> {
+    pub(crate) fn identity(&self, node: usize) -> Arc<IdentityKey> {
         let (contents, vault) = self.steal(node);
         let label = Label::new(Kind::Identity, [0; 32], 0, 0);
         let seed = vault

@@ -12,7 +12,7 @@ const OF_BATCH: u8 = 2;
 
 impl Cluster {
     /// Starts every node again with a coordinator of this version, and waits until those with keys know what the others speak.
-    async fn speak(&mut self, version: u32) {
+    pub(super) async fn speak(&mut self, version: u32) {
         self.version = version;
         for node in 0..self.clocks.len() {
             self.restart(node).await;

@@ -1,4 +1,4 @@
-//! Two sharings certified for one place, which needs every member to have signed twice: the key stops for good.
+//! Two sharings certified for one place, which needs every member to have signed twice: the key stops until an operator resumes it.
 
 use proto::v1::FailureCode;
 
@@ -63,7 +63,7 @@ async fn two_certificates_for_one_place_stop_the_key_for_good() {
         );
         cluster.restart(0).await;
     }
-    // Handing it out, with everybody's consent, is all that is left to do with it.
+    // It can still be exported, with everybody's consent.
     let denied = cluster.export_refused(0, "hot").await;
     assert_eq!(denied, FailureCode::NotAuthorised, "not for the conflict");
     let refresh = Wish::refresh(&[0, 1, 2]);

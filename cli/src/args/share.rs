@@ -1,0 +1,43 @@
+//! Arguments of `quorate node share`.
+
+use clap::{Args, Subcommand};
+
+use super::seal::NodeConfig;
+
+/// A further subcommand of `quorate node`.
+#[derive(Debug, Subcommand)]
+pub(super) enum NodeShareCommands {
+    /// The shares in this node's store; recover from a forged reshare certificate
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate node share list --config node.toml"
+    )]
+    Share(ShareCommand),
+}
+
+/// `quorate node share`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ShareCommand {
+    /// The active sharing and the retained shares of every key; the node may be running
+    #[command(after_help = "Examples:\n  quorate node share list --config node.toml")]
+    List(NodeConfig),
+    /// Make a sharing active again and forget the certificates above it; stop the node first
+    #[command(
+        after_help = "Examples:\n  quorate node share resume 5c1e09ab --config node.toml\n\nCompare the sharing with the other nodes first: docs/runbooks/key-fork.md."
+    )]
+    Resume(ShareArgs),
+    /// Erase a retained share for good; stop the node first
+    #[command(after_help = "Examples:\n  quorate node share erase 5c1e09ab --config node.toml")]
+    Erase(ShareArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ShareArgs {
+    /// The id of the sharing, as `quorate node share list` shows it, or at least its first 8 digits
+    pub(crate) sharing: String,
+    #[command(flatten)]
+    pub(crate) node: NodeConfig,
+    /// Do not ask
+    #[arg(long)]
+    pub(crate) yes: bool,
+}

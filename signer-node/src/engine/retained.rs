@@ -1,0 +1,294 @@
+//! An operator's recovery from a forged reshare certificate: list a node's shares, resume one, or erase a retained one.
+//!
+//! A share is retained when the active sharing does not descend from it. Changes need the store of a stopped node.
+
+use audit::{Entry, Kind};
+use mpc_core::keys::KeyShare;
+use mpc_core::known::Known;
+use mpc_core::lineage::{self, Lineage, Sharing};
+use mpc_core::reshare::Certificate;
+
+use super::backup;
+use super::dkg::sealed_digest;
+use super::load::OpenError;
+use super::record::leave_entry;
+use super::sharings::{
+    self, Held, Record, erasures, place_in_order, prepared_label, seal_lineage, share_label,
+};
+use crate::clock::{Clock, Reading};
+use crate::config::Config;
+use crate::seal::{self, Owner, SealError, Vault};
+use crate::store::{Change, Contents, StoreError, Table};
+
+/// The sharings of one key at one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeySharings {
+    /// The name of the key.
+    pub name: String,
+    /// The state of the key at this node, as in the node's status.
+    pub state: &'static str,
+    /// Whether this node refuses certificates without proofs of possession.
+    pub requires_proofs: bool,
+    /// The active sharing, then those of the retained shares.
+    pub sharings: Vec<SharingSummary>,
+}
+
+/// A sharing that is active at a node, or whose share the node retains.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SharingSummary {
+    /// Its epoch, attempt and id.
+    pub sharing: Sharing,
+    /// Whether it is the active sharing.
+    pub is_active: bool,
+    /// Whether this node has a share of it.
+    pub is_held: bool,
+    /// Whether it is the key's first sharing, or this node has its certificate.
+    pub is_certified: bool,
+    /// Whether its certificate has proofs of possession.
+    pub has_proofs: bool,
+}
+
+/// The result of [`resume`] or [`erase`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ShareChange {
+    /// The sharing that was resumed, or whose share was erased.
+    pub sharing: Sharing,
+    /// Why the entry for the audit log could not be written, if so.
+    pub unrecorded: Option<String>,
+}
+
+/// Why a share was not resumed or erased. The store is unchanged.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ShareError {
+    /// The store cannot be opened or written.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The node has no share of this sharing.
+    #[error("this node has no share of sharing {0}")]
+    NotHeld(String),
+    /// The share is active, or prepared for a later sharing.
+    #[error("the share of sharing {0} is not a retained share")]
+    NotRetained(Sharing),
+    /// The lineage does not allow it.
+    #[error("sharing {0} cannot be resumed: {1}")]
+    Refused(Sharing, lineage::Refusal),
+    /// The conflict was not caused by identity keys alone.
+    #[error(
+        "the key was stopped by two conflicting certificates that both have proofs of possession"
+    )]
+    ProvenConflict,
+}
+
+impl From<StoreError> for ShareError {
+    fn from(error: StoreError) -> Self {
+        Self::Open(error.into())
+    }
+}
+
+impl From<SealError> for ShareError {
+    fn from(error: SealError) -> Self {
+        Self::Open(error.into())
+    }
+}
+
+/// Lists every key of a node with its active sharing and its retained shares. The node may be running.
+///
+/// # Errors
+/// [`OpenError`] if the store cannot be read.
+pub fn list(config: &Config) -> Result<Vec<KeySharings>, OpenError> {
+    let (cluster, node) = backup::place(config)?;
+    let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
+    let (contents, vault) = seal::look(config, &owner)?;
+    let (keys, _) = sharings::load(&contents, &vault)?;
+    let describe = |held: &Held| KeySharings {
+        name: held.name.clone(),
+        state: held.word(&node),
+        requires_proofs: held.lineage.requires_possession_proofs(),
+        sharings: summaries(&held.lineage),
+    };
+    Ok(keys.values().map(describe).collect())
+}
+
+fn summaries(lineage: &Lineage) -> Vec<SharingSummary> {
+    let summary = |sharing: Sharing| {
+        let certificate = lineage.certificate_of(&sharing);
+        SharingSummary {
+            sharing,
+            is_active: sharing == lineage.sharing(),
+            is_held: lineage.held().contains(&sharing),
+            is_certified: certificate.is_some() || sharing == Sharing::of(lineage.base()),
+            has_proofs: certificate.is_some_and(|it| it.request().has_possession_proofs()),
+        }
+    };
+    let all = core::iter::once(lineage.sharing()).chain(lineage.retained());
+    all.map(summary).collect()
+}
+
+/// Makes the sharing with this id active again, forgets the certificates above it and lifts a conflict. From then on the node requires
+/// proofs of possession for the key.
+///
+/// # Errors
+/// [`ShareError`].
+pub async fn resume(config: &Config, sharing_id: &[u8; 32]) -> Result<ShareChange, ShareError> {
+    change(config, sharing_id, "sharing-resumed", plan_resumption).await
+}
+
+/// Erases the retained share of the sharing with this id.
+///
+/// # Errors
+/// [`ShareError`].
+pub async fn erase(config: &Config, sharing_id: &[u8; 32]) -> Result<ShareChange, ShareError> {
+    change(config, sharing_id, "retained-share-erased", plan_erasure).await
+}
+
+/// A share in an open store.
+struct StoredShare<'a> {
+    contents: &'a Contents,
+    vault: &'a Vault,
+    key: [u8; 32],
+    held: &'a Held,
+    sharing: Sharing,
+    now_ms: u64,
+}
+
+/// Computes the writes of one change.
+type Planner = fn(&StoredShare<'_>) -> Result<Vec<Change>, ShareError>;
+
+async fn change(
+    config: &Config,
+    sharing_id: &[u8; 32],
+    event: &str,
+    plan: Planner,
+) -> Result<ShareChange, ShareError> {
+    let (cluster, node) = backup::place(config)?;
+    let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
+    let reading = Reading::take(Reading::kernel_boot()).map_err(OpenError::from)?;
+    let ((store, contents, vault), _) = seal::start(config, &owner)?;
+    let written = async {
+        let (keys, _) = sharings::load(&contents, &vault)?;
+        let found = keys.iter().find_map(|(key, held)| {
+            let mut shares = held.lineage.held().iter();
+            let sharing = shares.find(|sharing| sharing.id.as_bytes() == sharing_id)?;
+            Some(StoredShare {
+                contents: &contents,
+                vault: &vault,
+                key: *key,
+                held,
+                sharing: *sharing,
+                now_ms: reading.wall_ms,
+            })
+        });
+        let share = found.ok_or_else(|| ShareError::NotHeld(hex::encode(sharing_id)))?;
+        // The node's own clock mark stays: this process has not checked the host's clock.
+        let mark = contents
+            .mark
+            .unwrap_or_else(|| Clock::resume(config.clock, None, reading).mark());
+        store.commit(plan(&share)?, mark).durable().await?;
+        Ok::<_, ShareError>((share.key, share.sharing))
+    };
+    let written = written.await;
+    store.close().await;
+    let (key, sharing) = written?;
+    let entry = Entry::new(Kind::INCIDENT, reading.wall_ms)
+        .with("event", event)
+        .with("key", hex::encode(key))
+        .with("epoch", sharing.epoch.0)
+        .with("attempt", sharing.attempt.0)
+        .with("sharing", hex::encode(sharing_id));
+    let recorded = leave_entry(&config.store, &entry);
+    let unrecorded = recorded.err().map(|error| error.to_string());
+    Ok(ShareChange {
+        sharing,
+        unrecorded,
+    })
+}
+
+fn plan_erasure(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
+    let (key, place) = (share.key, place_in_order(&share.sharing));
+    let mut lineage = share.held.lineage.clone();
+    if !lineage.retained().contains(&share.sharing) {
+        return Err(ShareError::NotRetained(share.sharing));
+    }
+    lineage.lose(&share.sharing);
+    let (seal, lineage) = seal_lineage(share.vault, &lineage)?;
+    let row = sharings::append(&Record::Noted {
+        key,
+        place,
+        lineage,
+    });
+    Ok([seal, row]
+        .into_iter()
+        .chain(erasures(key, place))
+        .collect())
+}
+
+fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
+    let (key, place) = (share.key, place_in_order(&share.sharing));
+    if has_proven_conflict(share) {
+        return Err(ShareError::ProvenConflict);
+    }
+    let mut lineage = share.held.lineage.clone();
+    lineage
+        .resume(&share.sharing)
+        .map_err(|refusal| ShareError::Refused(share.sharing, refusal))?;
+    let label = share_label(key, place);
+    let record = share
+        .vault
+        .seal_share(&label, &open_share(share, &lineage)?)?;
+    let (seal, digest) = seal_lineage(share.vault, &lineage)?;
+    let row = share.held.append_recurring(&Record::Resumed {
+        key,
+        place,
+        at_ms: share.now_ms,
+        sealed: sealed_digest(&record),
+        lineage: digest,
+    });
+    let prepared = Change::Erase {
+        label: prepared_label(key, place),
+    };
+    Ok(vec![seal, row, Change::Seal { label, record }, prepared])
+}
+
+/// Opens the share of the sharing that `resumed` has active. It is still in its prepared record if it was never active here. The pair
+/// setups of that record are dropped, because later ones may have replaced them.
+fn open_share(share: &StoredShare<'_>, resumed: &Lineage) -> Result<KeyShare, ShareError> {
+    let (contents, vault) = (share.contents, share.vault);
+    let place = place_in_order(&share.sharing);
+    let (active, prepared) = (
+        share_label(share.key, place),
+        prepared_label(share.key, place),
+    );
+    let opened = match (contents.sealed(&active), contents.sealed(&prepared)) {
+        (Some(sealed), _) => Some(vault.open_share(&active, sealed)?),
+        (None, Some(sealed)) => {
+            let record = vault.open_prepared(&prepared, sealed, &Known::NOTHING)?;
+            let certificate = resumed.chain().last();
+            certificate.and_then(|certificate| record.activate(certificate).ok()?.share)
+        }
+        (None, None) => None,
+    };
+    let opened = opened.filter(|opened| opened.public() == resumed.active());
+    opened.ok_or_else(|| ShareError::NotHeld(share.sharing.to_string()))
+}
+
+/// Whether the key's last conflict is between two certificates with proofs. A backup does not keep the certificates of a conflict; such a
+/// conflict counts as proven if the key requires proofs.
+fn has_proven_conflict(share: &StoredShare<'_>) -> bool {
+    let is_proven = |bytes: &[u8]| match Certificate::decode(bytes) {
+        Ok(certificate) => certificate.request().has_possession_proofs(),
+        Err(_) => share.held.lineage.requires_possession_proofs(),
+    };
+    let mut rows = share.contents.rows(Table::Sharings).iter().rev();
+    let last = rows.find_map(|row| match Record::decode(&row.body).ok()? {
+        Record::Conflict {
+            key, one, other, ..
+        } if key == share.key => Some(is_proven(&one) && is_proven(&other)),
+        Record::Resumed { key, .. } if key == share.key => Some(false),
+        _ => None,
+    });
+    last.unwrap_or(false)
+}

@@ -1,0 +1,268 @@
+//! Certificates forged with the identity keys of former holders, and an operator's recovery from them.
+
+use mpc_core::group::{Ed25519, Point, Residue as _, Scalar};
+use mpc_core::id::{Attempt, Epoch, PartyIndex, RequestId, SharingId};
+use mpc_core::keys::{KeyFacts, PublicKeyPackage, PublicPoints};
+use mpc_core::reshare::{Certificate, Proposal, Request};
+use mpc_core::roster::Roster;
+use mpc_core::transcript::{self, Tag};
+use proto::v1::FailureCode;
+use proto::versions::POSSESSION_PROOFS;
+use signer_node::engine::retained::{self, ShareError, SharingSummary};
+use signer_node::seal::{Kind, Label};
+use signer_node::store::StoreError;
+use signer_node::{OpenError, backup};
+
+use super::{Wish, ready};
+use crate::cluster::*;
+
+/// Nodes that hold the key's first sharing and are then removed.
+const FORMER: [usize; 2] = [0, 1];
+
+/// The nodes that hold the key afterwards.
+const MEMBERS: [usize; 2] = [2, 3];
+
+impl Cluster {
+    /// Restarts every node with a coordinator that reads proofs of possession.
+    async fn upgrade_coordinator(&mut self) {
+        self.version = POSSESSION_PROOFS;
+        for node in 0..self.clocks.len() {
+            self.restart(node).await;
+        }
+    }
+
+    /// Moves the key from [`FORMER`] to [`MEMBERS`] in attempt 1 of epoch 1. Returns the records before and after.
+    async fn replace_holders(&mut self) -> (PublicKeyPackage, PublicKeyPackage) {
+        let base = self.keys["hot"].clone();
+        let wish = Wish {
+            members: MEMBERS.into(),
+            ..Wish::refresh(&FORMER)
+        };
+        (base, self.reshare("hot", &wish).await)
+    }
+
+    /// A certificate for the epoch after `parent`, made without any share. Returns it with the record that it certifies.
+    fn forge(&self, parent: &PublicKeyPackage, attempt: u32) -> (Vec<u8>, PublicKeyPackage) {
+        let members = FORMER.map(|node| *self.roster.get(&self.id(node)).unwrap());
+        let roster = Roster::new(members).unwrap();
+        let request = Request::new(Proposal {
+            active: parent.clone(),
+            dealers: members.iter().map(|member| member.identity).collect(),
+            roster: roster.clone(),
+            threshold: 2,
+            attempt: Attempt(attempt),
+            fresh_pairs: false,
+            request_id: RequestId::from_bytes([0xf0; 32]),
+        })
+        .unwrap();
+        // Any line through the public key passes for verifying shares.
+        let group_key = parent.view::<Ed25519>().unwrap().group_key;
+        let on_line = |index: PartyIndex| {
+            let offset = Scalar::<Ed25519>::from_u64(7 * u64::from(index.get()));
+            (index, group_key + Point::mul_base(&offset))
+        };
+        let points = PublicPoints {
+            group_key,
+            verifying_shares: members.iter().map(|member| on_line(member.index)).collect(),
+        };
+        let shares = points.verifying_shares.values();
+        let shares: Vec<_> = shares
+            .map(|point| point.encode().as_slice().to_vec())
+            .collect();
+        let (old, epoch, messages) = (*parent.facts(), request.epoch().0, [0; 32]);
+        let id = transcript::hash(Tag::DKG_TRANSCRIPT)
+            .field("reshare")
+            .field(old.key_id)
+            .field(old.purpose.as_str())
+            .u32(old.epoch.0)
+            .u32(epoch)
+            .u32(attempt)
+            .field(old.sharing)
+            .field(request.digest())
+            .field(parent.public_key())
+            .field(old.chain_code)
+            .u16(2)
+            .u16(2)
+            .field(roster.params_hash(old.purpose, 2))
+            .list(shares)
+            .field(messages)
+            .digest();
+        let facts = KeyFacts {
+            sharing: SharingId::from_bytes(id),
+            epoch: Epoch(epoch),
+            attempt: Attempt(attempt),
+            ..old
+        };
+        let package = PublicKeyPackage::new(facts, roster.by_index().collect(), points).unwrap();
+        let mut bytes = vec![1];
+        for field in [request.encode(), package.encode()] {
+            bytes.extend(u32::try_from(field.len()).unwrap().to_be_bytes());
+            bytes.extend(field);
+        }
+        bytes.extend(messages);
+        let vote = |role: &str| {
+            let hash = transcript::hash(Tag::CERT).field(role).field(id);
+            hash.u32(epoch).u32(attempt)
+        };
+        let no_pairs = Vec::<Vec<u8>>::new();
+        let mut signers = FORMER.map(|node| self.identity(node));
+        signers.sort_by_key(|identity| identity.public().node_id());
+        for digest in [
+            vote("reshare").list(no_pairs).digest(),
+            vote("dealer").digest(),
+        ] {
+            bytes.extend(signers.iter().flat_map(|identity| identity.sign(&digest)));
+        }
+        Certificate::decode(&bytes).expect("the forgery is a valid certificate");
+        (bytes, package)
+    }
+
+    /// The places of the shares that a node retains.
+    fn retained(&self, node: usize) -> Vec<(u32, u32)> {
+        let key = retained::list(&self.config(node)).unwrap().remove(0);
+        let place = |it: &SharingSummary| (it.sharing.epoch.0, it.sharing.attempt.0);
+        key.sharings
+            .iter()
+            .filter(|it| !it.is_active)
+            .map(place)
+            .collect()
+    }
+
+    /// Whether a node's store has a share of this place, under either label.
+    fn stores_share(&self, node: usize, (epoch, attempt): (u32, u32)) -> bool {
+        let (contents, _) = self.steal(node);
+        let label = |kind| Label::new(kind, self.key_id("hot"), epoch, attempt);
+        [Kind::Share, Kind::Prepared]
+            .into_iter()
+            .any(|kind| contents.sealed(&label(kind)).is_some())
+    }
+
+    async fn resume(&mut self, node: usize, sharing: &PublicKeyPackage) {
+        self.stop(node).await;
+        let config = self.config(node);
+        let resumed = retained::resume(&config, sharing.sharing().as_bytes()).await;
+        assert_eq!(resumed.unwrap().unrecorded, None);
+        self.start(node).await.unwrap();
+        assert_eq!(self.key_state(node, "hot").state, "active");
+    }
+}
+
+#[tokio::test]
+async fn a_forged_certificate_erases_no_share_and_the_resumed_key_signs_and_refreshes() {
+    let (mut cluster, policy) = ready(4).await;
+    let (base, genuine) = cluster.replace_holders().await;
+    let (sibling, forged) = cluster.forge(&base, 2);
+    // It takes the place of the refresh that follows the recovery.
+    let (successor, _) = cluster.forge(&forged, 1);
+    for node in MEMBERS {
+        for certificate in [&sibling, &successor] {
+            cluster.activate(node, "hot", certificate).await.unwrap();
+            cluster.restart(node).await;
+            assert_eq!(cluster.key_state(node, "hot").state, "left");
+            assert!(cluster.stores_share(node, (1, 1)));
+            assert_eq!(cluster.retained(node), [(1, 1)]);
+        }
+        assert!(
+            backup::export(&cluster.config(node))
+                .unwrap()
+                .keys
+                .is_empty()
+        );
+        let running = retained::resume(&cluster.config(node), genuine.sharing().as_bytes()).await;
+        assert!(matches!(
+            running,
+            Err(ShareError::Open(OpenError::Store(StoreError::Busy(_))))
+        ));
+        cluster.resume(node, &genuine).await;
+        let again = cluster.activate(node, "hot", &sibling).await;
+        assert_eq!(code(again), FailureCode::SecurityAbort);
+        assert_eq!(cluster.place(node, "hot"), (1, 1));
+    }
+    cluster.every_quorum_signs(&policy, &MEMBERS, 2).await;
+
+    let refresh = Wish::refresh(&MEMBERS);
+    let (unproven, _) = cluster.draft("hot", &refresh);
+    assert_eq!(
+        code(cluster.begin(2, &unproven).await),
+        FailureCode::Version
+    );
+    cluster.upgrade_coordinator().await;
+    cluster.reshare("hot", &refresh).await;
+    for node in MEMBERS {
+        cluster.restart(node).await;
+        assert_eq!(cluster.place(node, "hot"), (2, 1));
+        assert!(!cluster.stores_share(node, (1, 1)));
+    }
+    cluster.every_quorum_signs(&policy, &MEMBERS, 2).await;
+}
+
+#[tokio::test]
+async fn a_key_reshared_with_proofs_refuses_forged_certificates_and_keeps_signing() {
+    let (mut cluster, policy) = ready(4).await;
+    cluster.upgrade_coordinator().await;
+    let (base, _) = cluster.replace_holders().await;
+    // The same place as the genuine sharing, and a higher one.
+    for attempt in [1, 2] {
+        let (forged, _) = cluster.forge(&base, attempt);
+        for node in MEMBERS {
+            let shown = cluster.activate(node, "hot", &forged).await;
+            assert_eq!(code(shown), FailureCode::SecurityAbort);
+            cluster.restart(node).await;
+            assert_eq!(cluster.key_state(node, "hot").state, "active");
+            assert_eq!(cluster.place(node, "hot"), (1, 1));
+        }
+    }
+    cluster.every_quorum_signs(&policy, &MEMBERS, 2).await;
+}
+
+#[tokio::test]
+async fn resuming_lifts_a_conflict_with_a_forged_certificate() {
+    let (mut cluster, policy) = ready(4).await;
+    let (base, genuine) = cluster.replace_holders().await;
+    let (forged, _) = cluster.forge(&base, 1);
+    let shown = cluster.activate(2, "hot", &forged).await;
+    assert_eq!(code(shown), FailureCode::SecurityAbort);
+    assert_eq!(cluster.key_state(2, "hot").state, "conflict");
+    cluster.resume(2, &genuine).await;
+    let again = cluster.activate(2, "hot", &forged).await;
+    assert_eq!(code(again), FailureCode::SecurityAbort);
+    cluster.every_quorum_signs(&policy, &MEMBERS, 2).await;
+}
+
+#[tokio::test]
+async fn only_a_retained_share_can_be_erased() {
+    let (mut cluster, _) = ready(4).await;
+    let (base, genuine) = cluster.replace_holders().await;
+    let (config, id) = (cluster.config(2), *genuine.sharing().as_bytes());
+    cluster.stop(2).await;
+    let active = retained::erase(&config, &id).await;
+    assert!(matches!(active, Err(ShareError::NotRetained(_))));
+    cluster.start(2).await.unwrap();
+
+    let (forged, _) = cluster.forge(&base, 2);
+    cluster.activate(2, "hot", &forged).await.unwrap();
+    cluster.stop(2).await;
+    retained::erase(&config, &id).await.unwrap();
+    let gone = retained::resume(&config, &id).await;
+    assert!(matches!(gone, Err(ShareError::NotHeld(_))));
+    cluster.start(2).await.unwrap();
+    assert!(!cluster.stores_share(2, (1, 1)));
+    assert_eq!(cluster.retained(2), []);
+}
+
+#[tokio::test]
+async fn the_first_reshare_with_proofs_waits_for_the_coordinators_upgrade() {
+    let (mut cluster, _) = ready(3).await;
+    // This changes the drafts only: the nodes' links keep the older version until they restart.
+    cluster.version = POSSESSION_PROOFS;
+    let (call, _) = cluster.draft("hot", &Wish::refresh(&[0, 1, 2]));
+    assert_eq!(code(cluster.begin(0, &call).await), FailureCode::Version);
+}
+
+#[tokio::test]
+async fn an_upgraded_cluster_refuses_a_reshare_without_proofs() {
+    let (mut cluster, _) = ready(3).await;
+    let (call, _) = cluster.draft("hot", &Wish::refresh(&[0, 1, 2]));
+    cluster.speak(POSSESSION_PROOFS).await;
+    assert_eq!(code(cluster.begin(0, &call).await), FailureCode::Version);
+}
