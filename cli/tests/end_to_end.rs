@@ -46,6 +46,8 @@ mod import;
 mod incidents;
 #[path = "end_to_end/install.rs"]
 mod install;
+#[path = "end_to_end/key_fork.rs"]
+mod key_fork;
 #[path = "end_to_end/key_service.rs"]
 mod key_service;
 #[path = "end_to_end/late.rs"]

@@ -14,7 +14,7 @@ use crate::{verbs::quorate, world::bare};
 const KEYS: usize = 10;
 
 /// Runs a verb with `--json`; its exit code, its reply, what it wrote to standard error.
-fn run(dir: &Path, args: &[&str]) -> (i32, Value, String) {
+pub(crate) fn run(dir: &Path, args: &[&str]) -> (i32, Value, String) {
     let mut args = args.to_vec();
     args.push("--json");
     let Output {

@@ -1,6 +1,6 @@
 //! Certificates forged with the identity keys of former holders, and an operator's recovery from them.
 
-use mpc_core::group::{Ed25519, Point, Residue as _, Scalar};
+use mpc_core::group::{Ed25519, Point, Scalar};
 use mpc_core::id::{Attempt, Epoch, PartyIndex, RequestId, SharingId};
 use mpc_core::keys::{KeyFacts, PublicKeyPackage, PublicPoints};
 use mpc_core::reshare::{Certificate, Proposal, Request};
@@ -193,6 +193,37 @@ async fn a_forged_certificate_erases_no_share_and_the_resumed_key_signs_and_refr
         assert_eq!(cluster.place(node, "hot"), (2, 1));
         assert!(!cluster.stores_share(node, (1, 1)));
     }
+    cluster.every_quorum_signs(&policy, &MEMBERS, 2).await;
+}
+
+#[tokio::test]
+async fn a_share_that_was_only_prepared_is_retained_and_can_be_resumed() {
+    let (mut cluster, policy) = ready(4).await;
+    let base = cluster.keys["hot"].clone();
+    // One member signs the genuine sharing and fails to store its certificate.
+    cluster.forbid(2, "sharings", "substr(body, 1, 1) = x'03'");
+    let wish = Wish {
+        members: MEMBERS.into(),
+        ..Wish::refresh(&FORMER)
+    };
+    cluster.start_wish("hot", &wish).await;
+    cluster.reached(3, "hot", (1, 1)).await;
+    cluster.sessions_ended().await;
+    cluster.allow(2);
+    cluster.restart(2).await;
+    let genuine = cluster.follow(3, "hot").await;
+    let certificate = cluster.chain(3, "hot").await.certificates.remove(0);
+    cluster
+        .activate(2, "hot", &cluster.forge(&base, 2).0)
+        .await
+        .unwrap();
+    cluster.restart(2).await;
+    assert_eq!(cluster.retained(2), [(1, 1)]);
+    assert!(cluster.key_state(2, "hot").prepared.is_empty());
+    for node in 0..3 {
+        cluster.activate(node, "hot", &certificate).await.unwrap();
+    }
+    cluster.resume(2, &genuine).await;
     cluster.every_quorum_signs(&policy, &MEMBERS, 2).await;
 }
 

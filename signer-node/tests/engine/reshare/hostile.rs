@@ -53,10 +53,11 @@ async fn a63_a_certificate_that_one_node_alone_has_seen_loses_nobody_a_share() {
     assert_eq!(back.sharing.unwrap().attempt, 2, "nobody moves down");
     cluster.follow(1, "hot").await;
     cluster.every_quorum_signs(&policy, &[1, 2, 3], 2).await;
+    // Node 1 did not sign the winner, which does not descend from its sharing: it retains that share.
     let (contents, _) = cluster.steal(0);
     for attempt in 0..3 {
         let label = Label::new(Kind::Share, cluster.key_id("hot"), 1, attempt);
-        assert!(contents.sealed(&label).is_none());
+        assert_eq!(contents.sealed(&label).is_some(), attempt == 1);
     }
 }
 

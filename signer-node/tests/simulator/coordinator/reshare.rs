@@ -187,6 +187,13 @@ impl Coordinator {
             request_id: RequestId::from_bytes(context.dice.bytes()),
         });
         let request = request.expect("a request that can be");
+        // Half of the keys start without proofs of possession, as they do before an upgrade.
+        let is_upgraded = epoch > 1 || request.key_id().as_bytes()[0].is_multiple_of(2);
+        let request = if is_upgraded {
+            request.with_possession_proofs()
+        } else {
+            request
+        };
         let digest = request.digest();
         // An evil one asks for what no operator has approved, too.
         if !self.is_evil || context.dice.chance(750) {
