@@ -65,8 +65,16 @@ impl Key {
         certificate: Certificate,
         now_ms: u64,
     ) -> Result<(Self, Learned), Refusal> {
+        self.update(now_ms, |lineage| lineage.learn(certificate, &OUTSIDER))
+    }
+
+    fn update(
+        &self,
+        now_ms: u64,
+        change: impl FnOnce(&mut Lineage) -> Result<Learned, Refusal>,
+    ) -> Result<(Self, Learned), Refusal> {
         let mut key = self.clone();
-        let learned = key.lineage.learn(certificate, &OUTSIDER)?;
+        let learned = change(&mut key.lineage)?;
         if matches!(learned, Learned::Activated(_)) {
             key.package = key.lineage.active().clone();
             key.since_ms = now_ms;
@@ -129,8 +137,8 @@ impl Keys {
             .insert(key.id(), key);
     }
 
-    /// Takes a stored certificate in. Rows are replayed by place, not in the order in which they were learnt, so the lineage may refuse
-    /// one that it once accepted. Such a row is skipped: the nodes show their chain again if it is needed.
+    /// Takes a stored certificate in. A row that the lineage refuses, for example because an operator has deleted its parent, is skipped:
+    /// the nodes show their chain again if it is needed.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] if it is invalid or its key is unknown.
@@ -140,7 +148,7 @@ impl Keys {
             return Err(damaged);
         };
         let certificate = Certificate::decode(&row.certificate).map_err(|_| damaged)?;
-        match key.learn(certificate, row.at_ms) {
+        match key.update(row.at_ms, |lineage| lineage.replay(certificate, &OUTSIDER)) {
             Ok((key, _)) => self.insert(Arc::new(key)),
             Err(refusal) => {
                 tracing::warn!(key = %key.row.name, epoch = row.epoch, attempt = row.attempt, %refusal, "stored reshare certificate skipped");
