@@ -457,4 +457,12 @@ impl session::Session for Preprocessing {
             Phase::Failed(_) | Phase::Finished => BTreeSet::new(),
         }
     }
+
+    fn poison_flags(&self) -> BTreeMap<NodeId, session::PoisonFlag> {
+        let Phase::Running(own) = &self.phase else {
+            return BTreeMap::new();
+        };
+        let flag = |(peer, drawn): (&NodeId, &Drawn)| (*peer, drawn.pair.poison.clone());
+        own.peers.iter().map(flag).collect()
+    }
 }
