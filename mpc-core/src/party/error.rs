@@ -70,16 +70,16 @@ pub enum PartyError {
     /// The peer has another active sharing, and certificates did not resolve the difference.
     #[error(
         "this node has {}, peer {peer} has {}; compare their lineages",
-        describe(local.as_ref()),
-        describe(remote.as_ref())
+        describe(local.as_deref()),
+        describe(remote.as_deref())
     )]
     SharingMismatch {
         /// The peer.
         peer: NodeId,
         /// The active sharing of this node; `None` if it does not have the key.
-        local: Option<Sharing>,
+        local: Option<Box<Sharing>>,
         /// The active sharing of the peer.
-        remote: Option<Sharing>,
+        remote: Option<Box<Sharing>>,
     },
     /// The store failed. Nothing that waited for the write was sent.
     #[error("store failed: {0}")]

@@ -191,8 +191,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         if let Some((peer, hello)) = hellos.clone().find(|(_, hello)| differs(hello)) {
             return PartyError::SharingMismatch {
                 peer,
-                local: own.sharing,
-                remote: hello.sharing,
+                local: own.sharing.map(Box::new),
+                remote: hello.sharing.map(Box::new),
             };
         }
         let mut busy = hellos.filter(|(_, hello)| hello.operation != own.operation);

@@ -234,7 +234,7 @@ impl Cluster {
         nodes: &[usize],
         call: impl AsyncFn(&mut TestParty) -> T,
     ) -> Vec<T> {
-        self.run(nodes, async |node| call(&mut self.open(node)).await)
+        self.run(nodes, async move |node| call(&mut self.open(node)).await)
     }
 
     /// As `call`, for a call that succeeds everywhere with the same result.

@@ -35,7 +35,7 @@ fn persist<T>(
     nodes: &[usize],
     call: impl AsyncFn(&mut TestParty) -> Result<T, PartyError>,
 ) -> Vec<T> {
-    cluster.run(nodes, async |node| {
+    cluster.run(nodes, async move |node| {
         let mut party = cluster.open(node);
         for _ in 0..8 {
             match call(&mut party).await {

@@ -141,12 +141,12 @@ fn a_stale_signer_names_both_sharings_and_sends_nothing_of_its_share() {
         sign(party, KEY, &first, &signers).await
     });
     let (old, new) = (Sharing::of(&first), Sharing::of(&second));
-    for (result, expected) in results.into_iter().zip([(new, old), (old, new)]) {
+    for (result, expected) in results.into_iter().zip([(&new, &old), (&old, &new)]) {
         let error = result.unwrap_err();
         let PartyError::SharingMismatch { local, remote, .. } = &error else {
             panic!("{error}")
         };
-        assert_eq!((local.unwrap(), remote.unwrap()), expected);
+        assert_eq!(local.as_deref().zip(remote.as_deref()), Some(expected));
         let text = error.to_string();
         assert!(text.contains(&old.to_string()) && text.contains(&new.to_string()));
     }
@@ -243,10 +243,10 @@ fn different_messages_and_absent_peers_are_named() {
         let request = SigningRequest::new(Purpose::Ed25519, message, Tweak::None).unwrap();
         party.sign(KEY, &signers, &request).await.unwrap_err()
     };
-    let errors = cluster.call(&[0, 1], &sign_own_name);
+    let errors = cluster.call(&[0, 1], sign_own_name);
     assert!(matches!(errors[0], PartyError::OperationMismatch(peer) if peer == signers[1]));
     assert!(cluster.sent(0, "FROST").is_empty());
-    let errors = cluster.call(&[0], &sign_own_name);
+    let errors = cluster.call(&[0], sign_own_name);
     let missing = [signers[1]].into();
     assert!(
         matches!(&errors[0], PartyError::Protocol(error) if *error == Error::TimedOut { missing })
