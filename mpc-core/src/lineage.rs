@@ -91,6 +91,9 @@ pub enum Refusal {
         /// The active sharing.
         active: Sharing,
     },
+    /// This node has signed 65,535 attempts that got no certificate.
+    #[error("too many unfinished attempts are stored; reshare without this node")]
+    TooManyAttempts,
     /// This node lacks the share or the certificates of the sharing that was to be resumed.
     #[error("this node lacks the share or the certificates of {sharing}")]
     NotResumable {
@@ -141,7 +144,7 @@ pub struct Lineage {
     held: BTreeSet<Sharing>,
     /// What this node has signed for each place.
     signed: BTreeMap<(Epoch, Attempt), SharingId>,
-    /// Whether this node has signed or activated a reshare with proofs of possession.
+    /// Set at the latest when this node signs or activates a reshare with proofs of possession.
     proofs_required: bool,
 }
 
@@ -260,6 +263,13 @@ impl Lineage {
         self.proofs_required
     }
 
+    /// Requires proofs of possession from the start, for a key that is never reshared without them.
+    #[must_use]
+    pub const fn requiring_proofs(mut self) -> Self {
+        self.proofs_required = true;
+        self
+    }
+
     /// Whether this node may enter a reshare. Look before the session starts, and again with [`Self::prepare`] before it signs.
     ///
     /// # Errors
@@ -280,12 +290,16 @@ impl Lineage {
         if self.proofs_required && !request.has_possession_proofs() {
             return Err(Refusal::Unproven { active });
         }
-        let mine = |(epoch, _): &&(Epoch, Attempt)| *epoch == request.epoch();
-        let highest = self.signed.keys().filter(mine).max().copied();
-        if let Some((epoch, attempt)) = highest
-            && attempt >= request.attempt()
-        {
+        let (epoch, asked) = (request.epoch(), request.attempt());
+        let mut used = self
+            .signed
+            .range((epoch, asked)..=(epoch, Attempt(u32::MAX)));
+        if let Some((&(epoch, attempt), _)) = used.next_back() {
             return Err(Refusal::AttemptUsed { epoch, attempt });
+        }
+        // The encoding counts both in 16 bits.
+        if self.signed.len().max(self.held.len()) >= usize::from(u16::MAX) {
+            return Err(Refusal::TooManyAttempts);
         }
         if request.is_dealer(me) && !self.holds_active() {
             return Err(Refusal::ShareLost { active });

@@ -26,6 +26,8 @@
 //! # Security
 //! * Channels must be authenticated and private, and deliver each peer's messages in order. Lost
 //!   or reordered messages only make an operation fail.
+//! * Every reshare has proofs of possession, and certificates without them are ignored, so identity
+//!   keys alone can neither erase a share nor stop a key.
 //! * Never restore a store from an older copy, and never resume a snapshot of the process twice.
 //!   Both undo records that prevent a second use (specification, 6.4 and 9.7).
 //! * A dishonest member that withholds its last message in two attempts of a key generation can
@@ -160,7 +162,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     }
 
     /// Waits until all members of a key call this method and have the same active sharing. A node
-    /// that learns that it is no longer a member erases its share and returns at once.
+    /// that learns that it is no longer a member erases its share and returns at once. Afterwards,
+    /// alert an operator if [`Lineage::retained`] lists a share: see [`Self::erase_retained`].
     ///
     /// # Errors
     /// [`PartyError::SharingMismatch`] if certificates cannot bring the members together.

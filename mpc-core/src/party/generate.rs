@@ -109,7 +109,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let key = KeyRecord {
             first_roster,
             first_certificate: certificate.to_vec(),
-            lineage: Lineage::new(secrets.share.public().clone(), true),
+            lineage: Lineage::new(secrets.share.public().clone(), true).requiring_proofs(),
             is_stored: true,
         };
         self.save_key(name, &key).await?;

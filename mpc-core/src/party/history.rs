@@ -19,6 +19,9 @@ use crate::lineage::{Lineage, Refusal, Sharing};
 use crate::reshare::{Certificate, MAX_CERTIFICATE};
 use crate::roster::Roster;
 
+/// A lineage keeps no more certificates beside its chain, so it cannot follow a deeper fork.
+const MAX_FORK_DEPTH: u32 = 32;
+
 /// A history as received. Nothing in it is verified.
 struct History<'a> {
     first_roster: Roster,
@@ -36,9 +39,14 @@ impl<'a> History<'a> {
         out.var(&key.first_certificate);
         out.var(&key.lineage.base().encode());
         let mut bytes = out.finish();
-        // A peer on another attempt may have left this chain one epoch below its own.
-        let lowest = theirs.map_or(0, |theirs| theirs.epoch.0.saturating_sub(1));
         let chain = key.lineage.chain().iter();
+        let lowest = theirs.map_or(0, |theirs| {
+            // A peer on another branch also needs the certificates since the fork.
+            match chain.clone().any(|link| link.sharing() == theirs) {
+                true => theirs.epoch.0,
+                false => theirs.epoch.0.saturating_sub(MAX_FORK_DEPTH),
+            }
+        });
         for certificate in chain.filter(|link| link.sharing().epoch.0 >= lowest) {
             let mut item = Writer::default();
             item.var(&certificate.encode());
@@ -78,7 +86,9 @@ impl<'a> History<'a> {
         Some(KeyRecord {
             first_roster: self.first_roster.clone(),
             first_certificate: self.first_certificate.to_vec(),
-            lineage: Lineage::adopt(self.base.clone(), [], me).ok()?,
+            lineage: Lineage::adopt(self.base.clone(), [], me)
+                .ok()?
+                .requiring_proofs(),
             is_stored: false,
         })
     }
@@ -150,6 +160,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             if key.is_stored {
                 let name = operation.name;
                 self.records.save_conflict(name, certificate).await?;
+                // The same history may have brought the other certificate.
+                self.save_key(name, key).await?;
             }
             return Err(refusal.into());
         }
@@ -173,7 +185,9 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let (name, base) = (operation.name, &history.base);
         if self.records.pending_roster(name).await?.is_some() {
             let certificate = history.first_certificate;
-            return self.activate_key(name, base.sharing(), certificate).await;
+            if let Some(key) = self.activate_key(name, base.sharing(), certificate).await? {
+                return Ok(Some(key));
+            }
         }
         let is_expected = operation
             .reshare

@@ -81,7 +81,7 @@ impl ReshareSpec {
 
     /// Builds every reshare request of a party.
     fn request(&self, key: &KeyRecord, attempt: Attempt, id: [u8; 32]) -> Result<Request, Misuse> {
-        Request::new(Proposal {
+        let request = Request::new(Proposal {
             active: key.lineage.active().clone(),
             dealers: self.dealers.values().copied().collect(),
             roster: self.roster.clone(),
@@ -89,7 +89,8 @@ impl ReshareSpec {
             attempt,
             fresh_pairs: true,
             request_id: RequestId::from_bytes(id),
-        })
+        })?;
+        Ok(request.with_possession_proofs())
     }
 
     /// The lowest attempt that `me` may sign. Other refusals wait until after the handshake,
@@ -186,6 +187,22 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         }
     }
 
+    /// Erases the shares that [`Lineage::retained`](crate::lineage::Lineage::retained) lists, and
+    /// returns their sharings. They are left when another attempt supersedes one without this node,
+    /// and still count towards their threshold. Call this once the active committee has signed.
+    ///
+    /// # Errors
+    /// As [`Self::lineage`].
+    pub async fn erase_retained(&mut self, name: &str) -> Result<Vec<Sharing>, PartyError> {
+        let mut key = known(name, self.begin(name).await?.0)?;
+        let retained = key.lineage.retained();
+        for sharing in &retained {
+            key.lineage.lose(sharing);
+        }
+        self.save_key(name, &key).await?;
+        Ok(self.finish(retained))
+    }
+
     /// Moves `key` on: by the reshare, or by certificates that arrive during its handshake.
     async fn try_reshare(
         &mut self,
@@ -211,6 +228,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             self.attempt_margin = self.attempt_margin.saturating_add(ATTEMPT_MARGIN);
             return Err(PartyError::AttemptTooHigh(*peer));
         }
+        // A margin that only grew would let a peer reach the last attempt in few retries.
+        self.attempt_margin = ATTEMPT_MARGIN;
         let key = known(name, key.as_mut())?;
         if key.lineage.sharing().epoch.0.checked_add(1) != Some(spec.epoch.0) {
             return Err(spec.epoch_mismatch(key));

@@ -33,7 +33,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             return Err(Misuse::InvalidSigners("a signer holds no share of the key").into());
         }
 
-        let (nonces, commitment) = frost::commit(&share, &mut rng())?;
+        let (nonces, commitment) =
+            frost::commit_for_session(&share, agreement.session, &mut rng())?;
         let own = wire::seal_commitment(&self.identity, public, &BOOT_ID, &commitment);
         let round = self.link.exchange(&agreement, roster, own, self.timeout_ms);
         let mut commitments = BTreeMap::new();

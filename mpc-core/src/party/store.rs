@@ -13,6 +13,9 @@ pub const MAX_RECORD_KEY: usize = 200;
 ///   with a letter. Values may be secret.
 /// * Every change is atomic, and durable when its call returns. A change whose call failed or was
 ///   interrupted may have taken effect, but must be durable before a read shows it.
+/// * A change whose future was dropped takes effect before the next call on the handle, or never.
+///   A store with a connection pool or worker threads must order its calls itself: a late write
+///   can undo a refresh and lose the share. `check_store` cannot test this.
 /// * Only one handle to a store is open at a time, across all processes.
 ///
 /// Wrap the errors of a database with [`io::Error::other`].

@@ -184,6 +184,40 @@ fn two_sharings_for_one_attempt_stop_the_key_and_erase_nothing() {
 }
 
 #[test]
+fn a_node_follows_a_deep_fork_and_retains_its_share_until_told() {
+    let (cluster, first) = Cluster::with_key(3, Purpose::Ed25519);
+    let lineage = |node| now(cluster.open(node).lineage(KEY)).unwrap();
+    assert!(lineage(2).requires_possession_proofs());
+    // Nodes 0 and 1 sign attempt 0 without learning its certificate, and are then copied.
+    for node in [0, 1] {
+        let (write, applied) = (3, false);
+        cluster.crashes[node].replace(Some(Crash { write, applied }));
+    }
+    cluster.call(ALL, async |party| party.refresh(KEY, Epoch(1)).await);
+    let files = [0, 1].map(|node| fs::read_dir(cluster.path(node)).unwrap());
+    let paths = files.into_iter().flatten().map(|file| file.unwrap().path());
+    let copies: Vec<_> = paths.map(|path| (fs::read(&path).unwrap(), path)).collect();
+    (2..=3).for_each(|epoch| drop(refresh(&cluster, epoch)));
+    for (bytes, path) in copies {
+        fs::write(path, bytes).unwrap();
+    }
+    // The copies continue with attempt 1, without node 2.
+    let mut public = first;
+    for _ in 1..=4 {
+        let spec = spec(&cluster, &public, &[0, 1], (2, &[0, 1]));
+        public = cluster.agree(&[0, 1], async |party| party.reshare(KEY, &spec).await);
+    }
+    let held = lineage(2).sharing();
+    cluster.run(&[0, 2], async |node| match node {
+        0 => cluster.open(0).serve(TIMEOUT_MS).await.unwrap(),
+        _ => assert_eq!(cluster.open(2).sync(KEY).await.unwrap(), public),
+    });
+    assert_eq!(cluster.records(2, "share.").len(), 1);
+    assert_eq!(now(cluster.open(2).erase_retained(KEY)).unwrap(), [held]);
+    assert!(cluster.records(2, "share.").is_empty());
+}
+
+#[test]
 fn an_outsider_gets_no_history() {
     let (cluster, first) = Cluster::with_key(4, Purpose::Ed25519);
     let spec = spec(&cluster, &first, &[0, 1], (2, &[0, 3]));

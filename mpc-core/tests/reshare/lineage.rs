@@ -440,6 +440,33 @@ fn a_lineage_is_stored_whole() {
 }
 
 #[test]
+fn no_more_attempts_are_signed_than_can_be_stored() {
+    let mut world = world();
+    let (mut line, me) = (lineage(&world, 1), world.id(1));
+    let template = world.request(&[1, 2], &[1, 2], 2, 0);
+    let dealers = [1, 2].map(|number| world.identity(number));
+    let refusal = (0..=u32::from(u16::MAX)).find_map(|attempt| {
+        let request = Request::new(Proposal {
+            active: world.base.clone(),
+            dealers: dealers.into(),
+            roster: template.roster().clone(),
+            threshold: 2,
+            attempt: Attempt(attempt),
+            fresh_pairs: false,
+            request_id: template.request_id(),
+        });
+        let sharing = Sharing {
+            epoch: Epoch(1),
+            attempt: Attempt(attempt),
+            id: SharingId::from_bytes([1; 32]),
+        };
+        line.prepare(sharing, &request.unwrap(), &me, true).err()
+    });
+    assert_eq!(refusal, Some(Refusal::TooManyAttempts));
+    assert_eq!(Lineage::decode(&line.encode()), Ok(line));
+}
+
+#[test]
 fn a_lineage_has_one_encoding_and_contradicts_nothing() {
     let mut world = world();
     let requests = [0, 1].map(|attempt| world.request(&[1, 2], &[1, 2, 3], 2, attempt));
