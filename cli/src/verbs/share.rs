@@ -57,7 +57,7 @@ impl From<ShareError> for Fail {
                 (Exit::Conflict, "stop the node first")
             }
             ShareError::Open(error) => return opened(error),
-            ShareError::Refused(..) | ShareError::ProvenConflict => {
+            ShareError::Refused(..) | ShareError::Superseded(..) | ShareError::ProvenConflict => {
                 (Exit::Denied, "see docs/runbooks/key-fork.md")
             }
             _ => (Exit::Invalid, LIST_HINT),

@@ -188,11 +188,14 @@ fn a_node_follows_a_deep_fork_and_retains_its_share_until_told() {
     let (cluster, first) = Cluster::with_key(3, Purpose::Ed25519);
     let lineage = |node| now(cluster.open(node).lineage(KEY)).unwrap();
     assert!(lineage(2).requires_possession_proofs());
+    let miss_certificate = || {
+        for node in [0, 1] {
+            let (write, applied) = (3, false);
+            cluster.crashes[node].replace(Some(Crash { write, applied }));
+        }
+    };
     // Nodes 0 and 1 sign attempt 0 without learning its certificate, and are then copied.
-    for node in [0, 1] {
-        let (write, applied) = (3, false);
-        cluster.crashes[node].replace(Some(Crash { write, applied }));
-    }
+    miss_certificate();
     cluster.call(ALL, async |party| party.refresh(KEY, Epoch(1)).await);
     let files = [0, 1].map(|node| fs::read_dir(cluster.path(node)).unwrap());
     let paths = files.into_iter().flatten().map(|file| file.unwrap().path());
@@ -201,10 +204,12 @@ fn a_node_follows_a_deep_fork_and_retains_its_share_until_told() {
     for (bytes, path) in copies {
         fs::write(path, bytes).unwrap();
     }
-    // The copies continue with attempt 1, without node 2.
+    // The copies continue without node 2, with a higher attempt in every epoch.
     let mut public = first;
     for _ in 1..=4 {
         let spec = spec(&cluster, &public, &[0, 1], (2, &[0, 1]));
+        miss_certificate();
+        cluster.call(&[0, 1], async |party| party.reshare(KEY, &spec).await);
         public = cluster.agree(&[0, 1], async |party| party.reshare(KEY, &spec).await);
     }
     let held = lineage(2).sharing();

@@ -149,6 +149,7 @@ fn a_forged_sibling_erases_nothing_and_an_operator_resumes_the_key() {
         }
         let mut lineage = Lineage::decode(&lineage.encode()).unwrap();
         assert_eq!(lineage.retained(), [genuine]);
+        assert!(!lineage.requires_possession_proofs());
         for sharing in [lineage.sharing(), Sharing::of(&world.base)] {
             let refusal = Refusal::NotResumable { sharing };
             assert_eq!(lineage.resume(&sharing), Err(refusal));

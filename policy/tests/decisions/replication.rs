@@ -152,7 +152,7 @@ fn one_node_cannot_defer_a_version_with_an_ancestor_that_the_others_skipped() {
     let hostile = Testimony {
         node: 3,
         entries: whole_chain.attestation(&at(MONTH)),
-        ..one.clone()
+        ..one
     };
     let said = [one, two, hostile];
     let result = late.replicate([veto(), third.clone()], &said, Role::Node, at(MONTH));

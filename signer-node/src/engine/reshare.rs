@@ -138,6 +138,9 @@ impl Engine {
         tracing::info!(
             key = %hex::encode(key), epoch = approved.place.0, attempt = approved.place.1, "reshare started"
         );
+        if !approved.request.has_possession_proofs() {
+            tracing::warn!(key = %hex::encode(key), "resharing without proofs of possession; upgrade every host, then refresh the key again");
+        }
         self.note_key(Kind::CEREMONY, "reshare-start", &key, Some(approved.place));
         let drive = self
             .clone()

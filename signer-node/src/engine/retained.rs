@@ -76,6 +76,9 @@ pub enum ShareError {
     /// The lineage does not allow it.
     #[error("sharing {0} cannot be resumed: {1}")]
     Refused(Sharing, lineage::Refusal),
+    /// The node holds a share of a later sharing that was active here.
+    #[error("sharing {0} cannot be resumed: this node also holds the later sharing {1}")]
+    Superseded(Sharing, Sharing),
     /// The conflict was not caused by identity keys alone.
     #[error(
         "the key was stopped by two conflicting certificates that both have proofs of possession"
@@ -232,9 +235,19 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
         return Err(ShareError::ProvenConflict);
     }
     let mut lineage = share.held.lineage.clone();
-    lineage
-        .resume(&share.sharing)
-        .map_err(|refusal| ShareError::Refused(share.sharing, refusal))?;
+    // A share that was active here has no prepared record, so it could never become active again.
+    let was_active = |other: &&Sharing| {
+        let label = share_label(key, place_in_order(other));
+        other.place() > share.sharing.place() && share.contents.sealed(&label).is_some()
+    };
+    if let Some(higher) = lineage.held().iter().rfind(was_active) {
+        return Err(ShareError::Superseded(share.sharing, *higher));
+    }
+    let resumed = match chain_from_conflict(share) {
+        Some(chain) => lineage.resume_chain(chain),
+        None => lineage.resume(&share.sharing),
+    };
+    resumed.map_err(|refusal| ShareError::Refused(share.sharing, refusal))?;
     let label = share_label(key, place);
     let record = share
         .vault
@@ -251,6 +264,25 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
         label: prepared_label(key, place),
     };
     Ok(vec![seal, row, Change::Seal { label, record }, prepared])
+}
+
+/// The chain to a sharing whose certificate came after a forgery for the same place, and so is stored only with the conflict.
+fn chain_from_conflict(share: &StoredShare<'_>) -> Option<Vec<Certificate>> {
+    let mut rows = share.contents.rows(Table::Sharings).iter();
+    let last = rows.find_map(|row| match Record::decode(&row.body).ok()? {
+        Record::Conflict { key, other, .. } if key == share.key => {
+            let certificate = Certificate::decode(&other).ok();
+            certificate.filter(|certificate| certificate.sharing() == share.sharing)
+        }
+        _ => None,
+    })?;
+    let parent = |child: &Certificate| {
+        let parent = Sharing::of(child.request().active());
+        share.held.lineage.certificate_of(&parent).cloned()
+    };
+    let mut chain: Vec<Certificate> = core::iter::successors(Some(last), parent).collect();
+    chain.reverse();
+    Some(chain)
 }
 
 /// Opens the share of the sharing that `resumed` has active. It is still in its prepared record if it was never active here. The pair

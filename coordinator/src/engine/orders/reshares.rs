@@ -212,7 +212,8 @@ impl Engine {
             self.next_attempt(name, epoch).max(first)
         };
         let mut pause = PAUSE;
-        let mut nodes_require_proofs = false;
+        // Whether the last request that a node refused for its version had proofs of possession.
+        let mut refused_with_proofs = None;
         loop {
             let key = self.keys.get(name).ok_or_else(unknown)?;
             if key.package.epoch().0 >= epoch {
@@ -232,7 +233,7 @@ impl Engine {
             }
             let request = right.request(self, id, &key, attempt)?;
             self.await_present(&request, right, stop).await?;
-            let request = self.choose_possession_proofs(&key, request, nodes_require_proofs)?;
+            let request = self.choose_possession_proofs(&key, request, refused_with_proofs)?;
             // The number is used up from here on, whatever happens.
             self.show_key(id, name, |one| {
                 one.attempt = attempt;
@@ -244,7 +245,9 @@ impl Engine {
             match self.attempt(id, right, &key, &request, stop).await? {
                 Ok(()) => {}
                 Err(failure) => {
-                    nodes_require_proofs |= failure.code() == FailureCode::Version;
+                    if failure.code() == FailureCode::Version {
+                        refused_with_proofs = Some(request.has_possession_proofs());
+                    }
                     tracing::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "an attempt to replace the shares failed");
                     self.show_key(id, name, |one| {
                         "queued".clone_into(&mut one.stage);
@@ -265,7 +268,8 @@ impl Engine {
         }
     }
 
-    /// Adds proofs of possession to a request unless a connected node could not read them. An absent node does not count: proofs matter
+    /// Adds proofs of possession to a request unless a connected node or, as the nodes report, another coordinator could not read them.
+    /// An absent node does not count: proofs matter
     /// most when a compromised node is removed. If the key or its nodes require proofs, only the participants count.
     ///
     /// # Errors
@@ -274,11 +278,16 @@ impl Engine {
         &self,
         key: &Key,
         request: Request,
-        nodes_require_proofs: bool,
+        refused_with_proofs: Option<bool>,
     ) -> Result<Request, Failure> {
         let mut older = self.links.all();
         older.retain(|link| link.version() < POSSESSION_PROOFS);
-        let required = nodes_require_proofs || key.lineage.requires_possession_proofs();
+        let required =
+            refused_with_proofs == Some(false) || key.lineage.requires_possession_proofs();
+        if refused_with_proofs == Some(true) && !required {
+            tracing::warn!(key = %key.row.name, "resharing without proofs of possession; upgrade every coordinator, then refresh the key again");
+            return Ok(request);
+        }
         if required {
             let participants = request.participants();
             older.retain(|link| participants.contains(&link.node()));

@@ -198,6 +198,16 @@ async fn a_forged_certificate_erases_no_share_and_the_resumed_key_signs_and_refr
 
 #[tokio::test]
 async fn a_share_that_was_only_prepared_is_retained_and_can_be_resumed() {
+    resume_prepared_share(2).await;
+}
+
+#[tokio::test]
+async fn a_sharing_whose_place_a_forgery_took_first_can_be_resumed() {
+    resume_prepared_share(1).await;
+}
+
+/// The genuine sharing is attempt 1, and its certificate reaches one member after the forgery.
+async fn resume_prepared_share(forged_attempt: u32) {
     let (mut cluster, policy) = ready(4).await;
     let base = cluster.keys["hot"].clone();
     // One member signs the genuine sharing and fails to store its certificate.
@@ -214,14 +224,15 @@ async fn a_share_that_was_only_prepared_is_retained_and_can_be_resumed() {
     let genuine = cluster.follow(3, "hot").await;
     let certificate = cluster.chain(3, "hot").await.certificates.remove(0);
     cluster
-        .activate(2, "hot", &cluster.forge(&base, 2).0)
+        .activate(2, "hot", &cluster.forge(&base, forged_attempt).0)
         .await
         .unwrap();
     cluster.restart(2).await;
     assert_eq!(cluster.retained(2), [(1, 1)]);
     assert!(cluster.key_state(2, "hot").prepared.is_empty());
     for node in 0..3 {
-        cluster.activate(node, "hot", &certificate).await.unwrap();
+        let shown = cluster.activate(node, "hot", &certificate).await;
+        assert_eq!(shown.is_err(), node == 2 && forged_attempt == 1);
     }
     cluster.resume(2, &genuine).await;
     cluster.every_quorum_signs(&policy, &MEMBERS, 2).await;
