@@ -5,8 +5,9 @@ use mpc_core::envelope::{Envelope, Header, Kind, Recipient};
 use mpc_core::id::{NodeId, SessionId};
 use mpc_core::session::Session;
 use mpc_core::testing::{Committee, Flight, Stage};
-use mpc_core::{Abort, Error, Strength, dkg, evidence, reshare};
+use mpc_core::{Abort, Error, Fault, Strength, dkg, evidence, reshare};
 
+use crate::batch;
 use crate::script::Script;
 
 /// A session whose names are known to whoever takes part.
@@ -146,12 +147,24 @@ impl Cast<'_> {
             return;
         };
         let to_all = script.byte() % 2 == 0;
-        let bytes = self.committee.reseal(&genuine, |header, body| {
-            if script.byte() % 8 == 0 {
-                header.round = script.byte();
-            }
-            script.change(body);
-        });
+        let envelope = Envelope::open(&self.committee.roster, &genuine).expect("a signed message");
+        let (mut header, mut body) = (*envelope.header(), envelope.body().to_vec());
+        // The liar also forwards messages of others, and cannot sign for them.
+        if header.from != self.liar() {
+            return;
+        }
+        let variant = script.byte();
+        if variant % 8 == 0 {
+            header.round = script.byte();
+        }
+        script.change(&mut body);
+        let identity = self.committee.identity(self.cheat);
+        let switches_form = variant >= 0xC0 && batch::KINDS.contains(&header.kind);
+        let bytes = if batch::is_batched(&genuine) == switches_form {
+            Envelope::seal(identity, &header, &body)
+        } else {
+            batch::seal(identity, &header, &body, &[])
+        };
         damage.lied |= bytes != genuine;
         for (number, flight) in run.network.iter_mut().enumerate() {
             if number == at || to_all && flight.bytes == genuine {
@@ -225,7 +238,15 @@ impl Cast<'_> {
     }
 
     fn accuses_the_liar(&self, abort: &Abort) {
-        assert!(!abort.culprits.is_empty(), "{abort:?} accuses nobody");
+        // Only the two ends of a pair see its messages, so a failed setup need not have a culprit.
+        let of_a_pair = matches!(
+            abort.fault,
+            Fault::PairSetupFailed { .. } | Fault::StalePair { .. } | Fault::PairsDiffer { .. }
+        );
+        assert!(
+            of_a_pair || !abort.culprits.is_empty(),
+            "{abort:?} accuses nobody"
+        );
         for (culprit, strength) in &abort.culprits {
             assert_eq!(*culprit, self.liar(), "{abort:?}");
             if *strength == Strength::Transferable {

@@ -6,9 +6,11 @@ use mpc_core::envelope::{Envelope, Header, Kind, MAX_BODY, Recipient};
 use mpc_core::id::{NodeId, Purpose, SessionId};
 use mpc_core::transcript::{self, Tag};
 
+use crate::batch;
 use crate::committee::{CHEAT, Key, THRESHOLD, cheat, committee};
 
-fn parse(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, DecodeError> {
+/// Reads the header and the body of an envelope, and ignores its signature.
+pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, DecodeError> {
     let mut reader = Reader::new(bytes);
     reader.u8("version")?;
     let len = reader.u8("kind")?;
@@ -38,7 +40,7 @@ fn parse(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, DecodeError> {
 }
 
 /// Signs what the bytes say in the name of member 3, if they are an envelope of member 3's as far as the body goes. `share_session`
-/// replaces the session of a signature share; a commitment is given the session of its body.
+/// replaces the session of a signature share; a commitment is given the session of its body. A batched reshare message stays batched.
 #[must_use]
 pub fn sign(bytes: &[u8], share_session: Option<SessionId>) -> Option<Vec<u8>> {
     let (mut header, body) = parse(bytes).ok().flatten()?;
@@ -51,6 +53,9 @@ pub fn sign(bytes: &[u8], share_session: Option<SessionId>) -> Option<Vec<u8>> {
                 SessionId::from_bytes(transcript::hash(Tag::FROST_COMMITMENT).field(body).digest());
         }
         Kind::FrostShare => header.session = share_session.unwrap_or(header.session),
+        kind if batch::is_batched(bytes) && batch::KINDS.contains(&kind) => {
+            return Some(batch::seal(committee().identity(CHEAT), &header, body, &[]));
+        }
         _ => {}
     }
     Some(Envelope::seal(committee().identity(CHEAT), &header, body))

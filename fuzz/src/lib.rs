@@ -4,10 +4,12 @@
 pub mod adversary;
 pub mod approval;
 pub mod backups;
+pub mod batch;
 pub mod committee;
 pub mod exports;
 pub mod forge;
 pub mod inputs;
+pub mod reshares;
 pub mod script;
 pub mod sharings;
 pub mod signers;

@@ -99,11 +99,12 @@ pub fn again(share: &KeyShare) -> Arc<KeyShare> {
     Arc::new(KeyShare::dangerous_from_bytes(&bytes).expect("a share"))
 }
 
-/// Everybody enters. `shares` are those of the active sharing.
+/// Starts every participant. `shares` are those of the active sharing; the nodes numbered in `batching` send drafts.
 #[must_use]
 pub fn start(
     request: &Request,
     shares: &BTreeMap<NodeId, Arc<KeyShare>>,
+    batching: &[u16],
     seed: u64,
 ) -> Stage<Session> {
     let mut stage = Stage::new(request.participants());
@@ -119,8 +120,12 @@ pub fn start(
         };
         let identity = Arc::clone(nodes().identity_of(&me));
         let rng = &mut rng(seed.wrapping_mul(16).wrapping_add(number));
-        let (session, step) =
-            Session::start(setup, identity, rng, 0, TIMEOUT_MS).expect("a setup for the request");
+        let started = if batching.iter().any(|number| nodes().node(*number) == me) {
+            Session::start_batched(setup, identity, rng, 0, TIMEOUT_MS)
+        } else {
+            Session::start(setup, identity, rng, 0, TIMEOUT_MS)
+        };
+        let (session, step) = started.expect("a setup for the request");
         stage.enter(me, session, step);
     }
     stage
@@ -199,7 +204,7 @@ fn reshare(
 ) -> (Certificate, Held) {
     let request = request(active, cut, attempt);
     let seed = u64::from(attempt) + 100 * u64::from(request.epoch().0);
-    let mut stage = start(&request, shares, seed);
+    let mut stage = start(&request, shares, &[], seed);
     stage.run();
     let stored = stage.stores.values().flatten();
     prepared.extend(

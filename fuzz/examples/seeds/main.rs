@@ -2,11 +2,16 @@
 //!
 //! From the root of the repository: `cargo run --manifest-path fuzz/Cargo.toml --example seeds`
 
+mod batches;
+mod statements;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
 use cli::backup::words;
+// An instrumented build needs its coverage callbacks.
+use libfuzzer_sys as _;
 use mpc_core::codec::Writer;
 use mpc_core::envelope::{Envelope, Kind};
 use mpc_core::evidence;
@@ -43,18 +48,23 @@ fn main() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let all = [
         ("backup_file", backup_file()),
+        ("batch_certificate", batches::certificate()),
+        ("batch_session", batches::session()),
         ("dkg_session", dkg_session()),
         ("ecdsa_message", ecdsa_message()),
         ("ecdsa_session", ecdsa_session()),
+        ("ed25519_verify", ed25519_verify()),
         ("evidence", evidences()),
         ("export_gift", export_gift()),
         ("frost_session", frost_session()),
         ("input", inputs::forms()),
         ("key_package", key_package()),
         ("pair_record", pair_record()),
+        ("pair_setup", pair_setup()),
         ("peer_message", peer_message()),
         ("reshare_certificate", reshare_certificate()),
         ("reshare_session", reshare_session()),
+        ("statement", statements::texts()),
         ("store_record", store_record(folder)),
         ("tunnel", tunnel()),
         ("voucher", vouchers()),
@@ -424,6 +434,40 @@ fn ecdsa_session() -> Seeds {
     ])
 }
 
+/// A key, a signature and a message, or a script: key, its encoding, nonce, its small-order component, its encoding, message, response.
+fn ed25519_verify() -> Seeds {
+    let (identity, message) = (committee().identity(1), [7; 32]);
+    let signed = [
+        &identity.public().as_bytes()[..],
+        &identity.sign(&message),
+        &message,
+    ]
+    .concat();
+    seeds([
+        ("valid", [&[0], &signed[..]].concat()),
+        ("valid-with-table", [&[1], &signed[..]].concat()),
+        ("constructed", vec![2, 0, 0, 1, 9, 0, 0, 2, b'h', b'i']),
+        ("mixed-order-key", vec![2, 4, 0, 1, 9, 0, 0, 1, 1]),
+        ("mixed-order-nonce", vec![2, 1, 0, 1, 9, 3, 0, 1, 1]),
+        ("small-order-key", vec![2, 8, 0, 1, 9]),
+        ("small-order-nonce", vec![2, 0, 0, 0]),
+        ("non-canonical-key", vec![2, 8, 2, 1, 9]),
+        ("non-canonical-nonce", vec![2, 0, 0, 0, 0, 2]),
+        ("response-plus-order", vec![2, 0, 0, 1, 9, 0, 0, 0, 1]),
+    ])
+}
+
+/// Scripts in which the liar changes one bit of its next message, after every second delivery.
+fn pair_setup() -> Seeds {
+    let lie = |delivered: usize| {
+        let script = [vec![0; 2 * delivered], vec![8, 0, 0, 1, 0, 0, 100, 1]];
+        (format!("lie-after-{delivered}"), script.concat())
+    };
+    let mut out: Seeds = (0..12).step_by(2).map(lie).collect();
+    out.insert("plain".to_owned(), vec![0]);
+    out
+}
+
 fn pair_record() -> Seeds {
     let trial = Trial::of(false);
     let record = trial.signers.pair(&trial.victim(), &trial.cheat());
@@ -646,6 +690,11 @@ fn vouchers() -> Seeds {
     ])
 }
 
+fn is_record(bytes: &[u8]) -> bool {
+    let mut decoders = RECORDS.iter();
+    decoders.any(|(_, recode)| recode(bytes).as_deref() == Some(bytes))
+}
+
 fn store_record(folder: &Path) -> Seeds {
     let path = folder.join("seeds/data-key");
     if fs::read(&path).is_ok_and(|bytes| Vault::unlock(&secret(), owner(), &bytes).is_err()) {
@@ -667,7 +716,10 @@ fn store_record(folder: &Path) -> Seeds {
             .bytes(&[1; 32])
             .u32(0)
             .var(b"ed25519")
-            .u16(2);
+            .u16(2)
+            .u32(1)
+            .var(&[0, 1])
+            .u8(0);
     };
     let debit = |to: &[u8], asset: &Asset| {
         record(&|out| {
@@ -694,13 +746,7 @@ fn store_record(folder: &Path) -> Seeds {
             record(&|out| {
                 out.u8(2);
                 order(out);
-                out.bytes(&[3; 32])
-                    .u32(0)
-                    .var(b"part")
-                    .u32(2)
-                    .var(b"part")
-                    .var(b"other")
-                    .bytes(&[2; 32]);
+                out.bytes(&[3; 32]).bytes(&[2; 32]);
             }),
         ),
         (
@@ -714,9 +760,11 @@ fn store_record(folder: &Path) -> Seeds {
         ),
         (
             "head-empty",
-            record(&|out| {
-                out.bytes(&[0; 6 * 80]).u32(0);
-            }),
+            // 80 bytes for each table, however many the store has.
+            (1..64)
+                .map(|tables| vec![0; tables * 80 + 4])
+                .find(|head| is_record(head))
+                .unwrap_or_default(),
         ),
         (
             "intent-announced",
@@ -831,13 +879,30 @@ fn store_record(folder: &Path) -> Seeds {
             }),
         ),
     ]);
-    for (name, bytes) in &out {
-        let decodes = RECORDS
-            .iter()
-            .any(|(_, recode)| recode(bytes).as_deref() == Some(bytes.as_slice()));
-        assert!(decodes, "{name} is no record");
-    }
     let mut out = out;
+    let (key, place, time) = ([1; 32], [0, 0, 0, 1, 0, 0, 0, 0], 3_u64.to_be_bytes());
+    let text = record(&|out| {
+        out.var(b"text");
+    });
+    let fields: [(&str, &[&[u8]]); 13] = [
+        ("check", &[&key, &key, &key, &[0; 4], &text, &text]),
+        ("pair-active", &[&[2], &key, &[0; 4], &key, &key]),
+        ("pair-poisoned", &[&[4], &key, &[0; 4], &key, &time, &text]),
+        ("pair-prepared", &[&[1], &key, &[0; 4], &key, &key, &[0; 4]]),
+        ("pair-rekeying", &[&[3], &key, &[0; 4]]),
+        ("sharing-confirmed", &[&[6], &key, &key, &time]),
+        ("sharing-conflict", &[&[10], &key, &time, &text, &text]),
+        ("sharing-exported", &[&[9], &key, &key, &time, &[0; 4]]),
+        ("sharing-inherited", &[&[12], &key, &place, &text]),
+        ("sharing-joined", &[&[11], &key, &place, &time]),
+        ("sharing-late", &[&[14], &[0; 32], &time]),
+        ("sharing-noted", &[&[7], &key, &place, &key]),
+        ("sharing-restored", &[&[5], &key, &place, &time]),
+    ];
+    out.extend(fields.map(|(name, fields)| (name.to_owned(), fields.concat())));
+    let stale = out.iter().filter(|(_, bytes)| !is_record(bytes));
+    let stale: Vec<_> = stale.map(|(name, _)| name).collect();
+    assert!(stale.is_empty(), "{stale:?} do not decode; update them");
     out.insert(
         "data-key".to_owned(),
         fs::read(&path).expect("the data key"),
@@ -936,6 +1001,7 @@ fn wire_messages() -> Seeds {
             "node-receipt",
             node(node_frame::Body::Receipt(v1::Receipt {
                 signed_receipt: receipt.encode().into(),
+                ..Default::default()
             })),
         ),
         (

@@ -1,0 +1,121 @@
+//! A scripted reshare with one dishonest participant, and the checks of its outcome.
+
+use crate::adversary::{Cast, Damage};
+use crate::batch;
+use crate::committee::{CHEAT, Key, PURPOSES};
+use crate::script::Script;
+use crate::sharings::{CUTS, nodes, request, shares, start};
+use mpc_core::keys::PublicKeyPackage;
+use mpc_core::lineage::{Learned, Lineage};
+use mpc_core::reshare::{Certificate, Prepared, Request, Session};
+use mpc_core::session::WriteKind;
+use mpc_core::testing::Stage;
+
+/// Decisions per run.
+const MAX_STEPS: usize = 96;
+
+/// Runs one reshare as the script says and checks its outcome. The nodes numbered in `batching` sign each round in a batch, together
+/// with `fillers` other messages.
+///
+/// # Panics
+/// If an honest node is blamed, honest nodes disagree, or the key changes.
+pub fn play(script: &mut Script<'_>, batching: &[u16], fillers: u8) {
+    let choice = script.byte();
+    let purpose = PURPOSES[usize::from(choice & 1)];
+    let cut = &CUTS[usize::from(choice >> 1) % CUTS.len()];
+    let mut honest = cut.participants();
+    honest.retain(|number| *number != CHEAT);
+    let cast = Cast {
+        committee: nodes(),
+        honest: &honest,
+        cheat: CHEAT,
+    };
+    let old = Key::of(purpose).public();
+    let request = request(old, cut, 0);
+    let mut run = start(&request, &shares(purpose), batching, 5);
+    let mut damage = Damage::default();
+    for _ in 0..MAX_STEPS {
+        let Some(decision) = script.next() else { break };
+        batch::sign_pending(&mut run, fillers);
+        cast.step(&mut run, script, decision, &mut damage);
+    }
+    batch::deliver_all(&mut run, fillers);
+    // Whoever still waits gives up, and what it has left to say arrives.
+    run.expire();
+    batch::deliver_all(&mut run, fillers);
+    judge(&cast, &run, &request, damage);
+
+    // Older builds cannot read version 2, so the liar must not be able to impose it on a node that does not batch.
+    let all_batch = honest.iter().all(|number| batching.contains(number));
+    for node in cast.honest() {
+        if let Some(Ok(output)) = run.results.get(&node) {
+            let encoded = output.certificate.encode();
+            assert!(all_batch || encoded[0] == 1);
+            assert_eq!(
+                Certificate::decode(&encoded).as_ref(),
+                Ok(&output.certificate)
+            );
+        }
+    }
+}
+
+fn judge(cast: &Cast<'_>, run: &Stage<Session>, request: &Request, damage: Damage) {
+    let outputs = cast.judge(run, damage);
+    let Some((_, first)) = outputs.first() else {
+        return;
+    };
+    let certificate = &first.certificate;
+    let new = certificate
+        .verify(request.active())
+        .expect("it continues the sharing that was replaced");
+    same_key(request.active(), &new);
+    for (node, output) in &outputs {
+        // The liar may seal one vote under two roots, so batched certificates can differ in their seals.
+        if certificate.encode()[0] == 1 {
+            assert_eq!(output.certificate, *certificate);
+        }
+        assert_eq!(
+            output.certificate.verify(request.active()).as_ref(),
+            Ok(&new)
+        );
+        let share = output.share.as_ref();
+        assert_eq!(share.is_some(), request.is_member(node));
+        assert!(share.is_none_or(|share| *share.public() == new));
+    }
+    for node in cast.honest() {
+        let mut stored = run.stores.get(&node).into_iter().flatten();
+        let prepared = stored
+            .find(|write| write.kind == WriteKind::Share)
+            .expect("what is certified is prepared everywhere");
+        let prepared =
+            Prepared::dangerous_from_bytes(&prepared.bytes).expect("what a session stores decodes");
+        assert_eq!(prepared.holds_share(), request.is_member(&node));
+        let sharing = prepared.sharing();
+        let activated = prepared
+            .activate(certificate)
+            .expect("the certificate is for it");
+        let share = activated.share.as_ref();
+        assert!(share.is_none_or(|share| *share.public() == new));
+
+        let holds = request.active().index_of(&node).is_some();
+        let mut lineage = Lineage::new(request.active().clone(), holds);
+        let admitted = lineage.prepare(sharing, request, &node, share.is_some());
+        assert_eq!(admitted, Ok(()));
+        let learned = lineage.learn(certificate.clone(), &node);
+        let Ok(Learned::Activated(activation)) = learned else {
+            panic!("{learned:?}")
+        };
+        assert_eq!(activation.now, sharing);
+        assert_eq!(activation.erase.len(), usize::from(holds));
+        assert_eq!(activation.member, request.is_member(&node));
+        assert!(!activation.share_lost);
+    }
+}
+
+fn same_key(old: &PublicKeyPackage, new: &PublicKeyPackage) {
+    assert_eq!(new.public_key(), old.public_key());
+    assert_eq!(new.chain_code(), old.chain_code());
+    assert_eq!(new.key_id(), old.key_id());
+    assert_eq!(new.purpose(), old.purpose());
+    assert_eq!(new.epoch().0, old.epoch().0 + 1);
+}
