@@ -1,6 +1,8 @@
 //! Makes the seeds of the targets that were not made with other tools, and checks that each is worth its place.
 //!
 //! From the root of the repository: `cargo run --manifest-path fuzz/Cargo.toml --example seeds`
+//!
+//! With `-- --check` it writes no seed, and fails if a committed one is missing or out of date.
 
 mod batches;
 mod statements;
@@ -8,10 +10,13 @@ mod statements;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
+use std::process::ExitCode;
 
+use cli::backup::file::BackupFile;
 use cli::backup::words;
 // An instrumented build needs its coverage callbacks.
 use libfuzzer_sys as _;
+use mpc_core::Error;
 use mpc_core::codec::Writer;
 use mpc_core::envelope::{Envelope, Kind};
 use mpc_core::evidence;
@@ -21,7 +26,6 @@ use mpc_core::id::{Params, Purpose};
 use mpc_core::lineage::Lineage;
 use mpc_core::reshare::{Prepared, Request};
 use mpc_core::testing::{Flight, Simulator, rng};
-use mpc_core::{Error, Fault};
 use policy::amount::Amount;
 use policy::chain::{Asset, Chain};
 use policy::governance::FreezeState;
@@ -44,7 +48,13 @@ use signer_node::seal::{Effort, Vault};
 
 type Seeds = BTreeMap<String, Vec<u8>>;
 
-fn main() {
+fn main() -> ExitCode {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let check = arguments == ["--check"];
+    if !check && !arguments.is_empty() {
+        eprintln!("usage: seeds [--check]");
+        return ExitCode::from(2);
+    }
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let all = [
         ("backup_file", backup_file()),
@@ -70,13 +80,35 @@ fn main() {
         ("voucher", vouchers()),
         ("wire", wire_messages()),
     ];
+    let mut status = ExitCode::SUCCESS;
     for (target, seeds) in all {
         let corpus = folder.join("corpus").join(target);
-        fs::create_dir_all(&corpus).expect("a folder for the seeds");
         for (name, bytes) in seeds {
-            fs::write(corpus.join(name), bytes).expect("a seed");
+            let path = corpus.join(&name);
+            if fs::read(&path).is_ok_and(|old| is_current(&old, &bytes)) {
+                continue;
+            }
+            if check {
+                eprintln!(
+                    "seed {target}/{name} is missing or out of date; run `cargo run --manifest-path fuzz/Cargo.toml --example seeds`"
+                );
+                status = ExitCode::FAILURE;
+            } else {
+                fs::create_dir_all(&corpus).expect("a folder for the seeds");
+                fs::write(path, bytes).expect("a seed");
+            }
         }
     }
+    status
+}
+
+/// Whether a committed seed can stay. A backup file is sealed with fresh randomness, so it stays while it holds the same sharing.
+fn is_current(committed: &[u8], generated: &[u8]) -> bool {
+    let sharing = |bytes| {
+        let file = BackupFile::parse(bytes).ok()?;
+        Some(file.verify(backups::cluster()).ok()?.package().sharing())
+    };
+    committed == generated || sharing(generated).is_some_and(|new| sharing(committed) == Some(new))
 }
 
 fn seeds<const N: usize>(list: [(&str, Vec<u8>); N]) -> Seeds {
@@ -118,7 +150,7 @@ fn flipped(mut bytes: Vec<u8>, at: usize) -> Vec<u8> {
     bytes
 }
 
-fn abort(run: &Simulator) -> (Fault, Vec<u8>) {
+fn evidence_of(run: &Simulator) -> Vec<u8> {
     let Error::Aborted(abort) = run.error(1) else {
         panic!("{:?}", run.error(1))
     };
@@ -127,7 +159,7 @@ fn abort(run: &Simulator) -> (Fault, Vec<u8>) {
         evidence::verify(&committee().roster, &bytes),
         Ok((cheat(), abort.fault.clone()))
     );
-    (abort.fault.clone(), bytes)
+    bytes
 }
 
 fn evidences() -> Seeds {
@@ -165,13 +197,11 @@ fn evidences() -> Seeds {
         ];
         for ((name, lie), number) in lies.into_iter().zip(0..) {
             let run = with_a_lie(purpose, base + number, lie);
-            let (fault, bytes) = abort(&run);
-            println!("{purpose:?} {name}: {fault}");
+            let bytes = evidence_of(&run);
             out.insert(format!("{}-{name}", purpose.as_str()), bytes);
         }
         let run = bad_share(purpose, base + 50);
-        let (fault, bytes) = abort(&run);
-        println!("{purpose:?} complaint: {fault}");
+        let bytes = evidence_of(&run);
         out.insert(format!("{}-complaint", purpose.as_str()), bytes);
 
         let (key, signing, (request, attempt)) = (Key::of(purpose), Signing::of(purpose), SIGNED);
