@@ -91,8 +91,14 @@ impl Cast<'_> {
     ) {
         let at = script.below(run.network.len());
         match decision % 10 {
-            0..=2 => {
+            0 | 1 => {
                 if let Some(flight) = run.network.remove(at) {
+                    let _ = run.deliver(flight);
+                }
+            }
+            // A whole round, so that short scripts reach the late messages.
+            2 => {
+                for flight in std::mem::take(&mut run.network) {
                     let _ = run.deliver(flight);
                 }
             }
@@ -157,7 +163,14 @@ impl Cast<'_> {
         if variant % 8 == 0 {
             header.round = script.byte();
         }
-        script.change(&mut body);
+        // Shares and signatures are at the end of a body, whose length the script does not know.
+        if variant & 0x20 == 0 {
+            script.change(&mut body);
+        } else {
+            body.reverse();
+            script.change(&mut body);
+            body.reverse();
+        }
         let identity = self.committee.identity(self.cheat);
         let switches_form = variant >= 0xC0 && batch::KINDS.contains(&header.kind);
         let bytes = if batch::is_batched(&genuine) == switches_form {

@@ -365,9 +365,36 @@ fn key_package() -> Seeds {
     out
 }
 
+/// Scripts that start with `choice`, and in which the liar flips one bit of its message in one of the first `rounds` rounds.
+fn lies(choice: &[u8], rounds: usize) -> Seeds {
+    let next_round: &[u8] = &[2, 0];
+    let flip =
+        |to_one: u8, from_end: u8, at: u8| vec![8, 0, to_one, 1 | from_end << 5, 0, 0, at, 1];
+    let lies = [
+        // From round 2 on a message starts with the echo of the round before.
+        ("start", flip(0, 0, 1)),
+        ("middle", flip(0, 0, 70)),
+        ("end", flip(0, 1, 16)),
+        ("before-end", flip(0, 1, 48)),
+        ("for-one", flip(1, 0, 40)),
+        (
+            "echo-and-originals",
+            [&flip(0, 0, 1), next_round, &flip(0, 1, 16)].concat(),
+        ),
+    ];
+    let mut out = Seeds::new();
+    for round in 1..=rounds {
+        for (name, lie) in &lies {
+            let script = [choice, &next_round.repeat(round - 1), lie].concat();
+            out.insert(format!("lie-in-round{round}-{name}"), script);
+        }
+    }
+    out
+}
+
 /// Scripts: the scheme, then decisions as the target reads them.
 fn dkg_session() -> Seeds {
-    seeds([
+    let mut out = seeds([
         ("ed25519-plain", vec![0]),
         ("bip340-plain", vec![1]),
         (
@@ -388,28 +415,15 @@ fn dkg_session() -> Seeds {
                 0, 5, 0, 0, 0, 60, 1, 5, 1, 2, 9, 0, 0, 6, 0, 0, 1, 4, 1, 2, 3, 4,
             ],
         ),
-        ("lie-to-all-in-round1", vec![0, 8, 0, 0, 1, 0, 0, 70, 1]),
-        ("lie-to-one-in-round1", vec![0, 8, 0, 1, 1, 0, 0, 2, 1]),
-        (
-            "lie-in-round2",
-            vec![
-                0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 1, 0, 1, 0, 1,
-            ],
-        ),
-        (
-            "lie-in-round3",
-            vec![
-                1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0,
-                1, 0, 0, 40, 1,
-            ],
-        ),
         (
             "invented",
             vec![
                 0, 9, 0, 0, 1, 0, 1, 1, 3, 1, 2, 3, 9, 0, 1, 0, 0, 1, 1, 2, 9, 9,
             ],
         ),
-    ])
+    ]);
+    out.extend(lies(&[0], 3));
+    out
 }
 
 /// Which message, of two signers or of three, and its body.
@@ -487,13 +501,10 @@ fn ed25519_verify() -> Seeds {
     ])
 }
 
-/// Scripts in which the liar changes one bit of its next message, after every second delivery.
 fn pair_setup() -> Seeds {
-    let lie = |delivered: usize| {
-        let script = [vec![0; 2 * delivered], vec![8, 0, 0, 1, 0, 0, 100, 1]];
-        (format!("lie-after-{delivered}"), script.concat())
-    };
-    let mut out: Seeds = (0..12).step_by(2).map(lie).collect();
+    let mut out = lies(&[], 5);
+    // There is one receiver, and runs are slow.
+    out.retain(|name, _| name.ends_with("-middle") || name.ends_with("-before-end"));
     out.insert("plain".to_owned(), vec![0]);
     out
 }
@@ -595,10 +606,7 @@ fn reshare_certificate() -> Seeds {
 
 /// Scripts: scheme and cut, then decisions as the target reads them.
 fn reshare_session() -> Seeds {
-    let pass = |count: usize| [0, 0].repeat(count);
-    let script =
-        |choice: u8, before: usize, then: &[u8]| [&[choice][..], &pass(before), then].concat();
-    seeds([
+    let mut out = seeds([
         ("refresh", vec![0]),
         ("newcomer", vec![3]),
         ("leaver", vec![4]),
@@ -613,28 +621,15 @@ fn reshare_session() -> Seeds {
         ),
         ("lost", vec![0, 4, 2]),
         ("late", vec![1, 0, 0, 7, 0, 200, 0, 0]),
-        ("lie-in-round1", script(0, 0, &[8, 0, 0, 1, 0, 0, 70, 1])),
-        (
-            "lie-to-one-in-round1",
-            script(2, 0, &[8, 0, 1, 1, 0, 0, 40, 1]),
-        ),
-        ("lie-in-round2", script(0, 6, &[8, 0, 0, 1, 0, 0, 40, 1])),
-        (
-            "wrong-share-in-round2",
-            script(0, 6, &[8, 0, 0, 1, 0, 1, 60, 1]),
-        ),
-        ("lie-in-round3", script(0, 12, &[8, 0, 0, 1, 0, 0, 40, 1])),
-        (
-            "wrong-signature-of-a-dealer",
-            script(5, 18, &[8, 0, 0, 1, 0, 0, 110, 1]),
-        ),
         (
             "invented",
             vec![
                 0, 9, 0, 0, 1, 0, 1, 1, 3, 1, 2, 3, 9, 0, 1, 0, 0, 1, 1, 2, 9, 9,
             ],
         ),
-    ])
+    ]);
+    out.extend(lies(&[0], 3));
+    out
 }
 
 /// Scripts: scheme, tree or none, message, then decisions as the target reads them.
