@@ -103,7 +103,9 @@ fn online(trial: &Trial, kind: Kind, forged: &[u8]) {
                 .unexplained
                 .iter()
                 .all(|node| *node == trial.cheat());
-            assert!(honest, "{:?}", verdict.unexplained);
+            // The explanations are about the genuine responses, and do not count for any other.
+            let replaced = responses != trial.rounds[1];
+            assert!(honest || replaced, "{:?}", verdict.unexplained);
         }
         Err(error) => trial.judge(&error),
     }

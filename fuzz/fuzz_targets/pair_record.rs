@@ -27,11 +27,12 @@ fuzz_target!(|bytes: &[u8]| {
         [Kind::EcdsaCommit, Kind::EcdsaExtend].map(|kind| trial.genuine(kind).to_vec());
     let checked = recheck(roster, &victim, &record, &trial.set, &commit, &extend);
     match &checked {
-        Ok(_) if is_genuine => {}
-        // Seeds that the check does not look at may be other ones.
-        Ok(_) => assert_eq!(record.name(), genuine.name()),
+        // The check ignores the receiver's seeds, and messages that name another setup.
+        Ok(_) => {}
         Err(error) => {
             assert!(!is_genuine, "{error:?}");
+            let renamed = record.name() != genuine.name();
+            assert!(!renamed || error.culprits().is_empty(), "{error:?}");
             trial.judge(error);
         }
     }

@@ -96,9 +96,14 @@ fn generation(key: &Key, kind: Kind, signed: &[u8]) {
                 (4, [&first[..], &second, &message].concat()),
             ]
         }
-        _ => [Kind::DkgRound2, Kind::DkgRound3]
-            .map(|claim| (5, [&[key.said_by_cheat(claim)], &message[..]].concat()))
-            .to_vec(),
+        _ => {
+            let [dealt, vote] =
+                [Kind::DkgRound2, Kind::DkgRound3].map(|kind| key.said_by_cheat(kind));
+            vec![
+                (5, [&[dealt], &message[..]].concat()),
+                (5, [&first[..], &[vote], &message].concat()),
+            ]
+        }
     };
     for (claim, messages) in bundles {
         let evidence = forge::evidence(claim, &forge::context(key), &messages);

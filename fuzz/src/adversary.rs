@@ -1,6 +1,7 @@
 //! A session of several nodes over a network that reorders, repeats, holds back and invents, with one participant that lies: the
 //! decisions of a script, and what may have gone wrong by them.
 
+use mpc_core::ecdsa::Fused;
 use mpc_core::envelope::{Envelope, Header, Kind, Recipient};
 use mpc_core::id::{NodeId, SessionId};
 use mpc_core::session::Session;
@@ -35,6 +36,16 @@ impl Named for reshare::Session {
 
     fn name(&self) -> Option<SessionId> {
         Self::name(self)
+    }
+}
+
+impl Named for Fused {
+    fn first_name(&self) -> SessionId {
+        Self::first_name(self)
+    }
+
+    fn name(&self) -> Option<SessionId> {
+        None
     }
 }
 

@@ -7,7 +7,7 @@ use mpc_core::id::{NodeId, Purpose, SessionId};
 use mpc_core::transcript::{self, Tag};
 
 use crate::batch;
-use crate::committee::{CHEAT, Key, THRESHOLD, cheat, committee};
+use crate::committee::{CHEAT, Key, PARTIES, THRESHOLD, cheat, committee, node};
 
 /// Reads the header and the body of an envelope, and ignores its signature.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, DecodeError> {
@@ -104,7 +104,14 @@ pub fn context(key: &Key) -> Vec<u8> {
     out.var(purpose_name(key.purpose))
         .u16(THRESHOLD)
         .u32(0)
-        .bytes(key.request.as_bytes());
+        .bytes(key.request.as_bytes())
+        .u16(PARTIES);
+    for number in 1..=PARTIES {
+        let member = committee().roster.get(&node(number)).expect("a member");
+        out.u16(number)
+            .bytes(member.identity.as_bytes())
+            .bytes(&member.exchange);
+    }
     out.finish()
 }
 

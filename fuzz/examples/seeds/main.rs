@@ -38,6 +38,7 @@ use quorate_fuzz::committee::{
     CHEAT, Key, PURPOSES, SIGNED, Signing, THRESHOLD, cheat, committee, node,
 };
 use quorate_fuzz::exports::gift;
+use quorate_fuzz::forge;
 use quorate_fuzz::inputs;
 use quorate_fuzz::sharings;
 use quorate_fuzz::sharings::Tree;
@@ -61,6 +62,7 @@ fn main() -> ExitCode {
         ("batch_certificate", batches::certificate()),
         ("batch_session", batches::session()),
         ("dkg_session", dkg_session()),
+        ("ecdsa_fused", ecdsa_fused()),
         ("ecdsa_message", ecdsa_message()),
         ("ecdsa_session", ecdsa_session()),
         ("ed25519_verify", ed25519_verify()),
@@ -221,7 +223,7 @@ fn evidences() -> Seeds {
         let short = committee().reseal(&signing.commitments[1], |_, body| {
             body.truncate(body.len() - 1)
         });
-        let short = quorate_fuzz::forge::sign(&short, None).expect("member 3's");
+        let short = forge::sign(&short, None).expect("member 3's");
         let Err(Error::Aborted(abort)) =
             wire::open_commitment(&committee().roster, key.public(), &short)
         else {
@@ -267,6 +269,12 @@ fn peer_message() -> Seeds {
             signing.commitments[1].clone(),
         );
         out.insert(format!("{scheme}-share"), signing.share.clone());
+        // With a context that does not decode, the target would never reach the checks of evidence.
+        let empty = committee().reseal(&key.said_by_cheat(Kind::DkgRound1), |_, body| body.clear());
+        let proof = forge::evidence(2, &forge::context(key), std::slice::from_ref(&empty));
+        let (culprit, _) = evidence::verify(&committee().roster, &proof).expect("valid evidence");
+        assert_eq!(culprit, cheat());
+        out.insert(format!("{scheme}-empty-round1"), empty);
         let third = Envelope::open(&committee().roster, &key.said_by_cheat(Kind::DkgRound3))
             .expect("a genuine message");
         let originals = |round: u8, kind, session| {
@@ -299,7 +307,7 @@ fn peer_message() -> Seeds {
         let run = bad_share(purpose, 400);
         if let Error::Aborted(abort) = run.error(1) {
             let bytes = abort.evidence.as_ref().expect("evidence").encode();
-            let (_, _, messages) = quorate_fuzz::forge::open_evidence(&bytes).expect("evidence");
+            let (_, _, messages) = forge::open_evidence(&bytes).expect("evidence");
             complaint = messages.last().map(|bytes| {
                 Envelope::open(&committee().roster, bytes).expect("a genuine message")
             });
@@ -426,6 +434,15 @@ fn dkg_session() -> Seeds {
     out
 }
 
+fn ecdsa_fused() -> Seeds {
+    let mut out = lies(&[], 3);
+    // There is one receiver, and no exchange of originals.
+    out.retain(|name, _| name.ends_with("-start") || name.ends_with("-end"));
+    out.insert("plain".to_owned(), vec![0]);
+    out.insert("reordered".to_owned(), vec![0, 1, 0, 2, 0, 3, 0, 3, 0, 2]);
+    out
+}
+
 /// Which message, of two signers or of three, and its body.
 fn ecdsa_message() -> Seeds {
     let kinds = [
@@ -444,6 +461,9 @@ fn ecdsa_message() -> Seeds {
             let genuine = Envelope::open(roster, trial.genuine(kind)).expect("genuine");
             let seed = [&[flag | number], genuine.body()].concat();
             let of = if three { "three" } else { "two" };
+            if kind == Kind::EcdsaRespond {
+                out.insert(format!("other-response-of-{of}"), flipped(seed.clone(), 9));
+            }
             out.insert(format!("{kind}-of-{of}").replace('/', "-"), seed);
         }
     }
@@ -512,7 +532,13 @@ fn pair_setup() -> Seeds {
 fn pair_record() -> Seeds {
     let trial = Trial::of(false);
     let record = trial.signers.pair(&trial.victim(), &trial.cheat());
-    seeds([("genuine", record.dangerous_to_bytes().to_vec())])
+    let genuine = record.dangerous_to_bytes().to_vec();
+    // The name follows the version, the peer and the generation.
+    seeds([
+        ("other-name", flipped(genuine.clone(), 1 + 32 + 4)),
+        ("other-seed", flipped(genuine.clone(), genuine.len() - 1)),
+        ("genuine", genuine),
+    ])
 }
 
 /// A file of each curve, and a script: where the genuine file is changed (two bytes), by what, and how much of it is gone.

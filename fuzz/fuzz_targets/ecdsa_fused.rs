@@ -1,0 +1,66 @@
+//! The three-round ECDSA signature of two signers, one of which lies, over a network that reorders, repeats, drops and forges. The
+//! honest signer is never blamed or banned, returns only a valid signature, and gets one unless a message is forged or lost.
+#![no_main]
+
+use std::sync::Arc;
+
+use libfuzzer_sys::fuzz_target;
+use mpc_core::ecdsa::Fused;
+use mpc_core::id::PoolId;
+use mpc_core::testing::{Stage, TIMEOUT_MS, rng};
+use mpc_core::verify::ecdsa_verify;
+use quorate_fuzz::adversary::{Cast, Damage};
+use quorate_fuzz::script::Script;
+use quorate_fuzz::sharings::again;
+use quorate_fuzz::signers::{CHEAT, Trial};
+
+/// Decisions per run.
+const MAX_STEPS: usize = 32;
+
+fuzz_target!(|bytes: &[u8]| {
+    let trial = Trial::of(false);
+    let cast = Cast {
+        committee: &trial.signers.committee,
+        honest: &[2],
+        cheat: CHEAT,
+    };
+    let (mut script, mut run) = (Script::new(bytes), start(trial));
+    let mut damage = Damage::default();
+    for _ in 0..MAX_STEPS {
+        let Some(decision) = script.next() else { break };
+        cast.step(&mut run, &mut script, decision, &mut damage);
+    }
+    run.run();
+    run.expire();
+    match run.results.get(&trial.victim()) {
+        Some(Ok(signature)) => {
+            let (key, digest) = (trial.request.public_key(), trial.request.digest());
+            assert!(ecdsa_verify(key.as_ref(), digest, &signature.to_bytes()));
+        }
+        Some(Err(error)) => {
+            assert!(damage.lied || damage.lost, "{error:?} in an honest run");
+            trial.judge(error);
+        }
+        // A signed message that is rejected ends the session, and the stage does not record rejections.
+        None => assert!(damage.lied),
+    }
+});
+
+fn start(trial: &Trial) -> Stage<Fused> {
+    let signers = &trial.signers;
+    let mut run = Stage::new(trial.set.iter().copied());
+    for (seed, node) in (0..).zip(&trial.set) {
+        let (session, step) = Fused::start(
+            signers.setup(&trial.set, *node, PoolId::from_bytes([1; 32])),
+            trial.request.clone(),
+            again(signers.share(node)),
+            Arc::clone(signers.committee.identity_of(node)),
+            &mut rng(seed),
+            0,
+            TIMEOUT_MS,
+        )
+        .expect("a setup for the request");
+        run.enter(*node, session, step);
+    }
+    run
+}
