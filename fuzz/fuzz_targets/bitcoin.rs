@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use libfuzzer_sys::fuzz_target;
+use policy::bitcoin::slim;
 use policy::chain::{Chain, Family, Network};
 use policy::message::is_message;
 use policy::transaction::{Scheme, assemble, decode};
@@ -31,6 +32,10 @@ fuzz_target!(|raw: &[u8]| {
         let paths = transaction.tasks.iter().map(|task| &task.path);
         assert!(paths.into_iter().all(|path| path.starts_with(&PATH)));
         approval::fits(raw, &transaction.rendering);
+        let slimmed = slim(raw).expect("it decodes");
+        let again = decode(CHAIN, &slimmed, keys, &PATH).expect("the same transaction");
+        assert_eq!(again.tasks, transaction.tasks);
+        assert_eq!(again.transfers, transaction.transfers);
         let signatures = vec![vec![1; 64]; inputs];
         if let Ok(signed) = assemble(CHAIN, raw, keys, &PATH, &signatures) {
             assert!(decode(CHAIN, &signed, keys, &PATH).is_err());

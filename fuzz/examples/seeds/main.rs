@@ -28,6 +28,7 @@ use mpc_core::reshare::{Prepared, Request};
 use mpc_core::testing::{Flight, Simulator, rng};
 use policy::amount::Amount;
 use policy::chain::{Asset, Chain};
+use policy::document::Document;
 use policy::governance::FreezeState;
 use policy::part::Part;
 use prost::Message as _;
@@ -57,6 +58,11 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     }
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+    // These are not generated, but they too must stay valid.
+    for name in ["full", "optional-tables"] {
+        let text = fs::read(folder.join("corpus/policy_document").join(name)).expect("a seed");
+        Document::parse(&text).expect("a valid policy");
+    }
     let all = [
         ("backup_file", backup_file()),
         ("batch_certificate", batches::certificate()),
