@@ -1,12 +1,14 @@
 //! A session of several nodes over a network that reorders, repeats, holds back and invents, with one participant that lies: the
 //! decisions of a script, and what may have gone wrong by them.
 
+use mpc_core::ecdsa::Fused;
 use mpc_core::envelope::{Envelope, Header, Kind, Recipient};
 use mpc_core::id::{NodeId, SessionId};
 use mpc_core::session::Session;
 use mpc_core::testing::{Committee, Flight, Stage};
-use mpc_core::{Abort, Error, Strength, dkg, evidence, reshare};
+use mpc_core::{Abort, Error, Fault, Strength, dkg, evidence, reshare};
 
+use crate::batch;
 use crate::script::Script;
 
 /// A session whose names are known to whoever takes part.
@@ -34,6 +36,16 @@ impl Named for reshare::Session {
 
     fn name(&self) -> Option<SessionId> {
         Self::name(self)
+    }
+}
+
+impl Named for Fused {
+    fn first_name(&self) -> SessionId {
+        Self::first_name(self)
+    }
+
+    fn name(&self) -> Option<SessionId> {
+        None
     }
 }
 
@@ -90,8 +102,14 @@ impl Cast<'_> {
     ) {
         let at = script.below(run.network.len());
         match decision % 10 {
-            0..=2 => {
+            0 | 1 => {
                 if let Some(flight) = run.network.remove(at) {
+                    let _ = run.deliver(flight);
+                }
+            }
+            // A whole round, so that short scripts reach the late messages.
+            2 => {
+                for flight in std::mem::take(&mut run.network) {
                     let _ = run.deliver(flight);
                 }
             }
@@ -146,12 +164,31 @@ impl Cast<'_> {
             return;
         };
         let to_all = script.byte() % 2 == 0;
-        let bytes = self.committee.reseal(&genuine, |header, body| {
-            if script.byte() % 8 == 0 {
-                header.round = script.byte();
-            }
-            script.change(body);
-        });
+        let envelope = Envelope::open(&self.committee.roster, &genuine).expect("a signed message");
+        let (mut header, mut body) = (*envelope.header(), envelope.body().to_vec());
+        // The liar also forwards messages of others, and cannot sign for them.
+        if header.from != self.liar() {
+            return;
+        }
+        let variant = script.byte();
+        if variant % 8 == 0 {
+            header.round = script.byte();
+        }
+        // Shares and signatures are at the end of a body, whose length the script does not know.
+        if variant & 0x20 == 0 {
+            script.change(&mut body);
+        } else {
+            body.reverse();
+            script.change(&mut body);
+            body.reverse();
+        }
+        let identity = self.committee.identity(self.cheat);
+        let switches_form = variant >= 0xC0 && batch::KINDS.contains(&header.kind);
+        let bytes = if batch::is_batched(&genuine) == switches_form {
+            Envelope::seal(identity, &header, &body)
+        } else {
+            batch::seal(identity, &header, &body, &[])
+        };
         damage.lied |= bytes != genuine;
         for (number, flight) in run.network.iter_mut().enumerate() {
             if number == at || to_all && flight.bytes == genuine {
@@ -225,7 +262,15 @@ impl Cast<'_> {
     }
 
     fn accuses_the_liar(&self, abort: &Abort) {
-        assert!(!abort.culprits.is_empty(), "{abort:?} accuses nobody");
+        // Only the two ends of a pair see its messages, so a failed setup need not have a culprit.
+        let of_a_pair = matches!(
+            abort.fault,
+            Fault::PairSetupFailed { .. } | Fault::StalePair { .. } | Fault::PairsDiffer { .. }
+        );
+        assert!(
+            of_a_pair || !abort.culprits.is_empty(),
+            "{abort:?} accuses nobody"
+        );
         for (culprit, strength) in &abort.culprits {
             assert_eq!(*culprit, self.liar(), "{abort:?}");
             if *strength == Strength::Transferable {
