@@ -680,6 +680,10 @@ fn frost_session() -> Seeds {
             "silent",
             vec![0, 0, 0, 0, 0, 0, 2, 6, 0, 0, 1, 2, 1, 0, 2, 0, 0],
         ),
+        (
+            "silent-with-a-full-buffer",
+            [vec![0; 3 + 2 * 16], vec![6, 0]].concat(),
+        ),
         ("lie", vec![0, 0, 0, 0, 1, 0, 2, 8, 0, 0, 0, 0, 4, 1, 0, 0]),
         (
             "lie-of-another-length",

@@ -119,7 +119,7 @@ impl Coordinator {
     /// # Errors
     /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the key does not have,
     /// [`Rejection::WrongSession`] for a commitment on another curve, [`Rejection::Replayed`] for one that was here before,
-    /// [`Rejection::BufferFull`] if the signer has many unused ones.
+    /// [`Rejection::BufferFull`] if the signer has many unused ones; a signer that returns from silence loses its oldest instead.
     pub fn on_commitment(
         &mut self,
         index: PartyIndex,
@@ -131,15 +131,21 @@ impl Coordinator {
         if commitment.purpose() != purpose {
             return Err(Rejection::WrongSession.into());
         }
-        if signer.spare.len() >= MAX_SPARE {
+        // A silent signer that owes no share can return only with a commitment, so a full buffer must not refuse that.
+        let returns = signer.standing == Standing::Silent && signer.owes.is_none();
+        let is_full = signer.spare.len() >= MAX_SPARE;
+        if is_full && !returns {
             return Err(Rejection::BufferFull.into());
         }
         if !self.taken.insert(commitment.encode()) {
             return Err(Rejection::Replayed.into());
         }
         let signer = self.signer(index)?;
+        if is_full {
+            signer.spare.pop_front();
+        }
         signer.spare.push_back(commitment);
-        if signer.standing == Standing::Silent && signer.owes.is_none() {
+        if returns {
             signer.standing = Standing::Good;
         }
         self.ask()

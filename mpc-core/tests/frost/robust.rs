@@ -389,6 +389,18 @@ fn a49_late_repeated_and_foreign_inputs_change_nothing() {
 }
 
 #[test]
+fn a_silent_signer_with_a_full_buffer_returns_with_a_fresh_commitment() {
+    let mut run = Run::new(Purpose::Ed25519, 2, &[Manner::Answers; 3], 9);
+    run.publish(&[1; 16]).unwrap();
+    assert!(run.coordinator.on_silence(index(1)).unwrap().is_empty());
+    run.publish(&[1]).unwrap();
+    // The buffer has not grown.
+    assert_eq!(run.publish(&[1]), Err(Rejection::BufferFull.into()));
+    run.publish(&[2]).unwrap();
+    assert!(run.signature.is_some());
+}
+
+#[test]
 fn spare_commitments_are_bounded_and_the_purpose_is_checked() {
     let committee = Committee::deal(Purpose::Ed25519, 2, 3, 9);
     let request_ = request(Purpose::Ed25519, b"spare");
