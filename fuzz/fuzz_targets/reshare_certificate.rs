@@ -65,7 +65,7 @@ fn lineage(bytes: &[u8]) {
     }
 }
 
-/// A node that hears of certificates, is asked for shares and loses some, in any order.
+/// A node that learns certificates, prepares shares, loses some and is resumed, in any order.
 fn climb(tree: &Tree, script: &mut Script<'_>) {
     let me = nodes().node(1 + u16::from(script.byte() % 4));
     let holds = tree.base.index_of(&me).is_some();
@@ -100,9 +100,13 @@ fn climb(tree: &Tree, script: &mut Script<'_>) {
                     assert!(lineage.prepare(sharing, request, &me, holds).is_err());
                 }
             }
-            _ => lineage.lose(&certificate.sharing()),
+            _ if decision < 128 => lineage.lose(&certificate.sharing()),
+            _ => {
+                let resumed = lineage.resume(&certificate.sharing());
+                let expected = resumed.map_or(before, |()| certificate.sharing());
+                assert_eq!((lineage.sharing(), lineage.held()), (expected, &held));
+            }
         }
-        assert!(lineage.sharing() >= before);
         assert_eq!(lineage.active().public_key(), tree.base.public_key());
         let again = Lineage::decode(&lineage.encode());
         assert_eq!(again.as_ref(), Ok(&lineage));
@@ -119,7 +123,9 @@ fn compose(tree: &Tree, script: &mut Script<'_>) -> Vec<u8> {
     let (chain, beside) = (pieces(script), pieces(script));
     let [held, signed] = [pieces(script), pieces(script)];
     let mut out = Writer::default();
-    out.u8(1).var(&tree.base.encode());
+    let has_proofs = |piece: &usize| tree.certificates[*piece].request().has_possession_proofs();
+    let version = 1 + u8::from(chain.iter().any(has_proofs));
+    out.u8(version).var(&tree.base.encode());
     out.u32(u32::try_from(chain.len()).expect("few"));
     for piece in chain {
         out.var(&tree.certificates[piece].encode());

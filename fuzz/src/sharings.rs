@@ -76,11 +76,11 @@ fn roster(numbers: &[u16]) -> Roster {
     Roster::new(members).expect("a roster")
 }
 
-/// What is asked of the nodes.
+/// A reshare request. Each curve gets some with proofs of possession and some without.
 #[must_use]
 pub fn request(active: &PublicKeyPackage, cut: &Cut, attempt: u32) -> Request {
     let identity = |number: &u16| -> IdentityPublic { nodes().identity(*number).public() };
-    Request::new(Proposal {
+    let request = Request::new(Proposal {
         active: active.clone(),
         dealers: cut.dealers.iter().map(identity).collect(),
         roster: roster(cut.members),
@@ -89,7 +89,13 @@ pub fn request(active: &PublicKeyPackage, cut: &Cut, attempt: u32) -> Request {
         fresh_pairs: false,
         request_id: RequestId::from_bytes([attempt.to_be_bytes()[3]; 32]),
     })
-    .expect("a request")
+    .expect("a request");
+    let is_bip340 = active.purpose() == Purpose::Bip340;
+    if is_bip340 != (attempt % 2 == 1) || cut.threshold > THRESHOLD {
+        request.with_possession_proofs()
+    } else {
+        request
+    }
 }
 
 /// A share once more: shares are not copied anywhere else.
