@@ -231,6 +231,8 @@ fn signing_shows_and_asks(dir: &Path) {
     let above = screen
         .lines()
         .take_while(|line| !line.contains("Type `sign`"))
+        // The terminal echoes the answer whenever it arrives, which can split a line.
+        .filter(|line| !["", "no"].contains(&line.trim()))
         .last();
     assert!(
         above.is_some_and(|line| line.contains("cannot be compared")),

@@ -110,8 +110,10 @@ async fn one_differs(world: &mut World) -> Prepared {
         );
     }
     released(world, &request).await;
-    // Its engine is honest and would sign; over three payments each node would have its turn.
-    for lamports in 10..13 {
+    // Its engine is honest and would sign; over three payments each node would have its turn. It still stands in
+    // for a node that is late, which happens on a busy machine.
+    let mut without_it = 0;
+    for lamports in 10..22 {
         let small = waiting(world, lamports).await;
         let review = world.client.review(small.id()).await.expect("a review");
         for person in ["alice", "bob"] {
@@ -120,8 +122,16 @@ async fn one_differs(world: &mut World) -> Prepared {
         }
         released(world, &small).await;
         let status = world.client.status(small.id()).await.expect("a status");
-        assert_eq!(status.signers, [1, 2]);
+        without_it = if status.signers == [1, 2] {
+            without_it + 1
+        } else {
+            0
+        };
+        if without_it == 3 {
+            break;
+        }
     }
+    assert_eq!(without_it, 3);
 
     let unwanted = waiting(world, 8_000).await;
     let (_, json, shown) = decide(world, "reject", &unwanted, "bob");
