@@ -265,7 +265,10 @@ impl Cast<'_> {
         // Only the two ends of a pair see its messages, so a failed setup need not have a culprit.
         let of_a_pair = matches!(
             abort.fault,
-            Fault::PairSetupFailed { .. } | Fault::StalePair { .. } | Fault::PairsDiffer { .. }
+            Fault::PairSetupFailed { .. }
+                | Fault::StalePair { .. }
+                | Fault::PairsDiffer { .. }
+                | Fault::PairFailureReported { .. }
         );
         assert!(
             of_a_pair || !abort.culprits.is_empty(),

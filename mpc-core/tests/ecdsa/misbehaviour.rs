@@ -613,7 +613,16 @@ fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
         let id = quorate_core::id::RequestId::from_bytes([3; 32]);
         let payload = Payload::Sha256(b"matrix");
         let other_sharing = SigningRequest::new(&other, &stage.set, &path, &payload, id).unwrap();
-        for request in [other_message, other_hash, other_path, other_sharing] {
+        assert_ne!(other_sharing.name(), stage.request.name());
+        let (node, entry) = stage.signers.preprocess(&stage.set, 1).pop_first().unwrap();
+        let stale = stage
+            .signers
+            .open(&node, entry, &other_sharing, &mut rng(1));
+        assert!(matches!(
+            stale,
+            Err(Error::Misuse(quorate_core::Misuse::SharingMismatch { .. }))
+        ));
+        for request in [other_message, other_hash, other_path] {
             assert_ne!(request.name(), stage.request.name());
             let entries = stage.signers.preprocess(&stage.set, 1);
             let roster = &stage.signers.committee.roster;
