@@ -76,7 +76,7 @@ fn roster(numbers: &[u16]) -> Roster {
     Roster::new(members).expect("a roster")
 }
 
-/// A reshare request. Each curve gets some with proofs of possession and some without.
+/// A reshare request. Most first attempts of the Ed25519 key have no proofs of possession; all others have them.
 #[must_use]
 pub fn request(active: &PublicKeyPackage, cut: &Cut, attempt: u32) -> Request {
     let identity = |number: &u16| -> IdentityPublic { nodes().identity(*number).public() };
@@ -91,7 +91,7 @@ pub fn request(active: &PublicKeyPackage, cut: &Cut, attempt: u32) -> Request {
     })
     .expect("a request");
     let is_bip340 = active.purpose() == Purpose::Bip340;
-    if is_bip340 != (attempt % 2 == 1) || cut.threshold > THRESHOLD {
+    if is_bip340 || attempt > 0 || cut.threshold > THRESHOLD {
         request.with_possession_proofs()
     } else {
         request
