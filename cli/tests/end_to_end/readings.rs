@@ -34,7 +34,7 @@ async fn a104_people_approve_what_the_nodes_read() {
     one_is_away(&mut world).await;
     let mut faulty = faulty::start(&world.cluster).await;
     world.cluster.connected(3).await.expect("all are there");
-    let disputed = one_differs(&mut world).await;
+    let (disputed, payments) = one_differs(&mut world).await;
     let blocked = waiting(&mut world, 9_000).await;
     reviewed(&world, &blocked, Differs).await;
     too_few_agree(&mut world).await;
@@ -43,7 +43,7 @@ async fn a104_people_approve_what_the_nodes_read() {
     one_is_stopped_and_drained(&mut world, &blocked).await;
     world.cluster.start_node(3).expect("it starts");
     false_lines_count_nowhere(&mut world, &kept, &review).await;
-    the_trail_has_the_proof(&world, &disputed).await;
+    the_trail_has_the_proof(&world, &disputed, payments + 3).await;
 }
 
 async fn all_agree(world: &mut World) {
@@ -95,7 +95,8 @@ async fn one_is_away(world: &mut World) {
     assert!(shown.contains("node 3 gave no reading"), "{shown}");
 }
 
-async fn one_differs(world: &mut World) -> Prepared {
+/// Returns the disputed request, and how many further payments were made.
+async fn one_differs(world: &mut World) -> (Prepared, usize) {
     let request = waiting(world, faulty::OTHER_RECIPIENT).await;
     let review = reviewed(world, &request, Differs).await;
     assert!(review.check_agreement().is_ok(), "two of three outvote it");
@@ -112,8 +113,9 @@ async fn one_differs(world: &mut World) -> Prepared {
     released(world, &request).await;
     // Its engine is honest and would sign; over three payments each node would have its turn. It still stands in
     // for a node that is late, which happens on a busy machine.
-    let mut without_it = 0;
-    for lamports in 10..22 {
+    let (mut payments, mut without_it) = (0, 0);
+    for lamports in 10..40 {
+        payments += 1;
         let small = waiting(world, lamports).await;
         let review = world.client.review(small.id()).await.expect("a review");
         for person in ["alice", "bob"] {
@@ -142,7 +144,7 @@ async fn one_differs(world: &mut World) -> Prepared {
     assert_eq!(run(world, &["node", "drain", "3"]).0, 0);
     reviewed(world, &request, SetAside).await;
     assert_eq!(run(world, &["node", "resume", "3"]).0, 0);
-    request
+    (request, payments)
 }
 
 async fn too_few_agree(world: &mut World) {
@@ -228,7 +230,7 @@ async fn false_lines_count_nowhere(world: &mut World, request: &Prepared, review
     }
 }
 
-async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
+async fn the_trail_has_the_proof(world: &World, request: &Prepared, disputes: usize) {
     let layout = world.cluster.layout();
     let config = coordinator::Config::load(&layout.coordinator_config()).expect("a configuration");
     let store = Sqlite::open(&config.store).expect("the store");
@@ -236,7 +238,7 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared) {
     alerts.retain(|event| event.kind == "reading-differs");
     assert_eq!(
         alerts.len(),
-        6,
+        disputes,
         "one for each request, however often it was looked at, and none for the rejected one"
     );
     let detail: Value = serde_json::from_str(&alerts[0].detail).expect("JSON");
