@@ -7,7 +7,7 @@ export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# Checks a program with the first example of the core's README, where the core is called $1, and with the dependencies on standard input.
+# Checks a program with the first complete example of the core's README, where the core is called $1, and with the dependencies on standard input.
 # With our versions and profiles, what the release build has compiled of C is not compiled again.
 check() {
   mkdir -p "$work/program/src"
@@ -16,7 +16,7 @@ check() {
     cat
     sed -n '/^\[profile.release\]/,$p' Cargo.toml
   } >"$work/program/Cargo.toml"
-  awk '/^```rust/ { inside = 1; next } inside && /^```/ { exit } inside' mpc-core/README.md | sed "s/quorate_core/$1/" >"$work/program/src/main.rs"
+  awk '/^```rust$/ { inside = 1; next } inside && /^```/ { exit } inside' mpc-core/README.md | sed "s/quorate_core/$1/" >"$work/program/src/main.rs"
   cp Cargo.lock "$work/program/"
   cargo check --quiet --release --manifest-path "$work/program/Cargo.toml"
 }
