@@ -150,7 +150,7 @@ pub struct Lineage {
 
 /// The certificates that lead from the first sharing to another one.
 struct Path {
-    /// How many of them are on the chain.
+    /// The number of them that are on the chain.
     on_chain: usize,
     /// Those beside the chain that follow, lowest first.
     beside: Vec<Sharing>,

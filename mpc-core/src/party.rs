@@ -86,7 +86,7 @@ pub struct Party<S, T> {
     link: Link<T>,
     poison: PoisonList,
     timeout_ms: u64,
-    /// How far above this node's own next reshare attempt a peer may ask to go.
+    /// The largest accepted gap between this node's next reshare attempt and a peer's.
     attempt_margin: u32,
     /// Whether the last operation may have left writes undone.
     needs_recovery: bool,

@@ -9,9 +9,9 @@ use crate::id::{Attempt, Epoch, SharingId};
 /// Names a sharing, ordered by epoch, then by attempt: the higher of two replaces the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sharing {
-    /// How often the shares had been replaced before.
+    /// The number of reshares before this sharing.
     pub epoch: Epoch,
-    /// Which try of that epoch it is.
+    /// The attempt within the epoch.
     pub attempt: Attempt,
     /// Its transcript.
     pub id: SharingId,

@@ -35,7 +35,7 @@ pub enum PartyError {
     InvalidMessage {
         /// The sender.
         peer: NodeId,
-        /// Why it was refused.
+        /// The reason for the rejection.
         source: Rejection,
     },
     /// The name is not a valid key name.

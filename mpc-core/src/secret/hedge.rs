@@ -13,7 +13,7 @@ use super::SecretBytes;
 use crate::transcript::{self, Tag};
 
 /// Derives 32 hedged bytes. `label` names the operation and fixes the meaning of `context`, which
-/// must hold every input for which reusing the result would be unsafe.
+/// must hold every input that must lead to a different result.
 pub(crate) fn derive(
     label: &str,
     fresh: &[u8; 32],

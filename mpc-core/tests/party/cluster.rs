@@ -85,7 +85,7 @@ impl Transport for Channel {
     }
 }
 
-/// Where a store fails: at its write number `write`, from 0, before or after that takes effect.
+/// A store failure at write number `write`, from 0, before or after that takes effect.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Crash {
     pub(super) write: usize,

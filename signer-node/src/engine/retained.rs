@@ -56,11 +56,11 @@ pub struct SharingSummary {
 pub struct ShareChange {
     /// The sharing that was resumed, or whose share was erased.
     pub sharing: Sharing,
-    /// Why the entry for the audit log could not be written, if so.
+    /// The error, if the audit log entry could not be written.
     pub unrecorded: Option<String>,
 }
 
-/// Why a share was not resumed or erased. The store is unchanged.
+/// An error of resuming or erasing a share. The store is unchanged.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ShareError {

@@ -59,7 +59,7 @@ impl Stored {
     }
 }
 
-/// Why a key signs no more at this node. Only a conflict can be lifted, by an operator. The later ones outweigh the earlier ones.
+/// The reason that a key is disabled at this node. Only a conflict can be lifted, by an operator. The later ones outweigh the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stop {
     /// People ordered it.
@@ -120,7 +120,7 @@ pub(crate) struct Held {
     pub(crate) unconfirmed: bool,
     /// The prepared sharings above the active one.
     pub(crate) prepared: BTreeMap<Place, Stored>,
-    /// How often an operator has resumed a sharing of the key.
+    /// The number of times that an operator has resumed a sharing of the key.
     resumptions: u32,
     /// This node's signature for people and backends: the name belongs to the public key. Made once.
     confirmation: OnceLock<[u8; 64]>,

@@ -88,7 +88,7 @@ impl SignedReport {
 /// The reports that one session has sent and received.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
-    /// When incomplete setups become overdue; `None` before they start and once they are overdue.
+    /// Deadline for incomplete setups; `None` before they start and once they are overdue.
     overdue_at: Option<u64>,
     is_overdue: bool,
     last_sent: Report,

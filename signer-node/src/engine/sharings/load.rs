@@ -30,7 +30,7 @@ struct Told {
     prepared: BTreeMap<Place, (Stored, [u8; 32])>,
     /// The place and the sealed share of the last activation.
     active: Option<(Place, [u8; 32])>,
-    /// When each sharing became active whose share was stored here.
+    /// The activation time of each sharing whose share was stored here.
     activated_ms: BTreeMap<Place, u64>,
     /// Retired or exported. A conflict is kept apart, because it can be lifted.
     stopped: Option<Stop>,
