@@ -23,19 +23,13 @@ async fn main() -> Outcome {
     let key = SigningKey::from_bytes(&hex::FromHex::from_hex(seed.trim_end())?);
 
     let wallet = client.wallet(get("solana_wallet")).await?;
-    let (from, to) = (
-        Address::parse(&wallet.address)?,
-        Address::parse(get("solana_to"))?,
-    );
+    let (from, to) = (Address::parse(&wallet.address)?, Address::parse(get("solana_to"))?);
     let message = build::transfer(from, to, 1_000_000, [0x4c; 32], Version::V0)?;
     let order = Order::new(&wallet.id, message, "light", get("initiator"));
     let prepared = client.prepare(&order, &key).await?;
     client.submit(&prepared).await?;
     let released = client.wait(prepared.id(), Duration::from_secs(60)).await?;
-    assert_eq!(
-        client.fetch(prepared.id()).await?.signed_tx(),
-        released.signed_tx()
-    );
+    assert_eq!(client.fetch(prepared.id()).await?.signed_tx(), released.signed_tx());
 
     let mut forged = released.signature().to_vec();
     forged[0] ^= 1;

@@ -16,8 +16,7 @@ fn note(mutant: usize, event: usize) {
     NOTED[mutant][event].store(true, Relaxed);
     if let Ok(path) = std::env::var("MUTANT_TRACE") {
         let mut file = std::fs::File::options().append(true).open(path).unwrap();
-        file.write_all(format!("{mutant} {event}\n").as_bytes())
-            .unwrap();
+        file.write_all(format!("{mutant} {event}\n").as_bytes()).unwrap();
     }
 }
 
@@ -53,8 +52,5 @@ pub fn either<I: Iterator>(
     mutant: Option<Vec<I::Item>>,
 ) -> Chain<Maybe<I>, Maybe<Vec<I::Item>>> {
     let original = mutant.is_none().then_some(original);
-    original
-        .into_iter()
-        .flatten()
-        .chain(mutant.into_iter().flatten())
+    original.into_iter().flatten().chain(mutant.into_iter().flatten())
 }

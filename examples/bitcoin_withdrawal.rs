@@ -32,16 +32,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let own = own.require_network(Network::Regtest)?;
     let mut coin = [0; 32];
     coin[..8].copy_from_slice(&demo::fresh()?);
-    let spent = TxOut {
-        value: Amount::from_sat(500_000),
-        script_pubkey: own.script_pubkey(),
-    };
+    let spent = TxOut { value: Amount::from_sat(500_000), script_pubkey: own.script_pubkey() };
     let to: Address<NetworkUnchecked> = demo.get("bitcoin_to")?.parse()?;
     let to = to.require_network(Network::Regtest)?;
-    let output = |satoshi, script_pubkey| TxOut {
-        value: Amount::from_sat(satoshi),
-        script_pubkey,
-    };
+    let output = |satoshi, script_pubkey| TxOut { value: Amount::from_sat(satoshi), script_pubkey };
     let mut psbt = Psbt::from_unsigned_tx(Transaction {
         version: Version::TWO,
         lock_time: absolute::LockTime::ZERO,
@@ -51,10 +45,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             sequence: Sequence::ENABLE_RBF_NO_LOCKTIME,
             witness: Witness::new(),
         }],
-        output: vec![
-            output(100_000, to.script_pubkey()),
-            output(399_000, own.script_pubkey()),
-        ],
+        output: vec![output(100_000, to.script_pubkey()), output(399_000, own.script_pubkey())],
     })?;
     psbt.inputs[0].witness_utxo = Some(spent);
 

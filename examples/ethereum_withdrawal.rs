@@ -26,9 +26,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let tx = TypedTransaction::Eip1559(TxEip1559 {
         chain_id: 31_337,
         // A real backend asks its node.
-        nonce: u64::from(u32::from_be_bytes(
-            *demo::fresh()?.first_chunk().ok_or("bytes")?,
-        )),
+        nonce: u64::from(u32::from_be_bytes(*demo::fresh()?.first_chunk().ok_or("bytes")?)),
         gas_limit: 21_000,
         max_fee_per_gas: 20_000_000_000,
         max_priority_fee_per_gas: 1_000_000_000,
@@ -38,10 +36,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     });
     let signed = NetworkWallet::<Ethereum>::sign_transaction(&wallet, tx).await?;
 
-    println!(
-        "from         {}",
-        NetworkWallet::<Ethereum>::default_signer_address(&wallet)
-    );
+    println!("from         {}", NetworkWallet::<Ethereum>::default_signer_address(&wallet));
     println!("hash         {}", signed.tx_hash());
     println!("transaction  {}", hex::encode(signed.encoded_2718()));
     Ok(())

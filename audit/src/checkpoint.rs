@@ -43,12 +43,7 @@ impl Line {
 impl Checkpoint {
     pub(crate) fn sign(key: &LogKey, origin: Origin, size: u64, root: Hash) -> Self {
         let name = origin.to_string();
-        let mut checkpoint = Self {
-            origin,
-            size,
-            root,
-            lines: Vec::new(),
-        };
+        let mut checkpoint = Self { origin, size, root, lines: Vec::new() };
         checkpoint.lines.push(Line {
             id: key.public().id(&name, ED25519),
             signature: key.sign(&checkpoint.body()).to_vec(),

@@ -57,11 +57,7 @@ pub struct Cosigned {
 
 impl Cosigned {
     pub(crate) const fn alone(checkpoint: Checkpoint, key: PublicKey) -> Self {
-        Self {
-            checkpoint,
-            key,
-            witnesses: Vec::new(),
-        }
+        Self { checkpoint, key, witnesses: Vec::new() }
     }
 
     /// What was signed.

@@ -18,11 +18,7 @@ impl Cursor {
     /// The place behind `record`.
     #[must_use]
     pub fn after(origin: &Origin, record: &Record) -> Self {
-        Self {
-            log: origin.id(),
-            index: record.index,
-            leaf: prefix(&merkle::leaf(&record.bytes)),
-        }
+        Self { log: origin.id(), index: record.index, leaf: prefix(&merkle::leaf(&record.bytes)) }
     }
 
     /// The index of the entry that comes next.

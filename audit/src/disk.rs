@@ -38,10 +38,7 @@ pub(crate) fn read(path: &Path, most: u64) -> Result<Option<Vec<u8>>, Error> {
     };
     let length = file.metadata().map_err(Error::io(path))?.len();
     if length > most {
-        return Err(Error::damaged(
-            path,
-            format!("it has more than {most} bytes"),
-        ));
+        return Err(Error::damaged(path, format!("it has more than {most} bytes")));
     }
     let mut bytes = Vec::with_capacity(length.try_into().unwrap_or(0));
     let read = file.take(most).read_to_end(&mut bytes);

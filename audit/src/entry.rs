@@ -142,14 +142,7 @@ impl Entry {
     /// An entry without details.
     #[must_use]
     pub fn new(kind: Kind, at_ms: u64) -> Self {
-        Self {
-            kind,
-            at_ms,
-            request: None,
-            actor: None,
-            details: Map::new(),
-            cut: Map::new(),
-        }
+        Self { kind, at_ms, request: None, actor: None, details: Map::new(), cut: Map::new() }
     }
 
     /// Names the request.
@@ -246,10 +239,7 @@ impl Entry {
             }
         }
         if !dropped.is_empty() {
-            cut.insert(
-                "details".to_owned(),
-                note(&Value::from(dropped).to_string()),
-            );
+            cut.insert("details".to_owned(), note(&Value::from(dropped).to_string()));
         }
         entry.cut = cut;
         entry
@@ -311,10 +301,6 @@ impl Record {
         let entry = Entry::parse(bytes).unwrap_or_else(|_| {
             Entry::new(Kind::new("unreadable"), 0).with("text", String::from_utf8_lossy(bytes))
         });
-        Self {
-            index,
-            entry,
-            bytes: bytes.to_vec(),
-        }
+        Self { index, entry, bytes: bytes.to_vec() }
     }
 }

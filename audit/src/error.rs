@@ -90,11 +90,7 @@ impl Error {
     }
 
     pub(crate) fn damaged(path: &Path, problem: impl Into<String>) -> Self {
-        Self::Damaged {
-            path: path.to_owned(),
-            entry: None,
-            problem: problem.into(),
-        }
+        Self::Damaged { path: path.to_owned(), entry: None, problem: problem.into() }
     }
 
     pub(crate) fn missing(path: &Path) -> Self {

@@ -122,11 +122,7 @@ fn csv(origin: &Origin, record: &Record) -> String {
             Some(other) => printable(other),
         };
         let cell = inert(&text.replace(char::is_control, " "));
-        if cell.contains([',', '"']) {
-            format!("\"{}\"", cell.replace('"', "\"\""))
-        } else {
-            cell
-        }
+        if cell.contains([',', '"']) { format!("\"{}\"", cell.replace('"', "\"\"")) } else { cell }
     });
     cells.join(",")
 }

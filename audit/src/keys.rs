@@ -58,11 +58,7 @@ impl LogKey {
         let signing = SigningKey::from_bytes(&secret("log-seed"));
         Ok(Arc::new(Self {
             journal: secret("log-journal"),
-            public: PublicKey {
-                name,
-                key: signing.verifying_key().to_bytes(),
-                endorsement: None,
-            },
+            public: PublicKey { name, key: signing.verifying_key().to_bytes(), endorsement: None },
             signing,
         }))
     }
@@ -81,9 +77,7 @@ impl LogKey {
     /// cannot be extended.
     pub(crate) fn tag(&self, parts: &[&[u8]]) -> [u8; 16] {
         let keyed = Sha256::new_with_prefix(self.journal.as_slice());
-        let hash = parts
-            .iter()
-            .fold(keyed, |hash, part| hash.chain_update(part));
+        let hash = parts.iter().fold(keyed, |hash, part| hash.chain_update(part));
         prefix(&hash.finalize().into())
     }
 }
@@ -188,10 +182,7 @@ impl Trust {
     /// `nodes` are indices with identity keys. An index may come again, for a node that has been replaced.
     #[must_use]
     pub fn new(cluster: &str, nodes: impl IntoIterator<Item = (u16, [u8; 32])>) -> Self {
-        Self {
-            cluster: cluster.to_owned(),
-            nodes: nodes.into_iter().collect(),
-        }
+        Self { cluster: cluster.to_owned(), nodes: nodes.into_iter().collect() }
     }
 
     /// Whether a log of the cluster may have this key. A coordinator's may have any.
@@ -202,10 +193,6 @@ impl Trust {
         };
         let known = key.name.cluster == self.cluster
             && (key.party() == Party::Coordinator || self.nodes.iter().any(endorsed));
-        if known {
-            Ok(())
-        } else {
-            Err(Invalid::Untrusted(key.name.to_string()))
-        }
+        if known { Ok(()) } else { Err(Invalid::Untrusted(key.name.to_string())) }
     }
 }

@@ -128,10 +128,7 @@ impl Log {
     }
 
     /// Queues an entry, and never waits for the disk. If there is no room the entry is lost, and a later entry says so.
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "entries are built in the call"
-    )]
+    #[expect(clippy::needless_pass_by_value, reason = "entries are built in the call")]
     #[expect(clippy::must_use_candidate, reason = "most callers do not wait")]
     pub fn append(&self, entry: Entry) -> Ticket {
         self.ticket(self.0.shared.push(&entry, None, Room::OrLose))
@@ -141,10 +138,7 @@ impl Log {
     ///
     /// # Errors
     /// [`Error::Full`], which is no loss: the caller tries the same entry again.
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "entries are built in the call"
-    )]
+    #[expect(clippy::needless_pass_by_value, reason = "entries are built in the call")]
     pub fn append_marked(&self, entry: Entry, mark: u128) -> Result<Ticket, Error> {
         let index = self.0.shared.push(&entry, Some(mark), Room::OrRefuse)?;
         Ok(self.ticket(Ok(index)))
@@ -225,10 +219,7 @@ impl Log {
     /// The figures, without waiting for the disk.
     #[must_use]
     pub fn statistics(&self) -> Statistics {
-        Statistics {
-            witnesses: lock(&self.0.witnesses).clone(),
-            ..self.0.shared.figures()
-        }
+        Statistics { witnesses: lock(&self.0.witnesses).clone(), ..self.0.shared.figures() }
     }
 
     /// Offers `checkpoint` to a witness that holds `held`; the latest, if the witness is further already. It blocks.
@@ -323,9 +314,7 @@ impl Ticket {
     /// It was lost, or the disk fails or is late. While the disk fails, the answer comes at once.
     pub async fn durable(self) -> Result<u64, Error> {
         let index = self.index?;
-        self.shared
-            .reach(Stage::Durable, index.saturating_add(1))
-            .await?;
+        self.shared.reach(Stage::Durable, index.saturating_add(1)).await?;
         Ok(index)
     }
 }

@@ -79,11 +79,7 @@ pub(crate) fn consistency(old: u64, new: u64) -> Vec<Range<u64>> {
 pub(crate) fn includes((size, root): (u64, &Hash), index: u64, leaf: Hash, path: &[Hash]) -> bool {
     let ranges = inclusion(index, size);
     let reached = ranges.iter().zip(path).fold(leaf, |hash, (range, other)| {
-        if range.start > index {
-            node(&hash, other)
-        } else {
-            node(other, &hash)
-        }
+        if range.start > index { node(&hash, other) } else { node(other, &hash) }
     });
     index < size && ranges.len() == path.len() && reached == *root
 }

@@ -20,13 +20,8 @@ pub struct Offer {
 impl Offer {
     pub(crate) fn sign(key: &LogKey, checkpoint: Checkpoint, old: u64, proof: &[Hash]) -> Self {
         let proof = proof.iter().map(text::base64).collect();
-        let mut offer = Self {
-            key: key.public().clone(),
-            checkpoint,
-            old,
-            proof,
-            signature: String::new(),
-        };
+        let mut offer =
+            Self { key: key.public().clone(), checkpoint, old, proof, signature: String::new() };
         offer.signature = text::base64(key.sign(&offer.message()));
         offer
     }

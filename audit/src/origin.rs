@@ -44,10 +44,8 @@ pub(crate) struct Name {
 impl Name {
     pub(crate) fn new(cluster: &str, party: Party) -> Option<Self> {
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte);
-        ((1..=64).contains(&cluster.len()) && cluster.bytes().all(fits)).then(|| Self {
-            cluster: cluster.to_owned(),
-            party,
-        })
+        ((1..=64).contains(&cluster.len()) && cluster.bytes().all(fits))
+            .then(|| Self { cluster: cluster.to_owned(), party })
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
@@ -100,10 +98,7 @@ impl FromStr for Origin {
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
         let read = text.rsplit_once('/').and_then(|(name, id)| {
-            Some(Self {
-                name: Name::parse(name)?,
-                id: text::from_hex(id)?,
-            })
+            Some(Self { name: Name::parse(name)?, id: text::from_hex(id)? })
         });
         read.ok_or(Invalid::Malformed("the origin of a log"))
     }

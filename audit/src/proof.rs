@@ -71,12 +71,7 @@ impl Proof {
     pub fn verify(&self, trust: &Trust) -> Result<Proven, Invalid> {
         let cosigners = self.cosigned.verify(trust)?;
         let (checkpoint, bytes) = (self.checkpoint(), self.entry.as_bytes());
-        if !merkle::includes(
-            checkpoint.tree(),
-            self.index,
-            merkle::leaf(bytes),
-            &self.path,
-        ) {
+        if !merkle::includes(checkpoint.tree(), self.index, merkle::leaf(bytes), &self.path) {
             return Err(Invalid::NotIncluded);
         }
         if checkpoint.origin().party() == Party::Coordinator && cosigners.is_empty() {
@@ -113,10 +108,7 @@ impl Proof {
 impl fmt::Display for Proof {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let keys = std::iter::once(&self.cosigned.key).chain(&self.cosigned.witnesses);
-        let extra = Extra {
-            entry: self.entry.clone(),
-            keys: keys.cloned().collect(),
-        };
+        let extra = Extra { entry: self.entry.clone(), keys: keys.cloned().collect() };
         let extra = text::base64(serde_json::to_vec(&extra).map_err(|_| fmt::Error)?);
         writeln!(f, "{HEADER}\nextra {extra}\nindex {}", self.index)?;
         for hash in &self.path {

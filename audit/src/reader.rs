@@ -172,10 +172,7 @@ impl Reader {
 
     /// The entries from an index on. Nothing follows an error.
     pub fn entries(&self, from: u64) -> impl Iterator<Item = Result<Record, Error>> + '_ {
-        self.search(Query {
-            from,
-            ..Query::default()
-        })
+        self.search(Query { from, ..Query::default() })
     }
 
     /// The entries that are asked for, in their order. Request and time are looked up in the side index. Nothing follows an error.
@@ -208,12 +205,7 @@ impl Reader {
             if left == 0 {
                 break;
             }
-            for record in self
-                .matches_in(bundle, query, &rows)?
-                .iter()
-                .rev()
-                .take(left)
-            {
+            for record in self.matches_in(bundle, query, &rows)?.iter().rev().take(left) {
                 (start, left) = (record.index, left.saturating_sub(1));
             }
         }
@@ -225,10 +217,7 @@ impl Reader {
     /// # Errors
     /// A tile or bundle is damaged.
     pub fn request(&self, id: &[u8; 32]) -> Result<Vec<Record>, Error> {
-        let query = Query {
-            request: Some(*id),
-            ..Query::default()
-        };
+        let query = Query { request: Some(*id), ..Query::default() };
         self.search(query).take(MAX_OF_REQUEST).collect()
     }
 
@@ -283,15 +272,8 @@ impl Reader {
     pub fn resume(&self, cursor: &Cursor) -> Result<u64, Error> {
         let fits = cursor.log == self.origin().id()
             && cursor.index < self.size()
-            && self
-                .tiles
-                .hash(cursor.index..cursor.next())?
-                .starts_with(&cursor.leaf);
-        if fits {
-            Ok(cursor.next())
-        } else {
-            Err(Error::OtherLog)
-        }
+            && self.tiles.hash(cursor.index..cursor.next())?.starts_with(&cursor.leaf);
+        if fits { Ok(cursor.next()) } else { Err(Error::OtherLog) }
     }
 
     /// Checks every tile and entry of the checkpoint, and the side index, with one bundle in memory at a time.

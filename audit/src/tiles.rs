@@ -150,11 +150,7 @@ impl Tiles {
                 None => {
                     let found = self.find(Layer::Entries, self.last(0), MAX_BUNDLE)?;
                     let bundle = Bundle(found.bytes);
-                    bundle
-                        .entries()
-                        .take(tile.len())
-                        .map(merkle::leaf)
-                        .collect()
+                    bundle.entries().take(tile.len()).map(merkle::leaf).collect()
                 }
                 Some(lower) => (first..u64::MAX)
                     .take(tile.len())
@@ -163,10 +159,7 @@ impl Tiles {
             };
             if *below != **tile {
                 let path = self.path(Layer::Hashes(level), self.last(level));
-                return Err(Error::damaged(
-                    &path,
-                    "these are not the hashes that were signed",
-                ));
+                return Err(Error::damaged(&path, "these are not the hashes that were signed"));
             }
         }
         Ok(())
@@ -202,10 +195,7 @@ impl Tiles {
     /// A tile, checked against the one above it, and so in the end against the edge.
     fn tile(&self, level: u32, n: u64) -> Result<Tile, Error> {
         if n >= self.last(level) {
-            let edge = self
-                .edge
-                .get(level as usize)
-                .filter(|_| n == self.last(level));
+            let edge = self.edge.get(level as usize).filter(|_| n == self.last(level));
             return edge.cloned().ok_or(Error::Beyond { size: self.size });
         }
         if let Some((_, tile)) = lock(&self.checked).get(&level).filter(|(at, _)| *at == n) {
@@ -215,10 +205,7 @@ impl Tiles {
         let tile: Tile = self.unchecked(level, n)?.into();
         if merkle::root(&tile) != signed {
             let path = self.path(Layer::Hashes(level), n);
-            return Err(Error::damaged(
-                &path,
-                "these are not the hashes that were signed",
-            ));
+            return Err(Error::damaged(&path, "these are not the hashes that were signed"));
         }
         lock(&self.checked).insert(level, (n, Arc::clone(&tile)));
         Ok(tile)
@@ -228,12 +215,8 @@ impl Tiles {
     fn run(&self, level: u32, first: u64, count: usize) -> Result<Hash, Error> {
         let tile = self.tile(level, first / WIDTH)?;
         let [.., place] = first.to_be_bytes();
-        let hashes = tile
-            .get(usize::from(place)..)
-            .and_then(|rest| rest.get(..count));
-        hashes
-            .map(merkle::root)
-            .ok_or(Error::Beyond { size: self.size })
+        let hashes = tile.get(usize::from(place)..).and_then(|rest| rest.get(..count));
+        hashes.map(merkle::root).ok_or(Error::Beyond { size: self.size })
     }
 
     /// The hash of a subtree, as [`merkle`] names them.
@@ -260,11 +243,7 @@ impl Tiles {
         if tile.is_empty() {
             return Ok(Bundle(Vec::new()));
         }
-        let Found {
-            path,
-            mut bytes,
-            grown,
-        } = self.find(Layer::Entries, n, MAX_BUNDLE)?;
+        let Found { path, mut bytes, grown } = self.find(Layer::Entries, n, MAX_BUNDLE)?;
         let mut rest = bytes.as_slice();
         for (hash, index) in tile.iter().zip(n.saturating_mul(WIDTH)..u64::MAX) {
             let problem = match next_entry(&mut rest) {
@@ -273,11 +252,7 @@ impl Tiles {
                 None => format!("entry {index} is cut short or missing"),
             };
             let entry = Some(index);
-            return Err(Error::Damaged {
-                path,
-                entry,
-                problem,
-            });
+            return Err(Error::Damaged { path, entry, problem });
         }
         if !grown && !rest.is_empty() {
             return Err(Error::damaged(&path, "something follows its last entry"));

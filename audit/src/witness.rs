@@ -127,10 +127,7 @@ impl Witness {
         if log.set_witnessing(true) {
             return Err(Error::Locked(log.dir().join(disk::WITNESS)));
         }
-        Ok(Self {
-            log: log.clone(),
-            logs: Mutex::new(logs.collect()),
-        })
+        Ok(Self { log: log.clone(), logs: Mutex::new(logs.collect()) })
     }
 
     /// Cosigns, after the checkpoint is on disk. It blocks.
@@ -231,11 +228,7 @@ impl Witness {
             self.log.append(entry.with("outcome", "refused"));
             held.forked = true;
         }
-        Err(if shrunk {
-            Refusal::Shrink { first }
-        } else {
-            Refusal::Fork { first }
-        })
+        Err(if shrunk { Refusal::Shrink { first } } else { Refusal::Fork { first } })
     }
 
     /// The last checkpoint that it has cosigned of each log.
@@ -281,20 +274,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let log = Log::open(dir.path(), key(0), Options::default()).unwrap();
         let witness = Witness::open(&log).unwrap();
-        let origin = Origin {
-            name: key(0).public().name.clone(),
-            id: [7; 16],
-        };
+        let origin = Origin { name: key(0).public().name.clone(), id: [7; 16] };
         let cosign = |seed| {
             let checkpoint = Checkpoint::sign(&key(seed), origin.clone(), 1, [1; 32]);
             let offer = Offer::sign(&key(seed), checkpoint, 0, &[]);
             witness.cosign(&offer, &Trust::new("c", []), 1000).err()
         };
         let refused = Some(Refusal::OtherKey);
-        assert_eq!(
-            [1, 2, 2, 1].map(cosign),
-            [None, refused.clone(), refused, None]
-        );
+        assert_eq!([1, 2, 2, 1].map(cosign), [None, refused.clone(), refused, None]);
         assert_eq!(witness.forks(), []);
         log.close().unwrap();
         let reader = crate::Reader::open(dir.path()).unwrap();

@@ -63,9 +63,7 @@ fn request(n: u64) -> [u8; 32] {
 }
 
 fn entry(n: u64) -> Entry {
-    Entry::new(Kind::SHARE, 1000 * n)
-        .request(request(n))
-        .with("n", n)
+    Entry::new(Kind::SHARE, 1000 * n).request(request(n)).with("n", n)
 }
 
 async fn fill(log: &Log, range: Range<u64>) {

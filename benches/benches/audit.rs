@@ -27,9 +27,7 @@ const BURST: u64 = 10_000;
 fn request(n: u64) -> [u8; 32] {
     let mut id = [0; 32];
     let bytes = (n / ENTRIES_OF_REQUEST).to_le_bytes();
-    id.iter_mut()
-        .zip(bytes.iter().cycle())
-        .for_each(|(to, from)| *to = *from);
+    id.iter_mut().zip(bytes.iter().cycle()).for_each(|(to, from)| *to = *from);
     id
 }
 
@@ -55,11 +53,7 @@ fn row<T>(name: &str, count: u64, work: impl FnOnce() -> T) -> T {
     let result = work();
     let (took, spent) = (began.elapsed(), processor_time() - spent);
     let count = u32::try_from(count.max(1)).expect("fewer than four billion");
-    println!(
-        "| {name} | {count} | {took:.1?} | {:.1?} | {:.1?} |",
-        took / count,
-        spent / count
-    );
+    println!("| {name} | {count} | {took:.1?} | {:.1?} | {:.1?} |", took / count, spent / count);
     result
 }
 
@@ -83,9 +77,7 @@ fn main() {
         Effort::Full => (asked.unwrap_or(500_000), 2_000),
         Effort::Smoke => (600, 10),
     };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let runtime = runtime.expect("a runtime");
     let dir = tempfile::tempdir().expect("a folder");
     let mut options = Options::default();

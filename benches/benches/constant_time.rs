@@ -69,9 +69,7 @@ fn compare(measured: &[(Class, f64)]) -> (f64, [f64; 2]) {
         let kept = (crop * sorted.len() as f64) as usize;
         let limit = sorted.get(kept).copied().unwrap_or(f64::INFINITY);
         let [fixed, random] = [Class::Fixed, Class::Random].map(|class| {
-            let of_class = measured
-                .iter()
-                .filter(|(of, time)| *of == class && *time < limit);
+            let of_class = measured.iter().filter(|(of, time)| *of == class && *time < limit);
             moments(&of_class.map(|(_, time)| *time).collect::<Vec<_>>())
         });
         if fixed.2.min(random.2) < 10.0 {
@@ -97,21 +95,14 @@ impl Setup {
     fn new() -> Self {
         let mut both = [[[0; SEED_BYTES]; 2]; COLUMNS];
         let mut rng = rng(1);
-        both.iter_mut()
-            .flatten()
-            .for_each(|seed| rng.fill_bytes(seed));
+        both.iter_mut().flatten().for_each(|seed| rng.fill_bytes(seed));
         let direction = Direction {
             receiver: NodeId::from_bytes([1; 32]),
             sender: NodeId::from_bytes([2; 32]),
             pair: PairId::from_bytes([3; 32]),
         };
         let session = SessionId::from_bytes([4; 32]);
-        Self {
-            both,
-            direction,
-            nonce: Nonce::new(&session, &[5; 32], &direction),
-            session,
-        }
+        Self { both, direction, nonce: Nonce::new(&session, &[5; 32], &direction), session }
     }
 
     fn receiver(&self) -> ReceiverSeeds {
@@ -121,11 +112,7 @@ impl Setup {
     fn sender(&self, delta: u128) -> SenderSeeds {
         let mut seeds = Box::new([[0; SEED_BYTES]; COLUMNS]);
         for (number, (seed, [zero, one])) in seeds.iter_mut().zip(&self.both).enumerate() {
-            *seed = if (delta >> number) & 1 == 1 {
-                *one
-            } else {
-                *zero
-            };
+            *seed = if (delta >> number) & 1 == 1 { *one } else { *zero };
         }
         SenderSeeds::new(delta.to_le_bytes(), seeds)
     }
@@ -166,14 +153,8 @@ type Measure<'a> = Box<dyn FnMut(Class) -> f64 + 'a>;
 fn functions(setup: &Setup) -> Vec<(&'static str, bool, Measure<'_>)> {
     let (_, message) = setup.receive(&[0x5A; 112]);
     let [copy, again, leaky] = [(); 3].map(|()| message.clone());
-    let [
-        mut draw_a,
-        mut draw_b,
-        mut draw_c,
-        mut draw_d,
-        mut draw_e,
-        mut draw_f,
-    ] = [10, 11, 12, 13, 14, 15].map(rng);
+    let [mut draw_a, mut draw_b, mut draw_c, mut draw_d, mut draw_e, mut draw_f] =
+        [10, 11, 12, 13, 14, 15].map(rng);
     let functions: [(_, _, Measure<'_>); 6] = [
         (
             "extension::send",
@@ -271,11 +252,7 @@ fn main() -> ExitCode {
         }
         let measured: Vec<_> = (0..count)
             .map(|_| {
-                let class = if classes.next_u32() & 1 == 0 {
-                    Class::Fixed
-                } else {
-                    Class::Random
-                };
+                let class = if classes.next_u32() & 1 == 0 { Class::Fixed } else { Class::Random };
                 (class, measure(class))
             })
             .collect();
@@ -290,9 +267,5 @@ fn main() -> ExitCode {
         failed |= (t > CERTAIN) != leaks;
         println!("{name:50} {count:>7} {fixed:>12.0} {random:>12.0} {t:>8.2}  {verdict}");
     }
-    if failed && !smoke {
-        ExitCode::FAILURE
-    } else {
-        ExitCode::SUCCESS
-    }
+    if failed && !smoke { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }

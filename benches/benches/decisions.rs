@@ -41,10 +41,8 @@ const COIN: u64 = 100_000;
 const FEE: u64 = 50_000;
 
 fn main() {
-    let (effort, filter) = (
-        Effort::from_args(std::env::args()),
-        Filter::from_args(std::env::args()),
-    );
+    let (effort, filter) =
+        (Effort::from_args(std::env::args()), Filter::from_args(std::env::args()));
     let mut simulator = Simulator::start(Purpose::Bip340, 2, 3, 1);
     simulator.run();
     let key = simulator.output(1).share.public();
@@ -80,10 +78,7 @@ fn contestants(key: &PublicKeyPackage, inputs: u32) -> Vec<Contestant<'_>> {
     let (memory, again) = (Memory::default(), decide.clone());
     vec![
         ("read anew", Box::new(move || decide(&PackageKeys(key)))),
-        (
-            "remembered",
-            Box::new(move || again(&PackageKeys(key).remembering(&memory))),
-        ),
+        ("remembered", Box::new(move || again(&PackageKeys(key).remembering(&memory)))),
     ]
 }
 
@@ -155,10 +150,7 @@ fn psbt(key: &PublicKeyPackage, inputs: u32) -> Psbt {
         sequence: Sequence::ENABLE_RBF_NO_LOCKTIME,
         witness: Witness::new(),
     };
-    let output = |script_pubkey, satoshi| TxOut {
-        value: Amount::from_sat(satoshi),
-        script_pubkey,
-    };
+    let output = |script_pubkey, satoshi| TxOut { value: Amount::from_sat(satoshi), script_pubkey };
     let all = COIN.saturating_mul(inputs.into());
     let payee = ScriptBuf::new_p2wsh(&bitcoin::WScriptHash::from_byte_array([9; 32]));
     let mut psbt = Psbt::from_unsigned_tx(Transaction {
@@ -171,18 +163,13 @@ fn psbt(key: &PublicKeyPackage, inputs: u32) -> Psbt {
     for (input, number) in psbt.inputs.iter_mut().zip(0..) {
         let key = public(number);
         let address = address::at(CHAIN, Scheme::Bip340, &key).expect("an address");
-        let Address::Bitcoin(address) = address else {
-            panic!("{address} is on another chain")
-        };
+        let Address::Bitcoin(address) = address else { panic!("{address} is on another chain") };
         input.witness_utxo = Some(output(address.script().to_script(), COIN));
         let internal = XOnlyPublicKey::from_slice(key.get(1..).unwrap_or_default());
-        let path: Vec<ChildNumber> = steps(number)
-            .map(|index| ChildNumber::Normal { index })
-            .into();
+        let path: Vec<ChildNumber> =
+            steps(number).map(|index| ChildNumber::Normal { index }).into();
         let source = (Fingerprint::default(), DerivationPath::from(path));
-        input
-            .tap_key_origins
-            .insert(internal.expect("a point"), (Vec::new(), source));
+        input.tap_key_origins.insert(internal.expect("a point"), (Vec::new(), source));
     }
     psbt
 }

@@ -40,10 +40,8 @@ const SECOND: u32 = 1_000;
 const WALLET: [u8; 32] = [1; 32];
 
 fn main() {
-    let (effort, filter) = (
-        Effort::from_args(std::env::args()),
-        Filter::from_args(std::env::args()),
-    );
+    let (effort, filter) =
+        (Effort::from_args(std::env::args()), Filter::from_args(std::env::args()));
     let many = std::env::var("REQUESTS").ok();
     let many = many.map(|text| text.parse().expect("REQUESTS is a number"));
     let count: u32 = match effort {
@@ -62,11 +60,7 @@ fn main() {
     for (name, query) in queries() {
         if filter.admits(name) {
             let run = |limit, until_ms| {
-                let query = Query {
-                    limit,
-                    until_ms,
-                    ..query.clone()
-                };
+                let query = Query { limit, until_ms, ..query.clone() };
                 ask(&store, &runtime, query)
             };
             let contestants = vec![
@@ -77,16 +71,12 @@ fn main() {
             println!("{}", compare(name.to_owned(), effort, contestants));
         }
     }
-    let searches = searches()
-        .into_iter()
-        .filter(|(name, _)| filter.admits(name));
+    let searches = searches().into_iter().filter(|(name, _)| filter.admits(name));
     for (number, (name, search)) in searches.enumerate() {
         if number == 0 {
             runtime.block_on(index(&store, &path));
         }
-        let found = runtime
-            .block_on(store.search(search.clone(), [].into()))
-            .expect("a page");
+        let found = runtime.block_on(store.search(search.clone(), [].into())).expect("a page");
         let partial = if found.partial { ", partial" } else { "" };
         let name = format!("{name} ({}{partial})", found.payments.len());
         let run = |limit, until_ms| -> Box<dyn FnMut() -> Duration + '_> {
@@ -94,9 +84,7 @@ fn main() {
             (search.limit, search.until_ms) = (limit, until_ms);
             Box::new(move || {
                 let start = Instant::now();
-                runtime
-                    .block_on(store.search(search.clone(), [].into()))
-                    .expect("a page");
+                runtime.block_on(store.search(search.clone(), [].into())).expect("a page");
                 start.elapsed()
             })
         };
@@ -111,10 +99,7 @@ fn main() {
 
 /// Indexes the whole store, as after an upgrade.
 async fn index(store: &Sqlite, path: &Path) {
-    let key = Arc::new(RootKey {
-        scheme: Scheme::Ed25519,
-        public_key: WALLET.to_vec(),
-    });
+    let key = Arc::new(RootKey { scheme: Scheme::Ed25519, public_key: WALLET.to_vec() });
     let keys: KeyFinder = Arc::new(move |_| Some(key.clone()));
     let start = Instant::now();
     while store.index_payments(keys.clone()).await.expect("indexed") != Indexed::All {}
@@ -144,14 +129,8 @@ fn searches() -> Vec<(&'static str, Search)> {
         ("search: an old key", of("payout-7", |_| ())),
         ("search: an id", of("01010101", |_| ())),
         ("search: common words", of("rent invoice", |_| ())),
-        (
-            "search: a recipient",
-            of("", |s| s.recipient = Some(payee(7))),
-        ),
-        (
-            "search: rare amounts",
-            of("", |s| s.max_amount = Some(3_000.into())),
-        ),
+        ("search: a recipient", of("", |s| s.recipient = Some(payee(7)))),
+        ("search: rare amounts", of("", |s| s.max_amount = Some(3_000.into()))),
         (
             "search: asset and amounts",
             of("", |s| {
@@ -159,10 +138,7 @@ fn searches() -> Vec<(&'static str, Search)> {
             }),
         ),
         ("search: two words", of("rent wages", |_| ())),
-        (
-            "search: word and wallet",
-            of("rent", |s| s.wallet = Some("w1".into())),
-        ),
+        ("search: word and wallet", of("rent", |s| s.wallet = Some("w1".into()))),
         (
             "search: everything",
             of("invoice rent", |s| {
@@ -190,11 +166,7 @@ fn intent(number: u32) -> Vec<u8> {
         [9; 32],
         Version::Legacy,
     );
-    let purpose = if number.is_multiple_of(2) {
-        "rent"
-    } else {
-        "wages"
-    };
+    let purpose = if number.is_multiple_of(2) { "rent" } else { "wages" };
     let intent = Intent {
         cluster_id: "c-01".into(),
         key_id: [0x11; 32],
@@ -311,9 +283,7 @@ fn multiply(path: &Path, count: u32) {
          expires_ms + ?1 * ?2, raw_hash, ?4, detail FROM request WHERE id = ?3";
     let mut request = database.prepare(request).expect("a statement");
     for number in 1..=count {
-        request
-            .execute(params![number, SECOND, [1_u8; 32], intent(number)])
-            .expect("copied");
+        request.execute(params![number, SECOND, [1_u8; 32], intent(number)]).expect("copied");
     }
     for copy in [
         "INSERT INTO approval (request, statement, info) SELECT request.id, statement, info FROM request, approval WHERE request.id <> ?1",

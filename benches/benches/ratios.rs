@@ -19,20 +19,15 @@
 
 use benches::{Effort, Filter, compare};
 
-#[expect(
-    clippy::arithmetic_side_effects,
-    reason = "a benchmark counts runs and bytes"
-)]
+#[expect(clippy::arithmetic_side_effects, reason = "a benchmark counts runs and bytes")]
 #[path = "contestants/life.rs"]
 mod life;
 #[path = "contestants/suites.rs"]
 mod suites;
 
 fn main() {
-    let (effort, filter) = (
-        Effort::from_args(std::env::args()),
-        Filter::from_args(std::env::args()),
-    );
+    let (effort, filter) =
+        (Effort::from_args(std::env::args()), Filter::from_args(std::env::args()));
     println!("processor time of one thread, median, and how many times the first one's");
     suites::for_each_row(
         |name| filter.admits(name),

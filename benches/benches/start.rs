@@ -61,10 +61,7 @@ fn main() {
         pay(folder.path(), &node, first..last, span);
     }
     let size = std::fs::metadata(folder.path().join("node.db")).map_or(0, |file| file.len());
-    println!(
-        "{payments} payments in a year, a store of {} MB",
-        size >> 20
-    );
+    println!("{payments} payments in a year, a store of {} MB", size >> 20);
     let program = std::env::current_exe().expect("a program");
     let started = Command::new(program).env(STORE, folder.path()).status();
     assert!(started.is_ok_and(|status| status.success()), "no start");
@@ -89,26 +86,14 @@ fn make(folder: &Path) -> Owner {
     let unlock = Unlock::KeyFile(key);
     let node = |index: u16, store: &str| {
         let made = create_store(&folder.join(store), &unlock, &cluster_id).expect("a store");
-        NodeEntry {
-            index,
-            identity: made.identity,
-            exchange: made.exchange,
-        }
+        NodeEntry { index, identity: made.identity, exchange: made.exchange }
     };
-    let nodes = vec![
-        node(1, "node.db"),
-        node(2, "node-2.db"),
-        node(3, "node-3.db"),
-    ];
+    let nodes = vec![node(1, "node.db"), node(2, "node-2.db"), node(3, "node-3.db")];
     let own = nodes.first().map(|node| node.identity);
     let governor = |name: &str, seed: u8| Governor {
         person: PersonId::parse(name).expect("a name"),
         credential: CredentialId::parse("key").expect("a name"),
-        key: CredentialKey::Ed25519(
-            SigningKey::from_bytes(&[seed; 32])
-                .verifying_key()
-                .to_bytes(),
-        ),
+        key: CredentialKey::Ed25519(SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes()),
     };
     let file = ClusterFile {
         cluster_id,
@@ -245,11 +230,7 @@ fn payment(number: u64, at_ms: u64) -> [Change; 5] {
             body: [&intent[..], &[1]].concat(),
         },
         append(Table::Replay, name(6, number).to_vec(), name(7, 0).to_vec()),
-        append(
-            Table::Entries,
-            name(6, number).to_vec(),
-            name(8, number).to_vec(),
-        ),
+        append(Table::Entries, name(6, number).to_vec(), name(8, number).to_vec()),
         append(Table::Ledger, share, booked),
     ]
 }

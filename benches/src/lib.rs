@@ -27,11 +27,7 @@ impl Effort {
     pub fn from_args(args: impl Iterator<Item = String>) -> Self {
         let args: Vec<_> = args.collect();
         let has = |name: &str| args.iter().any(|arg| arg == name);
-        if has("--bench") && !has("--test") {
-            Self::Full
-        } else {
-            Self::Smoke
-        }
+        if has("--bench") && !has("--test") { Self::Full } else { Self::Smoke }
     }
 }
 
@@ -92,29 +88,17 @@ pub fn compare(name: String, effort: Effort, contestants: Vec<Contestant<'_>>) -
             break;
         }
     }
-    let medians = contestants
-        .iter()
-        .zip(samples)
-        .map(|((name, _), mut samples)| {
-            samples.sort_unstable();
-            (
-                *name,
-                samples.get(samples.len() / 2).copied().unwrap_or_default(),
-            )
-        });
-    Row {
-        name,
-        medians: medians.collect(),
-    }
+    let medians = contestants.iter().zip(samples).map(|((name, _), mut samples)| {
+        samples.sort_unstable();
+        (*name, samples.get(samples.len() / 2).copied().unwrap_or_default())
+    });
+    Row { name, medians: medians.collect() }
 }
 
 impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:<34}", self.name)?;
-        let first = self
-            .medians
-            .first()
-            .map_or(Duration::ZERO, |(_, median)| *median);
+        let first = self.medians.first().map_or(Duration::ZERO, |(_, median)| *median);
         for (name, median) in &self.medians {
             let micros = median.as_secs_f64() * 1e6;
             let ratio = median.as_secs_f64() / first.as_secs_f64().max(1e-9);
@@ -141,11 +125,8 @@ mod tests {
             Effort::Full,
             vec![("slow", Box::new(slow)), ("uneven", Box::new(uneven))],
         );
-        let medians: Vec<_> = row
-            .medians
-            .iter()
-            .map(|(name, median)| (*name, median.as_micros()))
-            .collect();
+        let medians: Vec<_> =
+            row.medians.iter().map(|(name, median)| (*name, median.as_micros())).collect();
         assert_eq!(medians, [("slow", 30), ("uneven", 20)]);
         assert!(row.to_string().ends_with("0.67x"));
     }
@@ -158,9 +139,7 @@ mod tests {
             Duration::ZERO
         };
         assert_eq!(
-            compare(String::new(), Effort::Smoke, vec![("one", Box::new(run))])
-                .medians
-                .len(),
+            compare(String::new(), Effort::Smoke, vec![("one", Box::new(run))]).medians.len(),
             1
         );
         assert_eq!(runs, 1);

@@ -97,12 +97,7 @@ pub struct Common {
     )]
     pub cluster: PathBuf,
     /// Directory with `tls.pem` and `tls.key` to present [default: `client` or `operator` beside the cluster file]
-    #[arg(
-        long = "as",
-        global = true,
-        value_name = "DIR",
-        env = "QUORATE_IDENTITY"
-    )]
+    #[arg(long = "as", global = true, value_name = "DIR", env = "QUORATE_IDENTITY")]
     pub identity: Option<PathBuf>,
     /// Directory with `ca.pem` and `crl.pem` [default: `ca` beside the cluster file]
     #[arg(long, global = true, value_name = "DIR")]
@@ -178,10 +173,7 @@ pub enum Command {
     )]
     Request(RequestCommand),
     /// Accounts that let a Solana payment wait for people: make, show, advance, close
-    #[command(
-        subcommand,
-        after_help = "Examples:\n  quorate nonce-account show --wallet hot"
-    )]
+    #[command(subcommand, after_help = "Examples:\n  quorate nonce-account show --wallet hot")]
     NonceAccount(NonceAccountCommand),
     /// Approve a request after decoding and showing it on this machine
     #[command(

@@ -150,9 +150,5 @@ pub fn compare(found: &PublicKeyPackage, known: &PublicKeyPackage) -> Result<(),
             known_attempt: known.attempt().0,
         });
     }
-    if found == known {
-        Ok(())
-    } else {
-        Err(Problem::OtherSharing(found.epoch().0))
-    }
+    if found == known { Ok(()) } else { Err(Problem::OtherSharing(found.epoch().0)) }
 }

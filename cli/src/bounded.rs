@@ -12,8 +12,7 @@ use crate::fail::Fail;
 pub(crate) fn read(path: &Path, most: u64) -> Result<Vec<u8>, Fail> {
     let mut bytes = Vec::new();
     let mut file = open(path)?.take(most.saturating_add(1));
-    file.read_to_end(&mut bytes)
-        .map_err(|e| Fail::read(path, &e))?;
+    file.read_to_end(&mut bytes).map_err(|e| Fail::read(path, &e))?;
     if file.limit() == 0 {
         let message = format!("{} has more than {most} bytes", path.display());
         return Err(Fail::invalid(message));

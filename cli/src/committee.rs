@@ -21,11 +21,8 @@ pub fn committee(cluster: &ClusterFile, key: &KeyInfo) -> Result<BTreeSet<u16>, 
             IdentityPublic::from_bytes(&node.identity).is_ok_and(|it| it.node_id() == *id)
         });
         node.map(|node| node.index).ok_or_else(|| {
-            Fail::invalid(format_args!(
-                "the cluster file has no node {id} of key {}",
-                key.name
-            ))
-            .hint("a node stays in the cluster file until no key has a share there")
+            Fail::invalid(format_args!("the cluster file has no node {id} of key {}", key.name))
+                .hint("a node stays in the cluster file until no key has a share there")
         })
     };
     package.nodes().values().map(number).collect()

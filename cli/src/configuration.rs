@@ -45,10 +45,8 @@ impl Configuration {
     pub(crate) fn read(path: &Path) -> Result<Self, Fail> {
         let wrong = || {
             let file = path.display();
-            Fail::invalid(format_args!(
-                "{file} is no node.toml and no coordinator.toml"
-            ))
-            .hint("`quorate check-config` says what is wrong with one")
+            Fail::invalid(format_args!("{file} is no node.toml and no coordinator.toml"))
+                .hint("`quorate check-config` says what is wrong with one")
         };
         let bytes = Zeroizing::new(bounded::read(path, MAX_FILE)?);
         let text = Zeroizing::new(client::input::text(&bytes).ok_or_else(wrong)?);
@@ -100,9 +98,7 @@ fn withhold(name: &str, value: &mut Value) {
         return;
     }
     match value {
-        Value::Table(table) => table
-            .iter_mut()
-            .for_each(|(name, value)| withhold(name, value)),
+        Value::Table(table) => table.iter_mut().for_each(|(name, value)| withhold(name, value)),
         // These are public keys.
         Value::Array(_) if name == "export_operators" => {}
         Value::Array(items) => items.iter_mut().for_each(|item| withhold(name, item)),
@@ -163,16 +159,8 @@ mod tests {
         std::fs::write(&path, text).expect("written");
         let read = Configuration::read(&path).expect("a configuration");
         let left = read.table.to_string();
-        assert!(
-            !left.contains("hunter2") && !left.contains("4711"),
-            "{left}"
-        );
-        for kept in [
-            "127.0.0.1:7443",
-            "tls.pem",
-            "hsm.pin",
-            "https://chat.example/",
-        ] {
+        assert!(!left.contains("hunter2") && !left.contains("4711"), "{left}");
+        for kept in ["127.0.0.1:7443", "tls.pem", "hsm.pin", "https://chat.example/"] {
             assert!(left.contains(kept), "{kept} is missing in {left}");
         }
         assert_eq!(read.kinds("seal"), [("token", "pkcs11")]);

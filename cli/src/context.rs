@@ -43,10 +43,9 @@ impl Context {
                 })
             }
             Source::File(path) => self.offline(&path),
-            Source::ClusterFile => Ok(Client::offline(
-                self.cluster_file()?,
-                ClusterState::default(),
-            )),
+            Source::ClusterFile => {
+                Ok(Client::offline(self.cluster_file()?, ClusterState::default()))
+            }
         }
     }
 

@@ -46,15 +46,9 @@ pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
     report.check(
         "cluster-init",
         true,
-        format!(
-            "certificates, sealed stores, roster written to {}",
-            place.dir().display()
-        ),
+        format!("certificates, sealed stores, roster written to {}", place.dir().display()),
     );
-    let web = args
-        .keep_running
-        .then(|| Web::configure(&cluster))
-        .transpose()?;
+    let web = args.keep_running.then(|| Web::configure(&cluster)).transpose()?;
     if args.keep_running {
         let targets = place.dir().join(TARGETS);
         cluster.serve_metrics()?.write_targets(&targets)?;
@@ -64,10 +58,7 @@ pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
     } else {
         story::tell(&mut cluster, &mut report).await
     };
-    let (nodes, threshold) = (
-        cluster.made().cluster.nodes.len(),
-        cluster.made().cluster.threshold,
-    );
+    let (nodes, threshold) = (cluster.made().cluster.nodes.len(), cluster.made().cluster.threshold);
     if let (Some(web), Ok(())) = (web, &end) {
         leave_running(cluster, place, &web, args, &report)?;
     }
@@ -110,23 +101,12 @@ fn leave_running(
 ) -> Result<(), Fail> {
     let dir = place.keep();
     report.title("The cluster keeps running:");
-    report.say(&format!(
-        "quorate cluster status --cluster {}/cluster.toml",
-        dir.display()
-    ));
-    report.say(&format!(
-        "logs: {}/node-*/log {}/coordinator/log",
-        dir.display(),
-        dir.display()
-    ));
+    report.say(&format!("quorate cluster status --cluster {}/cluster.toml", dir.display()));
+    report.say(&format!("logs: {}/node-*/log {}/coordinator/log", dir.display(), dir.display()));
     report.say(&format!("HTTP API: {}/v1/openapi.json", web.origin()));
     let targets = dir.join(TARGETS);
     report.say(&format!("metrics, for Prometheus: {}", targets.display()));
-    let ids: Vec<String> = cluster
-        .process_ids()
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let ids: Vec<String> = cluster.process_ids().iter().map(ToString::to_string).collect();
     report.say(&format!("stop it: kill {}", ids.join(" ")));
     let connection = connection(&dir, &ids.join(" "), cluster.id(), web)?;
     std::fs::write(&args.connection, connection).map_err(|e| Fail::write(&args.connection, &e))?;
@@ -152,10 +132,7 @@ async fn several(
         None => Some(Server::start()?),
     };
     let url = server.as_ref().map(|server| server.url().to_owned());
-    let coordinators = CoordinatorsArgs {
-        count,
-        postgres: args.postgres.clone().or(url),
-    };
+    let coordinators = CoordinatorsArgs { count, postgres: args.postgres.clone().or(url) };
     let init = ClusterInitArgs {
         dir: place.dir(),
         nodes: 3,

@@ -104,10 +104,7 @@ impl Drill {
         }
         self.cluster.connected(HOLDERS.len()).await?;
         let nodes = HOLDERS.map(u32::from);
-        let key = self
-            .cluster
-            .create_key_on(&nodes, SHADOW, "ed25519", 2)
-            .await?;
+        let key = self.cluster.create_key_on(&nodes, SHADOW, "ed25519", 2).await?;
         let mut sample = self.cluster.made().sample.clone();
         sample.wallets.push(wallet(&key));
         self.key = Some(key);
@@ -125,10 +122,7 @@ impl Drill {
         let initiator = people::read_key(&self.cluster.layout().initiator_key())?;
         loop {
             self.payments = self.payments.saturating_add(1);
-            let key = self
-                .key
-                .as_ref()
-                .ok_or_else(|| Fail::failed("the drill has no key"))?;
+            let key = self.key.as_ref().ok_or_else(|| Fail::failed("the drill has no key"))?;
             let raw = transfer(key.solana()?, PAYEE, 1, [self.payments; 32])?;
             let name = format!("drill-{}", self.payments);
             match self.pay(&raw, &name, &initiator).await {
@@ -248,10 +242,7 @@ impl Drill {
             return Ok(());
         }
         let mut sample = self.cluster.made().sample.clone();
-        let key = self
-            .key
-            .as_ref()
-            .ok_or_else(|| Fail::failed("the drill has no key"))?;
+        let key = self.key.as_ref().ok_or_else(|| Fail::failed("the drill has no key"))?;
         sample.wallets.push(wallet(key));
         self.cluster.install(&sample).await.map(|_| ())
     }
@@ -276,10 +267,7 @@ impl Drill {
         });
         match failure {
             None => Reply::new(
-                format!(
-                    "{word}: from the loss to the end {:.2} s",
-                    recovery.as_secs_f64()
-                ),
+                format!("{word}: from the loss to the end {:.2} s", recovery.as_secs_f64()),
                 json,
             ),
             Some(why) => Reply::new(format!("{word}: FAILED: {why}"), json).exit(Exit::CheckFailed),

@@ -108,11 +108,7 @@ pub struct Fail {
 impl Fail {
     /// A failure with no hint yet.
     pub fn new(exit: Exit, message: impl fmt::Display) -> Self {
-        Self {
-            exit,
-            message: message.to_string(),
-            hint: None,
-        }
+        Self { exit, message: message.to_string(), hint: None }
     }
 
     /// A wrong file, id or document.

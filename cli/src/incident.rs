@@ -24,19 +24,10 @@ const DAY: u64 = 24;
 
 /// Within how many hours of the opening, and what. docs/runbooks/incident.md says how.
 const TO_DO: [(u64, &str); 16] = [
-    (
-        1,
-        "Name who leads and who stands in, and agree on a channel that the attacker cannot read.",
-    ),
+    (1, "Name who leads and who stands in, and agree on a channel that the attacker cannot read."),
     (1, "Decide on a freeze, and write down why or why not."),
-    (
-        2,
-        "Suspend every credential, and revoke every certificate, that may be in other hands.",
-    ),
-    (
-        4,
-        "Secure memory and disks of the hosts in question before anybody restarts them.",
-    ),
+    (2, "Suspend every credential, and revoke every certificate, that may be in other hands."),
+    (4, "Secure memory and disks of the hosts in question before anybody restarts them."),
     (
         4,
         "Make a signed bundle, and keep a copy where the cluster's administrators cannot change it.",
@@ -53,34 +44,19 @@ const TO_DO: [(u64, &str); 16] = [
         DAY,
         "Ask counsel whom you must notify and by when: supervisors, police, insurer, customers. Some terms are shorter than this one.",
     ),
-    (
-        DAY,
-        "If funds have left, give the addresses to exchanges and to those who trace them.",
-    ),
-    (
-        2 * DAY,
-        "Replace the nodes that you do not trust, refresh all shares, and make new backups.",
-    ),
+    (DAY, "If funds have left, give the addresses to exchanges and to those who trace them."),
+    (2 * DAY, "Replace the nodes that you do not trust, refresh all shares, and make new backups."),
     (
         3 * DAY,
         "Send the notices, make a second bundle, and have the quorum decide on lifting the freeze.",
     ),
-    (
-        14 * DAY,
-        "Hold the review: what happened, what was noticed when, what was slow.",
-    ),
-    (
-        30 * DAY,
-        "Write the report with cause, loss and timeline, and send it where one is due.",
-    ),
+    (14 * DAY, "Hold the review: what happened, what was noticed when, what was slow."),
+    (30 * DAY, "Write the report with cause, loss and timeline, and send it where one is due."),
     (
         45 * DAY,
         "Change policy, alerts and runbooks as the review decided, and destroy the backups of replaced shares.",
     ),
-    (
-        60 * DAY,
-        "Have somebody from outside test that the cause is gone.",
-    ),
+    (60 * DAY, "Have somebody from outside test that the cause is gone."),
     (
         90 * DAY,
         "Rehearse the same incident, settle how long the evidence is kept, and close the file.",
@@ -134,10 +110,7 @@ impl Incident {
         made.map_err(|e| Fail::write(dir, &e))?;
         let record = serde_json::to_string_pretty(self).map_err(Fail::failed)?;
         disk::write_new(&dir.join(RECORD), format!("{record}\n").as_bytes())?;
-        disk::write_new(
-            &dir.join(TASKS),
-            self.sheet().map_err(Fail::failed)?.as_bytes(),
-        )
+        disk::write_new(&dir.join(TASKS), self.sheet().map_err(Fail::failed)?.as_bytes())
     }
 
     pub(crate) fn read(dir: &Path) -> Result<Self, Fail> {
@@ -156,12 +129,7 @@ impl Incident {
 
     fn sheet(&self) -> Result<String, std::fmt::Error> {
         let mut text = String::new();
-        writeln!(
-            text,
-            "Opened   {} by {}",
-            format_utc(self.opened_ms),
-            self.by
-        )?;
+        writeln!(text, "Opened   {} by {}", format_utc(self.opened_ms), self.by)?;
         writeln!(text, "Reason   {}", self.reason)?;
         writeln!(text, "Evidence from {} on", format_utc(self.since_ms))?;
         writeln!(text, "\nContacts")?;

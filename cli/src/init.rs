@@ -68,9 +68,8 @@ impl Made {
                 node.index
             ));
         }
-        human.push_str(&format!(
-            "\nthen:\n  quorate key create hot --cluster {dir}/cluster.toml\n"
-        ));
+        human
+            .push_str(&format!("\nthen:\n  quorate key create hot --cluster {dir}/cluster.toml\n"));
         human.push_str(&format!("  $EDITOR {dir}/policy.toml\n"));
         let people: Vec<&str> = self.sample.people.iter().map(|p| p.id.as_str()).collect();
         let coordinators: Vec<&str> = self.cluster.coordinator.addresses().collect();
@@ -134,11 +133,7 @@ fn make(
     if usize::from(args.genesis_min) > people.len() || args.genesis_min == 0 {
         return Err(Fail::new(
             Exit::Usage,
-            format_args!(
-                "{} of {} people cannot sign",
-                args.genesis_min,
-                people.len()
-            ),
+            format_args!("{} of {} people cannot sign", args.genesis_min, people.len()),
         )
         .hint("--genesis-min is between 1 and the number of people"));
     }
@@ -154,13 +149,7 @@ fn make(
     let mut nodes = Vec::new();
     for index in 1..=args.nodes {
         let issuer = (&authority, validity);
-        nodes.push(make_node(
-            &layout,
-            &cluster_id,
-            issuer,
-            index,
-            (create_store, public),
-        )?);
+        nodes.push(make_node(&layout, &cluster_id, issuer, index, (create_store, public))?);
     }
     let server_name = format!("coordinator.{cluster_id}");
     let mut pins = Vec::new();
@@ -190,9 +179,7 @@ fn make(
     new_dir(&layout.people())?;
     for name in people {
         let key = CredentialKey::Ed25519(
-            new_key(&layout.person_key(name.as_str()))?
-                .verifying_key()
-                .to_bytes(),
+            new_key(&layout.person_key(name.as_str()))?.verifying_key().to_bytes(),
         );
         governors.push(Governor {
             person: name.clone(),
@@ -210,16 +197,9 @@ fn make(
         cluster_id: cluster_id.clone(),
         threshold: args.threshold,
         minority_threshold: args.minority_threshold,
-        coordinator: CoordinatorEntry {
-            addr: addresses.join(","),
-            server_name,
-            pins,
-        },
+        coordinator: CoordinatorEntry { addr: addresses.join(","), server_name, pins },
         nodes,
-        genesis: GenesisEntry {
-            min: u32::from(args.genesis_min),
-            governors,
-        },
+        genesis: GenesisEntry { min: u32::from(args.genesis_min), governors },
     };
     write(&layout.cluster(), &cluster.render())?;
     layout.hand_out(&cluster)?;
@@ -236,20 +216,12 @@ fn make(
         wallets: Vec::new(),
     };
     write(&layout.policy(), &sample.render())?;
-    Ok(Made {
-        layout,
-        cluster,
-        sample,
-    })
+    Ok(Made { layout, cluster, sample })
 }
 
 fn names(args: &ClusterInitArgs) -> Result<Vec<PersonId>, Fail> {
     let usual = ["alice", "bob", "carol"].map(str::to_owned);
-    let names = if args.people.is_empty() {
-        &usual[..]
-    } else {
-        &args.people
-    };
+    let names = if args.people.is_empty() { &usual[..] } else { &args.people };
     let mut parsed = names
         .iter()
         .map(|name| {
@@ -274,11 +246,8 @@ pub fn new_dir(dir: &Path) -> Result<(), Fail> {
     fs::create_dir_all(dir).map_err(|e| Fail::write(dir, &e))?;
     let mut entries = fs::read_dir(dir).map_err(|e| Fail::read(dir, &e))?;
     if entries.next().is_some() {
-        return Err(
-            Fail::invalid(format_args!("{} is not empty", dir.display())).hint(
-                "nothing is ever overwritten: choose another directory, or move this one away",
-            ),
-        );
+        return Err(Fail::invalid(format_args!("{} is not empty", dir.display()))
+            .hint("nothing is ever overwritten: choose another directory, or move this one away"));
     }
     Ok(())
 }
@@ -324,13 +293,7 @@ pub fn node(
     index: u16,
     validity: Validity,
 ) -> Result<NodeEntry, Fail> {
-    make_node(
-        layout,
-        cluster_id,
-        (authority, validity),
-        index,
-        (create_store, PublicFiles::Shared),
-    )
+    make_node(layout, cluster_id, (authority, validity), index, (create_store, PublicFiles::Shared))
 }
 
 /// The same for a node that comes to a cluster which is in use.
@@ -365,11 +328,7 @@ fn make_node(
 ) -> Result<NodeEntry, Fail> {
     write_node(layout, issuer, index, public)?;
     let keys = make_store(&layout.node(index), cluster_id, create_store)?;
-    Ok(NodeEntry {
-        index,
-        identity: keys.identity,
-        exchange: keys.exchange,
-    })
+    Ok(NodeEntry { index, identity: keys.identity, exchange: keys.exchange })
 }
 
 /// Writes the directory of a late node for a host of its own. One whose keys are `known` has its store there already.

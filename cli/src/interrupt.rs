@@ -111,9 +111,7 @@ impl Drop for Unfinished {
 /// Installs the signal handlers. The receiver gets the failure to report when a signal arrives.
 pub(crate) fn watch(output: Output) -> Result<oneshot::Receiver<Fail>, Fail> {
     let failed = |e| Fail::failed(format_args!("cannot wait for signals: {e}"));
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_io()
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
     let runtime = runtime.map_err(failed)?;
     let (mut interrupt, mut terminate) = {
         let _entered = runtime.enter();

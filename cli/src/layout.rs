@@ -28,9 +28,7 @@ impl Layout {
     /// The layout under this directory.
     #[must_use]
     pub fn new(root: &Path) -> Self {
-        Self {
-            root: root.to_owned(),
-        }
+        Self { root: root.to_owned() }
     }
 
     /// The directory itself.
@@ -91,9 +89,7 @@ impl Layout {
     #[must_use]
     pub fn coordinators(&self) -> Vec<u16> {
         let numbers = (1..).take(MAX_COORDINATORS);
-        numbers
-            .filter(|number| self.coordinator_at(*number).is_dir())
-            .collect()
+        numbers.filter(|number| self.coordinator_at(*number).is_dir()).collect()
     }
 
     /// Gives the folder of every service, client and approver that is here its own copies of the cluster's public files. So one that is moved to its host has
@@ -105,10 +101,8 @@ impl Layout {
         let nodes = cluster.nodes.iter().map(|node| self.node(node.index));
         let coordinators = self.coordinators();
         let coordinators = coordinators.iter().map(|it| self.coordinator_at(*it));
-        let folders: Vec<PathBuf> = nodes
-            .filter(|folder| folder.is_dir())
-            .chain(coordinators)
-            .collect();
+        let folders: Vec<PathBuf> =
+            nodes.filter(|folder| folder.is_dir()).chain(coordinators).collect();
         for file in self.public().iter().filter(|file| file.exists()) {
             let bytes = disk::read(file)?;
             for folder in &folders {
@@ -117,13 +111,8 @@ impl Layout {
                 }
             }
         }
-        let holders = HOLDERS
-            .iter()
-            .flat_map(|kind| self.holders(kind).read_dir());
-        let holders = holders
-            .flatten()
-            .flatten()
-            .map(|folder| Self::new(&folder.path()));
+        let holders = HOLDERS.iter().flat_map(|kind| self.holders(kind).read_dir());
+        let holders = holders.flatten().flatten().map(|folder| Self::new(&folder.path()));
         // A folder of somebody else's making, perhaps for another cluster, is left alone.
         let authority = |of: &Self| std::fs::read(of.ca().join("ca.pem")).ok();
         holders

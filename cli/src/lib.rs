@@ -78,11 +78,7 @@ fn unparsed(error: &clap::Error) -> ExitCode {
         let message = match error.kind() {
             // Its text is the whole help.
             ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "a verb is missing",
-            _ => text
-                .trim_start_matches("error: ")
-                .split("\n\n")
-                .next()
-                .unwrap_or(&text),
+            _ => text.trim_start_matches("error: ").split("\n\n").next().unwrap_or(&text),
         };
         let fail =
             Fail::new(Exit::Usage, message).hint("`quorate help VERB` shows the options of a verb");
@@ -107,11 +103,7 @@ async fn until_interrupted(line: Line, output: Output) -> Result<Reply, Fail> {
     }
     // The handlers are in place before the subcommand makes anything that has to be removed.
     let mut signal = interrupt::watch(output)?;
-    let _whole = line
-        .verb
-        .defers_signals()
-        .then(interrupt::defer)
-        .transpose()?;
+    let _whole = line.verb.defers_signals().then(interrupt::defer).transpose()?;
     let mut running = verbs::start(line, output);
     let end = tokio::select! {
         biased;

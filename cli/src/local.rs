@@ -215,15 +215,9 @@ impl LocalCluster {
         }
         Err(Fail::new(
             Exit::Unavailable,
-            format_args!(
-                "the cluster is not complete after {} s: {last}",
-                PATIENCE.as_secs()
-            ),
+            format_args!("the cluster is not complete after {} s: {last}", PATIENCE.as_secs()),
         )
-        .hint(format_args!(
-            "read the logs under {}",
-            self.layout().root().display()
-        )))
+        .hint(format_args!("read the logs under {}", self.layout().root().display())))
     }
 
     /// Waits until no connected node is catching up any more after a restore.
@@ -238,9 +232,7 @@ impl LocalCluster {
             let info = client.cluster_info().await?;
             let mut here = info.nodes.iter().filter(|node| node.connected);
             let behind = |node: &v1::NodeInfo| {
-                node.status
-                    .as_ref()
-                    .is_none_or(|status| !status.catching_up.is_empty())
+                node.status.as_ref().is_none_or(|status| !status.catching_up.is_empty())
             };
             if !here.any(behind) {
                 return Ok(());
@@ -342,19 +334,12 @@ impl LocalCluster {
         }
         let until = deadline(PATIENCE)?;
         while Instant::now() < until {
-            if client
-                .policy(0)
-                .await
-                .is_ok_and(|p| p.hash[..] == hash.as_bytes()[..])
-            {
+            if client.policy(0).await.is_ok_and(|p| p.hash[..] == hash.as_bytes()[..]) {
                 return Ok(hash);
             }
             tokio::time::sleep(LOOK_AGAIN).await;
         }
-        Err(Fail::new(
-            Exit::Unavailable,
-            "the policy was installed and does not come into force",
-        ))
+        Err(Fail::new(Exit::Unavailable, "the policy was installed and does not come into force"))
     }
 
     /// Signs a statement with a sample person's key.
@@ -375,11 +360,7 @@ impl LocalCluster {
     /// The process ids of the services that run.
     #[must_use]
     pub fn process_ids(&self) -> Vec<u32> {
-        self.nodes
-            .values()
-            .chain(self.coordinators.values())
-            .map(Process::id)
-            .collect()
+        self.nodes.values().chain(self.coordinators.values()).map(Process::id).collect()
     }
 
     /// Lets every service run on after this process.
@@ -409,11 +390,7 @@ impl Key {
                 format_args!("the public key package of {name} is of another key"),
             ));
         }
-        Ok(Self {
-            name: name.to_owned(),
-            id: public.id(),
-            public,
-        })
+        Ok(Self { name: name.to_owned(), id: public.id(), public })
     }
 
     /// The Solana account of an Ed25519 key.

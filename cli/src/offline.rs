@@ -125,13 +125,10 @@ fn of_records(export: &v1::Records) -> Option<ClusterState> {
         }
     }
     let standing = freezes.iter().rev().filter(|id| !lifted.contains(id));
-    let standing = standing.take(MAX_LIFTED).map(|id| v1::Standing {
-        record: id.as_bytes().to_vec().into(),
-        ..Default::default()
-    });
-    state.cluster.as_mut()?.freeze = Some(v1::FreezeState {
-        standing: standing.collect(),
-        ..Default::default()
-    });
+    let standing = standing
+        .take(MAX_LIFTED)
+        .map(|id| v1::Standing { record: id.as_bytes().to_vec().into(), ..Default::default() });
+    state.cluster.as_mut()?.freeze =
+        Some(v1::FreezeState { standing: standing.collect(), ..Default::default() });
     Some(state)
 }

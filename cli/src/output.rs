@@ -23,11 +23,7 @@ pub struct Reply {
 impl Reply {
     /// A reply for both kinds of reader.
     pub fn new(human: impl Into<String>, json: Value) -> Self {
-        Self {
-            human: human.into(),
-            json,
-            exit: Exit::Done,
-        }
+        Self { human: human.into(), json, exit: Exit::Done }
     }
 
     /// Says one line more to people.
@@ -258,18 +254,12 @@ mod tests {
 
     #[test]
     fn nothing_that_is_printed_steers_the_terminal() {
-        assert_eq!(
-            plain("a\u{1b}[2Kb\r\u{9b}c\n\td"),
-            "a\\u{1b}[2Kb\\u{d}\\u{9b}c\n\td"
-        );
+        assert_eq!(plain("a\u{1b}[2Kb\r\u{9b}c\n\td"), "a\\u{1b}[2Kb\\u{d}\\u{9b}c\n\td");
     }
 
     #[test]
     fn the_rest_of_a_long_line_is_marked_as_such() {
-        let padded = format!(
-            "note by the initiator: rent{}   9  transfer",
-            " ".repeat(60)
-        );
+        let padded = format!("note by the initiator: rent{}   9  transfer", " ".repeat(60));
         let parts = rows(&padded);
         assert!(parts.len() > 1 && parts.iter().all(|row| row.len() <= ROW));
         assert_eq!(parts.concat(), padded, "nothing is lost");

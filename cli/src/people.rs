@@ -80,11 +80,8 @@ pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
     let text = Zeroizing::new(std::fs::read_to_string(path).map_err(|e| Fail::read(path, &e))?);
     let mut seed = Zeroizing::new([0_u8; 32]);
     hex::decode_to_slice(text.trim_end(), &mut seed[..]).map_err(|_| {
-        Fail::invalid(format_args!(
-            "{} does not hold an ed25519 seed",
-            path.display()
-        ))
-        .hint("a seed file is 64 hexadecimal digits and a line feed")
+        Fail::invalid(format_args!("{} does not hold an ed25519 seed", path.display()))
+            .hint("a seed file is 64 hexadecimal digits and a line feed")
     })?;
     Ok(SigningKey::from_bytes(&seed))
 }
@@ -163,10 +160,7 @@ pub fn sign(
 /// The command that signs a written body.
 #[must_use]
 pub fn ssh_command(body: &Path) -> String {
-    format!(
-        "ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 {}",
-        body.display()
-    )
+    format!("ssh-keygen -Y sign -n quorate -f ~/.ssh/id_ed25519 {}", body.display())
 }
 
 /// Writes a signed statement to a file, and says what that did to the file.
@@ -266,9 +260,6 @@ mod tests {
 
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).expect("chmod");
         let refused = read_key(&path).expect_err("open to others");
-        assert!(
-            refused.message.contains("can be read by others"),
-            "{refused}"
-        );
+        assert!(refused.message.contains("can be read by others"), "{refused}");
     }
 }

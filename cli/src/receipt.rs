@@ -101,27 +101,18 @@ pub(crate) struct Flaw {
 
 impl Flaw {
     fn new(part: &'static str, why: impl fmt::Display) -> Self {
-        Self {
-            part,
-            why: as_text(&why.to_string()),
-        }
+        Self { part, why: as_text(&why.to_string()) }
     }
 
     fn unless(holds: bool, part: &'static str, why: impl fmt::Display) -> Result<(), Self> {
-        if holds {
-            Ok(())
-        } else {
-            Err(Self::new(part, why))
-        }
+        if holds { Ok(()) } else { Err(Self::new(part, why)) }
     }
 
     /// As the failure of a verb that has read this file.
     pub(crate) fn in_file(&self, path: &Path) -> Fail {
-        Fail::new(
-            Exit::Security,
-            format_args!("{} does not verify: {self}", path.display()),
+        Fail::new(Exit::Security, format_args!("{} does not verify: {self}", path.display())).hint(
+            "believe nothing that it says; have the receipt written again, and keep this file",
         )
-        .hint("believe nothing that it says; have the receipt written again, and keep this file")
     }
 }
 

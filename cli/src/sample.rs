@@ -78,11 +78,7 @@ impl SampleWallet {
             kinds: vec!["transfer"],
             max_fee: 1_000_000,
             addresses: vec![(to.0.to_owned(), bs58::encode(to.1).into_string())],
-            assets: vec![SampleAsset {
-                name: "native".to_owned(),
-                daily,
-                large,
-            }],
+            assets: vec![SampleAsset { name: "native".to_owned(), daily, large }],
             lock: lock.to_owned(),
             window: "24h".to_owned(),
         }
@@ -125,26 +121,14 @@ impl Sample {
     }
 
     fn write(&self, to: &mut String) -> std::fmt::Result {
-        writeln!(
-            to,
-            "# Who may move what. Everything that no rule allows is refused."
-        )?;
+        writeln!(to, "# Who may move what. Everything that no rule allows is refused.")?;
         writeln!(to, "schema = 1\npolicy_id = \"{GROUP}\"\nversion = 1")?;
         writeln!(to, "cluster_id = \"{}\"", self.cluster)?;
-        writeln!(
-            to,
-            "not_before = \"{}\"\n",
-            time::format_utc(self.not_before_ms)
-        )?;
+        writeln!(to, "not_before = \"{}\"\n", time::format_utc(self.not_before_ms))?;
         let quorum = |min| format!("quorum = [{{ group = \"{GROUP}\", min = {min} }}]");
         writeln!(to, "[governance]")?;
         writeln!(to, "tighten = {{ {} }}", quorum(1))?;
-        writeln!(
-            to,
-            "loosen = {{ {}, delay = \"{}\" }}",
-            quorum(self.quorum),
-            self.loosen_delay
-        )?;
+        writeln!(to, "loosen = {{ {}, delay = \"{}\" }}", quorum(self.quorum), self.loosen_delay)?;
         if self.exports > 0 {
             writeln!(to, "export = {{ {} }}", quorum(self.exports))?;
         }
@@ -161,11 +145,7 @@ impl Sample {
         )?;
         writeln!(to, "[ledger]\nnodes = {:?}", self.keepers)?;
         for person in &self.people {
-            writeln!(
-                to,
-                "\n[[person]]\nid = \"{}\"\ngroups = [\"{GROUP}\"]",
-                person.id
-            )?;
+            writeln!(to, "\n[[person]]\nid = \"{}\"\ngroups = [\"{GROUP}\"]", person.id)?;
             for (id, key) in &person.credentials {
                 writeln!(to, "[[person.credential]]\nid = \"{id}\"")?;
                 writeln!(to, "{}", key.toml_pairs().join("\n"))?;
@@ -185,19 +165,10 @@ impl Sample {
 
 impl SampleWallet {
     fn write(&self, added_ms: u64, to: &mut String) -> std::fmt::Result {
-        let Self {
-            id,
-            chain,
-            lock,
-            window,
-            ..
-        } = self;
+        let Self { id, chain, lock, window, .. } = self;
         let added = time::format_utc(added_ms);
         let quoted = |names: &mut dyn Iterator<Item = &str>| {
-            names
-                .map(|name| format!("\"{name}\""))
-                .collect::<Vec<_>>()
-                .join(", ")
+            names.map(|name| format!("\"{name}\"")).collect::<Vec<_>>().join(", ")
         };
         let paying = self.kinds.iter().copied();
         let kinds = quoted(&mut paying.filter(|kind| *kind != OWN_ACCOUNT));
@@ -208,20 +179,13 @@ impl SampleWallet {
             hex::encode(self.key_id),
             self.path
         )?;
-        writeln!(
-            to,
-            "chain = \"{chain}\"\nkinds = [{kinds}]\nmax_fee = \"{}\"",
-            self.max_fee
-        )?;
+        writeln!(to, "chain = \"{chain}\"\nkinds = [{kinds}]\nmax_fee = \"{}\"", self.max_fee)?;
         // On Solana nothing can be replaced.
         if !chain.starts_with("solana:") {
             writeln!(to, "max_replacement_fee = \"{}\"", self.max_fee)?;
         }
         for (label, address) in &self.addresses {
-            writeln!(
-                to,
-                "\n[[address]]\nlabel = \"{label}\"\nchain = \"{chain}\""
-            )?;
+            writeln!(to, "\n[[address]]\nlabel = \"{label}\"\nchain = \"{chain}\"")?;
             writeln!(to, "to = \"{address}\"\nassets = [{assets}]")?;
             writeln!(to, "added = \"{added}\"\nusable_after = \"{added}\"")?;
         }
@@ -252,10 +216,7 @@ impl SampleWallet {
             writeln!(to, "limits = [{}]", limits.join(", "))?;
         }
         for (number, asset) in (1_u32..).zip(&self.assets) {
-            writeln!(
-                to,
-                "\n[[rule]]\nid = \"{id}-large-{number}\"\neffect = \"allow\""
-            )?;
+            writeln!(to, "\n[[rule]]\nid = \"{id}-large-{number}\"\neffect = \"allow\"")?;
             writeln!(
                 to,
                 "match = {{ wallet = \"{id}\", kind = [{kinds}], to = \"allowlist\", initiator = [\"{INITIATOR}\"], asset = \"{}\", amount_over = \"{}\" }}",
@@ -382,16 +343,9 @@ mod tests {
             .replacen("\"...\"", &format!("\"{address}\""), 1);
         let text = format!("{}\n{filled}", sample(vec![]).render());
         let document = Document::parse(text.as_bytes()).expect("the template, filled in");
-        let nodes = Nodes {
-            threshold: 2,
-            parties: 3,
-        };
+        let nodes = Nodes { threshold: 2, parties: 3 };
         let found = lint(&document, Some(nodes));
-        assert_eq!(
-            found.len(),
-            1,
-            "what the limit comes to, and no warning: {found:?}"
-        );
+        assert_eq!(found.len(), 1, "what the limit comes to, and no warning: {found:?}");
         assert_eq!(found[0].lint.level(), Level::Note);
     }
 }

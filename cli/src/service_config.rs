@@ -62,11 +62,7 @@ impl<'a> ConfigFile<'a> {
                     "not a file on disk, or it changed while it was read",
                 ));
             }
-            Ok(Self {
-                path,
-                text,
-                untrusted,
-            })
+            Ok(Self { path, text, untrusted })
         };
         read().map_err(|error| invalid(path, vec![Problem::of_file(error.to_string())]))
     }
@@ -100,10 +96,8 @@ impl<'a> ConfigFile<'a> {
 }
 
 fn refusal(untrusted: &UntrustedPath) -> Fail {
-    Fail::invalid(format_args!(
-        "{untrusted}, who would choose what root loads, sends and writes"
-    ))
-    .hint(untrusted.remedy())
+    Fail::invalid(format_args!("{untrusted}, who would choose what root loads, sends and writes"))
+        .hint(untrusted.remedy())
 }
 
 fn invalid(path: &Path, problems: Vec<Problem>) -> Fail {

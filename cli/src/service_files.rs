@@ -24,18 +24,10 @@ impl ServiceFiles {
             ((Some(config), _), _) => (config.store, config.cluster, config.audit),
             (_, (Some(config), _)) => (config.store, config.cluster, config.audit),
             ((_, as_node), (_, as_coordinator)) => {
-                return Err(wrong(std::cmp::min_by_key(
-                    as_node,
-                    as_coordinator,
-                    Vec::len,
-                )));
+                return Err(wrong(std::cmp::min_by_key(as_node, as_coordinator, Vec::len)));
             }
         };
-        Ok(Self {
-            store,
-            cluster: public_file(path, cluster),
-            audit,
-        })
+        Ok(Self { store, cluster: public_file(path, cluster), audit })
     }
 
     /// The folder of its log.

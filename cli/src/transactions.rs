@@ -145,10 +145,7 @@ impl Withdrawal<'_> {
                     value: Amount::from_sat(self.amount),
                     script_pubkey: self.to.script().to_script(),
                 },
-                TxOut {
-                    value: Amount::from_sat(rest),
-                    script_pubkey: change.script.clone(),
-                },
+                TxOut { value: Amount::from_sat(rest), script_pubkey: change.script.clone() },
             ],
         };
         let mut psbt = Psbt::from_unsigned_tx(tx).map_err(Fail::failed)?;
@@ -158,16 +155,12 @@ impl Withdrawal<'_> {
                 script_pubkey: own.script.clone(),
             });
             if *derived {
-                input
-                    .tap_key_origins
-                    .insert(own.internal, (Vec::new(), own.source.clone()));
+                input.tap_key_origins.insert(own.internal, (Vec::new(), own.source.clone()));
             }
         }
         if let Some(output) = psbt.outputs.last_mut() {
             output.tap_internal_key = Some(change.internal);
-            output
-                .tap_key_origins
-                .insert(change.internal, (Vec::new(), change.source));
+            output.tap_key_origins.insert(change.internal, (Vec::new(), change.source));
         }
         Ok(psbt.serialize())
     }
@@ -183,9 +176,7 @@ struct Own {
 impl Own {
     fn new(child: &Child) -> Result<Self, Fail> {
         let wrong = |_| {
-            Error::from(client::Fix::Malformed {
-                message: "a key that is no point".to_owned(),
-            })
+            Error::from(client::Fix::Malformed { message: "a key that is no point".to_owned() })
         };
         let address = Address::parse(&child.address("bitcoin:mainnet")?).map_err(Fail::failed)?;
         let Address::Bitcoin(address) = address else {

@@ -48,10 +48,7 @@ type Running = Pin<Box<dyn Future<Output = Result<Reply, Fail>> + Send>>;
 
 /// Runs a command line of the whole tree, grafts included.
 pub(crate) fn start(line: Line, output: Output) -> Running {
-    let context = Context {
-        common: line.common,
-        output,
-    };
+    let context = Context { common: line.common, output };
     let running: Running = match line.verb {
         Verb::Plain(command) => {
             let (common, command) = (context.common, *command);
@@ -119,10 +116,7 @@ pub(crate) fn start(line: Line, output: Output) -> Running {
 /// # Errors
 /// Whatever the verb's own module says.
 pub async fn run(cli: Cli, output: Output) -> Result<Reply, Fail> {
-    let context = Context {
-        common: cli.common,
-        output,
-    };
+    let context = Context { common: cli.common, output };
     let verb: Running = match cli.command {
         Command::Demo(args) => Box::pin(async move { demo::run(&args, output).await }),
         Command::Cluster(command) => Box::pin(async move { cluster::run(&context, command).await }),

@@ -15,34 +15,21 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         "quorate-service",
         "quorate-keystore",
     ];
-    let above = [
-        "quorate-signer-node",
-        "quorate-coordinator",
-        "quorate-client",
-    ];
+    let above = ["quorate-signer-node", "quorate-coordinator", "quorate-client"];
     let all: BTreeSet<&str> = base.into_iter().chain(above).collect();
     BTreeMap::from([
         ("quorate-core", BTreeSet::new()),
         ("quorate-policy", BTreeSet::new()),
-        (
-            "quorate-proto",
-            BTreeSet::from(["quorate-core", "quorate-policy"]),
-        ),
+        ("quorate-proto", BTreeSet::from(["quorate-core", "quorate-policy"])),
         ("quorate-audit", BTreeSet::new()),
-        (
-            "quorate-service",
-            BTreeSet::from(["quorate-audit", "quorate-proto"]),
-        ),
+        ("quorate-service", BTreeSet::from(["quorate-audit", "quorate-proto"])),
         (
             "quorate-keystore",
             BTreeSet::from(["quorate-policy", "quorate-proto", "quorate-service"]),
         ),
         ("quorate-signer-node", BTreeSet::from(base)),
         ("quorate-coordinator", BTreeSet::from(base)),
-        (
-            "quorate-client",
-            BTreeSet::from(["quorate-proto", "quorate-policy"]),
-        ),
+        ("quorate-client", BTreeSet::from(["quorate-proto", "quorate-policy"])),
         ("quorate", all.clone()),
         ("benches", all),
     ])
@@ -80,10 +67,7 @@ fn crates_depend_only_along_the_arrows() {
         }
     }
     assert!(seen >= 10, "the arrows were really read: {seen}");
-    assert!(
-        forbidden.is_empty(),
-        "arrows against the architecture: {forbidden:?}"
-    );
+    assert!(forbidden.is_empty(), "arrows against the architecture: {forbidden:?}");
 }
 
 /// What the other families of protocols are built from, and the arithmetic that they need.
@@ -112,15 +96,11 @@ fn a43_nothing_of_the_paillier_family_is_in_the_product() {
     let text = std::fs::read_to_string(path).expect("the lock file of the workspace");
     let lock: toml::Table = text.parse().expect("a lock file is TOML");
     let packages = lock["package"].as_array().expect("a list of packages");
-    let names: BTreeSet<&str> = packages
-        .iter()
-        .map(|package| package["name"].as_str().expect("a name"))
-        .collect();
+    let names: BTreeSet<&str> =
+        packages.iter().map(|package| package["name"].as_str().expect("a name")).collect();
     assert!(names.contains("k256") && names.len() > 100, "{names:?}");
-    let found: Vec<&str> = OF_OTHER_FAMILIES
-        .into_iter()
-        .filter(|name| names.contains(name))
-        .collect();
+    let found: Vec<&str> =
+        OF_OTHER_FAMILIES.into_iter().filter(|name| names.contains(name)).collect();
     assert!(found.is_empty(), "{found:?}");
 }
 
@@ -138,9 +118,7 @@ fn nothing_in_the_command_uses_its_verbs() {
             continue;
         }
         let text = std::fs::read_to_string(&path).expect("a source file");
-        let mut code = text
-            .lines()
-            .filter(|line| !line.trim_start().starts_with("//"));
+        let mut code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
         if code.any(|line| line.contains("verbs::")) {
             users.extend(path.file_name().map(ToOwned::to_owned));
         }

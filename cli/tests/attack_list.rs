@@ -4,15 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-const CRATES: [&str; 7] = [
-    "mpc-core",
-    "policy",
-    "proto",
-    "signer-node",
-    "coordinator",
-    "client",
-    "cli",
-];
+const CRATES: [&str; 7] =
+    ["mpc-core", "policy", "proto", "signer-node", "coordinator", "client", "cli"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -57,9 +50,7 @@ fn tests_in_the_tree() -> io::Result<BTreeSet<(String, String)>> {
         let path = file.strip_prefix(&root).unwrap_or(&file);
         let path = path.to_string_lossy().into_owned();
         tests.extend(
-            text.lines()
-                .filter_map(attack_test)
-                .map(|name| (name.to_owned(), path.clone())),
+            text.lines().filter_map(attack_test).map(|name| (name.to_owned(), path.clone())),
         );
     }
     Ok(tests)
@@ -89,22 +80,13 @@ fn the_list_of_attacks_names_every_test_and_no_other() -> io::Result<()> {
 fn the_audit_guide_names_functions_and_tests_that_exist() -> io::Result<()> {
     let (core, mut files) = (root().join("mpc-core"), Vec::new());
     sources(&core, &mut files)?;
-    let all: String = files
-        .iter()
-        .map(fs::read_to_string)
-        .collect::<io::Result<_>>()?;
-    let has = |code: &str, name| {
-        ['(', '<']
-            .iter()
-            .any(|next| code.contains(&format!("fn {name}{next}")))
-    };
+    let all: String = files.iter().map(fs::read_to_string).collect::<io::Result<_>>()?;
+    let has =
+        |code: &str, name| ['(', '<'].iter().any(|next| code.contains(&format!("fn {name}{next}")));
     let guide = fs::read_to_string(root().join("docs/audit-guide.md"))?;
     let mut rows = 0;
     for row in guide.lines().filter(|line| line.contains(".rs` | ")) {
-        let cells: Vec<_> = row
-            .split('|')
-            .map(|cell| cell.trim_matches([' ', '`']))
-            .collect();
+        let cells: Vec<_> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
         let code = fs::read_to_string(core.join("src").join(cells[3]))?;
         assert!(has(&code, cells[4]) && has(&all, cells[5]), "{row}");
         rows += 1;

@@ -5,10 +5,7 @@ use cli::args::command;
 fn walk(command: &clap::Command, path: &str, seen: &mut Vec<String>) {
     for sub in command.get_subcommands() {
         let path = format!("{path} {}", sub.get_name());
-        let after = sub
-            .get_after_help()
-            .map(ToString::to_string)
-            .unwrap_or_default();
+        let after = sub.get_after_help().map(ToString::to_string).unwrap_or_default();
         assert!(after.contains("Examples:"), "`{path}` shows no example");
         let named = path.trim_start();
         assert!(
@@ -42,16 +39,10 @@ fn grafts_leave_every_verb_of_the_public_types_as_it_is() {
         assert_eq!(public.get_about(), whole.get_about());
         assert_eq!(public.get_long_about(), whole.get_long_about());
         for verb in public.get_subcommands() {
-            same(
-                verb,
-                whole.find_subcommand(verb.get_name()).expect("the verb"),
-            );
+            same(verb, whole.find_subcommand(verb.get_name()).expect("the verb"));
         }
     }
-    same(
-        &<cli::args::Cli as clap::CommandFactory>::command(),
-        &command(),
-    );
+    same(&<cli::args::Cli as clap::CommandFactory>::command(), &command());
 }
 
 #[test]
@@ -63,31 +54,16 @@ fn the_tree_is_consistent() {
 fn every_example_parses() {
     let mut examples = Vec::new();
     fn collect(command: &clap::Command, to: &mut Vec<String>) {
-        let after = command
-            .get_after_help()
-            .map(ToString::to_string)
-            .unwrap_or_default();
+        let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         to.extend(
-            after
-                .lines()
-                .map(str::trim)
-                .filter(|l| l.starts_with("quorate "))
-                .map(str::to_owned),
+            after.lines().map(str::trim).filter(|l| l.starts_with("quorate ")).map(str::to_owned),
         );
         command.get_subcommands().for_each(|sub| collect(sub, to));
     }
     collect(&command(), &mut examples);
-    assert!(
-        examples.len() > 30,
-        "examples were found: {}",
-        examples.len()
-    );
+    assert!(examples.len() > 30, "examples were found: {}", examples.len());
     for example in examples {
-        let words = example
-            .split(['>', '|'])
-            .next()
-            .unwrap_or_default()
-            .split_whitespace();
+        let words = example.split(['>', '|']).next().unwrap_or_default().split_whitespace();
         if let Err(error) = command().try_get_matches_from(words) {
             panic!("`{example}`: {error}");
         }

@@ -40,11 +40,7 @@ fn pages() -> Vec<(PathBuf, String)> {
 fn commands(line: &str) -> Vec<Vec<String>> {
     line.split([';', '|', '&', '(', ')', '>', '#'])
         .map(|part| part.replace(['"', '`'], ""))
-        .map(|part| {
-            part.split_whitespace()
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
-        })
+        .map(|part| part.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
         .filter_map(|words: Vec<String>| {
             let at = words.iter().position(|word| word == "quorate")?;
             // `for …; do quorate …`, `while quorate …`: what comes before is the shell's.
@@ -87,10 +83,7 @@ fn problems(page: &str) -> (usize, Vec<String>) {
                 continue;
             };
             let kind = error.kind();
-            let wrong = matches!(
-                kind,
-                ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument
-            );
+            let wrong = matches!(kind, ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
             if wrong || (whole && kind != ErrorKind::DisplayHelp) {
                 problems.push(format!("`{}`: {error}", words.join(" ")));
             }
@@ -126,8 +119,5 @@ fn a_wrong_command_is_found() {
     ] {
         assert_eq!(problems(page).1.len(), 1, "{page}");
     }
-    assert_eq!(
-        problems("```sh\nquorate node status | grep x\n```").1.len(),
-        0
-    );
+    assert_eq!(problems("```sh\nquorate node status | grep x\n```").1.len(), 0);
 }

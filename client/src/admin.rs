@@ -86,10 +86,7 @@ impl Wallet {
             message: format!("wallet {} cannot sign this transaction: {why}", self.id),
         };
         let chain = Chain::parse(&self.chain).map_err(|e| refuse(&e))?;
-        Ok(
-            transaction::decode(chain, raw_tx, self, self.path.indices())
-                .map_err(|e| refuse(&e))?,
-        )
+        Ok(transaction::decode(chain, raw_tx, self, self.path.indices()).map_err(|e| refuse(&e))?)
     }
 
     /// A text in the form in which this wallet signs it as a message: what [`Order::raw_tx`](crate::Order::raw_tx) holds. A text moves
@@ -98,9 +95,8 @@ impl Wallet {
     /// # Errors
     /// [`Fix::Malformed`] if its chain is not known here.
     pub fn message(&self, text: &str) -> Result<Vec<u8>, Error> {
-        let chain = Chain::parse(&self.chain).map_err(|e| Fix::Malformed {
-            message: format!("wallet {}: {e}", self.id),
-        })?;
+        let chain = Chain::parse(&self.chain)
+            .map_err(|e| Fix::Malformed { message: format!("wallet {}: {e}", self.id) })?;
         Ok(message::from_text(chain.family(), text))
     }
 
@@ -184,12 +180,7 @@ impl Client {
     /// [`Error::Retry`] when the service is not there, [`Error::Stop`] when its answer makes no sense.
     pub async fn wallets(&self) -> Result<Vec<Wallet>, Error> {
         if let Some(saved) = self.saved() {
-            return saved
-                .wallets
-                .iter()
-                .cloned()
-                .map(Wallet::try_from)
-                .collect();
+            return saved.wallets.iter().cloned().map(Wallet::try_from).collect();
         }
         let list = self
             .call(|mut api| async move { api.list_wallets(v1::ListWalletsQuery {}).await })
@@ -208,9 +199,7 @@ impl Client {
         }
         let wallets = self.wallets().await?;
         let found = wallets.into_iter().find(|w| w.id == id).ok_or_else(|| {
-            Error::from(Fix::Unknown {
-                message: format!("the active policy has no wallet {id}"),
-            })
+            Error::from(Fix::Unknown { message: format!("the active policy has no wallet {id}") })
         })?;
         if let Some(feature) = found.missing_feature() {
             let message = format!("wallet {id} needs the feature `{feature}` of quorate-client");
@@ -228,8 +217,7 @@ impl Client {
         if let Some(saved) = self.saved() {
             return Ok(saved.cluster_info());
         }
-        self.call(|mut api| async move { api.get_cluster(v1::ClusterQuery {}).await })
-            .await
+        self.call(|mut api| async move { api.get_cluster(v1::ClusterQuery {}).await }).await
     }
 
     /// A policy document by version; zero for the active one.
@@ -240,8 +228,7 @@ impl Client {
         if let Some(saved) = self.saved() {
             return saved.policy_info(version);
         }
-        self.call(|mut api| async move { api.get_policy(v1::PolicyQuery { version }).await })
-            .await
+        self.call(|mut api| async move { api.get_policy(v1::PolicyQuery { version }).await }).await
     }
 
     /// Stops all signing: one authorised person is enough.
@@ -249,11 +236,8 @@ impl Client {
     /// # Errors
     /// [`Fix::NotAuthorised`] when the statement is not by somebody who may freeze.
     pub async fn freeze(&self, statement: &SignedStatement) -> Result<v1::FreezeState, Error> {
-        let order = v1::OrderRequest {
-            statements: vec![statement.encode().into()],
-        };
-        self.call(|mut api| async move { api.freeze(order).await })
-            .await
+        let order = v1::OrderRequest { statements: vec![statement.encode().into()] };
+        self.call(|mut api| async move { api.freeze(order).await }).await
     }
 
     /// Allows signing again: takes the statements of the quorum that the policy names.
@@ -261,11 +245,8 @@ impl Client {
     /// # Errors
     /// [`Error::Ask`] when the quorum is not complete.
     pub async fn unfreeze(&self, statements: &[SignedStatement]) -> Result<v1::FreezeState, Error> {
-        let order = v1::OrderRequest {
-            statements: encode(statements),
-        };
-        self.call(|mut api| async move { api.unfreeze(order).await })
-            .await
+        let order = v1::OrderRequest { statements: encode(statements) };
+        self.call(|mut api| async move { api.unfreeze(order).await }).await
     }
 
     /// Suspends a credential: one person who may freeze is enough. Its approvals stop counting, but a waiting loosening or unfreeze that it
@@ -274,11 +255,8 @@ impl Client {
     /// # Errors
     /// [`Fix::NotAuthorised`] when the statement is not by somebody who may freeze.
     pub async fn suspend(&self, statement: &SignedStatement) -> Result<v1::SuspendedList, Error> {
-        let order = v1::OrderRequest {
-            statements: vec![statement.encode().into()],
-        };
-        self.call(|mut api| async move { api.suspend(order).await })
-            .await
+        let order = v1::OrderRequest { statements: vec![statement.encode().into()] };
+        self.call(|mut api| async move { api.suspend(order).await }).await
     }
 
     /// All that people have decided, with what nodes testify about it: keep it beside the backups.
@@ -288,9 +266,7 @@ impl Client {
     pub async fn records(&self) -> Result<v1::Records, Error> {
         let mut all = v1::Records::default();
         loop {
-            let query = v1::RecordsQuery {
-                have: names(&all.records)?,
-            };
+            let query = v1::RecordsQuery { have: names(&all.records)? };
             let more = self
                 .call_operator(|mut api| async move { api.export_records(query).await })
                 .await?;
@@ -314,9 +290,8 @@ impl Client {
         let passes = if pages.len() > 1 { 2 } else { 1 };
         let mut answer = Err(Error::wrong_answer("no records were sent"));
         for page in core::iter::repeat_n(pages, passes).flatten() {
-            answer = self
-                .call_operator(|mut api| async move { api.import_records(page).await })
-                .await;
+            answer =
+                self.call_operator(|mut api| async move { api.import_records(page).await }).await;
             if !matches!(answer, Ok(_) | Err(Error::Ask(_))) {
                 break;
             }
@@ -334,8 +309,7 @@ impl Client {
         statements: &[SignedStatement],
     ) -> Result<v1::PolicyInfo, Error> {
         let policy = install(document, statements);
-        self.call_operator(|mut api| async move { api.install_policy(policy).await })
-            .await
+        self.call_operator(|mut api| async move { api.install_policy(policy).await }).await
     }
 
     /// Says what installing would do, and installs nothing.
@@ -348,8 +322,7 @@ impl Client {
         statements: &[SignedStatement],
     ) -> Result<v1::PolicyInfo, Error> {
         let policy = install(document, statements);
-        self.call_operator(|mut api| async move { api.propose_policy(policy).await })
-            .await
+        self.call_operator(|mut api| async move { api.propose_policy(policy).await }).await
     }
 }
 
@@ -363,10 +336,7 @@ fn names<B: From<Vec<u8>>>(records: &[v1::Record]) -> Result<Vec<B>, Error> {
 }
 
 fn install(document: &[u8], statements: &[SignedStatement]) -> v1::InstallPolicy {
-    v1::InstallPolicy {
-        document: document.to_vec().into(),
-        signatures: encode(statements),
-    }
+    v1::InstallPolicy { document: document.to_vec().into(), signatures: encode(statements) }
 }
 
 pub(crate) fn encode<B: From<Vec<u8>>>(statements: &[SignedStatement]) -> Vec<B> {

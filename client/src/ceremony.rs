@@ -102,10 +102,7 @@ pub fn draft_export(
 /// [`Stop::WrongAnswer`](crate::Stop::WrongAnswer) when the coordinator shows statements that are no order of this name.
 pub fn matter(order: &v1::OrderStatus) -> Result<Matter, Error> {
     let wrong = |what: &dyn fmt::Display| Error::wrong_answer(format_args!("order: {what}"));
-    let bytes = order
-        .statements
-        .first()
-        .ok_or_else(|| wrong(&"nobody has signed it"))?;
+    let bytes = order.statements.first().ok_or_else(|| wrong(&"nobody has signed it"))?;
     let signed = SignedStatement::decode(bytes).map_err(|e| wrong(&e))?;
     let matter =
         Matter::of(signed.statement()).ok_or_else(|| wrong(&"its statement orders nothing"))?;
@@ -131,10 +128,7 @@ fn fresh() -> Result<[u8; 32], Error> {
 }
 
 fn malformed(message: &dyn fmt::Display) -> Error {
-    Fix::Malformed {
-        message: message.to_string(),
-    }
-    .into()
+    Fix::Malformed { message: message.to_string() }.into()
 }
 
 impl Client {
@@ -171,12 +165,8 @@ impl Client {
             nodes: nodes.to_vec(),
             import: None,
         };
-        let mut stream = self
-            .operator()
-            .create_key(request)
-            .await
-            .map_err(|s| self.refused(&s))?
-            .into_inner();
+        let mut stream =
+            self.operator().create_key(request).await.map_err(|s| self.refused(&s))?.into_inner();
         let mut last = None;
         while let Some(progress) = stream.message().await.map_err(|s| self.refused(&s))? {
             told(&progress);
@@ -216,12 +206,7 @@ impl Client {
         let found = self.keys().await?.into_iter().find(|key| {
             key.state != "aborted" && (key.name == name || hex::encode(&key.key_id) == name)
         });
-        found.ok_or_else(|| {
-            Fix::Unknown {
-                message: format!("there is no key {name}"),
-            }
-            .into()
-        })
+        found.ok_or_else(|| Fix::Unknown { message: format!("there is no key {name}") }.into())
     }
 
     /// Hands in people's statements about one order. While the quorum is not complete, the order waits for more of them; with it,
@@ -235,12 +220,8 @@ impl Client {
         statements: &[SignedStatement],
         dry_run: bool,
     ) -> Result<v1::OrderStatus, Error> {
-        let request = v1::KeyOrderRequest {
-            statements: encode(statements),
-            dry_run,
-        };
-        self.call_operator(|mut api| async move { api.submit_order(request).await })
-            .await
+        let request = v1::KeyOrderRequest { statements: encode(statements), dry_run };
+        self.call_operator(|mut api| async move { api.submit_order(request).await }).await
     }
 
     /// Follows an order until it has ended, and tells every change. The first message has all keys, later ones those that changed.
@@ -282,8 +263,7 @@ impl Client {
     /// # Errors
     /// [`Fix::Unknown`] for an order that is not there.
     pub async fn cancel_order(&self, request: [u8; 32]) -> Result<v1::OrderStatus, Error> {
-        self.call_operator(|mut api| async move { api.cancel_order(query(request)).await })
-            .await
+        self.call_operator(|mut api| async move { api.cancel_order(query(request)).await }).await
     }
 
     /// Stops (or resumes) choosing a node for signatures and key ceremonies.
@@ -292,13 +272,10 @@ impl Client {
     /// [`Fix::Unknown`] for a node that is not there.
     pub async fn drain_node(&self, index: u32, drained: bool) -> Result<v1::NodeInfo, Error> {
         let request = v1::DrainRequest { index, drained };
-        self.call_operator(|mut api| async move { api.drain_node(request).await })
-            .await
+        self.call_operator(|mut api| async move { api.drain_node(request).await }).await
     }
 }
 
 fn query(request: [u8; 32]) -> v1::OrderQuery {
-    v1::OrderQuery {
-        request_id: request.to_vec().into(),
-    }
+    v1::OrderQuery { request_id: request.to_vec().into() }
 }

@@ -57,12 +57,7 @@ impl Options {
     /// Options for explicit files.
     #[must_use]
     pub fn new(cluster: &Path, tls: Files) -> Self {
-        Self {
-            cluster: cluster.to_owned(),
-            tls,
-            timeout: DEFAULT_TIMEOUT,
-            coordinator: None,
-        }
+        Self { cluster: cluster.to_owned(), tls, timeout: DEFAULT_TIMEOUT, coordinator: None }
     }
 
     /// Options for the layout that `quorate cluster init` writes: `ca/` and `IDENTITY/` beside the cluster file.
@@ -102,12 +97,7 @@ impl Client {
     /// [`Retry::Unreachable`] when nobody answers.
     pub async fn connect(options: &Options) -> Result<Self, Error> {
         let cluster = read_cluster(&options.cluster)?;
-        let pins = cluster
-            .coordinator
-            .pins
-            .iter()
-            .map(|pin| SpkiPin::from_bytes(*pin))
-            .collect();
+        let pins = cluster.coordinator.pins.iter().map(|pin| SpkiPin::from_bytes(*pin)).collect();
         let address = match &options.coordinator {
             Some(one) => one.clone(),
             None => cluster.coordinator.addr.clone(),
@@ -119,9 +109,7 @@ impl Client {
             &cluster.coordinator.server_name,
             pins,
         );
-        let channel = dial::connect(target)
-            .await
-            .map_err(|e| dial_error(options, &address, &e))?;
+        let channel = dial::connect(target).await.map_err(|e| dial_error(options, &address, &e))?;
         Ok(Self {
             channel,
             address,
@@ -189,8 +177,7 @@ impl Client {
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
         let service = RestrictionsClient::new(self.channel.clone());
-        self.in_time(call(service.max_decoding_message_size(MAX_ANSWER)))
-            .await
+        self.in_time(call(service.max_decoding_message_size(MAX_ANSWER))).await
     }
 
     /// What the nodes are said to have signed about a request; nothing from a coordinator of an older build.
@@ -229,14 +216,13 @@ impl Client {
 
     pub(crate) fn refused(&self, status: &tonic::Status) -> Error {
         match DialError::find(status) {
-            Some(DialError::Refused {
-                why: Refusal::Io(kind),
-                ..
-            }) => Error::unreachable(&self.address, kind),
-            Some(DialError::Refused { why, .. }) => Fix::NotAuthorised {
-                message: format!("tls with {} failed: {why:?}", self.address),
+            Some(DialError::Refused { why: Refusal::Io(kind), .. }) => {
+                Error::unreachable(&self.address, kind)
             }
-            .into(),
+            Some(DialError::Refused { why, .. }) => {
+                Fix::NotAuthorised { message: format!("tls with {} failed: {why:?}", self.address) }
+                    .into()
+            }
             Some(error @ DialError::Transport(_)) => Error::unreachable(&self.address, error),
             _ => Error::from_status(&self.address, status),
         }
@@ -249,48 +235,32 @@ impl Client {
     /// Keeps a wallet's key for good; a coordinator that later names another one is not believed.
     pub(crate) fn remember_wallet(&self, wallet: &Wallet) {
         if let Ok(mut known) = self.wallets.lock() {
-            known
-                .entry(wallet.id.clone())
-                .or_insert_with(|| wallet.clone());
+            known.entry(wallet.id.clone()).or_insert_with(|| wallet.clone());
         }
     }
 }
 
 fn read_cluster(path: &Path) -> Result<ClusterFile, Error> {
-    let wrong = |message: String| Fix::Config {
-        path: path.to_owned(),
-        message,
-    };
+    let wrong = |message: String| Fix::Config { path: path.to_owned(), message };
     let bytes = std::fs::read(path).map_err(|e| wrong(e.to_string()))?;
     ClusterFile::parse(&bytes).map_err(|e| wrong(e.to_string()).into())
 }
 
 fn dial_error(options: &Options, address: &str, error: &DialError) -> Error {
     match error {
-        DialError::Files(_) | DialError::Name(_) => Fix::Config {
-            path: options.tls.cert.clone(),
-            message: error.to_string(),
+        DialError::Files(_) | DialError::Name(_) => {
+            Fix::Config { path: options.tls.cert.clone(), message: error.to_string() }.into()
         }
-        .into(),
         // Broken off, as by a coordinator that stops: nobody has judged who we are.
-        DialError::Refused {
-            addr,
-            why: Refusal::Io(kind),
-        } => Error::unreachable(addr, kind),
-        DialError::Refused { .. } => Fix::NotAuthorised {
-            message: error.to_string(),
-        }
-        .into(),
+        DialError::Refused { addr, why: Refusal::Io(kind) } => Error::unreachable(addr, kind),
+        DialError::Refused { .. } => Fix::NotAuthorised { message: error.to_string() }.into(),
         DialError::Connect { addr, kind } => Error::unreachable(addr, kind),
         DialError::TimedOut { addr, .. } => Error::unreachable(addr, error),
         // None of several answered, each for a reason of its own.
         DialError::Transport(message) if address.contains(',') => {
             Error::unreachable(address, message)
         }
-        DialError::Transport(message) => Retry::Unavailable {
-            message: message.clone(),
-        }
-        .into(),
+        DialError::Transport(message) => Retry::Unavailable { message: message.clone() }.into(),
     }
 }
 

@@ -218,18 +218,11 @@ impl Error {
     }
 
     pub(crate) fn unreachable(address: impl fmt::Display, message: impl fmt::Display) -> Self {
-        Retry::Unreachable {
-            address: address.to_string(),
-            message: message.to_string(),
-        }
-        .into()
+        Retry::Unreachable { address: address.to_string(), message: message.to_string() }.into()
     }
 
     pub(crate) fn wrong_answer(message: impl fmt::Display) -> Self {
-        Stop::WrongAnswer {
-            message: message.to_string(),
-        }
-        .into()
+        Stop::WrongAnswer { message: message.to_string() }.into()
     }
 
     /// What the service said, by the failure it attached or, without one, by the gRPC code.
@@ -248,23 +241,15 @@ impl Error {
         match failure.code() {
             Code::Malformed | Code::Replayed | Code::Version => Fix::Malformed { message }.into(),
             Code::NotAuthorised => Fix::NotAuthorised { message }.into(),
-            Code::Denied => Fix::Denied {
-                reasons: Reason::of_failure(failure),
-            }
-            .into(),
-            Code::NotYet => Ask::Approvals {
-                needs: Needs::unspecified(message),
-            }
-            .into(),
+            Code::Denied => Fix::Denied { reasons: Reason::of_failure(failure) }.into(),
+            Code::NotYet => Ask::Approvals { needs: Needs::unspecified(message) }.into(),
             Code::Frozen => Ask::Frozen { message }.into(),
             Code::Unknown => Fix::Unknown { message }.into(),
             // Only the service knows which of many things is in the way, and so what to do about it.
             Code::Conflict => Fix::Conflict { message: advised() }.into(),
-            Code::Aborted | Code::SecurityAbort => Stop::Security {
-                message: advised(),
-                culprits: failure.culprits.clone(),
+            Code::Aborted | Code::SecurityAbort => {
+                Stop::Security { message: advised(), culprits: failure.culprits.clone() }.into()
             }
-            .into(),
             // As an error of a call, a limit is one on calls; what a policy's limits refuse is a denied request.
             Code::Stale
             | Code::Limit
@@ -328,11 +313,8 @@ mod tests {
     use super::*;
 
     fn with_details(code: v1::FailureCode) -> Error {
-        let failure = v1::Failure {
-            code: code.into(),
-            message: "m".to_owned(),
-            ..v1::Failure::default()
-        };
+        let failure =
+            v1::Failure { code: code.into(), message: "m".to_owned(), ..v1::Failure::default() };
         let status = tonic::Status::with_details(
             tonic::Code::Internal,
             "other",
@@ -363,10 +345,7 @@ mod tests {
             };
             assert!(expected, "{code:?} became {error:?}");
         }
-        assert!(
-            Code::try_from(21).is_err(),
-            "a new code needs a decision here"
-        );
+        assert!(Code::try_from(21).is_err(), "a new code needs a decision here");
     }
 
     #[test]
@@ -374,10 +353,7 @@ mod tests {
         let failure = v1::Failure::new(v1::FailureCode::Conflict, "a key of this name exists")
             .hint("choose another name");
         let error = Error::from_failure(&failure);
-        assert_eq!(
-            error.to_string(),
-            "a key of this name exists; choose another name"
-        );
+        assert_eq!(error.to_string(), "a key of this name exists; choose another name");
         assert!(!error.next_step().contains("idempotency"));
     }
 

@@ -29,22 +29,14 @@ impl Client {
             .await
             .map_err(|status| self.refused(&status))?
             .into_inner();
-        let first = stream
-            .message()
-            .await
-            .map_err(|status| self.refused(&status))?;
+        let first = stream.message().await.map_err(|status| self.refused(&status))?;
         let first = first.ok_or_else(|| Error::wrong_answer("the import told nothing"))?;
         if let Some(failure) = &first.failure {
             return Err(Error::from_failure(failure));
         }
         let request_id = <[u8; 32]>::try_from(first.request_id.as_ref())
             .map_err(|_| Error::wrong_answer("a request id of another length"))?;
-        Ok(Import {
-            client: self.clone(),
-            request_id,
-            first: Some(first),
-            stream,
-        })
+        Ok(Import { client: self.clone(), request_id, first: Some(first), stream })
     }
 }
 
@@ -65,10 +57,7 @@ impl Import {
         }
         let progress = self.stream.message().await;
         let progress = progress.map_err(|status| self.client.refused(&status))?;
-        match progress
-            .as_ref()
-            .and_then(|progress| progress.failure.as_ref())
-        {
+        match progress.as_ref().and_then(|progress| progress.failure.as_ref()) {
             Some(failure) => Err(Error::from_failure(failure)),
             None => Ok(progress),
         }

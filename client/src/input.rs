@@ -143,10 +143,7 @@ enum Found {
     /// A signed one.
     Signed,
     /// A Bitcoin transaction outside of a PSBT.
-    #[cfg_attr(
-        not(feature = "bitcoin"),
-        expect(dead_code, reason = "only its reader finds one")
-    )]
+    #[cfg_attr(not(feature = "bitcoin"), expect(dead_code, reason = "only its reader finds one"))]
     Bare,
 }
 
@@ -157,9 +154,7 @@ enum Found {
 /// # Errors
 /// [`Refusal`] with the cause, if the bytes are known to be something else.
 pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
-    let chain = Chain::parse(&wallet.chain)
-        .ok()
-        .filter(|_| wallet.missing_feature().is_none());
+    let chain = Chain::parse(&wallet.chain).ok().filter(|_| wallet.missing_feature().is_none());
     let chain = chain.ok_or_else(|| Refusal::UnknownChain {
         chain: wallet.chain.clone(),
         wallet: wallet.id.clone(),
@@ -213,19 +208,11 @@ fn typed_data(raw_tx: Vec<u8>, wanted: Family, wallet: &Wallet) -> Result<Input,
             wanted,
         });
     }
-    Ok(Input {
-        raw_tx,
-        kind: Kind::TypedData,
-        encoding: Encoding::Json,
-    })
+    Ok(Input { raw_tx, kind: Kind::TypedData, encoding: Encoding::Json })
 }
 
 const fn other(encoding: Encoding, raw_tx: Vec<u8>) -> Input {
-    Input {
-        raw_tx,
-        kind: Kind::Other,
-        encoding,
-    }
+    Input { raw_tx, kind: Kind::Other, encoding }
 }
 
 /// The one unsigned transaction of the chain among the readings of a file.
@@ -239,11 +226,7 @@ fn unsigned(
         if let Some(Found::Unsigned(kind, raw_tx)) = recognise(wanted, bytes, wallet)
             && found.iter().all(|other| other.raw_tx != raw_tx)
         {
-            found.push(Input {
-                raw_tx,
-                kind,
-                encoding: *encoding,
-            });
+            found.push(Input { raw_tx, kind, encoding: *encoding });
         }
     }
     if found.len() > 1 {
@@ -260,9 +243,8 @@ fn unsigned(
 /// What is wrong with a file that holds no unsigned transaction of the chain, where that is known.
 fn cause(readings: &[(Encoding, Vec<u8>)], wanted: Family, wallet: &Wallet) -> Option<Refusal> {
     let recognised = |family: Family| {
-        let mut found = readings
-            .iter()
-            .filter_map(move |(_, bytes)| recognise(family, bytes, wallet));
+        let mut found =
+            readings.iter().filter_map(move |(_, bytes)| recognise(family, bytes, wallet));
         found.next()
     };
     match recognised(wanted) {
@@ -271,14 +253,9 @@ fn cause(readings: &[(Encoding, Vec<u8>)], wanted: Family, wallet: &Wallet) -> O
         Some(Found::Unsigned(..)) | None => {}
     }
     let others = [Family::Bitcoin, Family::Ethereum, Family::Solana];
-    let got = others
-        .into_iter()
-        .find(|family| *family != wanted && recognised(*family).is_some())?;
-    Some(Refusal::OtherChain {
-        got,
-        wallet: wallet.id.clone(),
-        wanted,
-    })
+    let got =
+        others.into_iter().find(|family| *family != wanted && recognised(*family).is_some())?;
+    Some(Refusal::OtherChain { got, wallet: wallet.id.clone(), wanted })
 }
 
 fn recognise(family: Family, bytes: &[u8], wallet: &Wallet) -> Option<Found> {
@@ -358,10 +335,7 @@ impl fmt::Display for Input {
 
 impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Self {
-        Fix::Malformed {
-            message: refusal.to_string(),
-        }
-        .into()
+        Fix::Malformed { message: refusal.to_string() }.into()
     }
 }
 

@@ -81,10 +81,8 @@ impl PublicKey {
     /// # Errors
     /// [`Fix::Malformed`] for the one index in 2^127 that has no child.
     pub fn child(&self, path: &DerivationPath) -> Result<Child, Error> {
-        let child = self
-            .package
-            .derive(path)
-            .map_err(|e| malformed(&format_args!("path {path}: {e}")))?;
+        let child =
+            self.package.derive(path).map_err(|e| malformed(&format_args!("path {path}: {e}")))?;
         Ok(Child {
             scheme: self.scheme(),
             path: path.clone(),
@@ -155,12 +153,10 @@ impl Child {
     pub fn addresses(&self) -> Vec<(&'static str, String)> {
         ["bitcoin:mainnet", "ethereum:1", "solana:mainnet"]
             .into_iter()
-            .filter_map(
-                |chain| match address::of(chain, self.scheme, &self.public_key) {
-                    Ok(address) => Some((chain, address)),
-                    Err(AddressError::Chain | AddressError::Key | AddressError::Scheme) => None,
-                },
-            )
+            .filter_map(|chain| match address::of(chain, self.scheme, &self.public_key) {
+                Ok(address) => Some((chain, address)),
+                Err(AddressError::Chain | AddressError::Key | AddressError::Scheme) => None,
+            })
             .collect()
     }
 }
@@ -170,8 +166,7 @@ impl Child {
 /// # Errors
 /// [`Fix::Malformed`]: hardened steps need the secret key, which nobody has.
 pub fn path(text: &str) -> Result<DerivationPath, Error> {
-    text.parse()
-        .map_err(|e: HdError| malformed(&format_args!("{text}: {e}")))
+    text.parse().map_err(|e: HdError| malformed(&format_args!("{text}: {e}")))
 }
 
 /// Which nodes have signed that this is the key of this name, by number, ascending. With `threshold` of the cluster file or more of them
@@ -181,11 +176,8 @@ pub fn confirmed_by(cluster: &ClusterFile, info: &v1::KeyInfo) -> Vec<u16> {
     let Ok(package) = PublicKeyPackage::decode(&info.public_package) else {
         return Vec::new();
     };
-    let record = KeyRecord {
-        cluster_id: cluster.cluster_id.as_str(),
-        name: &info.name,
-        package: &package,
-    };
+    let record =
+        KeyRecord { cluster_id: cluster.cluster_id.as_str(), name: &info.name, package: &package };
     let confirms = |node: &&NodeEntry| {
         let mut states = info.holders.iter().filter_map(|holder| {
             let is_node = holder.node == u32::from(node.index);
@@ -198,10 +190,7 @@ pub fn confirmed_by(cluster: &ClusterFile, info: &v1::KeyInfo) -> Vec<u16> {
 }
 
 fn malformed(message: &dyn fmt::Display) -> Error {
-    Fix::Malformed {
-        message: message.to_string(),
-    }
-    .into()
+    Fix::Malformed { message: message.to_string() }.into()
 }
 
 #[cfg(test)]
@@ -243,23 +232,13 @@ mod tests {
         let key = key(Purpose::Ecdsa);
         let says = |node: u16, cluster_id: &str, name: &str| {
             let package = key.package();
-            let record = KeyRecord {
-                cluster_id,
-                name,
-                package,
-            };
+            let record = KeyRecord { cluster_id, name, package };
             let signature = nodes.identity(node).sign(&record.digest());
-            v1::KeyState {
-                confirmation: signature.to_vec().into(),
-                ..Default::default()
-            }
+            v1::KeyState { confirmation: signature.to_vec().into(), ..Default::default() }
         };
         let shown = |states: Vec<(u32, v1::KeyState)>| {
-            let holder = |(node, state)| v1::KeyHolder {
-                node,
-                state: Some(state),
-                ..Default::default()
-            };
+            let holder =
+                |(node, state)| v1::KeyHolder { node, state: Some(state), ..Default::default() };
             let info = v1::KeyInfo {
                 name: "hot".into(),
                 public_package: key.package().encode().into(),
@@ -271,26 +250,10 @@ mod tests {
         let good = |node: u16| (u32::from(node), says(node, "c-01", "hot"));
         assert_eq!(shown(vec![good(3), good(1)]), [1, 3]);
         assert_eq!(shown(vec![good(1), good(1)]), [1], "nobody counts twice");
-        assert_eq!(
-            shown(vec![(2, says(1, "c-01", "hot"))]),
-            [0; 0],
-            "another node's word"
-        );
-        assert_eq!(
-            shown(vec![(2, says(2, "c-01", "cold"))]),
-            [0; 0],
-            "another name"
-        );
-        assert_eq!(
-            shown(vec![(2, says(2, "c-02", "hot"))]),
-            [0; 0],
-            "another cluster"
-        );
-        assert_eq!(
-            shown(vec![(2, v1::KeyState::default())]),
-            [0; 0],
-            "nothing said"
-        );
+        assert_eq!(shown(vec![(2, says(1, "c-01", "hot"))]), [0; 0], "another node's word");
+        assert_eq!(shown(vec![(2, says(2, "c-01", "cold"))]), [0; 0], "another name");
+        assert_eq!(shown(vec![(2, says(2, "c-02", "hot"))]), [0; 0], "another cluster");
+        assert_eq!(shown(vec![(2, v1::KeyState::default())]), [0; 0], "nothing said");
         // A coordinator that shows a key of its own has nobody's word for it.
         let mut run = Simulator::start(Purpose::Ecdsa, 2, 3, 8);
         run.run();
@@ -329,11 +292,8 @@ mod tests {
         let secp = Secp256k1::new();
         for text in ["m", "m/0", "m/0/5", "m/2147483647/1/2"] {
             let path = path(text).expect("a path");
-            let steps: Vec<ChildNumber> = path
-                .indices()
-                .iter()
-                .map(|index| ChildNumber::Normal { index: *index })
-                .collect();
+            let steps: Vec<ChildNumber> =
+                path.indices().iter().map(|index| ChildNumber::Normal { index: *index }).collect();
             let theirs = root.derive_pub(&secp, &steps).expect("a child");
             let internal = theirs.public_key.x_only_public_key().0;
             let address = Address::p2tr(&secp, internal, None, KnownHrp::Mainnet).to_string();
@@ -388,16 +348,11 @@ mod tests {
 
     #[test]
     fn a_key_has_addresses_only_where_its_scheme_is_taken() {
-        let child = key(Purpose::Ed25519)
-            .child(&path("m/3").expect("a path"))
-            .expect("a child");
+        let child = key(Purpose::Ed25519).child(&path("m/3").expect("a path")).expect("a child");
         let chains: Vec<&str> = child.addresses().iter().map(|(chain, _)| *chain).collect();
         assert_eq!(chains, ["solana:mainnet"]);
         for chain in ["ethereum:1", "bitcoin:mainnet", "solana:moonnet"] {
-            assert!(matches!(
-                child.address(chain),
-                Err(Error::Fix(Fix::Malformed { .. }))
-            ));
+            assert!(matches!(child.address(chain), Err(Error::Fix(Fix::Malformed { .. }))));
         }
     }
 

@@ -110,8 +110,7 @@ impl Client {
                     Err(_) => sleep(PAUSE).await,
                 }
             };
-            self.put_blockhash(id, blockhash, completion.initiator, completion.key)
-                .await?;
+            self.put_blockhash(id, blockhash, completion.initiator, completion.key).await?;
         }
         let ended = |status: &Status| status.state.has_ended();
         let status = self.until(id, deadline, patience, &mut told, ended).await?;

@@ -50,9 +50,7 @@ impl Client {
             created_from_ms: query.from_ms,
             created_until_ms: query.until_ms,
         };
-        let answer = self
-            .call(|mut api| async move { api.list_requests(wanted).await })
-            .await?;
+        let answer = self.call(|mut api| async move { api.list_requests(wanted).await }).await?;
         let requests: Result<Vec<Status>, Error> =
             answer.requests.into_iter().map(Status::try_from).collect();
         page_of(query, requests?, answer.next_page.to_vec())
@@ -92,11 +90,7 @@ mod tests {
 
     #[test]
     fn a_page_is_within_the_times_that_were_asked_for_and_leads_on() {
-        let query = Query {
-            from_ms: 5,
-            until_ms: 9,
-            ..Query::default()
-        };
+        let query = Query { from_ms: 5, until_ms: 9, ..Query::default() };
         let next = vec![1; 16];
         let page = page_of(&query, vec![at(8), at(5)], next.clone()).unwrap();
         assert_eq!((page.requests.len(), page.next), (2, next.clone()));
@@ -104,10 +98,7 @@ mod tests {
             let refused = page_of(&query, vec![at(outside)], Vec::new());
             assert!(matches!(refused, Err(Error::Retry(_))), "{refused:?}");
         }
-        assert!(matches!(
-            page_of(&query, Vec::new(), next),
-            Err(Error::Stop(_))
-        ));
+        assert!(matches!(page_of(&query, Vec::new(), next), Err(Error::Stop(_))));
         assert!(page_of(&Query::default(), vec![at(0)], Vec::new()).is_ok());
     }
 }

@@ -114,10 +114,7 @@ pub struct Prepared {
 
 impl Prepared {
     fn new(signed: &SignedIntent) -> Self {
-        Self {
-            id: RequestId::from_bytes(signed.digest()),
-            bytes: signed.encode(),
-        }
+        Self { id: RequestId::from_bytes(signed.digest()), bytes: signed.encode() }
     }
 
     /// Reads what [`as_bytes`](Self::as_bytes) gave.
@@ -125,9 +122,7 @@ impl Prepared {
     /// # Errors
     /// [`Fix::Malformed`].
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, Error> {
-        SignedIntent::decode(bytes)
-            .map(|signed| Self::new(&signed))
-            .map_err(malformed)
+        SignedIntent::decode(bytes).map(|signed| Self::new(&signed)).map_err(malformed)
     }
 
     /// The request's id, the same everywhere.
@@ -160,10 +155,7 @@ pub(crate) fn unsigned<E: std::error::Error>(error: &SignError<E>) -> Error {
 }
 
 fn malformed(error: impl fmt::Display) -> Error {
-    Fix::Malformed {
-        message: error.to_string(),
-    }
-    .into()
+    Fix::Malformed { message: error.to_string() }.into()
 }
 
 #[cfg(test)]
@@ -190,18 +182,11 @@ mod tests {
     fn what_is_kept_is_what_is_sent() {
         let key = SigningKey::from_bytes(&[3; 32]);
         let order = Order::new("hot", vec![1, 2, 3], "payout-7", "svc");
-        let prepared = order
-            .sign("c-01", &wallet(), &key, 1_000)
-            .expect("a good order");
+        let prepared = order.sign("c-01", &wallet(), &key, 1_000).expect("a good order");
         let again = Prepared::from_bytes(prepared.as_bytes()).expect("its own bytes");
         assert_eq!(again, prepared);
-        let twin = order
-            .sign("c-01", &wallet(), &key, 1_000)
-            .expect("a good order");
-        assert_eq!(
-            twin, prepared,
-            "the same order at the same time is the same bytes"
-        );
+        let twin = order.sign("c-01", &wallet(), &key, 1_000).expect("a good order");
+        assert_eq!(twin, prepared, "the same order at the same time is the same bytes");
     }
 
     #[test]
@@ -216,10 +201,7 @@ mod tests {
         let signed = SignedIntent::decode(prepared.as_bytes()).expect("its own bytes");
         assert_eq!(signed.intent().note, "Prüfung");
         let refused = sign("rent\u{202e}").expect_err("a direction").to_string();
-        assert!(
-            refused.contains("the note: character 5 is U+202E"),
-            "{refused}"
-        );
+        assert!(refused.contains("the note: character 5 is U+202E"), "{refused}");
     }
 
     #[test]

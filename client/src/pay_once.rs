@@ -29,9 +29,8 @@ impl Prepared {
     }
 
     fn intent(&self) -> Result<Intent, Error> {
-        let signed = SignedIntent::decode(self.as_bytes()).map_err(|error| Fix::Malformed {
-            message: error.to_string(),
-        })?;
+        let signed = SignedIntent::decode(self.as_bytes())
+            .map_err(|error| Fix::Malformed { message: error.to_string() })?;
         Ok(signed.intent().clone())
     }
 }
@@ -85,9 +84,7 @@ impl Client {
         self.check_replacement(prepared, replaced).await?;
         let id = self.submit_or_find(prepared).await?.id;
         let ended = |status: &Status| status.state.has_ended();
-        let mut status = self
-            .until(id, deadline, patience, &mut |_| (), ended)
-            .await?;
+        let mut status = self.until(id, deadline, patience, &mut |_| (), ended).await?;
         // The coordinator links versions only while the earlier one is live.
         if id != replaced {
             status.replaces.get_or_insert(replaced);
@@ -118,14 +115,9 @@ impl Client {
             return Ok(());
         }
         let named = |uses: &[ConflictKey]| {
-            uses.first()
-                .map_or_else(|| "nothing".to_owned(), ToString::to_string)
+            uses.first().map_or_else(|| "nothing".to_owned(), ToString::to_string)
         };
-        refuse(&format!(
-            "it uses {}, and that one {}",
-            named(&new),
-            named(&old)
-        ))
+        refuse(&format!("it uses {}, and that one {}", named(&new), named(&old)))
     }
 }
 

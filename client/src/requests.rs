@@ -45,9 +45,7 @@ impl Client {
         key: &dyn InitiatorKey,
     ) -> Result<Prepared, Error> {
         let (order, wallet) = self.checked(order).await?;
-        order
-            .sign_with(self.cluster_id(), &wallet, key, now_ms())
-            .await
+        order.sign_with(self.cluster_id(), &wallet, key, now_ms()).await
     }
 
     /// The order with its transaction in the form that is signed, and its wallet.
@@ -83,12 +81,8 @@ impl Client {
     }
 
     async fn submit_once(&self, prepared: &Prepared) -> Result<Status, Error> {
-        let request = v1::SubmitRequest {
-            signed_intent: prepared.as_bytes().to_vec().into(),
-        };
-        let answer = self
-            .call(|mut api| async move { api.submit(request).await })
-            .await?;
+        let request = v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
+        let answer = self.call(|mut api| async move { api.submit(request).await }).await?;
         about(prepared.id(), answer)
     }
 
@@ -97,12 +91,8 @@ impl Client {
     /// # Errors
     /// As [`submit`](Self::submit).
     pub async fn explain(&self, prepared: &Prepared) -> Result<Status, Error> {
-        let request = v1::SubmitRequest {
-            signed_intent: prepared.as_bytes().to_vec().into(),
-        };
-        let answer = self
-            .call(|mut api| async move { api.explain(request).await })
-            .await?;
+        let request = v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
+        let answer = self.call(|mut api| async move { api.explain(request).await }).await?;
         about(prepared.id(), answer)
     }
 
@@ -126,12 +116,8 @@ impl Client {
     /// # Errors
     /// [`Error::Retry`] when the service is not there.
     pub async fn list(&self, state: &str, wallet: &str, limit: u32) -> Result<Vec<Status>, Error> {
-        let query = Query {
-            state: state.to_owned(),
-            wallet: wallet.to_owned(),
-            limit,
-            ..Query::default()
-        };
+        let query =
+            Query { state: state.to_owned(), wallet: wallet.to_owned(), limit, ..Query::default() };
         Ok(self.list_page(&query).await?.requests)
     }
 
@@ -211,12 +197,8 @@ impl Client {
         told: &mut impl FnMut(&Status),
         stop: &impl Fn(&Status) -> bool,
     ) -> Result<Status, Error> {
-        let mut stream = self
-            .api()
-            .watch_request(query(id))
-            .await
-            .map_err(|s| self.refused(&s))?
-            .into_inner();
+        let mut stream =
+            self.api().watch_request(query(id)).await.map_err(|s| self.refused(&s))?.into_inner();
         while let Some(answer) = stream.message().await.map_err(|s| self.refused(&s))? {
             let status = about(id, answer)?;
             told(&status);
@@ -260,9 +242,7 @@ impl Client {
             request_id: id.as_bytes().to_vec().into(),
             signed_statement: statement.encode().into(),
         };
-        let answer = self
-            .call(|mut api| async move { api.cancel(request).await })
-            .await?;
+        let answer = self.call(|mut api| async move { api.cancel(request).await }).await?;
         about(id, answer)
     }
 
@@ -279,9 +259,7 @@ impl Client {
             request_id: id.as_bytes().to_vec().into(),
             signed_statement: statement.encode().into(),
         };
-        let answer = self
-            .call(|mut api| async move { api.approve(request).await })
-            .await?;
+        let answer = self.call(|mut api| async move { api.approve(request).await }).await?;
         about(id, answer)
     }
 }
@@ -305,19 +283,14 @@ fn unknown_request(error: Error) -> Error {
 }
 
 pub(crate) fn query(id: RequestId) -> v1::RequestQuery {
-    v1::RequestQuery {
-        request_id: id.as_bytes().to_vec().into(),
-    }
+    v1::RequestQuery { request_id: id.as_bytes().to_vec().into() }
 }
 
 /// The moment until which to wait.
 pub(crate) fn deadline_after(patience: Duration) -> Result<Instant, Error> {
     let deadline = Instant::now().checked_add(patience);
     deadline.ok_or_else(|| {
-        Fix::Malformed {
-            message: "the time to wait is out of range".to_owned(),
-        }
-        .into()
+        Fix::Malformed { message: "the time to wait is out of range".to_owned() }.into()
     })
 }
 

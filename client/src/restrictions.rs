@@ -64,8 +64,7 @@ impl Client {
             document: document.to_vec().into(),
             signatures: encode(statements),
         };
-        self.call_restrictions(|mut api| async move { api.add_restriction(signed).await })
-            .await
+        self.call_restrictions(|mut api| async move { api.add_restriction(signed).await }).await
     }
 
     /// The restrictions in force, oldest first.
@@ -74,19 +73,12 @@ impl Client {
     /// The coordinator is not there, or its answer is none.
     pub async fn restrictions(&self) -> Result<Vec<Listed>, Error> {
         if let Some(saved) = self.saved() {
-            return saved
-                .restrictions
-                .iter()
-                .cloned()
-                .map(Listed::try_from)
-                .collect();
+            return saved.restrictions.iter().cloned().map(Listed::try_from).collect();
         }
         let mut all: BTreeMap<RecordId, Listed> = BTreeMap::new();
         loop {
             let have = all.keys().map(|record| record.as_bytes().to_vec().into());
-            let query = v1::RecordsQuery {
-                have: have.collect(),
-            };
+            let query = v1::RecordsQuery { have: have.collect() };
             let page = self
                 .call_restrictions(|mut api| async move { api.list_restrictions(query).await })
                 .await?;

@@ -98,12 +98,7 @@ impl Review {
     pub fn matches(&self, approval: &Approval) -> Result<(), Error> {
         self.lines
             .check(approval, &self.intent, &self.policy)
-            .map_err(|e| {
-                Stop::WrongAnswer {
-                    message: e.to_string(),
-                }
-                .into()
-            })
+            .map_err(|e| Stop::WrongAnswer { message: e.to_string() }.into())
     }
 }
 
@@ -135,13 +130,7 @@ impl Client {
             Ok(document) => Lines::new(&document, &intent, &transaction),
             Err(_) => Lines::without_headlines(&intent, &transaction),
         };
-        Ok(Review {
-            status,
-            intent,
-            policy,
-            lines,
-            readings: None,
-        })
+        Ok(Review { status, intent, policy, lines, readings: None })
     }
 
     /// As [`Self::review`], with what each node has signed that it reads: verified by this client's cluster file, and compared with

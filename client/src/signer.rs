@@ -203,11 +203,7 @@ impl Signer {
 
 impl fmt::Debug for Signer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "Signer({} for {}, {})",
-            self.initiator, self.wallet.id, self.wallet.address
-        )
+        write!(f, "Signer({} for {}, {})", self.initiator, self.wallet.id, self.wallet.address)
     }
 }
 

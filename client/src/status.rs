@@ -150,22 +150,13 @@ impl Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)?;
-        if self.rule.is_empty() {
-            Ok(())
-        } else {
-            write!(f, " (rule {})", self.rule)
-        }
+        if self.rule.is_empty() { Ok(()) } else { write!(f, " (rule {})", self.rule) }
     }
 }
 
 impl From<v1::Reason> for Reason {
     fn from(wire: v1::Reason) -> Self {
-        Self {
-            code: wire.code,
-            rule: wire.rule,
-            message: wire.message,
-            remedy: wire.remedy,
-        }
+        Self { code: wire.code, rule: wire.rule, message: wire.message, remedy: wire.remedy }
     }
 }
 
@@ -234,10 +225,7 @@ pub struct GroupNeed {
 
 impl Needs {
     pub(crate) fn unspecified(message: String) -> Self {
-        Self {
-            message,
-            ..Self::default()
-        }
+        Self { message, ..Self::default() }
     }
 }
 
@@ -256,10 +244,7 @@ impl fmt::Display for Needs {
             })
             .collect();
         if self.not_before_ms > 0 {
-            parts.push(format!(
-                "not before {}",
-                policy::time::format_utc(self.not_before_ms)
-            ));
+            parts.push(format!("not before {}", policy::time::format_utc(self.not_before_ms)));
         }
         if !self.message.is_empty() {
             parts.push(self.message.clone());
@@ -363,26 +348,13 @@ impl Status {
                 reasons.extend(self.replaced_warning());
                 Some(Fix::Denied { reasons }.into())
             }
-            State::Expired | State::Cancelled | State::Failed => Some(
-                Fix::Ended {
-                    state: self.state,
-                    message: self.why(),
-                }
-                .into(),
-            ),
-            State::Announced => Some(
-                Ask::Approvals {
-                    needs: self.awaited(),
-                }
-                .into(),
-            ),
-            State::Approved | State::Reserved | State::Signing => Some(
-                Retry::Deadline {
-                    state: self.state,
-                    waited_ms: 0,
-                }
-                .into(),
-            ),
+            State::Expired | State::Cancelled | State::Failed => {
+                Some(Fix::Ended { state: self.state, message: self.why() }.into())
+            }
+            State::Announced => Some(Ask::Approvals { needs: self.awaited() }.into()),
+            State::Approved | State::Reserved | State::Signing => {
+                Some(Retry::Deadline { state: self.state, waited_ms: 0 }.into())
+            }
         }
     }
 
@@ -401,11 +373,7 @@ impl Status {
                 format!("{reason}; {}", reason.remedy)
             }
         });
-        Needs {
-            message: reasons.collect::<Vec<_>>().join("; "),
-            not_before_ms: 0,
-            ..needs
-        }
+        Needs { message: reasons.collect::<Vec<_>>().join("; "), not_before_ms: 0, ..needs }
     }
 
     /// Names the replaced request of one that ended without a signature, unless the coordinator's reasons do.
@@ -425,11 +393,7 @@ impl Status {
     /// One line of why the request is where it is.
     #[must_use]
     pub fn why(&self) -> String {
-        let mut parts: Vec<String> = self
-            .failure_details
-            .iter()
-            .map(ToString::to_string)
-            .collect();
+        let mut parts: Vec<String> = self.failure_details.iter().map(ToString::to_string).collect();
         parts.extend(self.reasons.iter().map(ToString::to_string));
         parts.extend(self.replaced_warning().map(|reason| reason.message));
         if parts.is_empty()
@@ -447,14 +411,12 @@ impl TryFrom<v1::RequestStatus> for Status {
     fn try_from(wire: v1::RequestStatus) -> Result<Self, Error> {
         let state = State::from_wire(wire.state())
             .ok_or_else(|| Error::wrong_answer("a request with no state"))?;
-        let id = <[u8; 32]>::try_from(&wire.request_id[..])
-            .map(RequestId)
-            .map_err(|_| {
-                Error::wrong_answer(format_args!(
-                    "a request id of {} bytes instead of 32",
-                    wire.request_id.len()
-                ))
-            })?;
+        let id = <[u8; 32]>::try_from(&wire.request_id[..]).map(RequestId).map_err(|_| {
+            Error::wrong_answer(format_args!(
+                "a request id of {} bytes instead of 32",
+                wire.request_id.len()
+            ))
+        })?;
         Ok(Self {
             id,
             state,
@@ -526,18 +488,10 @@ mod tests {
 
     #[test]
     fn an_answer_with_no_state_or_a_short_id_is_not_honest() {
-        let wire = v1::RequestStatus {
-            request_id: vec![1; 32].into(),
-            ..v1::RequestStatus::default()
-        };
-        assert!(matches!(
-            Status::try_from(wire.clone()),
-            Err(Error::Stop(_))
-        ));
-        let mut short = v1::RequestStatus {
-            request_id: vec![1; 31].into(),
-            ..wire
-        };
+        let wire =
+            v1::RequestStatus { request_id: vec![1; 32].into(), ..v1::RequestStatus::default() };
+        assert!(matches!(Status::try_from(wire.clone()), Err(Error::Stop(_))));
+        let mut short = v1::RequestStatus { request_id: vec![1; 31].into(), ..wire };
         short.set_state(v1::RequestState::Announced);
         assert!(matches!(Status::try_from(short), Err(Error::Stop(_))));
     }

@@ -72,73 +72,35 @@ fn case(name: &str, holder: &Holder, order: &Order, refused: Option<&str>) -> Va
 fn intents() -> Vec<Value> {
     let holder = Holder::new("solana:devnet", Purpose::Ed25519, 1);
     let plain = order(&holder.wallet.message("a").unwrap());
-    let note = |note: &str| Order {
-        note: note.to_owned(),
-        ..plain.clone()
-    };
-    let key = |key: &str| Order {
-        idempotency_key: key.to_owned(),
-        ..plain.clone()
-    };
-    let lives = |ms| Order {
-        lifetime: Duration::from_millis(ms),
-        ..plain.clone()
-    };
+    let note = |note: &str| Order { note: note.to_owned(), ..plain.clone() };
+    let key = |key: &str| Order { idempotency_key: key.to_owned(), ..plain.clone() };
+    let lives = |ms| Order { lifetime: Duration::from_millis(ms), ..plain.clone() };
     let (longest_note, longest_key) = ("é".repeat(MAX_NOTE / 2), "k".repeat(MAX_IDEMPOTENCY_KEY));
     let bad_key = Some("idempotency_key");
     let cases = [
-        (
-            "a note in three scripts",
-            note("Miete März, 三月房租, аренда 🏠"),
-            None,
-        ),
-        (
-            "a note that fits once it is composed",
-            note(&"e\u{301}".repeat(MAX_NOTE / 2)),
-            None,
-        ),
+        ("a note in three scripts", note("Miete März, 三月房租, аренда 🏠"), None),
+        ("a note that fits once it is composed", note(&"e\u{301}".repeat(MAX_NOTE / 2)), None),
         ("a note with markup", note("<b>\"a\" & \\ ½</b>"), None),
-        (
-            "a note of one byte too many",
-            note(&(longest_note + "a")),
-            Some("note"),
-        ),
+        ("a note of one byte too many", note(&(longest_note + "a")), Some("note")),
         ("a note of two lines", note("a\nb"), Some("note")),
-        (
-            "a note that turns the direction",
-            note("a\u{202e}b"),
-            Some("note"),
-        ),
+        ("a note that turns the direction", note("a\u{202e}b"), Some("note")),
         ("a note that ends with a space", note("a "), Some("note")),
         ("the longest idempotency key", key(&longest_key), None),
-        (
-            "a longer idempotency key",
-            key(&(longest_key + "k")),
-            bad_key,
-        ),
+        ("a longer idempotency key", key(&(longest_key + "k")), bad_key),
         ("no idempotency key", key(""), bad_key),
         ("an idempotency key before a line feed", key("a\n"), bad_key),
         ("an idempotency key beyond ASCII", key("ä"), bad_key),
         ("the longest life", lives(MAX_LIFETIME_MS), None),
-        (
-            "a longer life",
-            lives(MAX_LIFETIME_MS + 1),
-            Some("lifetime"),
-        ),
+        ("a longer life", lives(MAX_LIFETIME_MS + 1), Some("lifetime")),
         ("no life", lives(0), Some("lifetime")),
         ("no transaction", order(&[]), Some("raw_tx")),
     ];
-    cases
-        .map(|(name, order, refused)| case(name, &holder, &order, refused))
-        .into()
+    cases.map(|(name, order, refused)| case(name, &holder, &order, refused)).into()
 }
 
 /// Everything that a wallet signs, and what it must not be asked for.
 fn payments(chain: &str, purpose: Purpose, transactions: transactions::Maker) -> Vec<Value> {
-    let (holder, stranger) = (
-        Holder::new(chain, purpose, 1),
-        Holder::new(chain, purpose, 2),
-    );
+    let (holder, stranger) = (Holder::new(chain, purpose, 1), Holder::new(chain, purpose, 2));
     let answered = |name: &str, raw_tx: &[u8], other: &[u8]| {
         let mut case = case(name, &holder, &order(raw_tx), None);
         let good = answers::released(&holder, raw_tx);
@@ -146,21 +108,13 @@ fn payments(chain: &str, purpose: Purpose, transactions: transactions::Maker) ->
         case["variants"] = answers::signatures(&holder, &good, other).into();
         case
     };
-    let (own, others) = (
-        transactions(&holder.wallet, 50_000),
-        transactions(&holder.wallet, 60_000),
-    );
+    let (own, others) =
+        (transactions(&holder.wallet, 50_000), transactions(&holder.wallet, 60_000));
     let pairs = own.iter().zip(&others);
-    let mut cases: Vec<Value> = pairs
-        .map(|((name, raw_tx), (_, other))| answered(name, raw_tx, other))
-        .collect();
+    let mut cases: Vec<Value> =
+        pairs.map(|((name, raw_tx), (_, other))| answered(name, raw_tx, other)).collect();
     let variants = cases[0]["variants"].as_array_mut().unwrap();
-    variants.extend(answers::circumstances(
-        &holder,
-        &stranger,
-        &own[0].1,
-        &others[0].1,
-    ));
+    variants.extend(answers::circumstances(&holder, &stranger, &own[0].1, &others[0].1));
 
     let text = "Prüfung 2026";
     let message = |text| holder.wallet.message(text).unwrap();
@@ -171,10 +125,7 @@ fn payments(chain: &str, purpose: Purpose, transactions: transactions::Maker) ->
     // Ethereum's transactions name their chain, and no sender.
     let foreign = Holder::new(&chain.replace("ethereum:", "ethereum:1"), purpose, 2);
     for (name, raw_tx) in [
-        (
-            "a transaction of another wallet",
-            &transactions(&foreign.wallet, 50_000)[0].1[..],
-        ),
+        ("a transaction of another wallet", &transactions(&foreign.wallet, 50_000)[0].1[..]),
         ("a bare digest", &[0x5a; 32]),
     ] {
         cases.push(case(name, &holder, &order(raw_tx), Some("raw_tx")));
@@ -194,25 +145,14 @@ fn statements() -> Vec<Value> {
             issued_ms,
             expires_ms: issued_ms.saturating_add(300_000),
         };
-        let cancel = Statement::Cancel(Cancel {
-            common: common.clone(),
-            request,
-        });
-        let late = Statement::LateBlockhash(LateBlockhash {
-            common,
-            request,
-            blockhash: BLOCKHASH,
-        });
-        let (request, blockhash) = (
-            hex::encode(request),
-            Address::from_bytes(BLOCKHASH).to_string(),
-        );
+        let cancel = Statement::Cancel(Cancel { common: common.clone(), request });
+        let late =
+            Statement::LateBlockhash(LateBlockhash { common, request, blockhash: BLOCKHASH });
+        let (request, blockhash) =
+            (hex::encode(request), Address::from_bytes(BLOCKHASH).to_string());
         for (statement, matter) in [
             (cancel, json!({"kind": "cancel", "request": request})),
-            (
-                late,
-                json!({"kind": "blockhash", "request": request, "blockhash": blockhash}),
-            ),
+            (late, json!({"kind": "blockhash", "request": request, "blockhash": blockhash})),
         ] {
             let signed = SignedStatement::sign(&statement, &SigningKey::from_bytes(&SEED)).unwrap();
             cases.push(json!({
@@ -235,11 +175,7 @@ fn tokens() -> Vec<Value> {
     ];
     let case = |(method, target, body): (&str, &str, &str)| {
         let (key, expires_ms) = (SigningKey::from_bytes(&SEED), NOW_MS + 60_000);
-        let call = Call {
-            cluster_id: CLUSTER,
-            method,
-            target,
-        };
+        let call = Call { cluster_id: CLUSTER, method, target };
         let token = Token::sign(INITIATOR, expires_ms, &call, body.as_bytes(), &key).to_string();
         json!({"method": method, "target": target, "body": body, "expires_ms": expires_ms, "token": token})
     };
@@ -253,22 +189,10 @@ fn the_vectors_are_what_this_client_makes_and_says() {
         ("intents", intents()),
         ("statements", statements()),
         ("tokens", tokens()),
-        (
-            "solana",
-            payments("solana:devnet", Purpose::Ed25519, solana),
-        ),
-        (
-            "ethereum",
-            payments("ethereum:31337", Purpose::Ecdsa, ethereum),
-        ),
-        (
-            "segwit",
-            payments("bitcoin:mainnet", Purpose::Ecdsa, bitcoin),
-        ),
-        (
-            "taproot",
-            payments("bitcoin:signet", Purpose::Bip340, bitcoin),
-        ),
+        ("solana", payments("solana:devnet", Purpose::Ed25519, solana)),
+        ("ethereum", payments("ethereum:31337", Purpose::Ecdsa, ethereum)),
+        ("segwit", payments("bitcoin:mainnet", Purpose::Ecdsa, bitcoin)),
+        ("taproot", payments("bitcoin:signet", Purpose::Bip340, bitcoin)),
     ] {
         let made = json!({
             "cluster_id": CLUSTER,

@@ -38,10 +38,7 @@ impl Released {
                 hex::encode(intent.key_id)
             )));
         }
-        let bad = |message: String| Stop::BadSignature {
-            wallet: wallet.id.clone(),
-            message,
-        };
+        let bad = |message: String| Stop::BadSignature { wallet: wallet.id.clone(), message };
         // A message that left its blockhash open was signed with one; everything else in it is what was asked for.
         let late = solana::blockhash_of(&status.signed_tx)
             .filter(|_| wallet.chain.starts_with("solana:") && solana::is_open(&intent.raw_tx));
@@ -54,11 +51,7 @@ impl Released {
         if signed_tx != status.signed_tx {
             return Err(bad("the signed transaction is another one".to_owned()).into());
         }
-        Ok(Self {
-            signatures: status.signatures.clone(),
-            status,
-            signed_tx,
-        })
+        Ok(Self { signatures: status.signatures.clone(), status, signed_tx })
     }
 
     /// The signatures that the transaction takes, in its order: one each on Solana and Ethereum, one per input on Bitcoin.
@@ -100,17 +93,12 @@ impl Released {
 /// The intent inside an answer, if it is the one that was asked for.
 pub(crate) fn own_intent(id: RequestId, status: &Status) -> Result<SignedIntent, Error> {
     if status.id != id {
-        return Err(Error::wrong_answer(format_args!(
-            "asked for request {id}, got {}",
-            status.id
-        )));
+        return Err(Error::wrong_answer(format_args!("asked for request {id}, got {}", status.id)));
     }
     let signed = SignedIntent::decode(&status.signed_intent)
         .map_err(|e| Error::wrong_answer(format_args!("its intent does not decode: {e}")))?;
     if &signed.digest() != id.as_bytes() {
-        return Err(Error::wrong_answer(
-            "its intent has another digest than its id",
-        ));
+        return Err(Error::wrong_answer("its intent has another digest than its id"));
     }
     Ok(signed)
 }
@@ -158,9 +146,7 @@ mod tests {
         let raw = transfer(&key, 5);
         let order = Order::new("hot", raw.clone(), "payout-7", "svc");
         let initiator = SigningKey::from_bytes(&[4; 32]);
-        let prepared = order
-            .sign("c-01", &wallet, &initiator, 1_000)
-            .expect("a good order");
+        let prepared = order.sign("c-01", &wallet, &initiator, 1_000).expect("a good order");
         let signature = key.sign(&raw).to_bytes();
         let mut answer = v1::RequestStatus {
             request_id: prepared.id().as_bytes().to_vec().into(),
@@ -171,12 +157,7 @@ mod tests {
             ..v1::RequestStatus::default()
         };
         answer.set_state(v1::RequestState::Released);
-        World {
-            key,
-            wallet,
-            id: prepared.id(),
-            answer,
-        }
+        World { key, wallet, id: prepared.id(), answer }
     }
 
     fn check(world: &World) -> Result<Released, Error> {
@@ -221,29 +202,18 @@ mod tests {
             }),
             "another signed transaction beside a good signature"
         );
-        assert!(
-            stopped(&|w| w.answer.signature = vec![0; 63].into()),
-            "a short signature"
-        );
-        assert!(
-            stopped(&|w| w.wallet.public_key[0] ^= 1),
-            "another wallet key"
-        );
+        assert!(stopped(&|w| w.answer.signature = vec![0; 63].into()), "a short signature");
+        assert!(stopped(&|w| w.wallet.public_key[0] ^= 1), "another wallet key");
         assert!(stopped(&|w| w.wallet.key_id = [8; 32]), "another key id");
         assert!(
             stopped(&|w| {
                 let order = Order::new("hot", transfer(&w.key, 6), "payout-8", "svc");
                 let initiator = SigningKey::from_bytes(&[4; 32]);
-                let twin = order
-                    .sign("c-01", &w.wallet, &initiator, 1_000)
-                    .expect("good");
+                let twin = order.sign("c-01", &w.wallet, &initiator, 1_000).expect("good");
                 w.answer.signed_intent = twin.as_bytes().to_vec().into();
             }),
             "another intent under the same id"
         );
-        assert!(
-            stopped(&|w| w.id = RequestId::from_bytes([1; 32])),
-            "another request"
-        );
+        assert!(stopped(&|w| w.id = RequestId::from_bytes([1; 32])), "another request");
     }
 }

@@ -53,36 +53,22 @@ pub(crate) struct Caller {
 impl Caller {
     /// The holder of a certificate.
     pub(crate) const fn certified(role: Role, pin: SpkiPin, holder: Option<String>) -> Self {
-        Self {
-            role: role.kind(),
-            name: holder,
-            account: Account::Certificate(pin),
-        }
+        Self { role: role.kind(), name: holder, account: Account::Certificate(pin) }
     }
 
     /// A machine or a person of the policy, as a client.
     pub(crate) fn client(account: Account, name: &str) -> Self {
-        Self {
-            role: RoleKind::Client,
-            name: Some(name.to_owned()),
-            account,
-        }
+        Self { role: RoleKind::Client, name: Some(name.to_owned()), account }
     }
 
     pub(crate) fn into_operator(self) -> Self {
-        Self {
-            role: RoleKind::Operator,
-            ..self
-        }
+        Self { role: RoleKind::Operator, ..self }
     }
 }
 
 fn other_role() -> Failure {
-    Failure::new(
-        FailureCode::NotAuthorised,
-        "this certificate's role may not call this",
-    )
-    .hint("use a client's or an operator's certificate")
+    Failure::new(FailureCode::NotAuthorised, "this certificate's role may not call this")
+        .hint("use a client's or an operator's certificate")
 }
 
 /// All services over one engine.
@@ -170,11 +156,8 @@ impl Api {
     /// A place for somebody who waits for changes.
     fn watcher(&self) -> Result<OwnedSemaphorePermit, Failure> {
         Arc::clone(&self.watchers).try_acquire_owned().map_err(|_| {
-            Failure::new(
-                FailureCode::Limit,
-                "too many requests and orders are watched",
-            )
-            .hint("ask without waiting for changes")
+            Failure::new(FailureCode::Limit, "too many requests and orders are watched")
+                .hint("ask without waiting for changes")
         })
     }
 }

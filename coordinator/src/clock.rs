@@ -72,9 +72,7 @@ impl Guard {
 /// Hands the guard to somebody, with the time as it is now. Without a readable clock the time is 0, which is before every request.
 fn with<T>(ask: impl FnOnce(&mut Guard, u64) -> T) -> Result<T, ClockFault> {
     let mut guard = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
-    let boot = guard
-        .as_ref()
-        .map_or_else(Reading::kernel_boot, |guard| guard.boot);
+    let boot = guard.as_ref().map_or_else(Reading::kernel_boot, |guard| guard.boot);
     let reading = Reading::take(boot)?;
     let guard = guard.get_or_insert_with(|| Guard::new(None, reading, 1));
     let now_ms = guard.now(reading);
@@ -146,10 +144,7 @@ pub(crate) fn state(offsets_ms: Vec<i64>) -> Option<ClockState> {
     let by_ms = ahead_ms.unsigned_abs();
     let side = if ahead_ms > 0 { "behind" } else { "ahead of" };
     (by_ms > MAX_SKEW_MS).then(|| ClockState {
-        fault: format!(
-            "its clock is {} {side} the clocks of its nodes",
-            About(by_ms)
-        ),
+        fault: format!("its clock is {} {side} the clocks of its nodes", About(by_ms)),
         ..ClockState::default()
     })
 }
@@ -224,16 +219,9 @@ mod tests {
         assert_eq!(median(Vec::new()), None);
         assert_eq!(median(vec![7]), Some(7));
         assert_eq!(median(vec![28_800_000, 5, -9]), Some(5));
-        assert_eq!(
-            median(vec![28_800_000, 5]),
-            Some(5),
-            "one of two may be wrong"
-        );
+        assert_eq!(median(vec![28_800_000, 5]), Some(5), "one of two may be wrong");
         let state = state(vec![-28_800_000, -28_800_010]).unwrap();
-        assert_eq!(
-            state.fault,
-            "its clock is 8 h ahead of the clocks of its nodes"
-        );
+        assert_eq!(state.fault, "its clock is 8 h ahead of the clocks of its nodes");
         assert_eq!(super::state(vec![300_000, 300_000]), None);
     }
 

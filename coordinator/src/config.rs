@@ -210,11 +210,7 @@ impl Default for Limits {
 
 impl Default for Retention {
     fn default() -> Self {
-        Self {
-            requests_ms: KEPT_MS.0,
-            events_ms: KEPT_MS.0,
-            archive: "archive".into(),
-        }
+        Self { requests_ms: KEPT_MS.0, events_ms: KEPT_MS.0, archive: "archive".into() }
     }
 }
 
@@ -356,9 +352,8 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let audit = service::record::Settings::read(reader, base);
     let http = http::read(reader, base);
     let metrics = service::metrics::Settings::read(reader, base);
-    let gate = reader
-        .has_table("gate")
-        .then(|| service::outbound::Target::read(reader, "gate", base));
+    let gate =
+        reader.has_table("gate").then(|| service::outbound::Target::read(reader, "gate", base));
     schema?;
     Some(Config {
         cluster: cluster?,
@@ -370,12 +365,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
             file => path(file),
         },
         log: log?,
-        tls: Tls {
-            ca: ca?,
-            crl: crl?,
-            cert: cert?,
-            key: key?,
-        },
+        tls: Tls { ca: ca?, crl: crl?, cert: cert?, key: key? },
         limits: limits?,
         signing: signing?,
         links: links?,
@@ -455,40 +445,14 @@ fn read_limits(reader: &mut Reader<'_>) -> Option<Limits> {
     let base = Limits::default();
     let requests_per_second = rate(reader, "requests_per_second", base.requests_per_second);
     let burst = rate(reader, "burst", base.burst);
-    let live = count(
-        reader,
-        "limits",
-        "live_requests",
-        base.live_requests,
-        1,
-        1_000_000,
-    );
-    let calls = count(
-        reader,
-        "limits",
-        "concurrent_calls",
-        base.concurrent_calls,
-        1,
-        65_536,
-    );
+    let live = count(reader, "limits", "live_requests", base.live_requests, 1, 1_000_000);
+    let calls = count(reader, "limits", "concurrent_calls", base.concurrent_calls, 1, 65_536);
     let connections = count(reader, "limits", "connections", base.connections, 4, 65_536);
     let watchers = count(reader, "limits", "watchers", base.watchers, 1, 65_536);
     let unread = answers(reader, "unread", base.unread);
     let unread_total = answers(reader, "unread_total", base.unread_total);
-    let wait = millis(
-        reader,
-        ("limits", "submit_wait"),
-        base.submit_wait,
-        0,
-        60_000,
-    );
-    let call = millis(
-        reader,
-        ("limits", "call_timeout"),
-        base.call_timeout,
-        1_000,
-        600_000,
-    );
+    let wait = millis(reader, ("limits", "submit_wait"), base.submit_wait, 0, 60_000);
+    let call = millis(reader, ("limits", "call_timeout"), base.call_timeout, 1_000, 600_000);
     let drain = millis(reader, ("limits", "drain"), base.drain, 0, 600_000);
     Some(Limits {
         requests_per_second: requests_per_second?,
@@ -507,29 +471,13 @@ fn read_limits(reader: &mut Reader<'_>) -> Option<Limits> {
 
 fn read_signing(reader: &mut Reader<'_>) -> Option<Signing> {
     let base = Signing::default();
-    let answer = millis(
-        reader,
-        ("signing", "answer_timeout"),
-        base.answer_timeout,
-        50,
-        60_000,
-    );
-    let late = millis(
-        reader,
-        ("signing", "late_after"),
-        base.late_after,
-        10,
-        60_000,
-    );
+    let answer = millis(reader, ("signing", "answer_timeout"), base.answer_timeout, 50, 60_000);
+    let late = millis(reader, ("signing", "late_after"), base.late_after, 10, 60_000);
     let first = reader.duration("signing", "retry_first", base.retry_first_ms, 10, 60_000);
     let max = reader.duration("signing", "retry_max", base.retry_max_ms, 10, 600_000);
     let low = count(reader, "signing", "nonces_low", base.nonces_low, 1, 4_096);
     let high = count(reader, "signing", "nonces_high", base.nonces_high, 2, 8_192);
-    let forgive = reader.text(
-        "signing",
-        "forgive_failures_before",
-        Some("1970-01-01T00:00:00Z"),
-    );
+    let forgive = reader.text("signing", "forgive_failures_before", Some("1970-01-01T00:00:00Z"));
     let forgive_failures_before_ms = match parse_utc(&forgive?) {
         Ok(instant_ms) => instant_ms,
         Err(error) => {
@@ -564,24 +512,12 @@ fn read_signing(reader: &mut Reader<'_>) -> Option<Signing> {
 
 fn read_links(reader: &mut Reader<'_>) -> Option<Links> {
     let base = Links::default();
-    let hello = millis(
-        reader,
-        ("links", "hello_timeout"),
-        base.hello_timeout,
-        100,
-        60_000,
-    );
+    let hello = millis(reader, ("links", "hello_timeout"), base.hello_timeout, 100, 60_000);
     let beat = millis(reader, ("links", "heartbeat"), base.heartbeat, 100, 60_000);
     let name = ("links", "heartbeat_timeout");
     let timeout = millis(reader, name, base.heartbeat_timeout, 100, 300_000);
     let queue = count(reader, "links", "queue", base.queue, 16, 65_536);
-    let dkg = millis(
-        reader,
-        ("links", "dkg_timeout"),
-        base.dkg_timeout,
-        1_000,
-        3_600_000,
-    );
+    let dkg = millis(reader, ("links", "dkg_timeout"), base.dkg_timeout, 1_000, 3_600_000);
     Some(Links {
         hello_timeout: hello?,
         heartbeat: beat?,

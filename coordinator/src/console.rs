@@ -79,10 +79,7 @@ pub(crate) fn pages(site: &Site) -> Pages {
         ("policy/next.toml", governing_page(proposals::draft)),
         ("proposals", governing_call(proposals::propose)),
         ("proposals/{id}", governing_page(pages::proposal::show)),
-        (
-            "proposals/{id}/policy.toml",
-            governing_page(proposals::download),
-        ),
+        ("proposals/{id}/policy.toml", governing_page(proposals::download)),
         ("proposals/{id}/discard", call(proposals::discard)),
         ("withdrawals", governing_call(proposals::withdraw)),
         ("quorums.json", governing_page(quorum::list)),
@@ -101,9 +98,7 @@ pub(crate) fn pages(site: &Site) -> Pages {
     }
     let console = Arc::new(console);
     Pages {
-        router: router
-            .fallback(visit::nowhere)
-            .with_state(Arc::clone(&console)),
+        router: router.fallback(visit::nowhere).with_state(Arc::clone(&console)),
         session: Box::new(move |request| visit::account(&console, request)),
     }
 }
@@ -123,11 +118,7 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Problem 
 
 fn internal(error: impl std::fmt::Display) -> Problem {
     tracing::error!(%error, "the console could not answer");
-    refuse(
-        FailureCode::Internal,
-        "the console could not answer",
-        "see the coordinator's log",
-    )
+    refuse(FailureCode::Internal, "the console could not answer", "see the coordinator's log")
 }
 
 fn random() -> Result<[u8; 32], Problem> {

@@ -77,11 +77,7 @@ pub(crate) struct Weigher<'a> {
 
 impl<'a> Weigher<'a> {
     pub(crate) const fn new(case: &'a Case<'a>, nodes: &'a Nodes) -> Self {
-        Self {
-            case,
-            nodes,
-            booked: RefCell::new(BTreeMap::new()),
-        }
+        Self { case, nodes, booked: RefCell::new(BTreeMap::new()) }
     }
 
     fn account<'b>(&'b self, asked: &'b Metered, version: Option<[u8; 32]>) -> Account<'b> {
@@ -90,13 +86,7 @@ impl<'a> Weigher<'a> {
             let start = window_start(self.case.now_ms, asked.meter.window());
             Rc::new(self.case.books.booked(&asked.meter, version, start))
         });
-        Account {
-            asked,
-            nodes: self.nodes,
-            case: self.case,
-            booked: Rc::clone(booked),
-            version,
-        }
+        Account { asked, nodes: self.nodes, case: self.case, booked: Rc::clone(booked), version }
     }
 
     fn version(&self, uses: &[ConflictKey]) -> Option<[u8; 32]> {
@@ -114,10 +104,7 @@ impl<'a> Weigher<'a> {
     pub(crate) fn divide(&self, metered: &[Metered], uses: &[ConflictKey]) -> Option<Plan> {
         let version = self.version(uses);
         if metered.is_empty() {
-            return Some(Plan {
-                version,
-                ..Plan::default()
-            });
+            return Some(Plan { version, ..Plan::default() });
         }
         let nodes = self.nodes;
         let accounts = metered.iter().map(|asked| self.account(asked, version));

@@ -126,9 +126,7 @@ pub(crate) struct Engine {
 
 impl core::fmt::Debug for Engine {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("Engine")
-            .field("cluster", &self.cluster.cluster_id)
-            .finish_non_exhaustive()
+        f.debug_struct("Engine").field("cluster", &self.cluster.cluster_id).finish_non_exhaustive()
     }
 }
 
@@ -217,8 +215,7 @@ impl Engine {
         self.tasks.spawn(Arc::clone(self).listen(reports));
         self.tasks.spawn(Arc::clone(self).watch_deadlines());
         for id in self.live_ids() {
-            self.deadlines
-                .add(clock::now_ms(), expiry::Wake::Request(id));
+            self.deadlines.add(clock::now_ms(), expiry::Wake::Request(id));
         }
         self.deadlines.add(clock::now_ms(), expiry::Wake::Books);
         self.schedule_policy();
@@ -358,11 +355,7 @@ impl Engine {
     /// Takes a request's state in, also of one that another coordinator has taken in.
     fn put_or_admit(&self, record: Record) -> Arc<Record> {
         let is_known = self.live().contains_key(&record.id);
-        if is_known {
-            self.put(record)
-        } else {
-            self.admit(record, None)
-        }
+        if is_known { self.put(record) } else { self.admit(record, None) }
     }
 
     /// Looks again at a request that the store knows to have moved on.
@@ -447,9 +440,7 @@ impl Engine {
             }
         }
         if matches!(record.state, State::Reserved | State::Signing) {
-            return self
-                .await_signature(record.id, self.config.limits.submit_wait)
-                .await;
+            return self.await_signature(record.id, self.config.limits.submit_wait).await;
         }
         Ok(record.status.clone())
     }
@@ -460,10 +451,8 @@ impl Engine {
     /// `UNAVAILABLE` at shutdown, and while the clock is not believed.
     pub(crate) fn takes_requests(&self) -> Result<(), Failure> {
         if self.draining.load(Ordering::Relaxed) {
-            let failure = Failure::new(
-                v1::FailureCode::Unavailable,
-                "the coordinator is shutting down",
-            );
+            let failure =
+                Failure::new(v1::FailureCode::Unavailable, "the coordinator is shutting down");
             return Err(failure.hint("send the same bytes again in a moment"));
         }
         clock::believed()
@@ -486,10 +475,7 @@ impl Engine {
     ) -> Result<v1::RequestStatus, Failure> {
         let mut status = self.follow(id).await?;
         let busy = |status: &v1::RequestStatus| {
-            matches!(
-                status.state(),
-                v1::RequestState::Reserved | v1::RequestState::Signing
-            )
+            matches!(status.state(), v1::RequestState::Reserved | v1::RequestState::Signing)
         };
         // Whether the wait ended by time, by the end of the request or by a change, the latest status is the answer.
         drop(tokio::time::timeout(patience, status.wait_for(|status| !busy(status))).await);
@@ -509,11 +495,7 @@ impl Engine {
         let policy = self.policies.in_force(now_ms)?;
         let intake = intake::read(self.cluster.cluster_id.as_str(), &policy, &self.keys, bytes)?;
         let judge = self.judge(&policy, &intake, Stage::New, self.nodes(&intake));
-        let judgement = self
-            .store
-            .weigh(intake.id, judge, now_ms)
-            .await
-            .map_err(from_store)?;
+        let judgement = self.store.weigh(intake.id, judge, now_ms).await.map_err(from_store)?;
         let mut status = release::explained(&intake, &policy, judgement.decision, now_ms);
         if status.state() == v1::RequestState::Approved && !self.signing.has_quorum(&intake.key) {
             status.failure = Some(release::too_few_nodes());
@@ -541,21 +523,12 @@ impl Engine {
 
     /// How far a positive decision may go now.
     fn reach(&self, key: &Key) -> Reach {
-        if self.signing.has_quorum(key) {
-            Reach::Sign
-        } else {
-            Reach::Reserve
-        }
+        if self.signing.has_quorum(key) { Reach::Sign } else { Reach::Reserve }
     }
 
     /// Takes in what a deciding step has made of a request and does what follows from it.
     fn settle(self: &Arc<Self>, decided: Decided, arrived: Option<Instant>) -> Arc<Record> {
-        let Decided {
-            record,
-            changed,
-            token,
-            plan,
-        } = decided;
+        let Decided { record, changed, token, plan } = decided;
         let go = token.zip(plan);
         let go = go.map(|(approved, plan)| Go { approved, plan });
         let record = match (changed, arrived) {
@@ -584,11 +557,7 @@ impl Engine {
             return;
         };
         let reach = self.reach(&intake.key);
-        match self
-            .store
-            .decide(id, None, judge, reach, clock::now_ms())
-            .await
-        {
+        match self.store.decide(id, None, judge, reach, clock::now_ms()).await {
             Ok(decided) => {
                 if !decided.changed {
                     self.schedule(&decided.record);
@@ -598,10 +567,8 @@ impl Engine {
             Err(StoreError::WrongState { .. } | StoreError::NotFound) => self.refresh(id).await,
             Err(error) => {
                 tracing::error!(request = %id, %error, "a request could not be decided");
-                self.deadlines.add(
-                    clock::now_ms().saturating_add(1_000),
-                    expiry::Wake::Request(id),
-                );
+                self.deadlines
+                    .add(clock::now_ms().saturating_add(1_000), expiry::Wake::Request(id));
             }
         }
     }
@@ -610,8 +577,7 @@ impl Engine {
     fn nodes(&self, intake: &Intake) -> Nodes {
         let wallet = &intake.signed.intent().wallet;
         let keepers = self.policies.keepers();
-        self.signing
-            .nodes(&intake.key, wallet, keepers, self.cluster.threshold)
+        self.signing.nodes(&intake.key, wallet, keepers, self.cluster.threshold)
     }
 
     fn judge(&self, policy: &Arc<Installed>, intake: &Intake, stage: Stage, nodes: Nodes) -> Judge {

@@ -22,16 +22,12 @@ pub(crate) struct GrpcHealth {
 
 impl GrpcHealth {
     pub(crate) const fn new(reporter: HealthReporter) -> Self {
-        Self {
-            reporter,
-            published: None,
-        }
+        Self { reporter, published: None }
     }
 
     /// Publishes the engine's state if it has changed.
     pub(crate) async fn update(&mut self, engine: &Engine) {
-        self.publish(engine.accepts_payments(), engine.accepts_administration())
-            .await;
+        self.publish(engine.accepts_payments(), engine.accepts_administration()).await;
     }
 
     /// Keeps the statuses up to date; never returns.
@@ -58,11 +54,8 @@ impl GrpcHealth {
             (quorate_server::SERVICE_NAME, payments),
             (operator_server::SERVICE_NAME, administration),
         ] {
-            let status = if is_serving {
-                ServingStatus::Serving
-            } else {
-                ServingStatus::NotServing
-            };
+            let status =
+                if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing };
             self.reporter.set_service_status(service, status).await;
         }
         self.published = Some((payments, administration));

@@ -86,9 +86,6 @@ pub(crate) struct Pages {
 
 impl Pages {
     fn none() -> Self {
-        Self {
-            router: Router::new(),
-            session: Box::new(|_| None),
-        }
+        Self { router: Router::new(), session: Box::new(|_| None) }
     }
 }

@@ -61,22 +61,12 @@ pub(crate) fn read(
     bytes: Bytes,
 ) -> Result<Intake, Failure> {
     if bytes.len() > MAX_SIGNED {
-        let message = format!(
-            "a signed intent has at most {MAX_SIGNED} bytes, this has {}",
-            bytes.len()
-        );
-        return Err(refuse(
-            FailureCode::Malformed,
-            message,
-            "do not send it again",
-        ));
+        let message =
+            format!("a signed intent has at most {MAX_SIGNED} bytes, this has {}", bytes.len());
+        return Err(refuse(FailureCode::Malformed, message, "do not send it again"));
     }
     let signed = SignedIntent::decode(&bytes).map_err(|error| {
-        refuse(
-            FailureCode::Malformed,
-            error.to_string(),
-            "do not send it again",
-        )
+        refuse(FailureCode::Malformed, error.to_string(), "do not send it again")
     })?;
     let intent = signed.intent();
     if intent.cluster_id != cluster_id {
@@ -96,13 +86,9 @@ pub(crate) fn read(
             "check the initiator's name and key",
         ));
     }
-    let wallet = document
-        .wallets()
-        .values()
-        .find(|wallet| wallet.id.as_str() == intent.wallet);
-    let (wallet, key) = wallet
-        .and_then(|wallet| Some((wallet, keys.get(&wallet.key_id)?)))
-        .ok_or_else(|| {
+    let wallet = document.wallets().values().find(|wallet| wallet.id.as_str() == intent.wallet);
+    let (wallet, key) =
+        wallet.and_then(|wallet| Some((wallet, keys.get(&wallet.key_id)?))).ok_or_else(|| {
             let message = "the policy has no such wallet, or its key is not ready";
             refuse(FailureCode::Unknown, message, "list the wallets")
         })?;
@@ -118,10 +104,7 @@ pub(crate) fn read(
     let (lines, conflict_keys) =
         transaction::decode(wallet.chain, &intent.raw_tx, &own, &wallet.path)
             .map(|decoded| {
-                (
-                    summary_lines(intent, &decoded.rendering),
-                    exclusive_keys(&decoded.conflicts),
-                )
+                (summary_lines(intent, &decoded.rendering), exclusive_keys(&decoded.conflicts))
             })
             .unwrap_or_default();
     Ok(Intake {
@@ -155,11 +138,8 @@ pub(crate) fn judge(
     let conflict_keys = intake.conflict_keys.clone();
     Arc::new(move |case: &Case<'_>| {
         case.books.report_conflict_keys(&conflict_keys);
-        let approvals: Vec<_> = case
-            .approvals
-            .iter()
-            .filter_map(|bytes| SignedStatement::decode(bytes).ok())
-            .collect();
+        let approvals: Vec<_> =
+            case.approvals.iter().filter_map(|bytes| SignedStatement::decode(bytes).ok()).collect();
         let weigher = Weigher::new(case, &nodes);
         let facts = Facts {
             now_ms: case.now_ms,
@@ -174,10 +154,7 @@ pub(crate) fn judge(
             } else {
                 Decision::Deny(reasons)
             };
-            Judgement {
-                decision,
-                token: None,
-            }
+            Judgement { decision, token: None }
         };
         let told = |reason: &Reason, alone: bool| {
             let mut told = v1::Reason::from(reason);
@@ -187,28 +164,15 @@ pub(crate) fn judge(
             }
             told
         };
-        match evaluate(
-            &policy,
-            &PackageKeys(&key.package),
-            &signed,
-            &approvals,
-            &facts,
-        ) {
+        match evaluate(&policy, &PackageKeys(&key.package), &signed, &approvals, &facts) {
             Verdict::Approved(approved) => {
                 let Some(plan) = weigher.divide(approved.metered(), approved.conflicts()) else {
                     return refuse(vec![no_division()], true);
                 };
                 case.books.divide(plan);
-                let conflicts = approved
-                    .conflicts()
-                    .iter()
-                    .map(ConflictKey::digest)
-                    .collect();
+                let conflicts = approved.conflicts().iter().map(ConflictKey::digest).collect();
                 let decision = Decision::Approve(approved.debits().to_vec(), conflicts);
-                Judgement {
-                    decision,
-                    token: Some(approved),
-                }
+                Judgement { decision, token: Some(approved) }
             }
             Verdict::Denied(denied) => {
                 let alone = denied.reasons.len() == 1;
@@ -229,11 +193,8 @@ pub(crate) fn judge(
 /// Who lifts a freeze, and what becomes of the request then. One that nothing else stands against is forgotten by the store.
 fn thaw(document: &Document, stage: Stage, alone: bool) -> String {
     let clause = &document.authority().unfreeze;
-    let quorum: Vec<String> = clause
-        .quorum
-        .iter()
-        .map(|one| format!("{} of {}", one.min, one.group))
-        .collect();
+    let quorum: Vec<String> =
+        clause.quorum.iter().map(|one| format!("{} of {}", one.min, one.group)).collect();
     let quorum = quorum.join(" and ");
     let after = match clause.delay {
         Period::ZERO => "once".to_owned(),

@@ -101,9 +101,7 @@ impl Key {
     /// The certificates of sharings higher than this place, lowest first: what whoever is there needs to come up.
     pub(crate) fn above(&self, place: (Epoch, Attempt)) -> Vec<&Certificate> {
         let chain = self.lineage.chain().iter();
-        chain
-            .filter(|certificate| certificate.sharing().place() > place)
-            .collect()
+        chain.filter(|certificate| certificate.sharing().place() > place).collect()
     }
 
     /// How a chain writes the key as an address; empty where the chain takes no signatures of the key's scheme.
@@ -131,10 +129,7 @@ pub(crate) struct Keys(RwLock<BTreeMap<[u8; 32], Arc<Key>>>);
 impl Keys {
     /// Adds a key.
     pub(crate) fn insert(&self, key: Arc<Key>) {
-        self.0
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(key.id(), key);
+        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(key.id(), key);
     }
 
     /// Takes a stored certificate in. A row that the lineage refuses, for example because an operator has deleted its parent, is skipped:
@@ -159,20 +154,11 @@ impl Keys {
 
     /// The key of this name.
     pub(crate) fn get(&self, id: &[u8; 32]) -> Option<Arc<Key>> {
-        self.0
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(id)
-            .cloned()
+        self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
     }
 
     /// All of them.
     pub(crate) fn all(&self) -> Vec<Arc<Key>> {
-        self.0
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .values()
-            .cloned()
-            .collect()
+        self.0.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
 }

@@ -87,13 +87,8 @@ async fn serve(
 ) -> Result<(), RunError> {
     let cluster = read_cluster(&config)?;
     let roster = Arc::new(read_roster(&cluster)?);
-    let listen_error = |source| RunError::Listen {
-        address: config.listen,
-        source,
-    };
-    let listener = TcpListener::bind(config.listen)
-        .await
-        .map_err(listen_error)?;
+    let listen_error = |source| RunError::Listen { address: config.listen, source };
+    let listener = TcpListener::bind(config.listen).await.map_err(listen_error)?;
     let address = listener.local_addr().map_err(listen_error)?;
     let store = open_store(&config)?;
     clock::begin(&config.store, cluster.threshold)?;
@@ -121,13 +116,8 @@ async fn serve(
     tasks.spawn(Arc::clone(&engine).probe_store());
     engine.start_audit(channel_events);
 
-    let api = Api::new(
-        Arc::clone(&engine),
-        monitor,
-        &config.limits,
-        tasks.clone(),
-        stopping.clone(),
-    );
+    let api =
+        Api::new(Arc::clone(&engine), monitor, &config.limits, tasks.clone(), stopping.clone());
     let link_service = LinkService::new(Arc::clone(&links), tasks.clone());
     let (reporter, health_service) = tonic_health::server::health_reporter();
     let mut health = GrpcHealth::new(reporter);
@@ -136,9 +126,7 @@ async fn serve(
         .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
         .build_v1()
         .map_err(|error| {
-            RunError::Tls(format!(
-                "the compiled service description is damaged: {error}"
-            ))
+            RunError::Tls(format!("the compiled service description is damaged: {error}"))
         })?;
     let unread = Unread::new(&config.limits);
     if let Some(http) = http {
@@ -149,12 +137,8 @@ async fn serve(
         .concurrency_limit_per_connection(CALLS_PER_CONNECTION)
         .max_concurrent_streams(u32::try_from(CALLS_PER_CONNECTION).ok())
         .timeout(config.limits.call_timeout)
-        .layer(GlobalConcurrencyLimitLayer::new(
-            config.limits.concurrent_calls,
-        ))
-        .layer(layer_fn(move |services: Routes| {
-            Counted::new(services, Arc::clone(&unread))
-        }))
+        .layer(GlobalConcurrencyLimitLayer::new(config.limits.concurrent_calls))
+        .layer(layer_fn(move |services: Routes| Counted::new(services, Arc::clone(&unread))))
         .add_service(health_service)
         .add_service(reflection)
         .add_service(AuditServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
@@ -236,19 +220,14 @@ fn open_store(config: &Config) -> Result<Arc<dyn Store>, RunError> {
 
 fn read_cluster(config: &Config) -> Result<ClusterFile, RunError> {
     let path = &config.cluster;
-    let fail = |message: String| RunError::Cluster {
-        path: path.display().to_string(),
-        message,
-    };
+    let fail = |message: String| RunError::Cluster { path: path.display().to_string(), message };
     let bytes = std::fs::read(path).map_err(|error| fail(error.to_string()))?;
     ClusterFile::parse(&bytes).map_err(|error| fail(error.to_string()))
 }
 
 fn read_roster(cluster: &ClusterFile) -> Result<Roster, RunError> {
-    roster_of(cluster).map_err(|error| RunError::Cluster {
-        path: "nodes".into(),
-        message: error.to_string(),
-    })
+    roster_of(cluster)
+        .map_err(|error| RunError::Cluster { path: "nodes".into(), message: error.to_string() })
 }
 
 fn tls_failed(config: &Config, error: ConfigError) -> RunError {

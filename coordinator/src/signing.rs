@@ -260,10 +260,7 @@ impl Signing {
 
     /// Remembers that a node was caught, now or before a restart.
     pub(crate) fn convict(&self, index: u16) {
-        self.convicted
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(index);
+        self.convicted.lock().unwrap_or_else(PoisonError::into_inner).insert(index);
     }
 
     /// Takes a node out of the choice, or puts it back.
@@ -278,18 +275,12 @@ impl Signing {
 
     /// Whether operators have taken a node out of the choice.
     pub(crate) fn is_drained(&self, index: u16) -> bool {
-        self.drained
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .contains(&index)
+        self.drained.lock().unwrap_or_else(PoisonError::into_inner).contains(&index)
     }
 
     /// Remembers that a node is behind with a key; it is shown the certificates.
     fn note_behind(&self, index: u16, key: &Key) {
-        self.behind
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert((index, key.id()));
+        self.behind.lock().unwrap_or_else(PoisonError::into_inner).insert((index, key.id()));
         self.told_behind.notify_one();
     }
 
@@ -345,15 +336,9 @@ impl Signing {
     }
 
     async fn sign_task(self: &Arc<Self>, job: &Job, number: u32, task: &Task) -> TaskOutcome {
-        let base = self
-            .next_attempt
-            .fetch_add(ATTEMPTS_PER_RUN, Ordering::Relaxed);
+        let base = self.next_attempt.fetch_add(ATTEMPTS_PER_RUN, Ordering::Relaxed);
         let mut outcome = match task.scheme {
-            Scheme::Ecdsa => {
-                ecdsa::Run::new(self, job, number, task, base)
-                    .finish()
-                    .await
-            }
+            Scheme::Ecdsa => ecdsa::Run::new(self, job, number, task, base).finish().await,
             Scheme::Bip340 | Scheme::Ed25519 => {
                 run::Run::new(self, job, number, task, base).finish().await
             }
@@ -484,8 +469,5 @@ fn merge(ended: Vec<Option<TaskOutcome>>) -> Outcome {
     found.refused.retain(|node| !gave.contains(node));
     found.alarms.sort_unstable();
     found.alarms.dedup();
-    Outcome {
-        result: failure.map_or(Ok(signed), Err),
-        found,
-    }
+    Outcome { result: failure.map_or(Ok(signed), Err), found }
 }

@@ -207,9 +207,7 @@ mod tests {
     #[test]
     fn final_states_are_exactly_those_that_nothing_leaves() {
         for state in State::ALL {
-            let stuck = Event::ALL
-                .into_iter()
-                .all(|event| state.after(event).is_none());
+            let stuck = Event::ALL.into_iter().all(|event| state.after(event).is_none());
             assert_eq!(state.is_final(), stuck, "{state}");
         }
     }

@@ -271,23 +271,13 @@ impl Move {
     /// A move without a reason or a product.
     #[must_use]
     pub const fn plain(event: Event, now_ms: u64) -> Self {
-        Self {
-            event,
-            now_ms,
-            failure: None,
-            release: None,
-        }
+        Self { event, now_ms, failure: None, release: None }
     }
 
     /// A move to `Failed`.
     #[must_use]
     pub const fn failed(failure: v1::Failure, now_ms: u64) -> Self {
-        Self {
-            event: Event::Fail,
-            now_ms,
-            failure: Some(failure),
-            release: None,
-        }
+        Self { event: Event::Fail, now_ms, failure: Some(failure), release: None }
     }
 }
 

@@ -214,17 +214,11 @@ fn debit(amount: u64) -> Debit {
 }
 
 fn scope() -> ScopeKey {
-    ScopeKey::Wallet {
-        wallet: wallet(),
-        asset: Some(Asset::Native),
-    }
+    ScopeKey::Wallet { wallet: wallet(), asset: Some(Asset::Native) }
 }
 
 fn judgement(decision: Decision) -> Judgement {
-    Judgement {
-        decision,
-        token: None,
-    }
+    Judgement { decision, token: None }
 }
 
 fn approve(amount: u64) -> Judge {
@@ -233,18 +227,12 @@ fn approve(amount: u64) -> Judge {
 
 fn wait() -> Judge {
     Arc::new(|_: &Case<'_>| {
-        judgement(Decision::Wait(
-            vec![reason("approvals")],
-            v1::Needs::default(),
-        ))
+        judgement(Decision::Wait(vec![reason("approvals")], v1::Needs::default()))
     })
 }
 
 fn reason(code: &str) -> v1::Reason {
-    v1::Reason {
-        code: code.into(),
-        ..Default::default()
-    }
+    v1::Reason { code: code.into(), ..Default::default() }
 }
 
 /// Approves `amount` if the wallet stays within `limit` over the last `window` milliseconds.
@@ -292,22 +280,14 @@ async fn a86_fifty_reservations_of_six_tenths_at_once_admit_one(place: &impl Pla
     for task in tasks {
         *counts.entry(task.await.expect("runs")).or_insert(0) += 1;
     }
-    assert_eq!(
-        counts,
-        BTreeMap::from([(State::Signing, 1), (State::Denied, 49)])
-    );
+    assert_eq!(counts, BTreeMap::from([(State::Signing, 1), (State::Denied, 49)]));
 }
 
 async fn a87_many_small_requests_do_not_pass_the_limit(place: &impl Place) {
     let store = place.open();
     for number in 0..10 {
         let decided = store
-            .submit(
-                new(number),
-                within(1_000, 60_000, 100),
-                Reach::Sign,
-                100_000,
-            )
+            .submit(new(number), within(1_000, 60_000, 100), Reach::Sign, 100_000)
             .await
             .expect("stored");
         assert_eq!(decided.record.state, State::Signing);
@@ -322,55 +302,30 @@ async fn a87_many_small_requests_do_not_pass_the_limit(place: &impl Place) {
 
 async fn a87_a_window_begins_where_it_says(place: &impl Place) {
     let store = place.open();
-    store
-        .submit(new(0), approve(900), Reach::Sign, 100_000)
-        .await
-        .expect("stored");
+    store.submit(new(0), approve(900), Reach::Sign, 100_000).await.expect("stored");
     let at = |number, now_ms| {
-        store.submit(
-            new(number),
-            within(1_000, 60_000, 200),
-            Reach::Reserve,
-            now_ms,
-        )
+        store.submit(new(number), within(1_000, 60_000, 200), Reach::Reserve, now_ms)
     };
-    assert_eq!(
-        at(1, 159_000).await.expect("stored").record.state,
-        State::Denied
-    );
+    assert_eq!(at(1, 159_000).await.expect("stored").record.state, State::Denied);
     assert_eq!(
         at(2, 160_000).await.expect("stored").record.state,
         State::Denied,
         "the first instant is inside"
     );
-    assert_eq!(
-        at(3, 160_001).await.expect("stored").record.state,
-        State::Reserved
-    );
-    assert_eq!(
-        at(4, 161_000).await.expect("stored").record.state,
-        State::Reserved
-    );
+    assert_eq!(at(3, 160_001).await.expect("stored").record.state, State::Reserved);
+    assert_eq!(at(4, 161_000).await.expect("stored").record.state, State::Reserved);
 }
 
 async fn a87_a_clock_that_goes_back_frees_nothing(place: &impl Place) {
     let store = place.open();
-    store
-        .submit(new(0), approve(900), Reach::Sign, 500_000)
-        .await
-        .expect("stored");
-    store
-        .submit(new(1), approve(50), Reach::Sign, 100_000)
-        .await
-        .expect("stored");
+    store.submit(new(0), approve(900), Reach::Sign, 500_000).await.expect("stored");
+    store.submit(new(1), approve(50), Reach::Sign, 100_000).await.expect("stored");
     let seen = Arc::new(Mutex::new(Vec::new()));
     let sink = Arc::clone(&seen);
     let look: Judge = Arc::new(move |case: &Case<'_>| {
         let sums =
             [0, 100_001, 500_000, 500_001].map(|since| case.ledger.sum(&scope(), since).to_u64());
-        sink.lock()
-            .expect("lock")
-            .push((sums, case.ledger.count(&scope(), 100_001)));
+        sink.lock().expect("lock").push((sums, case.ledger.count(&scope(), 100_001)));
         judgement(Decision::Deny(Vec::new()))
     });
     store.weigh(id(9), look, 500_000).await.expect("read");
@@ -382,36 +337,20 @@ async fn a96_the_same_key_and_body_is_one_request_for_ever(place: &impl Place) {
     let judge = || within(1_000, 60_000, 600);
     for round in 0..10_u64 {
         let store = place.open();
-        let decided = store
-            .submit(new(0), judge(), Reach::Sign, 100_000 + round)
-            .await
-            .expect("stored");
+        let decided =
+            store.submit(new(0), judge(), Reach::Sign, 100_000 + round).await.expect("stored");
         assert_eq!(decided.changed, round == 0);
-        let expected = if round < 5 {
-            State::Signing
-        } else {
-            State::Released
-        };
+        let expected = if round < 5 { State::Signing } else { State::Released };
         assert_eq!(decided.record.state, expected, "round {round}");
         if round == 4 {
-            store
-                .advance(id(0), release(100_004))
-                .await
-                .expect("stored");
+            store.advance(id(0), release(100_004)).await.expect("stored");
         }
         if round > 4 {
             assert_eq!(decided.record.status.signature.as_ref(), [5; 64]);
             assert_eq!(decided.record.status.signed_tx.as_ref(), [6; 100]);
         }
         assert_eq!(
-            store
-                .list(Filter {
-                    limit: 10,
-                    ..Filter::default()
-                })
-                .await
-                .expect("read")
-                .len(),
+            store.list(Filter { limit: 10, ..Filter::default() }).await.expect("read").len(),
             1
         );
     }
@@ -419,28 +358,14 @@ async fn a96_the_same_key_and_body_is_one_request_for_ever(place: &impl Place) {
 
 async fn a96_the_same_key_with_another_body_is_a_conflict(place: &impl Place) {
     let store = place.open();
-    store
-        .submit(new(0), approve(1), Reach::Sign, 1)
-        .await
-        .expect("stored");
-    let other = NewRequest {
-        idempotency_key: "key-0".into(),
-        ..new(1)
-    };
-    let refused = store
-        .submit(other.clone(), approve(1), Reach::Sign, 2)
-        .await
-        .expect_err("conflict");
+    store.submit(new(0), approve(1), Reach::Sign, 1).await.expect("stored");
+    let other = NewRequest { idempotency_key: "key-0".into(), ..new(1) };
+    let refused =
+        store.submit(other.clone(), approve(1), Reach::Sign, 2).await.expect_err("conflict");
     assert_eq!(refused, StoreError::Conflict { existing: id(0) });
-    let foreign = NewRequest {
-        initiator: "else".into(),
-        ..other
-    };
+    let foreign = NewRequest { initiator: "else".into(), ..other };
     assert!(
-        store
-            .submit(foreign, approve(1), Reach::Sign, 3)
-            .await
-            .is_ok(),
+        store.submit(foreign, approve(1), Reach::Sign, 3).await.is_ok(),
         "keys are per initiator"
     );
 }
@@ -449,9 +374,7 @@ async fn what_a_freeze_refused_may_be_asked_again(place: &impl Place) {
     let store = place.open();
     let deny = |codes: &'static [&'static str]| -> Judge {
         Arc::new(move |_: &Case<'_>| {
-            judgement(Decision::Deny(
-                codes.iter().map(|code| reason(code)).collect(),
-            ))
+            judgement(Decision::Deny(codes.iter().map(|code| reason(code)).collect()))
         })
     };
     let submit = async |new: NewRequest, judge: Judge, now_ms| {
@@ -464,44 +387,26 @@ async fn what_a_freeze_refused_may_be_asked_again(place: &impl Place) {
     assert_eq!(known.state, State::Denied);
     assert_eq!(submit(new(0), deny(&["frozen"]), 2).await, denied);
     // The same name with another transaction, as one with a newer blockhash is; then the name is taken.
-    let newer = NewRequest {
-        idempotency_key: "key-0".into(),
-        ..new(1)
-    };
+    let newer = NewRequest { idempotency_key: "key-0".into(), ..new(1) };
     let signed = submit(newer, approve(1), 3).await;
     assert_eq!(signed, Ok((true, State::Signing)));
     let existing = id(1);
-    assert_eq!(
-        submit(new(0), approve(1), 4).await,
-        Err(StoreError::Conflict { existing })
-    );
+    assert_eq!(submit(new(0), approve(1), 4).await, Err(StoreError::Conflict { existing }));
     // Whatever else was said against it stands.
-    assert_eq!(
-        submit(new(2), deny(&["frozen", "no_rule"]), 5).await,
-        denied
-    );
+    assert_eq!(submit(new(2), deny(&["frozen", "no_rule"]), 5).await, denied);
     let again = submit(new(2), approve(1), 6).await;
     assert_eq!(again, Ok((false, State::Denied)));
     let trail = store.events(0, 100).await.expect("read");
     let asked = |number| {
-        trail
-            .iter()
-            .filter(|row| row.kind == "submit" && row.request == Some(id(number)))
-            .count()
+        trail.iter().filter(|row| row.kind == "submit" && row.request == Some(id(number))).count()
     };
     assert_eq!((asked(0), asked(1), asked(2)), (2, 1, 1));
 }
 
 async fn a89_a_failed_signature_stays_spent(place: &impl Place) {
     let store = place.open();
-    store
-        .submit(new(0), within(1_000, 60_000, 600), Reach::Sign, 100_000)
-        .await
-        .expect("stored");
-    store
-        .advance(id(0), Move::failed(v1::Failure::default(), 100_001))
-        .await
-        .expect("stored");
+    store.submit(new(0), within(1_000, 60_000, 600), Reach::Sign, 100_000).await.expect("stored");
+    store.advance(id(0), Move::failed(v1::Failure::default(), 100_001)).await.expect("stored");
     let decided = store
         .submit(new(1), within(1_000, 60_000, 600), Reach::Sign, 100_002)
         .await
@@ -511,20 +416,11 @@ async fn a89_a_failed_signature_stays_spent(place: &impl Place) {
 
 async fn a_refused_step_leaves_nothing_behind(place: &impl Place) {
     let store = place.open();
-    let twin = NewRequest {
-        transaction: new(0).transaction,
-        ..new(1)
-    };
-    store
-        .submit(new(0), approve(5), Reach::Sign, 100)
-        .await
-        .expect("stored");
+    let twin = NewRequest { transaction: new(0).transaction, ..new(1) };
+    store.submit(new(0), approve(5), Reach::Sign, 100).await.expect("stored");
     // The judge does not look for the conflict, so the ledger itself must refuse the second debit.
     let refused = store.submit(twin, approve(5), Reach::Sign, 100).await;
-    assert!(
-        matches!(refused, Err(StoreError::Unavailable(_))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
     assert_eq!(store.request(id(1)).await, Err(StoreError::NotFound));
     let about: Vec<_> = store
         .events(0, 100)
@@ -538,54 +434,24 @@ async fn a_refused_step_leaves_nothing_behind(place: &impl Place) {
 
 async fn every_move_is_guarded_by_the_state(place: &impl Place) {
     let store = place.open();
-    store
-        .submit(new(0), wait(), Reach::Sign, 1)
-        .await
-        .expect("stored");
+    store.submit(new(0), wait(), Reach::Sign, 1).await.expect("stored");
     let wrong = |found| Err(StoreError::WrongState { found });
-    assert_eq!(
-        store.advance(id(0), release(2)).await,
-        wrong(State::Announced)
-    );
-    let record = store
-        .advance(id(0), Move::plain(Event::Cancel, 3))
-        .await
-        .expect("stored");
-    assert_eq!(
-        (record.state, record.status.needs),
-        (State::Cancelled, None)
-    );
-    assert_eq!(
-        store.advance(id(0), Move::plain(Event::Expire, 4)).await,
-        wrong(State::Cancelled)
-    );
+    assert_eq!(store.advance(id(0), release(2)).await, wrong(State::Announced));
+    let record = store.advance(id(0), Move::plain(Event::Cancel, 3)).await.expect("stored");
+    assert_eq!((record.state, record.status.needs), (State::Cancelled, None));
+    assert_eq!(store.advance(id(0), Move::plain(Event::Expire, 4)).await, wrong(State::Cancelled));
     assert_eq!(
         store.advance(id(1), Move::plain(Event::Expire, 4)).await,
         Err(StoreError::NotFound)
     );
 
-    store
-        .submit(new(2), approve(1), Reach::Reserve, 5)
-        .await
-        .expect("stored");
-    assert_eq!(
-        store.advance(id(2), release(6)).await,
-        wrong(State::Reserved)
-    );
-    store
-        .advance(id(2), Move::plain(Event::Sign, 7))
-        .await
-        .expect("stored");
-    assert_eq!(
-        store.advance(id(2), Move::plain(Event::Cancel, 8)).await,
-        wrong(State::Signing)
-    );
+    store.submit(new(2), approve(1), Reach::Reserve, 5).await.expect("stored");
+    assert_eq!(store.advance(id(2), release(6)).await, wrong(State::Reserved));
+    store.advance(id(2), Move::plain(Event::Sign, 7)).await.expect("stored");
+    assert_eq!(store.advance(id(2), Move::plain(Event::Cancel, 8)).await, wrong(State::Signing));
     let record = store.advance(id(2), release(9)).await.expect("stored");
     assert_eq!(record.status.signers, [1, 3]);
-    assert_eq!(
-        store.advance(id(2), release(10)).await,
-        wrong(State::Released)
-    );
+    assert_eq!(store.advance(id(2), release(10)).await, wrong(State::Released));
 }
 
 async fn a96_what_one_request_uses_is_refused_to_another_until_it_has_expired(place: &impl Place) {
@@ -604,57 +470,35 @@ async fn a96_what_one_request_uses_is_refused_to_another_until_it_has_expired(pl
     let seen = Arc::default();
     let store = place.open();
     let end = new(0).expires_ms + policy::conflict::MARGIN_MS;
-    for (number, now_ms, state) in [
-        (0, 1, State::Signing),
-        (1, end - 1, State::Denied),
-        (2, end, State::Signing),
-    ] {
-        let row = NewRequest {
-            expires_ms: 1_000_000_000 + now_ms,
-            ..new(number)
-        };
+    for (number, now_ms, state) in
+        [(0, 1, State::Signing), (1, end - 1, State::Denied), (2, end, State::Signing)]
+    {
+        let row = NewRequest { expires_ms: 1_000_000_000 + now_ms, ..new(number) };
         let row = if number == 0 { new(0) } else { row };
-        let decided = store
-            .submit(row, judge(&seen), Reach::Sign, now_ms)
-            .await
-            .expect("stored");
+        let decided = store.submit(row, judge(&seen), Reach::Sign, now_ms).await.expect("stored");
         assert_eq!(decided.record.state, state, "{number}");
     }
-    let own = store
-        .weigh(id(2), judge(&seen), end)
-        .await
-        .expect("weighed");
+    let own = store.weigh(id(2), judge(&seen), end).await.expect("weighed");
     assert!(matches!(own.decision, Decision::Approve(..)));
     let expected = [None, Some(*id(0).as_bytes()), None, None];
     assert_eq!(*seen.lock().expect("lock"), expected);
     drop(store);
     let store = place.open();
-    store
-        .weigh(id(9), judge(&seen), end)
-        .await
-        .expect("weighed");
-    assert_eq!(
-        seen.lock().expect("lock").pop(),
-        Some(Some(*id(2).as_bytes()))
-    );
+    store.weigh(id(9), judge(&seen), end).await.expect("weighed");
+    assert_eq!(seen.lock().expect("lock").pop(), Some(Some(*id(2).as_bytes())));
 }
 
 async fn failures_of_a_set_are_counted_for_ever(place: &impl Place) {
     let store = place.open();
     for (set, count) in [(&[1, 2][..], 1), (&[1, 3], 1), (&[1, 2], 2), (&[1, 2], 3)] {
-        let stored = store
-            .count_failure(set.to_vec(), Some(id(0)), 10 * count)
-            .await
-            .expect("stored");
+        let stored =
+            store.count_failure(set.to_vec(), Some(id(0)), 10 * count).await.expect("stored");
         assert_eq!(u64::from(stored), count);
     }
     drop(store);
     let sets = place.open().failed_sets().await.expect("reads");
-    let row = |signers: &[u16], failures, at_ms| FailedSet {
-        signers: signers.to_vec(),
-        failures,
-        at_ms,
-    };
+    let row =
+        |signers: &[u16], failures, at_ms| FailedSet { signers: signers.to_vec(), failures, at_ms };
     assert_eq!(sets, [row(&[1, 2], 3, 30), row(&[1, 3], 1, 10)]);
 }
 
@@ -666,10 +510,7 @@ async fn votes_decide_and_are_counted_once(place: &impl Place) {
             decision: "approve".into(),
             ..Default::default()
         };
-        NewApproval {
-            info,
-            statement: person.as_bytes().to_vec().into(),
-        }
+        NewApproval { info, statement: person.as_bytes().to_vec().into() }
     };
     let two: Judge = Arc::new(|case: &Case<'_>| {
         judgement(match case.approvals.len() {
@@ -677,19 +518,8 @@ async fn votes_decide_and_are_counted_once(place: &impl Place) {
             _ => Decision::Approve(vec![debit(1)], Vec::new()),
         })
     });
-    store
-        .submit(new(0), Arc::clone(&two), Reach::Reserve, 1)
-        .await
-        .expect("stored");
-    let add = |person| {
-        store.decide(
-            id(0),
-            Some(vote(person)),
-            Arc::clone(&two),
-            Reach::Reserve,
-            2,
-        )
-    };
+    store.submit(new(0), Arc::clone(&two), Reach::Reserve, 1).await.expect("stored");
+    let add = |person| store.decide(id(0), Some(vote(person)), Arc::clone(&two), Reach::Reserve, 2);
     assert!(add("alice").await.expect("stored").changed);
     let again = add("alice").await.expect("stored");
     assert!(!again.changed);
@@ -699,51 +529,23 @@ async fn votes_decide_and_are_counted_once(place: &impl Place) {
     assert_eq!(done.record.status.approvals.len(), 2);
     assert_eq!(
         add("carol").await.map(|_| ()),
-        Err(StoreError::WrongState {
-            found: State::Reserved
-        })
+        Err(StoreError::WrongState { found: State::Reserved })
     );
 }
 
 async fn live_requests_are_bounded(place: &impl Place) {
     let store = place.open();
-    let bounded = |number| NewRequest {
-        live_bound: 2,
-        ..new(number)
-    };
-    store
-        .submit(bounded(0), wait(), Reach::Sign, 1)
-        .await
-        .expect("stored");
-    store
-        .submit(bounded(1), wait(), Reach::Sign, 1)
-        .await
-        .expect("stored");
-    let refused = store
-        .submit(bounded(2), wait(), Reach::Sign, 1)
-        .await
-        .map(|_| ());
+    let bounded = |number| NewRequest { live_bound: 2, ..new(number) };
+    store.submit(bounded(0), wait(), Reach::Sign, 1).await.expect("stored");
+    store.submit(bounded(1), wait(), Reach::Sign, 1).await.expect("stored");
+    let refused = store.submit(bounded(2), wait(), Reach::Sign, 1).await.map(|_| ());
+    assert!(matches!(refused, Err(StoreError::Full { bound: 2, .. })), "{refused:?}");
     assert!(
-        matches!(refused, Err(StoreError::Full { bound: 2, .. })),
-        "{refused:?}"
-    );
-    assert!(
-        store
-            .submit(bounded(1), wait(), Reach::Sign, 1)
-            .await
-            .is_ok(),
+        store.submit(bounded(1), wait(), Reach::Sign, 1).await.is_ok(),
         "one that is there is answered"
     );
-    store
-        .advance(id(0), Move::plain(Event::Expire, 2))
-        .await
-        .expect("stored");
-    assert!(
-        store
-            .submit(bounded(2), wait(), Reach::Sign, 3)
-            .await
-            .is_ok()
-    );
+    store.advance(id(0), Move::plain(Event::Expire, 2)).await.expect("stored");
+    assert!(store.submit(bounded(2), wait(), Reach::Sign, 3).await.is_ok());
 }
 
 async fn everything_is_there_after_reopening(place: &impl Place) {
@@ -755,11 +557,8 @@ async fn everything_is_there_after_reopening(place: &impl Place) {
         signatures: vec![vec![3].into(), vec![4].into()],
         installed_ms: 10,
     };
-    let order = OrderRow {
-        accepted_ms: 11,
-        statements: vec![vec![8].into()],
-        state: vec![1].into(),
-    };
+    let order =
+        OrderRow { accepted_ms: 11, statements: vec![vec![8].into()], state: vec![1].into() };
     let key = KeyRow {
         request_id: [5; 32],
         name: "hot".into(),
@@ -780,62 +579,28 @@ async fn everything_is_there_after_reopening(place: &impl Place) {
         fault: "bad share".into(),
     };
     store.add_policy(policy.clone()).await.expect("stored");
-    assert!(
-        store.add_policy(policy.clone()).await.is_err(),
-        "a document is kept once"
-    );
-    store
-        .add_order(order.clone(), "freeze")
-        .await
-        .expect("stored");
+    assert!(store.add_policy(policy.clone()).await.is_err(), "a document is kept once");
+    store.add_order(order.clone(), "freeze").await.expect("stored");
     store.add_key(key.clone()).await.expect("stored");
-    let same_name = KeyRow {
-        request_id: [6; 32],
-        ..key.clone()
-    };
-    assert!(
-        store.add_key(same_name.clone()).await.is_err(),
-        "names are taken until aborted"
-    );
+    let same_name = KeyRow { request_id: [6; 32], ..key.clone() };
+    assert!(store.add_key(same_name.clone()).await.is_err(), "names are taken until aborted");
     let parts = BTreeMap::from([(1, vec![1].into()), (2, vec![2].into())]);
-    let early = store
-        .step_key([5; 32], KeyStep::Activate(vec![9].into()), 14)
-        .await;
+    let early = store.step_key([5; 32], KeyStep::Activate(vec![9].into()), 14).await;
     assert_eq!(early, Err(StoreError::NotFound), "parts come first");
-    store
-        .step_key([5; 32], KeyStep::Certify(parts), 14)
-        .await
-        .expect("stored");
+    store.step_key([5; 32], KeyStep::Certify(parts), 14).await.expect("stored");
     assert_eq!(
         store.step_key([5; 32], KeyStep::Abort, 15).await,
         Err(StoreError::NotFound),
         "a certificate stands"
     );
-    let finished = store
-        .step_key([5; 32], KeyStep::Activate(vec![9].into()), 16)
-        .await
-        .expect("stored");
-    assert_eq!(
-        (finished.stage, finished.parts.len()),
-        (KeyStage::Active, 2)
-    );
+    let finished =
+        store.step_key([5; 32], KeyStep::Activate(vec![9].into()), 16).await.expect("stored");
+    assert_eq!((finished.stage, finished.parts.len()), (KeyStage::Active, 2));
     store.add_evidence(evidence.clone()).await.expect("stored");
-    store
-        .submit(new(0), wait(), Reach::Sign, 1)
-        .await
-        .expect("stored");
-    store
-        .add_receipt(id(0), 2, vec![4; 137].into(), 2)
-        .await
-        .expect("stored");
-    store
-        .add_receipt(id(0), 2, vec![5; 137].into(), 3)
-        .await
-        .expect("stored");
-    assert_eq!(
-        store.add_receipt(id(4), 2, vec![5].into(), 3).await,
-        Err(StoreError::NotFound)
-    );
+    store.submit(new(0), wait(), Reach::Sign, 1).await.expect("stored");
+    store.add_receipt(id(0), 2, vec![4; 137].into(), 2).await.expect("stored");
+    store.add_receipt(id(0), 2, vec![5; 137].into(), 3).await.expect("stored");
+    assert_eq!(store.add_receipt(id(4), 2, vec![5].into(), 3).await, Err(StoreError::NotFound));
     let before = store.request(id(0)).await.expect("read");
     assert_eq!(before.receipts, BTreeMap::from([(2, vec![4; 137].into())]));
     drop(store);
@@ -851,25 +616,13 @@ async fn everything_is_there_after_reopening(place: &impl Place) {
 
 async fn the_audit_trail_chains(place: &impl Place) {
     let store = place.open();
-    store
-        .submit(new(0), approve(1), Reach::Sign, 5)
-        .await
-        .expect("stored");
+    store.submit(new(0), approve(1), Reach::Sign, 5).await.expect("stored");
     store.advance(id(0), release(6)).await.expect("stored");
-    store
-        .note("alert", None, serde_json::json!({ "what": "x" }), 7)
-        .await
-        .expect("stored");
+    store.note("alert", None, serde_json::json!({ "what": "x" }), 7).await.expect("stored");
     let rows = store.events(0, 100).await.expect("read");
     let kinds: Vec<_> = rows.iter().map(|row| row.kind.as_str()).collect();
-    assert_eq!(
-        kinds,
-        ["submit", "approve", "reserve", "sign", "release", "alert"]
-    );
-    assert_eq!(
-        rows.iter().map(|row| row.seq).collect::<Vec<_>>(),
-        [1, 2, 3, 4, 5, 6]
-    );
+    assert_eq!(kinds, ["submit", "approve", "reserve", "sign", "release", "alert"]);
+    assert_eq!(rows.iter().map(|row| row.seq).collect::<Vec<_>>(), [1, 2, 3, 4, 5, 6]);
     assert_eq!(store.events(4, 1).await.expect("read"), rows[4..5]);
 }
 
@@ -884,10 +637,7 @@ async fn a_second_process_is_kept_out() {
     let place = Lite::new();
     let first = place.open();
     let refused = Sqlite::open(&place.path()).expect_err("locked");
-    assert!(
-        refused.to_string().contains("in use by another process"),
-        "{refused}"
-    );
+    assert!(refused.to_string().contains("in use by another process"), "{refused}");
     drop(first);
     lock::until_released(&place.path());
     assert!(Sqlite::open(&place.path()).is_ok());
@@ -898,16 +648,11 @@ async fn a_changed_row_of_the_trail_is_noticed() {
     let place = Lite::new();
     let store = place.open();
     for at in 0..3 {
-        store
-            .note("alert", None, serde_json::json!({ "at": at }), at)
-            .await
-            .expect("stored");
+        store.note("alert", None, serde_json::json!({ "at": at }), at).await.expect("stored");
     }
     drop(store);
     let database = rusqlite::Connection::open(place.path()).expect("opens");
-    database
-        .execute("UPDATE event SET detail = '{}' WHERE seq = 2", [])
-        .expect("changes");
+    database.execute("UPDATE event SET detail = '{}' WHERE seq = 2", []).expect("changes");
     drop(database);
     let store = place.open();
     assert_eq!(
@@ -936,43 +681,20 @@ async fn a96_whatever_was_answered_survives_a_crash_at_every_step() {
         snapshot(&place.path(), &path);
         Sqlite::open(&path).expect("opens")
     };
-    store
-        .submit(new(0), judge(), Reach::Reserve, 100_000)
-        .await
-        .expect("stored");
-    let steps = [
-        (Move::plain(Event::Sign, 100_001), State::Reserved),
-        (release(100_002), State::Signing),
-    ];
+    store.submit(new(0), judge(), Reach::Reserve, 100_000).await.expect("stored");
+    let steps =
+        [(Move::plain(Event::Sign, 100_001), State::Reserved), (release(100_002), State::Signing)];
     for (number, (step, before)) in (0..).zip(steps) {
         let copy = crashed(number);
         assert_eq!(copy.request(id(0)).await.expect("read").state, before);
-        let again = copy
-            .submit(new(0), judge(), Reach::Sign, 100_003)
-            .await
-            .expect("stored");
+        let again = copy.submit(new(0), judge(), Reach::Sign, 100_003).await.expect("stored");
         assert!(!again.changed, "no second debit");
-        let other = copy
-            .submit(new(1), judge(), Reach::Sign, 100_003)
-            .await
-            .expect("stored");
-        assert_eq!(
-            other.record.state,
-            State::Denied,
-            "the first debit is there"
-        );
+        let other = copy.submit(new(1), judge(), Reach::Sign, 100_003).await.expect("stored");
+        assert_eq!(other.record.state, State::Denied, "the first debit is there");
         store.advance(id(0), step).await.expect("stored");
     }
     let copy = crashed(9);
-    assert_eq!(
-        copy.request(id(0))
-            .await
-            .expect("read")
-            .status
-            .signature
-            .as_ref(),
-        [5; 64]
-    );
+    assert_eq!(copy.request(id(0)).await.expect("read").status.signature.as_ref(), [5; 64]);
 }
 
 proptest! {

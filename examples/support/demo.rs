@@ -14,9 +14,7 @@ pub(crate) struct Demo(BTreeMap<String, String>);
 impl Demo {
     /// Reads the file named on the command line, or `quorate-demo.toml`.
     pub(crate) fn read() -> Result<Self, Box<dyn Error>> {
-        let path = std::env::args()
-            .nth(1)
-            .unwrap_or_else(|| "quorate-demo.toml".to_owned());
+        let path = std::env::args().nth(1).unwrap_or_else(|| "quorate-demo.toml".to_owned());
         let text = std::fs::read_to_string(&path)
             .map_err(|e| format!("{path}: {e}; start `quorate demo --keep-running` first"))?;
         Ok(Self(toml::from_str(&text)?))

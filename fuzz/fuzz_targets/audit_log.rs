@@ -20,14 +20,8 @@ macro_rules! files {
 }
 
 /// The log of node 1 with three entries, cosigned by node 2. The seed of node N is 32 times the byte N.
-const FILES: [(&str, &[u8]); 6] = files![
-    "checkpoint",
-    "key.pub",
-    "cosigned",
-    "index",
-    "tile/0/000.p/3",
-    "tile/entries/000.p/3"
-];
+const FILES: [(&str, &[u8]); 6] =
+    files!["checkpoint", "key.pub", "cosigned", "index", "tile/0/000.p/3", "tile/entries/000.p/3"];
 
 struct Genuine {
     dir: TempDir,
@@ -44,17 +38,9 @@ static GENUINE: LazyLock<Genuine> = LazyLock::new(|| {
     }
     let reader = Reader::open(dir.path()).expect("a log");
     let records = reader.entries(0).collect::<Result<_, _>>().expect("intact");
-    let identity = |node: u8| {
-        *IdentityKey::from_seed([node; 32].into())
-            .public()
-            .as_bytes()
-    };
+    let identity = |node: u8| *IdentityKey::from_seed([node; 32].into()).public().as_bytes();
     let trust = Trust::new("c-01", [1, 2].map(|node| (node.into(), identity(node))));
-    Genuine {
-        dir,
-        records,
-        trust,
-    }
+    Genuine { dir, records, trust }
 });
 
 // The first byte says which file the others replace, or that they are a text.
@@ -81,11 +67,7 @@ fn folder(is_edited: bool) {
     for record in reader.entries(0).flatten() {
         assert!(GENUINE.records.contains(&record));
         for format in [Format::Json, Format::Ocsf, Format::Csv] {
-            assert!(
-                !format
-                    .line(reader.origin(), &record)
-                    .contains(char::is_control)
-            );
+            assert!(!format.line(reader.origin(), &record).contains(char::is_control));
         }
     }
     reader.prove(1).iter().for_each(proves_nothing_new);

@@ -72,11 +72,7 @@ fn judge(bytes: &[u8], file: &BackupFile) {
         Ok((identity, exchange, held)) => {
             assert_eq!(identity.public().node_id(), maker());
             assert_eq!(held.share.public(), verified.package());
-            assert!(
-                cluster()
-                    .node(CHEAT)
-                    .is_some_and(|node| node.exchange == exchange.public())
-            );
+            assert!(cluster().node(CHEAT).is_some_and(|node| node.exchange == exchange.public()));
             if let Some(again) = signer_node::fuzzing::history(&held.history, &maker()) {
                 let once_more = signer_node::fuzzing::history(&again, &maker());
                 assert_eq!(once_more.as_ref(), Some(&again));
@@ -102,10 +98,8 @@ fn pieces(bytes: &[u8]) {
         let again = words::read(&words::print(&part).join(" ")).expect("what was printed");
         assert_eq!(again.dangerous_to_bytes().as_slice(), bytes);
     }
-    let context = NodeKeys {
-        identity: committee().identity(CHEAT).public(),
-        exchange: recovery().public(),
-    };
+    let context =
+        NodeKeys { identity: committee().identity(CHEAT).public(), exchange: recovery().public() };
     assert!(open_node_keys(bytes, &context, recovery()).is_err());
     if let Some(again) = signer_node::fuzzing::history(bytes, &maker()) {
         let once_more = signer_node::fuzzing::history(&again, &maker());

@@ -15,11 +15,7 @@ use quorate_fuzz::script::Script;
 const MAX_STEPS: usize = 96;
 
 fuzz_target!(|bytes: &[u8]| {
-    let cast = Cast {
-        committee: committee(),
-        honest: &HONEST,
-        cheat: CHEAT,
-    };
+    let cast = Cast { committee: committee(), honest: &HONEST, cheat: CHEAT };
     let mut script = Script::new(bytes);
     let purpose = PURPOSES[script.below(PURPOSES.len())];
     let mut run = Simulator::start_with(committee().clone(), purpose, THRESHOLD, 5);
@@ -53,9 +49,8 @@ fn judge(cast: &Cast<'_>, run: &Stage<dkg::Session>, damage: Damage) {
             .expect("a certified share is stored");
         let pending =
             Pending::dangerous_from_bytes(&pending.bytes).expect("what a session stores decodes");
-        let finished = pending
-            .finish(first.certificate.parts().values())
-            .expect("the certificate is for it");
+        let finished =
+            pending.finish(first.certificate.parts().values()).expect("the certificate is for it");
         assert_eq!(
             (finished.share.public(), &finished.certificate),
             (first.share.public(), &first.certificate)

@@ -19,11 +19,7 @@ const MAX_STEPS: usize = 32;
 
 fuzz_target!(|bytes: &[u8]| {
     let trial = Trial::of(false);
-    let cast = Cast {
-        committee: &trial.signers.committee,
-        honest: &[2],
-        cheat: CHEAT,
-    };
+    let cast = Cast { committee: &trial.signers.committee, honest: &[2], cheat: CHEAT };
     let (mut script, mut run) = (Script::new(bytes), start(trial));
     let mut damage = Damage::default();
     for _ in 0..MAX_STEPS {

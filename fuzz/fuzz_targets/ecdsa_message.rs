@@ -38,11 +38,7 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn extension(trial: &Trial, kind: Kind, forged: &[u8]) {
     let pick = |wanted| {
-        let bytes = if wanted == kind {
-            forged
-        } else {
-            trial.genuine(wanted)
-        };
+        let bytes = if wanted == kind { forged } else { trial.genuine(wanted) };
         bytes.to_vec()
     };
     let [commit, extend] = [Kind::EcdsaCommit, Kind::EcdsaExtend].map(pick);
@@ -99,10 +95,7 @@ fn online(trial: &Trial, kind: Kind, forged: &[u8]) {
             for abort in verdict.guilty {
                 trial.judge(&abort.into());
             }
-            let honest = verdict
-                .unexplained
-                .iter()
-                .all(|node| *node == trial.cheat());
+            let honest = verdict.unexplained.iter().all(|node| *node == trial.cheat());
             // The explanations are about the genuine responses, and do not count for any other.
             let replaced = responses != trial.rounds[1];
             assert!(honest || replaced, "{:?}", verdict.unexplained);

@@ -21,9 +21,9 @@ fuzz_target!(|bytes: &[u8]| {
     let mut script = Script::new(bytes);
     let trial = Trial::of(script.byte() % 2 == 1);
     let mut damage = Damage::default();
-    let ended = trial.signers.preprocess_with(&trial.set, 7, |letter| {
-        carry(trial, &mut script, &mut damage, letter)
-    });
+    let ended = trial
+        .signers
+        .preprocess_with(&trial.set, 7, |letter| carry(trial, &mut script, &mut damage, letter));
     let mut entries = BTreeMap::new();
     for (node, end) in ended {
         match end {
@@ -126,9 +126,7 @@ fn sign(
     let mut openings = Vec::new();
     let mut states: Vec<(NodeId, Opened)> = Vec::new();
     for (number, (node, entry)) in (0..).zip(entries) {
-        let opened = trial
-            .signers
-            .open(&node, entry, &trial.request, &mut rng(number));
+        let opened = trial.signers.open(&node, entry, &trial.request, &mut rng(number));
         let (state, bytes) = opened.expect("an entry of these signers");
         states.push((node, state));
         openings.push(bytes);
@@ -164,11 +162,7 @@ fn sign(
                 let rng = &mut rng(9);
                 let said = state.explain_unchecked(roster, identity, &openings, &responses, rng);
                 let said = said.expect("a spoilt signature");
-                if node == trial.cheat() {
-                    lie(trial, script, &said)
-                } else {
-                    said
-                }
+                if node == trial.cheat() { lie(trial, script, &said) } else { said }
             };
             let explanations: Vec<Vec<u8>> = explaining.into_iter().map(explain).collect();
             match blame(roster, request, &name, &openings, &responses, &explanations) {

@@ -23,11 +23,7 @@ fn secret(purpose: Purpose) -> [u8; 32] {
             *opened.secret.expose_secret()
         })
     });
-    if purpose == Purpose::Ed25519 {
-        *ed25519
-    } else {
-        *bip340
-    }
+    if purpose == Purpose::Ed25519 { *ed25519 } else { *bip340 }
 }
 
 fuzz_target!(|bytes: &[u8]| {

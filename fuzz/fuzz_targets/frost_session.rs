@@ -68,10 +68,7 @@ impl Run {
             0 | 1 => self.publish(number),
             2 | 3 => self.answer(number, script.below(2)),
             4 => {
-                let again = self
-                    .published
-                    .get(script.below(self.published.len()))
-                    .cloned();
+                let again = self.published.get(script.below(self.published.len())).cloned();
                 if let Some((_, bytes)) = again {
                     self.receive_commitment(&bytes);
                 }
@@ -112,9 +109,7 @@ impl Run {
         let Some(pool) = self.pools.get_mut(&number) else {
             return;
         };
-        let fresh = pool
-            .generate(self.key.share(number), 1, &mut self.rng)
-            .expect("round one");
+        let fresh = pool.generate(self.key.share(number), 1, &mut self.rng).expect("round one");
         for commitment in fresh {
             let bytes = wire::seal_commitment(
                 committee().identity(number),
@@ -130,9 +125,7 @@ impl Run {
     fn receive_commitment(&mut self, bytes: &[u8]) {
         let published =
             wire::open_commitment(&committee().roster, self.key.public(), bytes).expect("genuine");
-        let result = self
-            .coordinator
-            .on_commitment(published.index, published.commitment);
+        let result = self.coordinator.on_commitment(published.index, published.commitment);
         self.take(result);
     }
 
@@ -158,31 +151,20 @@ impl Run {
         }
         let package = self.asked.get(&attempt)?;
         let own = package.commitment(index(number))?;
-        let nonces = self
-            .pools
-            .get_mut(&number)?
-            .take(&own)
-            .expect("every commitment is asked for once");
+        let nonces =
+            self.pools.get_mut(&number)?.take(&own).expect("every commitment is asked for once");
         // A signer builds the package itself.
         let commitments = package
             .signers()
             .keys()
             .filter_map(|signer| Some((*signer, package.commitment(*signer)?)));
-        let rebuilt = Package::new(
-            self.key.share(number).public(),
-            commitments.collect(),
-            &self.request,
-        )
-        .expect("a package");
+        let rebuilt =
+            Package::new(self.key.share(number).public(), commitments.collect(), &self.request)
+                .expect("a package");
         let share = frost::sign(nonces, self.key.share(number), &rebuilt).expect("round two");
-        let bytes = wire::seal_share(
-            committee().identity(number),
-            &rebuilt,
-            REQUEST,
-            attempt,
-            &share,
-        )
-        .expect("a signer");
+        let bytes =
+            wire::seal_share(committee().identity(number), &rebuilt, REQUEST, attempt, &share)
+                .expect("a signer");
         self.answers.insert((number, attempt), bytes.clone());
         Some(bytes)
     }
@@ -196,17 +178,11 @@ impl Run {
         if index != crate::index(CHEAT) {
             assert!(right, "an honest share is wrong");
             let fault = wire::convict(&committee().roster, package, REQUEST, attempt, bytes);
-            assert!(
-                matches!(fault, Err(Error::Misuse(mpc_core::Misuse::NoFault))),
-                "{fault:?}"
-            );
+            assert!(matches!(fault, Err(Error::Misuse(mpc_core::Misuse::NoFault))), "{fault:?}");
         } else if !right {
             let abort = wire::convict(&committee().roster, package, REQUEST, attempt, bytes)
                 .expect("the share is wrong");
-            let evidence = abort
-                .evidence
-                .expect("what is transferable has evidence")
-                .encode();
+            let evidence = abort.evidence.expect("what is transferable has evidence").encode();
             assert_eq!(
                 evidence::verify(&committee().roster, &evidence),
                 Ok((cheat(), abort.fault))
@@ -222,10 +198,7 @@ impl Run {
             let mut bytes = genuine.clone();
             script.change(&mut bytes);
             let opened = wire::open_commitment(&committee().roster, self.key.public(), &bytes);
-            assert!(
-                bytes == *genuine || matches!(opened, Err(Error::Rejected(_))),
-                "{opened:?}"
-            );
+            assert!(bytes == *genuine || matches!(opened, Err(Error::Rejected(_))), "{opened:?}");
         }
         if let Some(((_, attempt), genuine)) =
             self.answers.iter().nth(script.below(self.answers.len()))
@@ -234,10 +207,7 @@ impl Run {
             let mut bytes = genuine.clone();
             script.change(&mut bytes);
             let opened = wire::open_share(&committee().roster, package, REQUEST, *attempt, &bytes);
-            assert!(
-                bytes == *genuine || matches!(opened, Err(Error::Rejected(_))),
-                "{opened:?}"
-            );
+            assert!(bytes == *genuine || matches!(opened, Err(Error::Rejected(_))), "{opened:?}");
             // The share of one attempt is nothing in another.
             let other = wire::open_share(
                 &committee().roster,
@@ -271,10 +241,7 @@ impl Run {
                 self.receive_share(attempt, &bytes);
             }
             Err(Error::Aborted(abort)) => {
-                let evidence = abort
-                    .evidence
-                    .expect("what is transferable has evidence")
-                    .encode();
+                let evidence = abort.evidence.expect("what is transferable has evidence").encode();
                 assert_eq!(
                     evidence::verify(&committee().roster, &evidence),
                     Ok((cheat(), abort.fault))
@@ -317,11 +284,7 @@ impl Run {
     }
 
     fn check(&self, signature: &Signature) {
-        let keys: BTreeSet<_> = self
-            .asked
-            .values()
-            .map(|package| package.output_key())
-            .collect();
+        let keys: BTreeSet<_> = self.asked.values().map(|package| package.output_key()).collect();
         assert_eq!(keys.len(), 1);
         let (key, message) = (keys.first().expect("an attempt"), self.request.message());
         assert!(match self.key.purpose {
@@ -345,9 +308,6 @@ impl Run {
             let result = self.coordinator.on_silence(index(CHEAT));
             self.take(result);
         }
-        assert!(
-            self.signature.is_some(),
-            "two honest members did not get their signature"
-        );
+        assert!(self.signature.is_some(), "two honest members did not get their signature");
     }
 }

@@ -13,10 +13,7 @@ use quorate_fuzz::committee::committee;
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(package) = PublicKeyPackage::decode(bytes) {
         assert_eq!(package.encode(), bytes);
-        assert_eq!(
-            package.members().len(),
-            usize::from(package.params().parties())
-        );
+        assert_eq!(package.members().len(), usize::from(package.params().parties()));
     }
     if let Ok(share) = KeyShare::dangerous_from_bytes(bytes) {
         assert_eq!(*share.dangerous_to_bytes(), bytes);
@@ -25,10 +22,7 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(pending) = Pending::dangerous_from_bytes(bytes) {
         let (parties, parts) = (pending.roster().len(), [pending.own_part().to_vec()]);
         let finished = pending.finish(parts);
-        assert!(
-            parties < 2 || finished.is_err(),
-            "one part is no certificate"
-        );
+        assert!(parties < 2 || finished.is_err(), "one part is no certificate");
     }
     if let Ok(certificate) = DkgCertificate::decode(&committee().roster, bytes) {
         assert_eq!(certificate.encode(), bytes);

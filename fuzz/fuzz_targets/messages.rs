@@ -22,10 +22,7 @@ const CHAINS: [(Chain, Scheme); 5] = [
 
 fn keys(scheme: Scheme) -> Box<dyn WalletKeys + Send + Sync> {
     match scheme {
-        Scheme::Ed25519 => Box::new(RootKey {
-            scheme,
-            public_key: vec![1; 32],
-        }),
+        Scheme::Ed25519 => Box::new(RootKey { scheme, public_key: vec![1; 32] }),
         _ => Box::new(Keys::new(scheme)),
     }
 }

@@ -17,11 +17,7 @@ const MAX_STEPS: usize = 32;
 static COMMITTEE: LazyLock<Committee> = LazyLock::new(|| Committee::new(2, 1));
 
 fuzz_target!(|bytes: &[u8]| {
-    let cast = Cast {
-        committee: &COMMITTEE,
-        honest: &[1],
-        cheat: 2,
-    };
+    let cast = Cast { committee: &COMMITTEE, honest: &[1], cheat: 2 };
     let mut script = Script::new(bytes);
     let mut run = Simulator::start_with(COMMITTEE.clone(), Purpose::Ecdsa, 2, 5);
     let mut damage = Damage::default();

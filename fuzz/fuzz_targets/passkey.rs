@@ -36,10 +36,7 @@ fn answer(bytes: &[u8]) -> Option<()> {
     if passkey.verify(&CHALLENGE, &signed).is_ok() {
         assert_eq!(data[..32], Sha256::digest(RP_ID)[..]);
         assert_eq!(data[32] & 0x05, 0x05, "present and verified");
-        assert_eq!(
-            passkey.verify(&[1; 32], &signed),
-            Err(AssertionError::Challenge)
-        );
+        assert_eq!(passkey.verify(&[1; 32], &signed), Err(AssertionError::Challenge));
     }
     let forged = Assertion::new(data, json, signature).ok()?;
     assert!(

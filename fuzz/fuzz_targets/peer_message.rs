@@ -13,10 +13,7 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(envelope) = Envelope::open(&committee().roster, bytes) {
         let author = committee().identity_of(&envelope.header().from);
         assert_eq!(envelope.as_bytes(), bytes);
-        assert_eq!(
-            Envelope::seal(author, envelope.header(), envelope.body()),
-            bytes
-        );
+        assert_eq!(Envelope::seal(author, envelope.header(), envelope.body()), bytes);
     }
     for key in PURPOSES.map(Key::of) {
         let signing = Signing::of(key.purpose);
@@ -34,11 +31,7 @@ fuzz_target!(|bytes: &[u8]| {
 
 fn accuses_only_its_author(abort: &Abort) {
     assert_eq!(abort.culprits, [(cheat(), Strength::Transferable)]);
-    let evidence = abort
-        .evidence
-        .as_ref()
-        .expect("what is transferable has evidence")
-        .encode();
+    let evidence = abort.evidence.as_ref().expect("what is transferable has evidence").encode();
     assert_eq!(
         evidence::verify(&committee().roster, &evidence),
         Ok((cheat(), abort.fault.clone()))

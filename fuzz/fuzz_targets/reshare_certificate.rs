@@ -28,10 +28,7 @@ fn decoders(bytes: &[u8]) {
     if let Ok(request) = Request::decode(bytes) {
         assert_eq!(request.encode(), bytes);
         assert!(request.dealers().len() >= usize::from(request.active().params().threshold()));
-        assert_eq!(
-            request.roster().len(),
-            usize::from(request.params().parties())
-        );
+        assert_eq!(request.roster().len(), usize::from(request.params().parties()));
     }
     if let Ok(certificate) = Certificate::decode(bytes) {
         assert_eq!(certificate.encode(), bytes);
@@ -40,10 +37,7 @@ fn decoders(bytes: &[u8]) {
     if let Ok(prepared) = Prepared::dangerous_from_bytes(bytes) {
         let participants = prepared.request().participants().len();
         let own = prepared.own_part().to_vec();
-        assert!(
-            participants < 2 || prepared.finish([own]).is_err(),
-            "one part is no certificate"
-        );
+        assert!(participants < 2 || prepared.finish([own]).is_err(), "one part is no certificate");
     }
     lineage(bytes);
 }

@@ -30,17 +30,8 @@ fuzz_target!(|bytes: &[u8]| {
     let mut script = Script::new(bytes);
     let secret = script.bytes();
     let sealed = vault().seal(&label, secret).expect("a sealed record");
-    assert_eq!(
-        vault()
-            .open(&label, &sealed)
-            .expect("it was just sealed")
-            .as_slice(),
-        secret
-    );
-    assert!(
-        vault().open_share(&label, &sealed).is_err(),
-        "255 bytes are no share"
-    );
+    assert_eq!(vault().open(&label, &sealed).expect("it was just sealed").as_slice(), secret);
+    assert!(vault().open_share(&label, &sealed).is_err(), "255 bytes are no share");
     let elsewhere = Label::new(Kind::Pending, [5; 32], 0, 0);
     assert!(vault().open(&elsewhere, &sealed).is_err());
     let mut changed = sealed.clone();

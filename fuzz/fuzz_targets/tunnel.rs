@@ -64,11 +64,8 @@ fuzz_target!(|bytes: &[u8]| {
 
     let (dialler, first) = Tunnel::dial(a, b.public()).expect("a tunnel");
     let acceptor = Tunnel::accept(b, a.public()).expect("a tunnel");
-    let mut relay = Relay {
-        ends: [dialler, acceptor].map(End::new),
-        meddled: false,
-        closed: false,
-    };
+    let mut relay =
+        Relay { ends: [dialler, acceptor].map(End::new), meddled: false, closed: false };
     relay.ends[1].waiting.push_back(first);
     let mut script = Script::new(bytes);
     for _ in 0..MAX_STEPS {
@@ -104,17 +101,12 @@ impl Relay {
                 }
             }
             5 => {
-                self.meddled |= self.ends[to]
-                    .waiting
-                    .pop_front()
-                    .is_some_and(|piece| !piece.is_empty());
+                self.meddled |=
+                    self.ends[to].waiting.pop_front().is_some_and(|piece| !piece.is_empty());
             }
             6 => {
-                let repeated = self.ends[to]
-                    .waiting
-                    .front()
-                    .cloned()
-                    .filter(|piece| !piece.is_empty());
+                let repeated =
+                    self.ends[to].waiting.front().cloned().filter(|piece| !piece.is_empty());
                 self.meddled |= repeated.is_some();
                 self.ends[to].waiting.extend(repeated);
             }
@@ -138,9 +130,7 @@ impl Relay {
 
     fn pass(&mut self, to: usize, bytes: Vec<u8>) {
         if !bytes.is_empty() {
-            self.ends[to]
-                .waiting
-                .extend(bytes.chunks(MAX_CHUNK).map(<[u8]>::to_vec));
+            self.ends[to].waiting.extend(bytes.chunks(MAX_CHUNK).map(<[u8]>::to_vec));
         }
     }
 
@@ -161,8 +151,7 @@ impl Relay {
         };
         let answer = match end.tunnel.feed(&piece) {
             Ok(Fed { messages, send, .. }) => {
-                end.heard
-                    .extend(messages.iter().map(|message| message.to_vec()));
+                end.heard.extend(messages.iter().map(|message| message.to_vec()));
                 send
             }
             Err(Failed { send, .. }) => {

@@ -83,11 +83,7 @@ fn fields(id: &[u8], number: u32) {
     assert_eq!(protocol::node_id("id", id).is_ok(), id.len() == 32);
     assert_eq!(protocol::key_id("id", id).is_ok(), id.len() == 32);
     assert_eq!(
-        protocol::request_id("id", id)
-            .map(|id| *id.as_bytes())
-            .ok()
-            .as_ref()
-            .map(|id| &id[..]),
+        protocol::request_id("id", id).map(|id| *id.as_bytes()).ok().as_ref().map(|id| &id[..]),
         (id.len() == 32).then_some(id)
     );
     assert_eq!(

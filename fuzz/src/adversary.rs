@@ -72,9 +72,7 @@ pub struct Cast<'a> {
 impl Cast<'_> {
     /// The honest participants.
     pub fn honest(&self) -> impl Iterator<Item = NodeId> {
-        self.honest
-            .iter()
-            .map(|number| self.committee.node(*number))
+        self.honest.iter().map(|number| self.committee.node(*number))
     }
 
     /// The liar.
@@ -203,24 +201,17 @@ impl Cast<'_> {
         let number = self.honest.get(at).copied().unwrap_or(self.cheat);
         let to = self.committee.node(number);
         let kind = Kind::ALL[script.below(Kind::ALL.len())];
-        let session = run
-            .sessions
-            .get(&to)
-            .and_then(|session| match script.byte() % 3 {
-                0 => Some(session.first_name()),
-                1 => session.name(),
-                _ => None,
-            });
+        let session = run.sessions.get(&to).and_then(|session| match script.byte() % 3 {
+            0 => Some(session.first_name()),
+            1 => session.name(),
+            _ => None,
+        });
         let header = Header {
             kind,
             session: session.unwrap_or(SessionId::from_bytes([script.byte(); 32])),
             round: script.byte() % 4,
             from: self.liar(),
-            to: if script.byte() % 8 == 0 {
-                Recipient::One(to)
-            } else {
-                Recipient::Everyone
-            },
+            to: if script.byte() % 8 == 0 { Recipient::One(to) } else { Recipient::Everyone },
         };
         damage.lied = true;
         let identity = self.committee.identity(self.cheat);
@@ -270,10 +261,7 @@ impl Cast<'_> {
                 | Fault::PairsDiffer { .. }
                 | Fault::PairFailureReported { .. }
         );
-        assert!(
-            of_a_pair || !abort.culprits.is_empty(),
-            "{abort:?} accuses nobody"
-        );
+        assert!(of_a_pair || !abort.culprits.is_empty(), "{abort:?} accuses nobody");
         for (culprit, strength) in &abort.culprits {
             assert_eq!(*culprit, self.liar(), "{abort:?}");
             if *strength == Strength::Transferable {

@@ -31,12 +31,7 @@ pub fn fits(raw: &[u8], rendering: &[String]) {
         expires_ms: 1,
     };
     let lines = summary_lines(&intent, rendering);
-    let approval = Statement::Approval(Approval::new(
-        common,
-        &intent,
-        [0; 32],
-        Decision::Approve,
-        lines,
-    ));
+    let approval =
+        Statement::Approval(Approval::new(common, &intent, [0; 32], Decision::Approve, lines));
     assert_eq!(Statement::parse(&approval.render()), Ok(approval));
 }

@@ -20,11 +20,7 @@ use crate::sharings::{CUTS, nodes, request, shares, start};
 const VERSION: u8 = 0x81;
 
 /// The only messages that may be batched.
-pub const KINDS: [Kind; 3] = [
-    Kind::ReshareRound1,
-    Kind::ReshareRound2,
-    Kind::ReshareRound3,
-];
+pub const KINDS: [Kind; 3] = [Kind::ReshareRound1, Kind::ReshareRound2, Kind::ReshareRound3];
 
 /// The longest path of a seal.
 pub const MAX_DEPTH: usize = 8;
@@ -111,10 +107,7 @@ pub fn sign_pending(run: &mut Stage<Session>, fillers: u8) {
             let mut own = draft.clone();
             let others = (0..fillers).map(|number| filler(from, number.into()));
             let mut others: Vec<_> = others.collect();
-            sign_drafts(
-                nodes().identity_of(&from),
-                others.iter_mut().chain([&mut own]),
-            );
+            sign_drafts(nodes().identity_of(&from), others.iter_mut().chain([&mut own]));
             let session = run.sessions.get_mut(&from).expect("a participant");
             session.note_sent(&own);
             own

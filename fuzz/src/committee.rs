@@ -80,13 +80,7 @@ impl Key {
             vec![flight]
         });
         let stored = simulator.stores.get(&node(1)).cloned().unwrap_or_default();
-        Self {
-            request: request(seed),
-            purpose,
-            said,
-            stored,
-            simulator,
-        }
+        Self { request: request(seed), purpose, said, stored, simulator }
     }
 
     /// The key of this purpose that all targets use.
@@ -94,11 +88,7 @@ impl Key {
         static KEYS: OnceLock<[Key; 2]> = OnceLock::new();
         let [ed25519, bip340] =
             KEYS.get_or_init(|| PURPOSES.map(|purpose| Self::generate(purpose, 2)));
-        if purpose == Purpose::Ed25519 {
-            ed25519
-        } else {
-            bip340
-        }
+        if purpose == Purpose::Ed25519 { ed25519 } else { bip340 }
     }
 
     /// The share of a member.
@@ -187,24 +177,12 @@ impl Signing {
         let share =
             frost::sign(own.expect("nonces"), key.share(CHEAT), &package).expect("round two");
         let (request, attempt) = SIGNED;
-        let share = wire::seal_share(
-            committee().identity(CHEAT),
-            &package,
-            request,
-            attempt,
-            &share,
-        )
-        .expect("a signer");
-        let session = Envelope::open(&committee().roster, &share)
-            .expect("a genuine share")
-            .header()
-            .session;
-        Self {
-            package,
-            commitments: sent,
-            share,
-            session,
-        }
+        let share =
+            wire::seal_share(committee().identity(CHEAT), &package, request, attempt, &share)
+                .expect("a signer");
+        let session =
+            Envelope::open(&committee().roster, &share).expect("a genuine share").header().session;
+        Self { package, commitments: sent, share, session }
     }
 
     /// The signature with the key of this purpose that all targets use.
@@ -212,10 +190,6 @@ impl Signing {
         static SIGNINGS: OnceLock<[Signing; 2]> = OnceLock::new();
         let [ed25519, bip340] =
             SIGNINGS.get_or_init(|| PURPOSES.map(|purpose| Self::begin(Key::of(purpose))));
-        if purpose == Purpose::Ed25519 {
-            ed25519
-        } else {
-            bip340
-        }
+        if purpose == Purpose::Ed25519 { ed25519 } else { bip340 }
     }
 }

@@ -32,11 +32,7 @@ pub fn gift(purpose: Purpose, number: u16) -> &'static [u8] {
             (1..=PARTIES).map(seal).collect()
         })
     });
-    let gifts = if purpose == Purpose::Ed25519 {
-        ed25519
-    } else {
-        bip340
-    };
+    let gifts = if purpose == Purpose::Ed25519 { ed25519 } else { bip340 };
     let at = usize::from(number).saturating_sub(1);
     gifts.get(at).expect("a member")
 }

@@ -19,24 +19,10 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, DecodeError
     let round = reader.u8("round")?;
     let from = NodeId::from_bytes(reader.array("from")?);
     let to: [u8; 32] = reader.array("to")?;
-    let to = if to == [0xFF; 32] {
-        Recipient::Everyone
-    } else {
-        Recipient::One(NodeId::from_bytes(to))
-    };
+    let to =
+        if to == [0xFF; 32] { Recipient::Everyone } else { Recipient::One(NodeId::from_bytes(to)) };
     let body = reader.var("body", MAX_BODY)?;
-    Ok(kind.map(|kind| {
-        (
-            Header {
-                kind,
-                session,
-                round,
-                from,
-                to,
-            },
-            body,
-        )
-    }))
+    Ok(kind.map(|kind| (Header { kind, session, round, from, to }, body)))
 }
 
 /// Signs what the bytes say in the name of member 3, if they are an envelope of member 3's as far as the body goes. `share_session`
@@ -71,10 +57,7 @@ pub fn share_session(statement: &[u8]) -> SessionId {
 #[must_use]
 pub fn evidence(claim: u8, context: &[u8], messages: &[Vec<u8>]) -> Vec<u8> {
     let mut out = Writer::default();
-    out.u8(1)
-        .u8(claim)
-        .var(context)
-        .u16(u16::try_from(messages.len()).unwrap_or(u16::MAX));
+    out.u8(1).u8(claim).var(context).u16(u16::try_from(messages.len()).unwrap_or(u16::MAX));
     for message in messages {
         out.var(message);
     }
@@ -91,9 +74,8 @@ pub fn open_evidence(bytes: &[u8]) -> Result<(u8, &[u8], Vec<&[u8]>), DecodeErro
     let claim = reader.u8("claim")?;
     let context = reader.var("context", bytes.len())?;
     let count = reader.u16("messages")?;
-    let messages = (0..count)
-        .map(|_| reader.var("message", bytes.len()))
-        .collect::<Result<_, _>>()?;
+    let messages =
+        (0..count).map(|_| reader.var("message", bytes.len())).collect::<Result<_, _>>()?;
     Ok((claim, context, messages))
 }
 
@@ -108,9 +90,7 @@ pub fn context(key: &Key) -> Vec<u8> {
         .u16(PARTIES);
     for number in 1..=PARTIES {
         let member = committee().roster.get(&node(number)).expect("a member");
-        out.u16(number)
-            .bytes(member.identity.as_bytes())
-            .bytes(&member.exchange);
+        out.u16(number).bytes(member.identity.as_bytes()).bytes(&member.exchange);
     }
     out.finish()
 }

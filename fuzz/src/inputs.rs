@@ -25,9 +25,7 @@ pub fn files() -> BTreeMap<&'static str, Vec<u8>> {
 
 fn bytes(digits: &str) -> Vec<u8> {
     let places = (0..digits.len()).step_by(2);
-    places
-        .map(|at| u8::from_str_radix(&digits[at..at + 2], 16).expect("hexadecimal"))
-        .collect()
+    places.map(|at| u8::from_str_radix(&digits[at..at + 2], 16).expect("hexadecimal")).collect()
 }
 
 /// A wallet on each chain.

@@ -25,11 +25,7 @@ pub fn play(script: &mut Script<'_>, batching: &[u16], fillers: u8) {
     let cut = &CUTS[usize::from(choice >> 1) % CUTS.len()];
     let mut honest = cut.participants();
     honest.retain(|number| *number != CHEAT);
-    let cast = Cast {
-        committee: nodes(),
-        honest: &honest,
-        cheat: CHEAT,
-    };
+    let cast = Cast { committee: nodes(), honest: &honest, cheat: CHEAT };
     let old = Key::of(purpose).public();
     let request = request(old, cut, 0);
     let mut run = start(&request, &shares(purpose), batching, 5);
@@ -51,10 +47,7 @@ pub fn play(script: &mut Script<'_>, batching: &[u16], fillers: u8) {
         if let Some(Ok(output)) = run.results.get(&node) {
             let encoded = output.certificate.encode();
             assert!(all_batch || encoded[0] == 1);
-            assert_eq!(
-                Certificate::decode(&encoded).as_ref(),
-                Ok(&output.certificate)
-            );
+            assert_eq!(Certificate::decode(&encoded).as_ref(), Ok(&output.certificate));
         }
     }
 }
@@ -65,19 +58,15 @@ fn judge(cast: &Cast<'_>, run: &Stage<Session>, request: &Request, damage: Damag
         return;
     };
     let certificate = &first.certificate;
-    let new = certificate
-        .verify(request.active())
-        .expect("it continues the sharing that was replaced");
+    let new =
+        certificate.verify(request.active()).expect("it continues the sharing that was replaced");
     same_key(request.active(), &new);
     for (node, output) in &outputs {
         // The liar may seal one vote under two roots, so batched certificates can differ in their seals.
         if certificate.encode()[0] == 1 {
             assert_eq!(output.certificate, *certificate);
         }
-        assert_eq!(
-            output.certificate.verify(request.active()).as_ref(),
-            Ok(&new)
-        );
+        assert_eq!(output.certificate.verify(request.active()).as_ref(), Ok(&new));
         let share = output.share.as_ref();
         assert_eq!(share.is_some(), request.is_member(node));
         assert!(share.is_none_or(|share| *share.public() == new));
@@ -91,9 +80,7 @@ fn judge(cast: &Cast<'_>, run: &Stage<Session>, request: &Request, damage: Damag
             Prepared::dangerous_from_bytes(&prepared.bytes).expect("what a session stores decodes");
         assert_eq!(prepared.holds_share(), request.is_member(&node));
         let sharing = prepared.sharing();
-        let activated = prepared
-            .activate(certificate)
-            .expect("the certificate is for it");
+        let activated = prepared.activate(certificate).expect("the certificate is for it");
         let share = activated.share.as_ref();
         assert!(share.is_none_or(|share| *share.public() == new));
 
@@ -102,9 +89,7 @@ fn judge(cast: &Cast<'_>, run: &Stage<Session>, request: &Request, damage: Damag
         let admitted = lineage.prepare(sharing, request, &node, share.is_some());
         assert_eq!(admitted, Ok(()));
         let learned = lineage.learn(certificate.clone(), &node);
-        let Ok(Learned::Activated(activation)) = learned else {
-            panic!("{learned:?}")
-        };
+        let Ok(Learned::Activated(activation)) = learned else { panic!("{learned:?}") };
         assert_eq!(activation.now, sharing);
         assert_eq!(activation.erase.len(), usize::from(holds));
         assert_eq!(activation.member, request.is_member(&node));

@@ -25,9 +25,7 @@ impl<'a> Script<'a> {
 
     /// One of `count` choices; zero if there is none.
     pub fn below(&mut self, count: usize) -> usize {
-        usize::from(self.byte())
-            .checked_rem(count)
-            .unwrap_or_default()
+        usize::from(self.byte()).checked_rem(count).unwrap_or_default()
     }
 
     /// As many of the next bytes as the next byte says, or all that are left.

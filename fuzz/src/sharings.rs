@@ -26,26 +26,10 @@ pub struct Cut {
 
 /// A refresh, a change of members, a member that leaves, and a higher threshold; member 3 takes part in all of them.
 pub const CUTS: [Cut; 4] = [
-    Cut {
-        dealers: &[1, 3],
-        members: &[1, 2, 3],
-        threshold: 2,
-    },
-    Cut {
-        dealers: &[1, 3],
-        members: &[2, 3, 4],
-        threshold: 2,
-    },
-    Cut {
-        dealers: &[1, 2, 3],
-        members: &[1, 2, 4],
-        threshold: 2,
-    },
-    Cut {
-        dealers: &[2, 3],
-        members: &[1, 2, 3, 4],
-        threshold: 3,
-    },
+    Cut { dealers: &[1, 3], members: &[1, 2, 3], threshold: 2 },
+    Cut { dealers: &[1, 3], members: &[2, 3, 4], threshold: 2 },
+    Cut { dealers: &[1, 2, 3], members: &[1, 2, 4], threshold: 2 },
+    Cut { dealers: &[2, 3], members: &[1, 2, 3, 4], threshold: 3 },
 ];
 
 impl Cut {
@@ -118,10 +102,7 @@ pub fn start(
         let setup = Setup {
             request: request.clone(),
             me,
-            share: shares
-                .get(&me)
-                .filter(|_| request.is_dealer(&me))
-                .map(Arc::clone),
+            share: shares.get(&me).filter(|_| request.is_dealer(&me)).map(Arc::clone),
             pairs: BTreeMap::new(),
         };
         let identity = Arc::clone(nodes().identity_of(&me));
@@ -141,9 +122,7 @@ pub fn start(
 #[must_use]
 pub fn shares(purpose: Purpose) -> BTreeMap<NodeId, Arc<KeyShare>> {
     let key = Key::of(purpose);
-    (1..=3)
-        .map(|number| (nodes().node(number), again(key.share(number))))
-        .collect()
+    (1..=3).map(|number| (nodes().node(number), again(key.share(number)))).collect()
 }
 
 /// A key and some sharings of it that were all certified: two of epoch 1, and one of epoch 2 on top of each.
@@ -163,11 +142,7 @@ impl Tree {
         static TREES: OnceLock<[Tree; 2]> = OnceLock::new();
         let [ed25519, bip340] =
             TREES.get_or_init(|| crate::committee::PURPOSES.map(|purpose| Self::grow(purpose)));
-        if purpose == Purpose::Ed25519 {
-            ed25519
-        } else {
-            bip340
-        }
+        if purpose == Purpose::Ed25519 { ed25519 } else { bip340 }
     }
 
     fn grow(purpose: Purpose) -> Self {
@@ -180,22 +155,14 @@ impl Tree {
             let (lower, held) = reshare(&base, &origin, (cut, attempt), &mut prepared);
             let active = lower.verify(&base).expect("it continues the key");
             // Members 2 and 3 are in both committees.
-            let next = Cut {
-                dealers: &[2, 3],
-                members: &[1, 2, 3],
-                threshold: THRESHOLD,
-            };
+            let next = Cut { dealers: &[2, 3], members: &[1, 2, 3], threshold: THRESHOLD };
             let (top, _) = reshare(&active, &held, (&next, attempt), &mut prepared);
             ends.push(lower);
             tops.push(top);
         }
         ends.extend(tops);
         let certificates = ends.try_into().expect("four certificates");
-        Self {
-            base,
-            certificates,
-            prepared,
-        }
+        Self { base, certificates, prepared }
     }
 }
 

@@ -86,14 +86,7 @@ impl Trial {
             said.expect("a spoilt signature")
         };
         let explanations: Vec<Vec<u8>> = explaining.into_iter().map(explain).collect();
-        let verdict = blame(
-            roster,
-            &request,
-            &entry,
-            &openings,
-            &responses,
-            &explanations,
-        );
+        let verdict = blame(roster, &request, &entry, &openings, &responses, &explanations);
         let verdict = verdict.expect("a verdict");
         let [abort] = verdict.guilty.as_slice() else {
             panic!("{} are guilty", verdict.guilty.len())
@@ -101,10 +94,7 @@ impl Trial {
         accuses_only(&signers, abort);
         let proof = abort.evidence.as_ref().expect("evidence").encode();
         let (_, context, messages) = forge::open_evidence(&proof).expect("evidence");
-        let proof = (
-            context.to_vec(),
-            messages.into_iter().map(<[u8]>::to_vec).collect(),
-        );
+        let proof = (context.to_vec(), messages.into_iter().map(<[u8]>::to_vec).collect());
         for bytes in openings.iter().chain(&responses).chain(&explanations) {
             said.insert(place(&signers, bytes), bytes.clone());
         }
@@ -169,12 +159,7 @@ impl Trial {
     /// If not so.
     pub fn convicts_nobody_else(&self, evidence: &[u8]) {
         let verdict = evidence::verify(&self.signers.committee.roster, evidence);
-        assert!(
-            verdict
-                .as_ref()
-                .map_or(true, |(node, _)| *node == self.cheat()),
-            "{verdict:?}"
-        );
+        assert!(verdict.as_ref().map_or(true, |(node, _)| *node == self.cheat()), "{verdict:?}");
     }
 }
 

@@ -43,10 +43,7 @@ impl<'a> Places<'a> {
     /// beside the PIN.
     #[must_use]
     pub const fn new(base: &'a Path, state: &'a Path) -> Self {
-        Self {
-            base: Some(base),
-            state: Some(state),
-        }
+        Self { base: Some(base), state: Some(state) }
     }
 
     /// A path that must be there.
@@ -75,9 +72,7 @@ impl<'a> Places<'a> {
         key: &str,
         text: &str,
     ) -> Option<PathBuf> {
-        let path = self
-            .base
-            .map_or_else(|| text.into(), |base| base.join(text));
+        let path = self.base.map_or_else(|| text.into(), |base| base.join(text));
         if self.base.is_none() && !path.is_absolute() {
             let message = format!("{table}.{key} must be an absolute path");
             reader.complain(table, key, message);
@@ -244,9 +239,9 @@ pub(crate) fn key_of(answer: &[u8]) -> Result<Key, DeviceError> {
     let mut key = Key::default();
     if answer.len() != key.len() {
         let length = answer.len();
-        return Err(Cause::WrongKey.error(format_args!(
-            "the device gave {length} bytes for a key of 32"
-        )));
+        return Err(
+            Cause::WrongKey.error(format_args!("the device gave {length} bytes for a key of 32"))
+        );
     }
     key.copy_from_slice(answer);
     Ok(key)

@@ -72,10 +72,7 @@ impl Cause {
 
     /// A failure of this kind.
     pub fn error(self, message: impl fmt::Display) -> DeviceError {
-        DeviceError {
-            cause: self,
-            message: message.to_string(),
-        }
+        DeviceError { cause: self, message: message.to_string() }
     }
 }
 

@@ -17,10 +17,7 @@ use crate::{Cause, DeviceError, UntrustedPath};
 pub(crate) const MAX_BYTES: usize = 64 << 10;
 
 /// Flags for `OpenOptionsExt::custom_flags` that refuse a symbolic link and do not block on a named pipe.
-pub const NO_FOLLOW: i32 = OFlags::NOFOLLOW
-    .union(OFlags::NONBLOCK)
-    .bits()
-    .cast_signed();
+pub const NO_FOLLOW: i32 = OFlags::NOFOLLOW.union(OFlags::NONBLOCK).bits().cast_signed();
 
 pub(crate) fn unusable(path: &Path, error: &io::Error) -> DeviceError {
     Cause::File.error(format_args!("{}: {error}", path.display()))
@@ -125,12 +122,7 @@ pub fn create_private(path: &Path) -> io::Result<File> {
     let folder = rustix::fs::open(path.with_file_name("."), flags, Mode::empty())?;
     let owner = rustix::fs::fstat(&folder)?.st_uid;
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::openat(
-        &folder,
-        name,
-        flags,
-        Mode::RUSR | Mode::WUSR,
-    )?);
+    let file = File::from(rustix::fs::openat(&folder, name, flags, Mode::RUSR | Mode::WUSR)?);
     if owner != 0 {
         // Only root may, and only root has to.
         let _not_root = fchown(&file, Some(owner), None);
@@ -149,10 +141,7 @@ pub fn open_or_create(path: &Path) -> io::Result<File> {
             if path.is_symlink() {
                 return Err(io::Error::other("it is a symbolic link; remove it"));
             }
-            File::options()
-                .write(true)
-                .custom_flags(NO_FOLLOW)
-                .open(path)
+            File::options().write(true).custom_flags(NO_FOLLOW).open(path)
         }
         made => made,
     }
@@ -177,11 +166,7 @@ pub fn create_draft(path: &Path) -> io::Result<File> {
 pub fn open_in_place(path: &Path) -> io::Result<File> {
     let elsewhere =
         || io::Error::other("it is a link or no regular file, so it is not written; remove it");
-    let opened = File::options()
-        .read(true)
-        .write(true)
-        .custom_flags(NO_FOLLOW)
-        .open(path);
+    let opened = File::options().read(true).write(true).custom_flags(NO_FOLLOW).open(path);
     // Asked of the name: a second one may have been taken away again since the file was opened.
     let named = path.symlink_metadata()?;
     if !named.is_file() || named.nlink() != 1 {
@@ -199,10 +184,8 @@ pub fn open_in_place(path: &Path) -> io::Result<File> {
 /// It exists, or cannot be written; no half of a file stays then.
 pub fn write_private(path: &Path, bytes: &[u8]) -> Result<(), DeviceError> {
     let mut file = create_private(path).map_err(|error| unusable(path, &error))?;
-    let written = file
-        .write_all(bytes)
-        .and_then(|()| file.sync_all())
-        .and_then(|()| sync_folder_of(path));
+    let written =
+        file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| sync_folder_of(path));
     written.map_err(|error| {
         // The first error is the one to tell.
         let _stays = std::fs::remove_file(path);

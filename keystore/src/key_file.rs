@@ -107,10 +107,7 @@ impl DeviceFile {
             return self.finish(&public, "");
         }
         let (issued, nonce) = (self.device.issue()?, *random::<24>()?);
-        let payload = Payload {
-            msg: key.as_bytes(),
-            aad: public.as_bytes(),
-        };
+        let payload = Payload { msg: key.as_bytes(), aad: public.as_bytes() };
         let sealed = cipher(&issued.key).encrypt(&XNonce::from(nonce), payload);
         let sealed = sealed.map_err(|_| Cause::Failed.error("the key could not be wrapped"))?;
         let ticket = STANDARD.encode(&issued.ticket);
@@ -122,10 +119,8 @@ impl DeviceFile {
     /// The text, once it has been seen to sign.
     fn finish(&self, public: &PublicKey, lines: &str) -> Result<String, DeviceError> {
         let (curve, point) = (public.curve(), hex::encode(public.as_bytes()));
-        let text = format!(
-            "{}\n\n[{KEY}]\ncurve = \"{curve}\"\npublic = \"{point}\"\n{lines}",
-            self.text
-        );
+        let text =
+            format!("{}\n\n[{KEY}]\ncurve = \"{curve}\"\npublic = \"{point}\"\n{lines}", self.text);
         KeyFile::parse_text(text.as_bytes())?.open()?;
         Ok(text)
     }
@@ -185,13 +180,7 @@ impl KeyFile {
             }
             read
         })?;
-        Ok(Self {
-            device,
-            public,
-            ticket,
-            wrapped,
-            origin: None,
-        })
+        Ok(Self { device, public, ticket, wrapped, origin: None })
     }
 
     /// The device, to be looked at. Whoever asks it takes [`Self::trusted_device`].
@@ -231,15 +220,10 @@ impl KeyFile {
         let key = self.device.recover(&self.ticket)?;
         let parts = self.wrapped.split_first_chunk::<24>();
         let seed = parts.and_then(|(nonce, sealed)| {
-            let payload = Payload {
-                msg: sealed,
-                aad: self.public.as_bytes(),
-            };
+            let payload = Payload { msg: sealed, aad: self.public.as_bytes() };
             cipher(&key).decrypt(&XNonce::from(*nonce), payload).ok()
         });
         let message = "the device's key does not open the key file: one of the two was changed";
-        key_of(&Zeroizing::new(
-            seed.ok_or_else(|| Cause::WrongKey.error(message))?,
-        ))
+        key_of(&Zeroizing::new(seed.ok_or_else(|| Cause::WrongKey.error(message))?))
     }
 }

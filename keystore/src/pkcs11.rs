@@ -63,10 +63,7 @@ impl Token {
         let key = reader.text(table, "key", None);
         let pin_file = places.optional(reader, table, "pin_file");
         let state = places.optional(reader, table, "state");
-        let scheme = match reader
-            .text(table, "mechanism", Some("hmac-sha256"))?
-            .as_str()
-        {
+        let scheme = match reader.text(table, "mechanism", Some("hmac-sha256"))?.as_str() {
             "hmac-sha256" => Scheme::HmacSha256,
             "aes-gcm" => Scheme::AesGcm,
             _ => {
@@ -81,14 +78,7 @@ impl Token {
             let folder = folder.map(Path::to_path_buf).unwrap_or_default();
             (file, folder)
         });
-        Some(Self {
-            module: module?,
-            label,
-            key: key?,
-            pin,
-            scheme,
-            timeout,
-        })
+        Some(Self { module: module?, label, key: key?, pin, scheme, timeout })
     }
 
     pub(crate) fn files(&self) -> Vec<&Path> {
@@ -159,9 +149,7 @@ impl Token {
             }
             _ => return Err(foreign_ticket()),
         };
-        key_of(&Zeroizing::new(
-            answer.map_err(|error| self.failed(&error))?,
-        ))
+        key_of(&Zeroizing::new(answer.map_err(|error| self.failed(&error))?))
     }
 
     fn generate(&self, open: &Open<'_>) -> Result<ObjectHandle, DeviceError> {
@@ -180,9 +168,7 @@ impl Token {
             Attribute::Wrap(false),
             Attribute::Unwrap(false),
         ]);
-        let made = open
-            .writing()
-            .and_then(|session| session.generate_key(&mechanism, &template));
+        let made = open.writing().and_then(|session| session.generate_key(&mechanism, &template));
         made.map_err(|error| self.unmade(&error))?;
         self.require(open.session, ObjectClass::SECRET_KEY)
     }
@@ -262,9 +248,7 @@ impl Token {
             }
             _ => (Cause::Failed, "look at the module's log"),
         };
-        cause.error(format_args!(
-            "token {label:?} answers {code:?} to {function:?}: {next}"
-        ))
+        cause.error(format_args!("token {label:?} answers {code:?} to {function:?}: {next}"))
     }
 }
 

@@ -77,10 +77,7 @@ impl PublicKey {
     }
 
     pub(crate) fn of(key: &SigningKey) -> Self {
-        Self {
-            curve: Curve::Ed25519,
-            point: key.verifying_key().to_bytes().to_vec(),
-        }
+        Self { curve: Curve::Ed25519, point: key.verifying_key().to_bytes().to_vec() }
     }
 
     /// Its curve.
@@ -110,10 +107,7 @@ impl PublicKey {
         known
             .filter(|(scheme, _)| *scheme == self.curve.scheme())
             .flat_map(|(_, algorithms)| algorithms.iter())
-            .any(|one| {
-                one.verify_signature(&self.point, message, signature)
-                    .is_ok()
-            })
+            .any(|one| one.verify_signature(&self.point, message, signature).is_ok())
     }
 }
 
@@ -131,9 +125,7 @@ pub(crate) enum Secret {
 
 impl fmt::Debug for Signer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Signer")
-            .field("public", &self.public)
-            .finish_non_exhaustive()
+        f.debug_struct("Signer").field("public", &self.public).finish_non_exhaustive()
     }
 }
 

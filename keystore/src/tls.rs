@@ -23,10 +23,7 @@ static PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 /// Such a file names a module to load, or a secret to send to an address. So this is not for a process that is handed its key file by
 /// somebody whom it trusts less than its own configuration, as nodes and approvers are.
 pub fn use_for_tls(path: &Path) {
-    PATHS
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .insert(path.to_path_buf());
+    PATHS.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_path_buf());
     proto::channel::config::set_key_loader(|bytes| {
         let opened = KeyFile::parse(bytes).transpose()?;
         let opened = opened.and_then(|file| waiting(|| on_disk(&file)?.open()));

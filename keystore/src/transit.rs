@@ -164,10 +164,7 @@ impl Transit {
                 "no redirect is followed: name the active server, or one that forwards to it",
             ),
             400 if said.contains("not found") => (Cause::NoKey, "make the key, or check `key`"),
-            400 => (
-                Cause::WrongKey,
-                "check `key`, and the oldest version of it that may decrypt",
-            ),
+            400 => (Cause::WrongKey, "check `key`, and the oldest version of it that may decrypt"),
             401 | 403 => (
                 Cause::Denied,
                 "the token in `token_file` has ended, or its policy lacks `update` on this path",
@@ -176,9 +173,6 @@ impl Transit {
             503 => (Cause::Locked, "unseal the server"),
             _ => (Cause::Failed, "look at the server's log"),
         };
-        cause.error(format_args!(
-            "{} answers {} ({said}); {next}",
-            self.url, answer.status
-        ))
+        cause.error(format_args!("{} answers {} ({said}); {next}", self.url, answer.status))
     }
 }

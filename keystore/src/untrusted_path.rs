@@ -34,10 +34,8 @@ impl UntrustedPath {
         let on_path = Self::find(path)?;
         let file = fs::File::open(path)?;
         let owner = file.metadata()?.uid();
-        let of_file = is_other_user(owner).then(|| Self {
-            path: path.to_path_buf(),
-            owner: Some(owner),
-        });
+        let of_file =
+            is_other_user(owner).then(|| Self { path: path.to_path_buf(), owner: Some(owner) });
         // Whoever controls the path could otherwise make root act for the owner of any file.
         let untrusted = match on_path {
             Some(part) if part.owner.is_some_and(|other| other != owner) => Some(part),

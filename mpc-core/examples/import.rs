@@ -72,9 +72,7 @@ async fn import() -> Result<Vec<KeyShare>, Failure> {
         let (told, now_ms) = (announcement.clone(), channels.now_ms());
         let session = KeyGeneration::import(setup(&key), told, key, rng, now_ms, ROUND_MS)?;
         let mut store = FileStore::open(disk.path().join(tasks.len().to_string()))?;
-        tasks.push(tokio::spawn(async move {
-            drive(session, &mut channels, &mut store).await
-        }));
+        tasks.push(tokio::spawn(async move { drive(session, &mut channels, &mut store).await }));
     }
 
     let secret = SecretBytes::take(&mut hex::FromHex::from_hex(SECRET)?);

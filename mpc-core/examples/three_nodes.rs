@@ -56,9 +56,9 @@ async fn generate(stores: [FileStore; 3], round_ms: u64) -> Result<Vec<(NodeId, 
             pairs: BTreeMap::new(),
         };
         let session = KeyGeneration::start(setup, identity, rng, channels.now_ms(), round_ms)?;
-        tasks.push(tokio::spawn(async move {
-            (me, drive(session, &mut channels, &mut store).await)
-        }));
+        tasks.push(tokio::spawn(
+            async move { (me, drive(session, &mut channels, &mut store).await) },
+        ));
     }
     let mut ends = Vec::new();
     for task in tasks {

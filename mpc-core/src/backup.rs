@@ -57,18 +57,13 @@ struct Label<'a, G: KeyGroup> {
 
 impl<'a, G: KeyGroup> Label<'a, G> {
     fn new(package: &'a PublicKeyPackage, index: PartyIndex) -> Result<Self, Misuse> {
-        let points = package
-            .view::<G>()
-            .ok_or(Misuse::InvalidKey("the share is of another curve"))?;
+        let points =
+            package.view::<G>().ok_or(Misuse::InvalidKey("the share is of another curve"))?;
         let share = points
             .verifying_shares
             .get(&index)
             .ok_or(Misuse::InvalidKey("the index is not a member"))?;
-        Ok(Self {
-            package,
-            index,
-            share: *share,
-        })
+        Ok(Self { package, index, share: *share })
     }
 
     fn absorb<const LANES: usize>(
@@ -116,25 +111,18 @@ struct Challenge([u8; ROWS / 8]);
 impl Challenge {
     /// Hashes what was fixed before the decision.
     fn of<G: KeyGroup>(label: &Label<'_, G>, recipient: &Recipient, rows: &[Pair<G>]) -> Self {
-        let start = transcript::hash(Tag::PVE_CHALLENGE)
-            .field(recipient.encoded())
-            .point(&label.share);
-        let all = rows
-            .iter()
-            .fold(label.absorb(start), |hash, pair| pair.absorb(hash));
+        let start =
+            transcript::hash(Tag::PVE_CHALLENGE).field(recipient.encoded()).point(&label.share);
+        let all = rows.iter().fold(label.absorb(start), |hash, pair| pair.absorb(hash));
         let digest = all.digest();
         let mut bits = [0; ROWS / 8];
-        bits.iter_mut()
-            .zip(digest)
-            .for_each(|(slot, byte)| *slot = byte);
+        bits.iter_mut().zip(digest).for_each(|(slot, byte)| *slot = byte);
         Self(bits)
     }
 
     /// The decision for every row, in order.
     fn sides(self) -> impl Iterator<Item = bool> {
-        self.0
-            .into_iter()
-            .flat_map(|byte| (0..8).map(move |bit| (byte >> bit) & 1 == 1))
+        self.0.into_iter().flat_map(|byte| (0..8).map(move |bit| (byte >> bit) & 1 == 1))
     }
 }
 
@@ -173,9 +161,8 @@ fn create_on<G: KeyGroup>(
 ) -> Result<Backup, BackupError> {
     let recipient = Recipient::new(exchange_point(recipient)?);
     let label = Label::<G>::new(share.public(), share.index())?;
-    let (_, secret) = share
-        .view::<G>()
-        .ok_or(Misuse::InvalidKey("the share is of another curve"))?;
+    let (_, secret) =
+        share.view::<G>().ok_or(Misuse::InvalidKey("the share is of another curve"))?;
     Ok(prove(&label, &recipient, secret, rng))
 }
 
@@ -186,13 +173,9 @@ fn prove<G: KeyGroup>(
     secret: &SecretScalar<G>,
     rng: &mut impl rand_core::CryptoRng,
 ) -> Backup {
-    let drawn: Vec<row::Halves<G>> = (0..ROWS)
-        .map(|at| row::Halves::draw(label, row_number(at), secret, rng))
-        .collect();
-    let pairs: Vec<Pair<G>> = drawn
-        .iter()
-        .map(|halves| halves.encrypt(label, recipient))
-        .collect();
+    let drawn: Vec<row::Halves<G>> =
+        (0..ROWS).map(|at| row::Halves::draw(label, row_number(at), secret, rng)).collect();
+    let pairs: Vec<Pair<G>> = drawn.iter().map(|halves| halves.encrypt(label, recipient)).collect();
     let challenge = Challenge::of(label, recipient, &pairs);
     let rows = challenge
         .sides()
@@ -262,9 +245,8 @@ impl Backup {
     ) -> Result<KeyShare, BackupError> {
         let label = Label::<G>::new(package, index)?;
         let recipient = Recipient::new(exchange_point(&key.public())?);
-        let candidates = self
-            .sides()
-            .filter_map(|(at, _, opened)| opened.join(&label, &recipient, key, at));
+        let candidates =
+            self.sides().filter_map(|(at, _, opened)| opened.join(&label, &recipient, key, at));
         let mut matching = candidates.filter(|secret| secret.mul_base() == label.share);
         let secret: SecretScalar<G> = matching.next().ok_or(BackupError::WrongRecoveryKey)?;
         Ok(KeyShare::new(package.clone(), index, secret)?)

@@ -98,11 +98,7 @@ pub enum EvidenceError {
 impl Evidence {
     /// Puts evidence together. `messages` are encoded envelopes.
     pub(crate) const fn new(claim: Claim, context: Vec<u8>, messages: Vec<Vec<u8>>) -> Self {
-        Self {
-            claim,
-            context,
-            messages,
-        }
+        Self { claim, context, messages }
     }
 
     /// Two different broadcasts for one place.
@@ -157,11 +153,7 @@ impl Evidence {
         let read = |_| reader.var("message", MAX_ENVELOPE).map(<[u8]>::to_vec);
         let messages = (0..count).map(read).collect::<Result<_, _>>()?;
         reader.finish("evidence")?;
-        Ok(Self {
-            claim,
-            context,
-            messages,
-        })
+        Ok(Self { claim, context, messages })
     }
 
     /// What the accuser says about the session.
@@ -187,17 +179,10 @@ pub(crate) fn judge_equivocation(context: &[u8], messages: &[Envelope]) -> Judge
         return Err(EvidenceError::NotProven("the context is not empty"));
     }
     if first.header() != second.header() || first.header().to != Recipient::Everyone {
-        return Err(EvidenceError::NotProven(
-            "the messages are not broadcasts for the same place",
-        ));
+        return Err(EvidenceError::NotProven("the messages are not broadcasts for the same place"));
     }
     if first.says_the_same(second) {
         return Err(EvidenceError::NotProven("the messages have the same body"));
     }
-    Ok((
-        first.header().from,
-        Fault::Equivocated {
-            message: first.header().kind,
-        },
-    ))
+    Ok((first.header().from, Fault::Equivocated { message: first.header().kind }))
 }

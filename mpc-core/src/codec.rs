@@ -176,11 +176,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// [`Problem::Trailing`] when bytes are left; `field` names the message as a whole.
     pub const fn finish(self, field: &'static str) -> Result<(), DecodeError> {
-        if self.rest.is_empty() {
-            Ok(())
-        } else {
-            Err(DecodeError::new(field, Problem::Trailing))
-        }
+        if self.rest.is_empty() { Ok(()) } else { Err(DecodeError::new(field, Problem::Trailing)) }
     }
 }
 
@@ -194,9 +190,7 @@ impl Writer {
     /// An empty writer with room for `capacity` bytes.
     #[must_use]
     pub fn with_capacity(capacity: usize) -> Self {
-        Self {
-            out: Vec::with_capacity(capacity),
-        }
+        Self { out: Vec::with_capacity(capacity) }
     }
 
     /// Appends `bytes` as they are.
@@ -239,9 +233,7 @@ impl Writer {
         write(self);
         let body = start..self.out.len();
         let len = u32::try_from(body.len()).unwrap_or(u32::MAX);
-        let prefix = start
-            .checked_sub(4)
-            .and_then(|at| self.out.get_mut(at..start));
+        let prefix = start.checked_sub(4).and_then(|at| self.out.get_mut(at..start));
         if let Some(prefix) = prefix {
             prefix.copy_from_slice(&len.to_be_bytes());
         }
@@ -294,14 +286,8 @@ mod tests {
     #[test]
     fn a_huge_length_prefix_reserves_nothing() {
         let mut r = Reader::new(&[0xFF, 0xFF, 0xFF, 0xFF, 1]);
-        assert_eq!(
-            r.var("list", 1 << 20),
-            Err(DecodeError::new("list", Problem::Length))
-        );
+        assert_eq!(r.var("list", 1 << 20), Err(DecodeError::new("list", Problem::Length)));
         let mut r = Reader::new(&[0, 0, 0, 9, 1]);
-        assert_eq!(
-            r.var("list", 1 << 20),
-            Err(DecodeError::new("list", Problem::Length))
-        );
+        assert_eq!(r.var("list", 1 << 20), Err(DecodeError::new("list", Problem::Length)));
     }
 }

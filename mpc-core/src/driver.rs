@@ -94,10 +94,7 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
             }
         };
         for message in effects.send {
-            transport
-                .send(message)
-                .await
-                .map_err(DriveError::Transport)?;
+            transport.send(message).await.map_err(DriveError::Transport)?;
         }
         if let Some(output) = effects.output {
             return Ok(output);
@@ -106,10 +103,7 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
         let deadline_ms =
             deadline_ms.ok_or(Error::Unreachable("a session ended without a word"))?;
         let input = if transport.now_ms() < deadline_ms {
-            transport
-                .receive(deadline_ms)
-                .await
-                .map_err(DriveError::Transport)?
+            transport.receive(deadline_ms).await.map_err(DriveError::Transport)?
         } else {
             None
         };

@@ -13,13 +13,7 @@ pub(crate) fn echo(
     digests: impl Iterator<Item = (NodeId, [u8; 32])>,
 ) -> [u8; 32] {
     let sorted: BTreeMap<NodeId, [u8; 32]> = digests.collect();
-    let items: Vec<Vec<u8>> = sorted
-        .iter()
-        .map(|(node, digest)| [node.as_bytes(), &digest[..]].concat())
-        .collect();
-    transcript::hash(Tag::ECHO)
-        .field(session)
-        .u8(round)
-        .list(&items)
-        .digest()
+    let items: Vec<Vec<u8>> =
+        sorted.iter().map(|(node, digest)| [node.as_bytes(), &digest[..]].concat()).collect();
+    transcript::hash(Tag::ECHO).field(session).u8(round).list(&items).digest()
 }

@@ -113,18 +113,13 @@ impl Kind {
     /// The inverse of [`Self::as_str`].
     #[must_use]
     pub fn parse(name: &[u8]) -> Option<Self> {
-        Self::ALL
-            .iter()
-            .copied()
-            .find(|kind| kind.as_str().as_bytes() == name)
+        Self::ALL.iter().copied().find(|kind| kind.as_str().as_bytes() == name)
     }
 
     /// Whether a message of this kind that begins with this byte can be read here.
     pub(crate) const fn has_version(self, version: u8) -> bool {
-        let is_batchable = matches!(
-            self,
-            Self::ReshareRound1 | Self::ReshareRound2 | Self::ReshareRound3
-        );
+        let is_batchable =
+            matches!(self, Self::ReshareRound1 | Self::ReshareRound2 | Self::ReshareRound3);
         version == VERSION || (version == BATCHED && is_batchable)
     }
 }
@@ -153,11 +148,7 @@ impl Recipient {
     }
 
     fn from_bytes(bytes: [u8; 32]) -> Self {
-        if bytes == BROADCAST {
-            Self::Everyone
-        } else {
-            Self::One(NodeId::from_bytes(bytes))
-        }
+        if bytes == BROADCAST { Self::Everyone } else { Self::One(NodeId::from_bytes(bytes)) }
     }
 }
 
@@ -184,9 +175,7 @@ impl Header {
 
     fn write(&self, version: u8, out: &mut Writer) {
         let kind = self.kind.as_str().as_bytes();
-        out.u8(version)
-            .u8(u8::try_from(kind.len()).unwrap_or(u8::MAX))
-            .bytes(kind);
+        out.u8(version).u8(u8::try_from(kind.len()).unwrap_or(u8::MAX)).bytes(kind);
         out.bytes(self.session.as_bytes()).u8(self.round);
         out.bytes(self.from.as_bytes()).bytes(self.to.bytes());
     }
@@ -255,13 +244,7 @@ impl Envelope {
         let body = out.var_with(body);
         let digest = header.digest(VERSION, out.written(body.clone()));
         out.bytes(&identity.sign(&digest));
-        Self {
-            header,
-            digest,
-            body,
-            bytes: out.finish(),
-            unsigned: None,
-        }
+        Self { header, digest, body, bytes: out.finish(), unsigned: None }
     }
 
     /// A message for [`sign_drafts`]: all of it but the seal.
@@ -271,10 +254,7 @@ impl Envelope {
         let place = out.var_with(|out| {
             out.bytes(body);
         });
-        let unsigned = Unsigned {
-            identity: Arc::clone(identity),
-            signed: OnceLock::new(),
-        };
+        let unsigned = Unsigned { identity: Arc::clone(identity), signed: OnceLock::new() };
         Self {
             header,
             digest: header.leaf(body),
@@ -317,13 +297,7 @@ impl Envelope {
         if !holds {
             return Err(Rejection::BadSignature);
         }
-        Ok(Self {
-            header,
-            digest,
-            body,
-            bytes,
-            unsigned: None,
-        })
+        Ok(Self { header, digest, body, bytes, unsigned: None })
     }
 
     /// Decodes an envelope whose signed value somebody else vouches for; its signature is not looked at.
@@ -387,9 +361,7 @@ impl Envelope {
     /// The seal of a message that is signed in a batch.
     pub(crate) fn batch_seal(&self) -> Option<Seal> {
         let rest = self.as_bytes().get(self.body.end..)?;
-        let seal = self
-            .is_batched()
-            .then(|| Seal::read(&mut Reader::new(rest)));
+        let seal = self.is_batched().then(|| Seal::read(&mut Reader::new(rest)));
         seal?.ok()
     }
 
@@ -463,13 +435,7 @@ impl<'a> Parsed<'a> {
         let to = Recipient::from_bytes(reader.array("to")?);
         Ok(Self {
             version,
-            header: Header {
-                kind,
-                session,
-                round,
-                from,
-                to,
-            },
+            header: Header { kind, session, round, from, to },
             body: reader.var("body", MAX_BODY)?,
         })
     }
@@ -536,19 +502,13 @@ mod tests {
         }
         for len in 0..bytes.len() {
             assert!(
-                matches!(
-                    Envelope::open(&roster, &bytes[..len]),
-                    Err(Rejection::Malformed(_))
-                ),
+                matches!(Envelope::open(&roster, &bytes[..len]), Err(Rejection::Malformed(_))),
                 "length {len}"
             );
         }
         let longer = [&bytes[..], &[0]].concat();
         let trailing = DecodeError::new("envelope", Problem::Trailing);
-        assert_eq!(
-            Envelope::open(&roster, &longer),
-            Err(Rejection::Malformed(trailing))
-        );
+        assert_eq!(Envelope::open(&roster, &longer), Err(Rejection::Malformed(trailing)));
     }
 
     #[test]
@@ -556,10 +516,7 @@ mod tests {
         let (keys, roster, header) = setting();
         let mut bytes = Envelope::seal(&keys[0], &header, b"body");
         bytes[0] = 2;
-        assert_eq!(
-            Envelope::open(&roster, &bytes),
-            Err(Rejection::VersionMismatch { got: 2 })
-        );
+        assert_eq!(Envelope::open(&roster, &bytes), Err(Rejection::VersionMismatch { got: 2 }));
     }
 
     #[test]
@@ -569,10 +526,7 @@ mod tests {
             Envelope::open(&roster, &Envelope::seal(&keys[1], &header, b"body")),
             Err(Rejection::BadSignature)
         );
-        let stranger = Header {
-            from: NodeId::from_bytes([0; 32]),
-            ..header
-        };
+        let stranger = Header { from: NodeId::from_bytes([0; 32]), ..header };
         assert_eq!(
             Envelope::open(&roster, &Envelope::seal(&keys[0], &stranger, b"")),
             Err(Rejection::UnknownSender)

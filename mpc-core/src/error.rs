@@ -115,21 +115,13 @@ impl Abort {
     /// A fault that `evidence` proves to anybody.
     #[must_use]
     pub fn proven(culprit: NodeId, fault: Fault, evidence: Evidence) -> Self {
-        Self {
-            fault,
-            culprits: vec![(culprit, Strength::Transferable)],
-            evidence: Some(evidence),
-        }
+        Self { fault, culprits: vec![(culprit, Strength::Transferable)], evidence: Some(evidence) }
     }
 
     /// A fault that cannot be laid at anybody's door.
     #[must_use]
     pub const fn unattributed(fault: Fault) -> Self {
-        Self {
-            fault,
-            culprits: Vec::new(),
-            evidence: None,
-        }
+        Self { fault, culprits: Vec::new(), evidence: None }
     }
 
     /// The peer whose pair setup must never be used again, because the failed check may have told it a bit of a secret. This has to
@@ -147,11 +139,7 @@ impl Abort {
     /// A fault that only this node has seen.
     #[must_use]
     pub fn local(culprit: NodeId, fault: Fault) -> Self {
-        Self {
-            fault,
-            culprits: vec![(culprit, Strength::Local)],
-            evidence: None,
-        }
+        Self { fault, culprits: vec![(culprit, Strength::Local)], evidence: None }
     }
 }
 

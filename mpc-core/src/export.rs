@@ -169,11 +169,7 @@ fn open_on<G: KeyGroup, T: AsRef<[u8]>>(
             Ok((index, share)) => {
                 shares.insert(index, share);
             }
-            Err((node, why)) => refused.push(RefusedGift {
-                position,
-                node,
-                why,
-            }),
+            Err((node, why)) => refused.push(RefusedGift { position, node, why }),
         }
     }
     let needed = package.params().threshold();
@@ -187,11 +183,7 @@ fn open_on<G: KeyGroup, T: AsRef<[u8]>>(
     let enough = indices.len() >= usize::from(needed);
     let whole = package.view::<G>().map(|points| points.group_key) == Some(key.mul_base());
     if !(enough && whole) {
-        return Err(ExportError::TooFew {
-            got: indices.len(),
-            needed,
-            refused,
-        });
+        return Err(ExportError::TooFew { got: indices.len(), needed, refused });
     }
     let mut bytes = key.dangerous_to_bytes();
     let secret = SecretBytes::take(&mut bytes);
@@ -267,13 +259,6 @@ fn read<'a, G: KeyGroup>(
     let sent = PointBytes::from_slice("sent", reader.bytes("sent", 32)?)?;
     let padded = Scalar::decode("padded", reader.bytes("padded", 32)?)?;
     reader.finish("gift")?;
-    let lane = Lane {
-        key,
-        sharing,
-        index,
-        recipient,
-        reason,
-        sent,
-    };
+    let lane = Lane { key, sharing, index, recipient, reason, sent };
     Ok((lane, padded))
 }

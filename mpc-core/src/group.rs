@@ -192,9 +192,7 @@ impl<G: Group> Scalar<G> {
     /// # Errors
     /// `Length` unless there are 32 bytes, `NotCanonical` at or above the order; `field` is the name to report.
     pub fn decode(field: &'static str, bytes: &[u8]) -> Result<Self, DecodeError> {
-        let bytes = bytes
-            .try_into()
-            .map_err(|_| DecodeError::new(field, Problem::Length))?;
+        let bytes = bytes.try_into().map_err(|_| DecodeError::new(field, Problem::Length))?;
         G::scalar_decode(bytes)
             .map(Self)
             .ok_or_else(|| DecodeError::new(field, Problem::NotCanonical))
@@ -303,10 +301,7 @@ impl<G: Group> Point<G> {
     /// The encoding of the generator, at no cost.
     #[must_use]
     pub const fn generator_bytes() -> PointBytes<G> {
-        PointBytes {
-            bytes: G::GENERATOR,
-            group: core::marker::PhantomData,
-        }
+        PointBytes { bytes: G::GENERATOR, group: core::marker::PhantomData }
     }
 
     /// Decodes exactly [`Self::BYTES`] bytes.
@@ -331,10 +326,7 @@ impl<G: Group> Point<G> {
     pub fn encode(&self) -> PointBytes<G> {
         let mut bytes = [0; MAX_POINT_LEN];
         G::point_encode(&self.0, &mut bytes);
-        PointBytes {
-            bytes,
-            group: core::marker::PhantomData,
-        }
+        PointBytes { bytes, group: core::marker::PhantomData }
     }
 
     /// The encodings of two points, for little more than the price of one.
@@ -342,10 +334,7 @@ impl<G: Group> Point<G> {
     pub fn encode_pair(points: &[Self; 2]) -> [PointBytes<G>; 2] {
         let mut bytes = [[0; MAX_POINT_LEN]; 2];
         G::point_encode_all(&points.map(|point| point.0), &mut bytes);
-        bytes.map(|bytes| PointBytes {
-            bytes,
-            group: core::marker::PhantomData,
-        })
+        bytes.map(|bytes| PointBytes { bytes, group: core::marker::PhantomData })
     }
 
     /// Whether this is the neutral element.
@@ -460,15 +449,9 @@ impl<G: Group> PointBytes<G> {
     /// `Length` unless there are exactly [`Point::BYTES`] bytes.
     pub fn from_slice(field: &'static str, slice: &[u8]) -> Result<Self, DecodeError> {
         let mut bytes = [0; MAX_POINT_LEN];
-        let room = bytes
-            .get_mut(..G::POINT_BYTES)
-            .filter(|room| room.len() == slice.len());
-        room.ok_or_else(|| DecodeError::new(field, Problem::Length))?
-            .copy_from_slice(slice);
-        Ok(Self {
-            bytes,
-            group: core::marker::PhantomData,
-        })
+        let room = bytes.get_mut(..G::POINT_BYTES).filter(|room| room.len() == slice.len());
+        room.ok_or_else(|| DecodeError::new(field, Problem::Length))?.copy_from_slice(slice);
+        Ok(Self { bytes, group: core::marker::PhantomData })
     }
 
     /// The bytes.
@@ -494,9 +477,7 @@ impl<G: Group> AsRef<[u8]> for PointBytes<G> {
 
 impl<G: Group> fmt::Display for PointBytes<G> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.as_slice()
-            .iter()
-            .try_for_each(|byte| write!(f, "{byte:02x}"))
+        self.as_slice().iter().try_for_each(|byte| write!(f, "{byte:02x}"))
     }
 }
 
@@ -519,10 +500,7 @@ impl<G: Group> EncodedPoint<G> {
     /// Encodes a point.
     #[must_use]
     pub fn new(point: Point<G>) -> Self {
-        Self {
-            point,
-            bytes: point.encode(),
-        }
+        Self { point, bytes: point.encode() }
     }
 
     /// Encodes several points, for little more than the price of one.
@@ -531,10 +509,7 @@ impl<G: Group> EncodedPoint<G> {
         let mut encoded = vec![[0; MAX_POINT_LEN]; points.len()];
         G::point_encode_all(&raw, &mut encoded);
         let group = core::marker::PhantomData;
-        let join = |(point, bytes)| Self {
-            point,
-            bytes: PointBytes { bytes, group },
-        };
+        let join = |(point, bytes)| Self { point, bytes: PointBytes { bytes, group } };
         points.iter().copied().zip(encoded).map(join).collect()
     }
 
@@ -587,18 +562,9 @@ mod tests {
                 assert_eq!(sum, point * &a + Point::mul_base(&b));
             }
         }
-        let points = [
-            point,
-            Point::identity(),
-            -point,
-            point + -point,
-            point + point,
-        ];
+        let points = [point, Point::identity(), -point, point + -point, point + point];
         for count in 0..=points.len() {
-            assert_eq!(
-                EncodedPoint::all(&points[..count]),
-                points.map(EncodedPoint::new)[..count]
-            );
+            assert_eq!(EncodedPoint::all(&points[..count]), points.map(EncodedPoint::new)[..count]);
         }
     }
 
@@ -611,17 +577,8 @@ mod tests {
 
     #[test]
     fn the_constant_encodings_of_the_generators_are_right() {
-        assert_eq!(
-            Point::<Ed25519>::generator_bytes(),
-            Point::generator().encode()
-        );
-        assert_eq!(
-            Point::<Ristretto255>::generator_bytes(),
-            Point::generator().encode()
-        );
-        assert_eq!(
-            Point::<Secp256k1>::generator_bytes(),
-            Point::generator().encode()
-        );
+        assert_eq!(Point::<Ed25519>::generator_bytes(), Point::generator().encode());
+        assert_eq!(Point::<Ristretto255>::generator_bytes(), Point::generator().encode());
+        assert_eq!(Point::<Secp256k1>::generator_bytes(), Point::generator().encode());
     }
 }

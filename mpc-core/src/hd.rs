@@ -161,12 +161,8 @@ impl Derive for Ed25519 {
         index: u32,
     ) -> Option<(Scalar<Self>, [u8; 32])> {
         let key = key.encode();
-        let tweak = transcript::wide(Tag::HD_ED25519)
-            .field(chain_code)
-            .field(key);
-        let next = transcript::hash(Tag::HD_ED25519_CC)
-            .field(chain_code)
-            .field(key);
+        let tweak = transcript::wide(Tag::HD_ED25519).field(chain_code).field(key);
+        let next = transcript::hash(Tag::HD_ED25519_CC).field(chain_code).field(key);
         Some((tweak.u32(index).scalar(), next.u32(index).digest()))
     }
 }
@@ -177,11 +173,7 @@ pub(crate) fn derive<G: Derive>(
     chain_code: &[u8; 32],
     path: &DerivationPath,
 ) -> Result<Child<G>, HdError> {
-    let start = Child {
-        tweak: Scalar::zero(),
-        point: *key,
-        chain_code: *chain_code,
-    };
+    let start = Child { tweak: Scalar::zero(), point: *key, chain_code: *chain_code };
     path.0.iter().try_fold(start, |parent, index| {
         let none = HdError::NoSuchChild { index: *index };
         let (tweak, chain_code) = G::step(&parent.point, &parent.chain_code, *index).ok_or(none)?;
@@ -189,11 +181,7 @@ pub(crate) fn derive<G: Derive>(
         if point.is_identity() {
             return Err(none);
         }
-        Ok(Child {
-            tweak: parent.tweak + tweak,
-            point,
-            chain_code,
-        })
+        Ok(Child { tweak: parent.tweak + tweak, point, chain_code })
     })
 }
 
@@ -218,10 +206,7 @@ impl PublicKeyPackage {
         }
         // Most wallets use the key itself, whose encoding is at hand.
         if path.0.is_empty() {
-            return Ok(ChildKey {
-                public_key: self.public_key(),
-                chain_code: *self.chain_code(),
-            });
+            return Ok(ChildKey { public_key: self.public_key(), chain_code: *self.chain_code() });
         }
         match self.purpose().suite() {
             Suite::Ed25519 => child::<Ed25519>(self, path),

@@ -84,10 +84,7 @@ impl RequestId {
     /// were told different names make no key together.
     #[must_use]
     pub fn named(&self, name: &str) -> Self {
-        let digest = transcript::hash(Tag::KEY_REQUEST)
-            .field(self)
-            .field(name.as_bytes())
-            .digest();
+        let digest = transcript::hash(Tag::KEY_REQUEST).field(self).field(name.as_bytes()).digest();
         Self(digest)
     }
 }
@@ -265,16 +262,9 @@ mod tests {
 
     #[test]
     fn a16_parameter_edges_are_refused() {
-        for (threshold, parties) in [
-            (0, 3),
-            (1, 3),
-            (4, 3),
-            (2, 1),
-            (2, 33),
-            (2, 256),
-            (u16::MAX, u16::MAX),
-            (0, 0),
-        ] {
+        for (threshold, parties) in
+            [(0, 3), (1, 3), (4, 3), (2, 1), (2, 33), (2, 256), (u16::MAX, u16::MAX), (0, 0)]
+        {
             assert_eq!(
                 Params::new(threshold, parties),
                 Err(Misuse::InvalidParams { threshold, parties })

@@ -78,18 +78,12 @@ impl IdentityPublic {
         if key.to_edwards().compress().as_bytes() != bytes {
             return Err(refuse(Problem::NotCanonical));
         }
-        if key.is_weak() {
-            Err(refuse(Problem::Torsion))
-        } else {
-            Ok(Self(key))
-        }
+        if key.is_weak() { Err(refuse(Problem::Torsion)) } else { Ok(Self(key)) }
     }
 
     /// As [`Self::from_bytes`]; a key that is known is not checked again.
     pub(crate) fn read_known(bytes: &[u8; 32], known: &Known<'_>) -> Result<Self, DecodeError> {
-        known
-            .find_identity(bytes)
-            .map_or_else(|| Self::from_bytes(bytes), Ok)
+        known.find_identity(bytes).map_or_else(|| Self::from_bytes(bytes), Ok)
     }
 
     /// The 32 bytes.
@@ -109,28 +103,20 @@ impl IdentityPublic {
     /// It costs what [`crate::verify::ed25519_verify_recurring`] does.
     #[must_use]
     pub fn verify(&self, digest: &[u8; 32], signature: &[u8; 64]) -> bool {
-        let signed = Signed {
-            key: self.as_bytes(),
-            message: digest,
-            signature,
-        };
+        let signed = Signed { key: self.as_bytes(), message: digest, signature };
         signed.verify(|| Some(*self))
     }
 
     /// The verdict of the curve library, without a table and without memory.
     pub(crate) fn verify_afresh(&self, message: &[u8], signature: &[u8; 64]) -> bool {
-        self.0
-            .verify_strict(message, &Signature::from_bytes(signature))
-            .is_ok()
+        self.0.verify_strict(message, &Signature::from_bytes(signature)).is_ok()
     }
 }
 
 impl fmt::Debug for IdentityPublic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("IdentityPublic(")?;
-        self.as_bytes()
-            .iter()
-            .try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        self.as_bytes().iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
         f.write_str(")")
     }
 }
@@ -164,17 +150,11 @@ impl ExchangeKey {
     #[must_use]
     pub fn public(&self) -> [u8; 32] {
         let mut bytes = [0; 32];
-        self.0
-            .mul_base()
-            .encode()
-            .as_slice()
-            .iter()
-            .enumerate()
-            .for_each(|(at, byte)| {
-                if let Some(slot) = bytes.get_mut(at) {
-                    *slot = *byte;
-                }
-            });
+        self.0.mul_base().encode().as_slice().iter().enumerate().for_each(|(at, byte)| {
+            if let Some(slot) = bytes.get_mut(at) {
+                *slot = *byte;
+            }
+        });
         bytes
     }
 }
@@ -228,10 +208,7 @@ mod tests {
         let signature = key.sign(&[1; 32]);
         assert!(key.public().verify(&[1; 32], &signature));
         assert!(!key.public().verify(&[2; 32], &signature));
-        assert_eq!(
-            IdentityPublic::from_bytes(key.public().as_bytes()),
-            Ok(key.public())
-        );
+        assert_eq!(IdentityPublic::from_bytes(key.public().as_bytes()), Ok(key.public()));
     }
 
     /// With the identity as nonce point the equation of RFC 8032 holds for `S = k * a`.

@@ -68,11 +68,7 @@ macro_rules! key_group {
             }
 
             fn points(points: &AnyPoints) -> Option<&PublicPoints<Self>> {
-                if let AnyPoints::$group(points) = points {
-                    Some(points)
-                } else {
-                    None
-                }
+                if let AnyPoints::$group(points) = points { Some(points) } else { None }
             }
 
             fn erase_secret(secret: SecretScalar<Self>) -> AnySecret {
@@ -80,11 +76,7 @@ macro_rules! key_group {
             }
 
             fn secret(secret: &AnySecret) -> Option<&SecretScalar<Self>> {
-                if let AnySecret::$group(secret) = secret {
-                    Some(secret)
-                } else {
-                    None
-                }
+                if let AnySecret::$group(secret) = secret { Some(secret) } else { None }
             }
         }
     };
@@ -180,10 +172,7 @@ impl PublicKeyPackage {
         nodes: BTreeMap<PartyIndex, NodeId>,
         points: PublicPoints<G>,
     ) -> Result<Self, Misuse> {
-        let params = Params::new(
-            facts.threshold,
-            u16::try_from(nodes.len()).unwrap_or(u16::MAX),
-        )?;
+        let params = Params::new(facts.threshold, u16::try_from(nodes.len()).unwrap_or(u16::MAX))?;
         if facts.purpose.suite() != G::SUITE {
             return Err(Misuse::InvalidKey("the curve is not the purpose's curve"));
         }
@@ -272,9 +261,7 @@ impl PublicKeyPackage {
     /// The index of this node.
     #[must_use]
     pub fn index_of(&self, node: &NodeId) -> Option<PartyIndex> {
-        self.nodes
-            .iter()
-            .find_map(|(index, member)| (member == node).then_some(*index))
+        self.nodes.iter().find_map(|(index, member)| (member == node).then_some(*index))
     }
 
     /// All members with their encoded verifying shares, by index.
@@ -323,9 +310,7 @@ impl PublicKeyPackage {
             .u8(purpose_code(self.facts.purpose))
             .u32(self.facts.epoch.0)
             .u32(self.facts.attempt.0);
-        out.u16(self.params.threshold())
-            .u16(self.params.parties())
-            .bytes(&self.facts.chain_code);
+        out.u16(self.params.threshold()).u16(self.params.parties()).bytes(&self.facts.chain_code);
         out.bytes(&self.public_key);
         for ((index, node), share) in self.nodes.iter().zip(&self.encoded_shares) {
             out.u16(index.get()).bytes(node.as_bytes()).bytes(share);
@@ -409,34 +394,20 @@ impl PublicKeyPackage {
             let share = reader.bytes("verifying_share", G::POINT_BYTES)?;
             verifying_shares.insert(index, Point::decode("verifying_share", share)?);
         }
-        Self::new(
-            facts,
-            nodes,
-            PublicPoints {
-                group_key,
-                verifying_shares,
-            },
-        )
-        .map_err(|_| DecodeError::new("package", Problem::Unknown))
+        Self::new(facts, nodes, PublicPoints { group_key, verifying_shares })
+            .map_err(|_| DecodeError::new("package", Problem::Unknown))
     }
 }
 
 fn check_polynomial<G: Group>(points: &PublicPoints<G>, threshold: usize) -> Result<(), Misuse> {
-    let shares = points
-        .verifying_shares
-        .iter()
-        .map(|(index, point)| (*index, *point));
+    let shares = points.verifying_shares.iter().map(|(index, point)| (*index, *point));
     let first: BTreeMap<_, _> = shares.clone().take(threshold).collect();
     if polynomial::interpolate_vartime(&first, Scalar::zero())? != points.group_key {
-        return Err(Misuse::InvalidKey(
-            "the verifying shares do not give the group key",
-        ));
+        return Err(Misuse::InvalidKey("the verifying shares do not give the group key"));
     }
     for (index, point) in shares.skip(threshold) {
         if polynomial::interpolate_vartime(&first, Scalar::from_index(index))? != point {
-            return Err(Misuse::InvalidKey(
-                "the verifying shares are not on one polynomial",
-            ));
+            return Err(Misuse::InvalidKey("the verifying shares are not on one polynomial"));
         }
     }
     Ok(())
@@ -480,23 +451,16 @@ impl KeyShare {
         index: PartyIndex,
         secret: SecretScalar<G>,
     ) -> Result<Self, Misuse> {
-        let points = public
-            .view::<G>()
-            .ok_or(Misuse::InvalidKey("the share is of another curve"))?;
+        let points =
+            public.view::<G>().ok_or(Misuse::InvalidKey("the share is of another curve"))?;
         let expected = points
             .verifying_shares
             .get(&index)
             .ok_or(Misuse::InvalidKey("the index is not a member"))?;
         if secret.mul_base() != *expected {
-            return Err(Misuse::InvalidKey(
-                "the secret does not match its verifying share",
-            ));
+            return Err(Misuse::InvalidKey("the secret does not match its verifying share"));
         }
-        Ok(Self {
-            index,
-            public,
-            secret: G::erase_secret(secret),
-        })
+        Ok(Self { index, public, secret: G::erase_secret(secret) })
     }
 
     /// The Shamir coordinate.
@@ -524,12 +488,7 @@ impl KeyShare {
         context: &[&[u8]],
         rng: &mut impl CryptoRng,
     ) -> HedgedRng {
-        HedgedRng::new(
-            label,
-            &SecretBytes::random(rng),
-            &self.dangerous_to_bytes(),
-            context,
-        )
+        HedgedRng::new(label, &SecretBytes::random(rng), &self.dangerous_to_bytes(), context)
     }
 
     /// The share as bytes, to be sealed at rest: `u8 1 | u16 index | secret 32 | package`.
@@ -545,10 +504,7 @@ impl KeyShare {
         let package = self.public.encode();
         // Reserved in full, so that growing leaves no copy of the secret behind.
         let mut out = Writer::with_capacity(package.len().saturating_add(35));
-        out.u8(VERSION)
-            .u16(self.index.get())
-            .bytes(secret.as_ref())
-            .bytes(&package);
+        out.u8(VERSION).u16(self.index.get()).bytes(secret.as_ref()).bytes(&package);
         Zeroizing::new(out.finish())
     }
 

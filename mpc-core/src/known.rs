@@ -17,10 +17,7 @@ pub struct Known<'a> {
 
 impl<'a> Known<'a> {
     /// Nothing is known.
-    pub const NOTHING: Self = Self {
-        packages: Vec::new(),
-        rosters: Vec::new(),
-    };
+    pub const NOTHING: Self = Self { packages: Vec::new(), rosters: Vec::new() };
 
     /// The members of this roster are known, with their keys.
     #[must_use]

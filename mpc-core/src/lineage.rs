@@ -291,9 +291,7 @@ impl Lineage {
             return Err(Refusal::Unproven { active });
         }
         let (epoch, asked) = (request.epoch(), request.attempt());
-        let mut used = self
-            .signed
-            .range((epoch, asked)..=(epoch, Attempt(u32::MAX)));
+        let mut used = self.signed.range((epoch, asked)..=(epoch, Attempt(u32::MAX)));
         if let Some((&(epoch, attempt), _)) = used.next_back() {
             return Err(Refusal::AttemptUsed { epoch, attempt });
         }

@@ -44,21 +44,15 @@ struct Holder {
 impl Holder {
     fn new(identity: Arc<IdentityKey>, share: KeyShare, pairs: Vec<PairRecord>) -> Self {
         let pairs = pairs.into_iter().map(|pair| (pair.peer(), Arc::new(pair)));
-        Self {
-            identity,
-            share: Arc::new(share),
-            pairs: pairs.collect(),
-        }
+        Self { identity, share: Arc::new(share), pairs: pairs.collect() }
     }
 
     /// What it has with the members of a committee.
     fn pairs_with(&self, roster: &Roster) -> BTreeMap<NodeId, PairStatus> {
         let status = |peer| {
             let pair = self.pairs.get(&peer)?;
-            let status = PairStatus {
-                last_generation: pair.generation(),
-                live: Some(Arc::clone(pair)),
-            };
+            let status =
+                PairStatus { last_generation: pair.generation(), live: Some(Arc::clone(pair)) };
             Some((peer, status))
         };
         roster.nodes().filter_map(status).collect()
@@ -96,27 +90,16 @@ impl Committee {
             };
             KeyGeneration::start(setup, identity, rng, NOW_MS, TIMEOUT_MS)
         })?;
-        let holders = outputs
-            .into_iter()
-            .map(|(key, made)| Holder::new(key, made.share, made.pairs));
+        let holders =
+            outputs.into_iter().map(|(key, made)| Holder::new(key, made.share, made.pairs));
         Self::of(roster, holders)
     }
 
     fn of(roster: Roster, holders: impl Iterator<Item = Holder>) -> Result<Self, Error> {
         let named = holders.map(|holder| (holder.identity.public().node_id(), holder));
         let holders: BTreeMap<_, _> = named.collect();
-        let public = holders
-            .values()
-            .next()
-            .ok_or(UNFINISHED)?
-            .share
-            .public()
-            .clone();
-        Ok(Self {
-            roster,
-            public,
-            holders,
-        })
+        let public = holders.values().next().ok_or(UNFINISHED)?.share.public().clone();
+        Ok(Self { roster, public, holders })
     }
 
     /// The key and its active sharing.
@@ -196,9 +179,7 @@ impl Committee {
             };
             Preprocessing::start(setup, identity, rng, NOW_MS, TIMEOUT_MS)
         })?;
-        let entries = entries
-            .into_iter()
-            .map(|(key, entry)| (key.public().node_id(), entry));
+        let entries = entries.into_iter().map(|(key, entry)| (key.public().node_id(), entry));
         Ok(Preprocessed(entries.collect()))
     }
 
@@ -218,9 +199,7 @@ impl Committee {
         let request = ecdsa::SigningRequest::new(&self.public, first.signers(), path, payload, id)?;
         let (mut states, mut openings) = (Vec::new(), Vec::new());
         for (node, entry) in preprocessed.0 {
-            let Holder {
-                identity, share, ..
-            } = self.holder(&node)?;
+            let Holder { identity, share, .. } = self.holder(&node)?;
             let (write, held) = ecdsa::open(entry, share, request.clone(), identity, rng)?;
             let (state, opening) = held.release(write.stored())?;
             states.push((state, identity));
@@ -254,18 +233,11 @@ impl Committee {
     ) -> Result<reshare::Certificate, Error> {
         Params::new(threshold, members)?;
         let mut identities = self.identities();
-        let staying = self
-            .roster
-            .members()
-            .filter(|member| member.index.get() <= members);
+        let staying = self.roster.members().filter(|member| member.index.get() <= members);
         let roster = enrol(staying.copied().collect(), members, &mut identities, rng)?;
         let request = reshare::Request::new(Proposal {
             active: self.public.clone(),
-            dealers: self
-                .roster
-                .members()
-                .map(|member| member.identity)
-                .collect(),
+            dealers: self.roster.members().map(|member| member.identity).collect(),
             roster: roster.clone(),
             threshold,
             attempt: Attempt(0),
@@ -279,9 +251,7 @@ impl Committee {
                 request: request.clone(),
                 me,
                 share: holder.map(|holder| Arc::clone(&holder.share)),
-                pairs: holder
-                    .map(|holder| holder.pairs_with(&roster))
-                    .unwrap_or_default(),
+                pairs: holder.map(|holder| holder.pairs_with(&roster)).unwrap_or_default(),
             };
             Resharing::start(setup, identity, rng, NOW_MS, TIMEOUT_MS)
         })?;
@@ -294,9 +264,7 @@ impl Committee {
     }
 
     fn node(&self, member: u16) -> Result<NodeId, Misuse> {
-        self.roster
-            .node_id(PartyIndex::new(member)?)
-            .ok_or(Misuse::NotAMember)
+        self.roster.node_id(PartyIndex::new(member)?).ok_or(Misuse::NotAMember)
     }
 
     fn holder(&self, node: &NodeId) -> Result<&Holder, Misuse> {
@@ -304,10 +272,7 @@ impl Committee {
     }
 
     fn identities(&self) -> Identities {
-        self.holders
-            .iter()
-            .map(|(node, holder)| (*node, Arc::clone(&holder.identity)))
-            .collect()
+        self.holders.iter().map(|(node, holder)| (*node, Arc::clone(&holder.identity))).collect()
     }
 
     fn signers(&self, members: &[u16]) -> Result<BTreeSet<NodeId>, Misuse> {

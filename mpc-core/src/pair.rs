@@ -62,18 +62,12 @@ impl SenderSeeds {
     /// Takes the choices and the seed of each choice.
     #[must_use]
     pub const fn new(delta: [u8; COLUMNS / 8], seeds: Box<[[u8; SEED_BYTES]; COLUMNS]>) -> Self {
-        Self {
-            delta: Place::Inside(delta),
-            seeds,
-        }
+        Self { delta: Place::Inside(delta), seeds }
     }
 
     /// As [`Self::new`], with the choices in a place of their own.
     pub(crate) fn keep(delta: &[u8; COLUMNS / 8], seeds: Box<[[u8; SEED_BYTES]; COLUMNS]>) -> Self {
-        Self {
-            delta: Place::own(*delta),
-            seeds,
-        }
+        Self { delta: Place::own(*delta), seeds }
     }
 
     /// The choices.

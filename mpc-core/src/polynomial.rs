@@ -33,11 +33,7 @@ impl<G: Group> SecretPolynomial<G> {
     ) -> Self {
         let mut first = *constant.expose_secret();
         let higher = (1..threshold).map(|_| SecretScalar::random(rng));
-        Self(
-            core::iter::once(SecretScalar::take(&mut first))
-                .chain(higher)
-                .collect(),
-        )
+        Self(core::iter::once(SecretScalar::take(&mut first)).chain(higher).collect())
     }
 
     /// The polynomial with these coefficients.
@@ -91,19 +87,13 @@ impl<G: Group> Commitment<G> {
     /// The points side by side, in their fixed encoding.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        self.0
-            .iter()
-            .flat_map(EncodedPoint::as_slice)
-            .copied()
-            .collect()
+        self.0.iter().flat_map(EncodedPoint::as_slice).copied().collect()
     }
 
     /// `f(0)` in the exponent; the identity if there are no points.
     #[must_use]
     pub fn constant(&self) -> Point<G> {
-        self.0
-            .first()
-            .map_or_else(Point::identity, |point| *point.point())
+        self.0.first().map_or_else(Point::identity, |point| *point.point())
     }
 
     /// `f(index)` in the exponent. About ten point additions per coefficient.
@@ -126,9 +116,7 @@ impl<G: Group> PublicPolynomial<G> {
         commitments: impl IntoIterator<Item = &'a Commitment<G>>,
     ) -> Result<Self, Misuse> {
         let mut commitments = commitments.into_iter();
-        let first = commitments
-            .next()
-            .ok_or(Misuse::InvalidKey("no commitments to add"))?;
+        let first = commitments.next().ok_or(Misuse::InvalidKey("no commitments to add"))?;
         let mut total: Vec<Point<G>> = first.0.iter().map(|point| *point.point()).collect();
         for commitment in commitments {
             if commitment.0.len() != total.len() {
@@ -158,9 +146,9 @@ fn horner_vartime<'a, G: Group>(
     points: impl DoubleEndedIterator<Item = &'a Point<G>>,
     index: PartyIndex,
 ) -> Point<G> {
-    points.rev().fold(Point::identity(), |value, point| {
-        value.mul_small_vartime(index.get()) + *point
-    })
+    points
+        .rev()
+        .fold(Point::identity(), |value, point| value.mul_small_vartime(index.get()) + *point)
 }
 
 /// The Lagrange coefficients at 0 of a set of parties: `f(0) = sum of coefficient * f(index)`.
@@ -219,10 +207,7 @@ pub fn interpolate_vartime<G: Group>(
     x: Scalar<G>,
 ) -> Result<Point<G>, Misuse> {
     let coefficients = lagrange_at(&shares.keys().copied().collect(), x)?;
-    let terms: Vec<_> = coefficients
-        .into_values()
-        .zip(shares.values().copied())
-        .collect();
+    let terms: Vec<_> = coefficients.into_values().zip(shares.values().copied()).collect();
     Ok(Point::multi_mul_vartime(&terms))
 }
 
@@ -246,22 +231,15 @@ mod tests {
         assert_eq!(total.constant(), f.coefficients()[0].mul_base());
         let set: BTreeSet<_> = [2, 5, 32].map(index).into();
         let coefficients = lagrange_at_zero::<G>(&set).unwrap();
-        let secret: Scalar<G> = coefficients
-            .iter()
-            .map(|(i, c)| *c * *f.evaluate(*i).expose_secret())
-            .sum();
+        let secret: Scalar<G> =
+            coefficients.iter().map(|(i, c)| *c * *f.evaluate(*i).expose_secret()).sum();
         assert!(secret == *f.coefficients()[0].expose_secret());
-        let public: BTreeMap<_, _> = set
-            .iter()
-            .map(|i| (*i, commitment.evaluate_vartime(*i)))
-            .collect();
+        let public: BTreeMap<_, _> =
+            set.iter().map(|i| (*i, commitment.evaluate_vartime(*i))).collect();
         for (i, point) in &public {
             assert_eq!(*point, f.evaluate(*i).mul_base());
         }
-        assert_eq!(
-            interpolate_vartime(&public, Scalar::zero()),
-            Ok(total.constant())
-        );
+        assert_eq!(interpolate_vartime(&public, Scalar::zero()), Ok(total.constant()));
         assert_eq!(
             interpolate_vartime(&public, Scalar::from_u64(9)),
             Ok(total.evaluate_vartime(index(9)))
@@ -318,10 +296,8 @@ mod tests {
             }
         }
         // 25600 samples in 256 cells: chi-square with 255 degrees of freedom stays below 380 except with chance 10^-6.
-        let chi_square: f64 = counts
-            .iter()
-            .map(|count| (f64::from(*count) - 100.0).powi(2) / 100.0)
-            .sum();
+        let chi_square: f64 =
+            counts.iter().map(|count| (f64::from(*count) - 100.0).powi(2) / 100.0).sum();
         assert!(chi_square < 380.0, "{chi_square}");
         assert!(counts[0] > 0);
     }

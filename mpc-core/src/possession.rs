@@ -77,9 +77,5 @@ impl PossessionProof {
 }
 
 const fn context<'a>(fields: &'a [&'a [u8]], prover: PartyIndex) -> Context<'a> {
-    Context {
-        tag: Tag::CERT_POSSESSION,
-        fields,
-        prover,
-    }
+    Context { tag: Tag::CERT_POSSESSION, fields, prover }
 }

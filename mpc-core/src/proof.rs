@@ -101,10 +101,7 @@ impl<G: Group> LogProof<G> {
         let nonce = context.nonce(hedge, secret, &[public.as_slice()]);
         let commitment = nonce.mul_base().encode();
         let challenge = Self::challenge(context, public, &commitment);
-        Self {
-            commitment,
-            response: *nonce.expose_secret() + challenge * *secret.expose_secret(),
-        }
+        Self { commitment, response: *nonce.expose_secret() + challenge * *secret.expose_secret() }
     }
 
     fn challenge(
@@ -128,8 +125,7 @@ impl<G: Group> LogProof<G> {
 
     /// Appends the encoding.
     pub fn write(&self, out: &mut Writer) {
-        out.bytes(self.commitment.as_slice())
-            .bytes(&self.response.encode());
+        out.bytes(self.commitment.as_slice()).bytes(&self.response.encode());
     }
 
     /// Reads an encoding.
@@ -139,10 +135,7 @@ impl<G: Group> LogProof<G> {
     pub fn read(field: &'static str, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let commitment = PointBytes::from_slice(field, reader.bytes(field, G::POINT_BYTES)?)?;
         let response = Scalar::decode(field, reader.bytes(field, 32)?)?;
-        Ok(Self {
-            commitment,
-            response,
-        })
+        Ok(Self { commitment, response })
     }
 }
 
@@ -187,14 +180,9 @@ impl<G: Group, const N: usize> EqualityProof<G, N> {
         let encoded = statement.encode();
         let fields: Vec<&[u8]> = encoded.iter().map(PointBytes::as_slice).collect();
         let nonce = context.nonce(hedge, secret, &fields);
-        let commitments = statement
-            .bases
-            .map(|base| (base * nonce.expose_secret()).encode());
+        let commitments = statement.bases.map(|base| (base * nonce.expose_secret()).encode());
         let challenge = Self::challenge(context, statement, &commitments);
-        Self {
-            commitments,
-            response: *nonce.expose_secret() + challenge * *secret.expose_secret(),
-        }
+        Self { commitments, response: *nonce.expose_secret() + challenge * *secret.expose_secret() }
     }
 
     fn challenge(
@@ -241,10 +229,7 @@ impl<G: Group, const N: usize> EqualityProof<G, N> {
             *commitment = PointBytes::from_slice(field, reader.bytes(field, G::POINT_BYTES)?)?;
         }
         let response = Scalar::decode(field, reader.bytes(field, 32)?)?;
-        Ok(Self {
-            commitments,
-            response,
-        })
+        Ok(Self { commitments, response })
     }
 }
 
@@ -257,40 +242,21 @@ mod tests {
     use crate::group::{Ed25519, Ristretto255, Secp256k1};
 
     fn context<'a>(fields: &'a [&'a [u8]], prover: u16) -> Context<'a> {
-        Context {
-            tag: Tag::DKG_POP,
-            fields,
-            prover: PartyIndex::new(prover).unwrap(),
-        }
+        Context { tag: Tag::DKG_POP, fields, prover: PartyIndex::new(prover).unwrap() }
     }
 
     fn log_proofs_are_bound_to_statement_and_context<G: Group>() {
         let mut rng = ChaCha20Rng::from_seed([2; 32]);
-        let (hedge, secret) = (
-            SecretBytes::random(&mut rng),
-            SecretScalar::<G>::random(&mut rng),
-        );
+        let (hedge, secret) = (SecretBytes::random(&mut rng), SecretScalar::<G>::random(&mut rng));
         let public = EncodedPoint::new(secret.mul_base());
         let fields: [&[u8]; 2] = [b"session", &[0, 1]];
         let proof = LogProof::prove(&context(&fields, 1), &hedge, &secret, &public);
         assert!(proof.verify(&context(&fields, 1), &public));
 
+        assert!(!proof.verify(&context(&fields, 2), &public), "another prover");
+        assert!(!proof.verify(&context(&[b"session", &[0, 2]], 1), &public), "another position");
         assert!(
-            !proof.verify(&context(&fields, 2), &public),
-            "another prover"
-        );
-        assert!(
-            !proof.verify(&context(&[b"session", &[0, 2]], 1), &public),
-            "another position"
-        );
-        assert!(
-            !proof.verify(
-                &Context {
-                    tag: Tag::DKG_EPH,
-                    ..context(&fields, 1)
-                },
-                &public
-            ),
+            !proof.verify(&Context { tag: Tag::DKG_EPH, ..context(&fields, 1) }, &public),
             "another statement"
         );
         assert!(
@@ -341,28 +307,18 @@ mod tests {
         );
         let target = Point::mul_base(&response) - commitment.decode("T").unwrap();
         let public = EncodedPoint::new(target * &first.invert().unwrap());
-        assert!(
-            !LogProof {
-                commitment,
-                response
-            }
-            .verify(&context(&fields, 1), &public)
-        );
+        assert!(!LogProof { commitment, response }.verify(&context(&fields, 1), &public));
     }
 
     #[test]
     fn a58_every_field_of_an_equality_proof_counts() {
         let mut rng = ChaCha20Rng::from_seed([4; 32]);
-        let (hedge, secret) = (
-            SecretBytes::random(&mut rng),
-            SecretScalar::<Ristretto255>::random(&mut rng),
-        );
+        let (hedge, secret) =
+            (SecretBytes::random(&mut rng), SecretScalar::<Ristretto255>::random(&mut rng));
         let base = SecretScalar::<Ristretto255>::random(&mut rng).mul_base();
         let bases = [Point::generator(), base];
-        let statement = EqualityStatement {
-            bases,
-            images: bases.map(|base| base * secret.expose_secret()),
-        };
+        let statement =
+            EqualityStatement { bases, images: bases.map(|base| base * secret.expose_secret()) };
         let fields: [&[u8]; 1] = [b"session"];
         let proof = EqualityProof::prove(&context(&fields, 3), &hedge, &secret, &statement);
         assert!(proof.verify(&context(&fields, 3), &statement));
@@ -395,15 +351,10 @@ mod tests {
         let hedge = SecretBytes::random(&mut rng);
         let secret = SecretScalar::<Secp256k1>::random(&mut rng);
         let bases = [(); 3].map(|()| SecretScalar::<Secp256k1>::random(&mut rng).mul_base());
-        let statement = EqualityStatement {
-            bases,
-            images: bases.map(|base| base * secret.expose_secret()),
-        };
-        let prover = |byte| Context {
-            tag: Tag::BLAME,
-            fields: &[],
-            prover: NodeId::from_bytes([byte; 32]),
-        };
+        let statement =
+            EqualityStatement { bases, images: bases.map(|base| base * secret.expose_secret()) };
+        let prover =
+            |byte| Context { tag: Tag::BLAME, fields: &[], prover: NodeId::from_bytes([byte; 32]) };
         let proof = EqualityProof::prove(&prover(1), &hedge, &secret, &statement);
         assert!(proof.verify(&prover(1), &statement));
         assert!(!proof.verify(&prover(2), &statement));
@@ -420,10 +371,8 @@ mod tests {
     #[test]
     fn a_nonce_is_shared_by_equal_proofs_only() {
         let mut rng = ChaCha20Rng::from_seed([5; 32]);
-        let (hedge, secret) = (
-            SecretBytes::random(&mut rng),
-            SecretScalar::<Ed25519>::random(&mut rng),
-        );
+        let (hedge, secret) =
+            (SecretBytes::random(&mut rng), SecretScalar::<Ed25519>::random(&mut rng));
         let public = EncodedPoint::new(secret.mul_base());
         let prove = |fields: &[&[u8]], prover, hedge| {
             LogProof::prove(&context(fields, prover), hedge, &secret, &public)
@@ -431,11 +380,9 @@ mod tests {
         let first = prove(&[b"a"], 1, &hedge);
         assert_eq!(first, prove(&[b"a"], 1, &hedge));
         let other_hedge = SecretBytes::random(&mut rng);
-        for other in [
-            prove(&[b"b"], 1, &hedge),
-            prove(&[b"a"], 2, &hedge),
-            prove(&[b"a"], 1, &other_hedge),
-        ] {
+        for other in
+            [prove(&[b"b"], 1, &hedge), prove(&[b"a"], 2, &hedge), prove(&[b"a"], 1, &other_hedge)]
+        {
             assert_ne!(first.commitment, other.commitment);
         }
     }

@@ -133,12 +133,7 @@ impl Resharing {
         (now_ms, timeout_ms): (u64, u64),
         batched: bool,
     ) -> Result<(Self, Step<Output>), Error> {
-        let Setup {
-            request,
-            me,
-            share,
-            mut pairs,
-        } = setup;
+        let Setup { request, me, share, mut pairs } = setup;
         if request.fresh_pairs() {
             pairs.values_mut().for_each(|pair| pair.live = None);
         }
@@ -201,11 +196,7 @@ struct Participant(Box<Request>);
 
 impl Participant {
     fn facts<'a>(&'a self, candidate: &'a Candidate) -> Facts<'a> {
-        Facts {
-            request: &self.0,
-            package: &candidate.package,
-            messages: &candidate.messages,
-        }
+        Facts { request: &self.0, package: &candidate.package, messages: &candidate.messages }
     }
 }
 

@@ -59,17 +59,10 @@ impl Roster {
         if by_index.len() < 2 || by_index.len() > usize::from(MAX_PARTIES) {
             return Err(Misuse::InvalidRoster("a roster has 2 to 32 members"));
         }
-        if !by_index
-            .keys()
-            .map(|index| index.get())
-            .eq((1..=MAX_PARTIES).take(by_index.len()))
-        {
+        if !by_index.keys().map(|index| index.get()).eq((1..=MAX_PARTIES).take(by_index.len())) {
             return Err(Misuse::InvalidRoster("indices are 1 to n without a gap"));
         }
-        Ok(Self {
-            members: by_node,
-            by_index,
-        })
+        Ok(Self { members: by_node, by_index })
     }
 
     /// The node with this index.
@@ -136,11 +129,7 @@ impl Roster {
     /// Appends [`Self::encode`].
     pub(crate) fn write(&self, out: &mut Writer) {
         out.u16(u16::try_from(self.len()).unwrap_or(u16::MAX));
-        for member in self
-            .by_index
-            .values()
-            .filter_map(|node| self.members.get(node))
-        {
+        for member in self.by_index.values().filter_map(|node| self.members.get(node)) {
             out.bytes(&entry(member));
         }
     }
@@ -180,12 +169,8 @@ impl Roster {
     /// `H("roster"; suite, purpose, u16 t, u16 n, (u16 i || IK_i || EK_i) list by index)`
     #[must_use]
     pub fn params_hash(&self, purpose: Purpose, threshold: u16) -> [u8; 32] {
-        let entries: Vec<[u8; 66]> = self
-            .by_index
-            .values()
-            .filter_map(|node| self.members.get(node))
-            .map(entry)
-            .collect();
+        let entries: Vec<[u8; 66]> =
+            self.by_index.values().filter_map(|node| self.members.get(node)).map(entry).collect();
         let parties = u16::try_from(self.len()).unwrap_or(u16::MAX);
         transcript::hash(Tag::ROSTER)
             .field(purpose.suite().as_str())
@@ -242,10 +227,7 @@ mod tests {
         );
         let mut twice = members(&[1, 2]);
         twice[1].identity = twice[0].identity;
-        assert_eq!(
-            Roster::new(twice),
-            Err(Misuse::InvalidRoster("an identity key is used twice"))
-        );
+        assert_eq!(Roster::new(twice), Err(Misuse::InvalidRoster("an identity key is used twice")));
         let mut broken = members(&[1, 2]);
         broken[1].exchange = [0; 32];
         assert_eq!(
@@ -267,9 +249,7 @@ mod tests {
     fn params_hash_covers_everything_people_agree_on() {
         let base = members(&[1, 2, 3]);
         let hash = |members: &[Member], purpose, threshold| {
-            Roster::new(members.to_vec())
-                .unwrap()
-                .params_hash(purpose, threshold)
+            Roster::new(members.to_vec()).unwrap().params_hash(purpose, threshold)
         };
         let reference = hash(&base, Purpose::Ed25519, 2);
         let (mut reordered, mut other_key) = (base.clone(), base.clone());

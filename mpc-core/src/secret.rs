@@ -98,10 +98,7 @@ impl<G: Group> SecretScalar<G> {
 
     /// The difference of two secrets.
     #[must_use]
-    #[expect(
-        clippy::arithmetic_side_effects,
-        reason = "field operations wrap by definition"
-    )]
+    #[expect(clippy::arithmetic_side_effects, reason = "field operations wrap by definition")]
     pub fn minus(&self, other: &Self) -> Self {
         Self::keep(*self.0.get() - *other.0.get())
     }

@@ -113,37 +113,22 @@ pub struct Step<O> {
 impl<O> Step<O> {
     /// A step without effects.
     pub const fn idle() -> Self {
-        Self::now(Effects {
-            send: Vec::new(),
-            output: None,
-        })
+        Self::now(Effects { send: Vec::new(), output: None })
     }
 
     /// A step that needs nothing durable.
     pub const fn now(effects: Effects<O>) -> Self {
-        Self {
-            write: None,
-            effects,
-        }
+        Self { write: None, effects }
     }
 
     /// A step whose effects wait for `write`.
     pub const fn after(write: Write, effects: Effects<O>) -> Self {
-        Self {
-            write: Some(write),
-            effects,
-        }
+        Self { write: Some(write), effects }
     }
 
     /// The same step of a session around this one. What this one gives out is not passed on.
     pub(crate) fn without_output<P>(self) -> Step<P> {
-        Step {
-            write: self.write,
-            effects: Effects {
-                send: self.effects.send,
-                output: None,
-            },
-        }
+        Step { write: self.write, effects: Effects { send: self.effects.send, output: None } }
     }
 
     /// The same step of a party that keeps nothing: there is nothing to lose, so nothing has to be durable.
@@ -156,10 +141,7 @@ impl<O> Step<O> {
         match self.write {
             None => Ready::Now(self.effects),
             Some(write) => {
-                let held = Held {
-                    id: write.id,
-                    value: self.effects,
-                };
+                let held = Held { id: write.id, value: self.effects };
                 Ready::AfterWrite(write, held)
             }
         }
@@ -221,12 +203,7 @@ impl Write {
             WriteKind::Entry | WriteKind::Replay => bytes.first_chunk().copied().unwrap_or(tagged),
             WriteKind::Certificate | WriteKind::Share => tagged,
         };
-        Self {
-            kind,
-            id: WriteId(tagged),
-            subject,
-            bytes,
-        }
+        Self { kind, id: WriteId(tagged), subject, bytes }
     }
 
     /// Names the sharing of a share or certificate.
@@ -310,16 +287,9 @@ impl<T> Held<T> {
     ///
     /// # Errors
     /// [`Misuse::WrongReceipt`] for the receipt of another write; the value is lost with it.
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "a receipt is good for one release"
-    )]
+    #[expect(clippy::needless_pass_by_value, reason = "a receipt is good for one release")]
     pub fn release(self, receipt: Durable) -> Result<T, Error> {
-        if receipt.0 == self.id {
-            Ok(self.value)
-        } else {
-            Err(Misuse::WrongReceipt.into())
-        }
+        if receipt.0 == self.id { Ok(self.value) } else { Err(Misuse::WrongReceipt.into()) }
     }
 }
 
@@ -338,13 +308,7 @@ mod tests {
     }
 
     fn step(write: Write) -> Step<()> {
-        Step::after(
-            write,
-            Effects {
-                send: Vec::new(),
-                output: Some(()),
-            },
-        )
+        Step::after(write, Effects { send: Vec::new(), output: Some(()) })
     }
 
     #[test]
@@ -359,18 +323,12 @@ mod tests {
             let Ready::AfterWrite(_, held) = step(write(WriteKind::Share, 1)).split() else {
                 panic!("a write is due")
             };
-            assert_eq!(
-                held.release(other.stored()).map(|_| ()),
-                Err(Misuse::WrongReceipt.into())
-            );
+            assert_eq!(held.release(other.stored()).map(|_| ()), Err(Misuse::WrongReceipt.into()));
         }
     }
 
     #[test]
     fn printing_a_write_shows_no_content() {
-        assert_eq!(
-            format!("{:?}", write(WriteKind::Share, 0xAB)),
-            "Write(Share, 1 bytes)"
-        );
+        assert_eq!(format!("{:?}", write(WriteKind::Share, 0xAB)), "Write(Share, 1 bytes)");
     }
 }

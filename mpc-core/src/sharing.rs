@@ -59,12 +59,7 @@ impl Succession {
 
     /// What is signed of the new sharing.
     pub(crate) const fn outcome(&self, transcript: [u8; 32]) -> Outcome {
-        Outcome {
-            form: "reshare",
-            transcript,
-            epoch: self.epoch,
-            attempt: self.attempt,
-        }
+        Outcome { form: "reshare", transcript, epoch: self.epoch, attempt: self.attempt }
     }
 }
 
@@ -82,12 +77,7 @@ pub(crate) struct Outcome {
 impl Outcome {
     /// That of the first sharing of a key, which has no other attempt.
     pub(crate) const fn first(transcript: [u8; 32]) -> Self {
-        Self {
-            form: "dkg",
-            transcript,
-            epoch: Epoch(0),
-            attempt: Attempt(0),
-        }
+        Self { form: "dkg", transcript, epoch: Epoch(0), attempt: Attempt(0) }
     }
 
     /// `H("cert"; form, T, u32 epoch, u32 attempt, (nid || pid) list)`; the list is empty without pair setups.

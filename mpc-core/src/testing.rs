@@ -1,14 +1,8 @@
 //! A deterministic cluster in one thread, for tests and fuzz targets. Never for production: every seed is known.
 //!
 //! [`Simulator`] runs one key generation over a network that a test controls message by message.
-#![expect(
-    clippy::missing_panics_doc,
-    reason = "a test helper fails its test by panicking"
-)]
-#![expect(
-    clippy::expect_used,
-    reason = "a test helper fails its test by panicking"
-)]
+#![expect(clippy::missing_panics_doc, reason = "a test helper fails its test by panicking")]
+#![expect(clippy::expect_used, reason = "a test helper fails its test by panicking")]
 
 mod signers;
 mod stage;
@@ -40,10 +34,7 @@ pub const TIMEOUT_MS: u64 = 1000;
 #[must_use]
 pub fn rng(seed: u64) -> ChaCha20Rng {
     let mut bytes = [0; 32];
-    bytes
-        .iter_mut()
-        .zip(seed.to_be_bytes())
-        .for_each(|(slot, byte)| *slot = byte);
+    bytes.iter_mut().zip(seed.to_be_bytes()).for_each(|(slot, byte)| *slot = byte);
     ChaCha20Rng::from_seed(bytes)
 }
 
@@ -99,9 +90,7 @@ impl TryCryptoRng for Script {}
 #[must_use]
 pub fn deal_seeds(rng: &mut impl CryptoRng) -> (ReceiverSeeds, SenderSeeds) {
     let mut both = Box::new([[[0; SEED_BYTES]; 2]; COLUMNS]);
-    both.iter_mut()
-        .flatten()
-        .for_each(|seed| rng.fill_bytes(seed));
+    both.iter_mut().flatten().for_each(|seed| rng.fill_bytes(seed));
     let mut delta = [0; COLUMNS / 8];
     rng.fill_bytes(&mut delta);
     let mut chosen = Box::new([[0; SEED_BYTES]; COLUMNS]);
@@ -151,19 +140,15 @@ impl Committee {
     #[must_use]
     pub fn new(parties: u16, seed: u64) -> Self {
         let mut rng = rng(seed);
-        let identities: Vec<_> = (0..parties)
-            .map(|_| Arc::new(IdentityKey::generate(&mut rng)))
-            .collect();
+        let identities: Vec<_> =
+            (0..parties).map(|_| Arc::new(IdentityKey::generate(&mut rng))).collect();
         let member = |(index, identity): (u16, &Arc<IdentityKey>)| Member {
             index: PartyIndex::new(index).expect("an index in range"),
             identity: identity.public(),
             exchange: ExchangeKey::generate(&mut rng).public(),
         };
         let members: Vec<_> = (1..).zip(&identities).map(member).collect();
-        Self {
-            roster: Roster::new(members).expect("a valid roster"),
-            identities,
-        }
+        Self { roster: Roster::new(members).expect("a valid roster"), identities }
     }
 
     /// The node with this index.
@@ -175,9 +160,7 @@ impl Committee {
     /// The identity key of the node with this index.
     #[must_use]
     pub fn identity(&self, index: u16) -> &Arc<IdentityKey> {
-        self.identities
-            .get(usize::from(index).wrapping_sub(1))
-            .expect("an index of the committee")
+        self.identities.get(usize::from(index).wrapping_sub(1)).expect("an index of the committee")
     }
 
     /// The identity key of a node.
@@ -256,9 +239,7 @@ impl Simulator {
                 params,
                 request_id: RequestId::from_bytes(request),
                 attempt: Attempt(0),
-                pairs: pairs
-                    .remove(&simulator.committee.node(index))
-                    .unwrap_or_default(),
+                pairs: pairs.remove(&simulator.committee.node(index)).unwrap_or_default(),
             };
             let (me, identity) = (setup.me, Arc::clone(simulator.committee.identity(index)));
             let (session, step) =
@@ -278,20 +259,14 @@ impl Simulator {
     /// The output of a node that finished.
     #[must_use]
     pub fn output(&self, index: u16) -> &DkgOutput {
-        let result = self
-            .results
-            .get(&self.committee.node(index))
-            .expect("the session has ended");
+        let result = self.results.get(&self.committee.node(index)).expect("the session has ended");
         result.as_ref().expect("the session has an output")
     }
 
     /// The error of a node that failed.
     #[must_use]
     pub fn error(&self, index: u16) -> &Error {
-        let result = self
-            .results
-            .get(&self.committee.node(index))
-            .expect("the session has ended");
+        let result = self.results.get(&self.committee.node(index)).expect("the session has ended");
         result.as_ref().expect_err("the session has failed")
     }
 }

@@ -30,27 +30,20 @@ pub struct Transcript<const LANES: usize> {
 }
 
 fn start(tag: Tag) -> Sha256 {
-    let tag = Sha256::new()
-        .chain_update(PREFIX)
-        .chain_update(tag.as_str())
-        .finalize();
+    let tag = Sha256::new().chain_update(PREFIX).chain_update(tag.as_str()).finalize();
     Sha256::new().chain_update(tag).chain_update(tag)
 }
 
 /// `H(tag; ..)`: 32 bytes.
 #[must_use]
 pub fn hash(tag: Tag) -> Transcript<1> {
-    Transcript {
-        lanes: [start(tag)],
-    }
+    Transcript { lanes: [start(tag)] }
 }
 
 /// `Hs(tag; ..)` and `Hg(tag; ..)`: 64 bytes, for a scalar or a point.
 #[must_use]
 pub fn wide(tag: Tag) -> Transcript<2> {
-    let base = Transcript {
-        lanes: [start(tag)],
-    };
+    let base = Transcript { lanes: [start(tag)] };
     let [zero] = base.clone().u8(0).lanes;
     let [one] = base.u8(1).lanes;
     Transcript { lanes: [zero, one] }
@@ -86,9 +79,7 @@ impl<const LANES: usize> Transcript<LANES> {
     /// Adds several byte strings, each its own field. For a number of fields that the tag fixes.
     #[must_use]
     pub fn fields(self, fields: &[&[u8]]) -> Self {
-        fields
-            .iter()
-            .fold(self, |transcript, field| transcript.field(field))
+        fields.iter().fold(self, |transcript, field| transcript.field(field))
     }
 
     /// Adds a one-byte integer.

@@ -23,11 +23,7 @@ pub fn ed25519_verify_recurring(
     message: &[u8],
     signature: &[u8; 64],
 ) -> bool {
-    let signed = Signed {
-        key: public_key,
-        message,
-        signature,
-    };
+    let signed = Signed { key: public_key, message, signature };
     signed.verify(|| IdentityPublic::from_bytes(public_key).ok())
 }
 
@@ -45,10 +41,9 @@ pub fn remember_valid_signatures() {
 /// Whether `signature` is a valid BIP 340 signature of `message`, whose length is not limited, under the 32-byte x-only key.
 #[must_use]
 pub fn bip340_verify(public_key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
-    let (Ok(key), Ok(signature)) = (
-        Bip340Key::from_bytes(public_key.into()),
-        Bip340Signature::try_from(signature.as_slice()),
-    ) else {
+    let (Ok(key), Ok(signature)) =
+        (Bip340Key::from_bytes(public_key.into()), Bip340Signature::try_from(signature.as_slice()))
+    else {
         return false;
     };
     key.verify_raw(message, &signature).is_ok()
@@ -58,10 +53,9 @@ pub fn bip340_verify(public_key: &[u8; 32], message: &[u8], signature: &[u8; 64]
 /// `s`. The key is in SEC1 form, compressed or not.
 #[must_use]
 pub fn ecdsa_verify(public_key: &[u8], digest: &[u8; 32], signature: &[u8; 64]) -> bool {
-    let (Ok(key), Ok(signature)) = (
-        EcdsaKey::from_sec1_bytes(public_key),
-        EcdsaSignature::from_slice(signature),
-    ) else {
+    let (Ok(key), Ok(signature)) =
+        (EcdsaKey::from_sec1_bytes(public_key), EcdsaSignature::from_slice(signature))
+    else {
         return false;
     };
     signature.normalize_s() == signature && key.verify_prehash(digest, &signature).is_ok()

@@ -15,21 +15,13 @@ use quorate_core::testing::{Committee, Flight, Script, Simulator, Stage, TIMEOUT
 use quorate_core::{Abort, Error, Fault, Misuse, Rejection, Strength};
 
 fn kind_of(committee: &Committee, bytes: &[u8]) -> Kind {
-    Envelope::open(&committee.roster, bytes)
-        .unwrap()
-        .header()
-        .kind
+    Envelope::open(&committee.roster, bytes).unwrap().header().kind
 }
 
 /// Party `index` accuses `culprit` of `fault`, with evidence that convinces a third party.
 fn convicted(simulator: &Simulator, index: u16, culprit: u16, fault: &Fault) {
     let node = simulator.committee.node(culprit);
-    let Error::Aborted(Abort {
-        fault: found,
-        culprits,
-        evidence,
-    }) = simulator.error(index)
-    else {
+    let Error::Aborted(Abort { fault: found, culprits, evidence }) = simulator.error(index) else {
         panic!("party {index} ended with {:?}", simulator.error(index));
     };
     assert_eq!(
@@ -39,10 +31,7 @@ fn convicted(simulator: &Simulator, index: u16, culprit: u16, fault: &Fault) {
     );
     assert_eq!(simulator.error(index).culprits(), [node]);
     let bytes = evidence.as_ref().unwrap().encode();
-    assert_eq!(
-        evidence::verify(&simulator.committee.roster, &bytes),
-        Ok((node, fault.clone()))
-    );
+    assert_eq!(evidence::verify(&simulator.committee.roster, &bytes), Ok((node, fault.clone())));
 }
 
 /// Runs with every message of `cheat` of `kind` that `to` accepts changed by `change`.
@@ -67,39 +56,21 @@ fn run_changed(
 }
 
 fn stored_kinds(simulator: &Simulator, index: u16) -> Vec<WriteKind> {
-    simulator.stores[&simulator.committee.node(index)]
-        .iter()
-        .map(|write| write.kind)
-        .collect()
+    simulator.stores[&simulator.committee.node(index)].iter().map(|write| write.kind).collect()
 }
 
 /// Round 2 of Ed25519 with other numbers of coefficients and proofs than the threshold.
 fn resized(body: &[u8], coefficients: usize, proofs: usize) -> Vec<u8> {
     let (echo, points, middle) = (&body[..32], &body[32..64], &body[96..192]);
     let (proof, rest) = (&body[192..256], &body[320..]);
-    [
-        echo,
-        &points.repeat(coefficients),
-        middle,
-        &proof.repeat(proofs),
-        rest,
-    ]
-    .concat()
+    [echo, &points.repeat(coefficients), middle, &proof.repeat(proofs), rest].concat()
 }
 
 #[test]
 fn a3_a4_a5_vectors_of_another_length_abort_before_anything_is_computed_or_stored() {
-    for (coefficients, proofs) in [
-        (3, 3),
-        (7, 7),
-        (1, 1),
-        (0, 0),
-        (2, 0),
-        (2, 1),
-        (3, 2),
-        (10_000, 2),
-        (2, 10_000),
-    ] {
+    for (coefficients, proofs) in
+        [(3, 3), (7, 7), (1, 1), (0, 0), (2, 0), (2, 1), (3, 2), (10_000, 2), (2, 10_000)]
+    {
         let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 1);
         run_changed(
             &mut simulator,
@@ -110,15 +81,7 @@ fn a3_a4_a5_vectors_of_another_length_abort_before_anything_is_computed_or_store
         );
         let error = DecodeError::new("body", Problem::Length);
         for index in [1, 2] {
-            convicted(
-                &simulator,
-                index,
-                3,
-                &Fault::Malformed {
-                    message: Kind::DkgRound2,
-                    error,
-                },
-            );
+            convicted(&simulator, index, 3, &Fault::Malformed { message: Kind::DkgRound2, error });
             assert_eq!(stored_kinds(&simulator, index), [WriteKind::Replay]);
         }
     }
@@ -136,12 +99,7 @@ fn a8_a9_a_copied_commitment_and_its_opening_are_refused() {
             // What party 1 sends to party 3 goes to parties 1 and 2 as party 3's own.
             return if flight.from == one {
                 let to = [one, committee.node(2)];
-                to.map(|to| Flight {
-                    from: three,
-                    to,
-                    bytes: copied.clone(),
-                })
-                .into()
+                to.map(|to| Flight { from: three, to, bytes: copied.clone() }).into()
             } else {
                 vec![]
             };
@@ -175,21 +133,11 @@ fn a7_a_party_that_opens_something_else_after_seeing_the_others_is_refused() {
 #[test]
 fn a10_two_versions_of_a_broadcast_are_found_in_every_echoed_round() {
     // The message, and a byte that is changed towards party 1 only; 512 is the share of party 2.
-    let cases = [
-        (Kind::DkgRound1, 0),
-        (Kind::DkgRound1, 64),
-        (Kind::DkgRound2, 512),
-    ];
+    let cases = [(Kind::DkgRound1, 0), (Kind::DkgRound1, 64), (Kind::DkgRound2, 512)];
     for (kind, at) in cases {
         let mut simulator = Simulator::start(Purpose::Ed25519, 3, 4, 4);
         let one = simulator.committee.node(1);
-        run_changed(
-            &mut simulator,
-            4,
-            kind,
-            |to| *to == one,
-            |body| body[at] ^= 1,
-        );
+        run_changed(&mut simulator, 4, kind, |to| *to == one, |body| body[at] ^= 1);
         for index in 1..=3 {
             convicted(&simulator, index, 4, &Fault::Equivocated { message: kind });
         }
@@ -201,29 +149,17 @@ fn a12_an_equivocated_chain_code_aborts() {
     let mut simulator = Simulator::start(Purpose::Bip340, 2, 3, 5);
     let one = simulator.committee.node(1);
     // cc follows the echo, two points of 33 bytes and the sending key.
-    run_changed(
-        &mut simulator,
-        3,
-        Kind::DkgRound2,
-        |to| *to == one,
-        |body| body[130] ^= 1,
-    );
+    run_changed(&mut simulator, 3, Kind::DkgRound2, |to| *to == one, |body| body[130] ^= 1);
     convicted(&simulator, 1, 3, &Fault::CommitmentMismatch);
-    assert!(!matches!(
-        simulator.results.get(&simulator.committee.node(2)),
-        Some(Ok(_))
-    ));
+    assert!(!matches!(simulator.results.get(&simulator.committee.node(2)), Some(Ok(_))));
 }
 
 #[test]
 fn a76_two_versions_for_one_place_at_one_receiver_convict_at_once() {
     for kind in [Kind::DkgRound1, Kind::DkgRound2, Kind::DkgRound3] {
         let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 6);
-        let (one, two, three) = (
-            simulator.committee.node(1),
-            simulator.committee.node(2),
-            simulator.committee.node(3),
-        );
+        let (one, two, three) =
+            (simulator.committee.node(1), simulator.committee.node(2), simulator.committee.node(3));
         simulator.run_with(|committee, flight| {
             let doubled = flight.from == three
                 && flight.to == one
@@ -233,10 +169,7 @@ fn a76_two_versions_for_one_place_at_one_receiver_convict_at_once() {
                 return vec![];
             }
             let second = committee.reseal(&flight.bytes, |_, body| *body.last_mut().unwrap() ^= 1);
-            let second = doubled.then(|| Flight {
-                bytes: second,
-                ..flight.clone()
-            });
+            let second = doubled.then(|| Flight { bytes: second, ..flight.clone() });
             [Some(flight), second].into_iter().flatten().collect()
         });
         convicted(&simulator, 1, 3, &Fault::Equivocated { message: kind });
@@ -292,18 +225,13 @@ fn a61_the_same_request_has_the_same_first_name_which_a_store_refuses_twice() {
             pairs: BTreeMap::new(),
         };
         let identity = Arc::clone(committee.identity(1));
-        dkg::Session::start(setup, identity, &mut rng(9), 0, TIMEOUT_MS)
-            .unwrap()
-            .0
-            .first_name()
+        dkg::Session::start(setup, identity, &mut rng(9), 0, TIMEOUT_MS).unwrap().0.first_name()
     };
     let name = start(1, 0, Purpose::Ed25519);
     assert_eq!(name, start(1, 0, Purpose::Ed25519));
-    for other in [
-        start(2, 0, Purpose::Ed25519),
-        start(1, 1, Purpose::Ed25519),
-        start(1, 0, Purpose::Bip340),
-    ] {
+    for other in
+        [start(2, 0, Purpose::Ed25519), start(1, 1, Purpose::Ed25519), start(1, 0, Purpose::Bip340)]
+    {
         assert_ne!(name, other);
     }
 }
@@ -312,24 +240,13 @@ fn a61_the_same_request_has_the_same_first_name_which_a_store_refuses_twice() {
 fn a62_a_peer_of_another_version_is_refused_by_name_and_not_accused() {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 10);
     let three = simulator.committee.node(3);
-    let mut flight = simulator
-        .network
-        .iter()
-        .find(|flight| flight.from == three)
-        .unwrap()
-        .clone();
+    let mut flight = simulator.network.iter().find(|flight| flight.from == three).unwrap().clone();
     flight.bytes[0] = 2;
     let refused = simulator.deliver(flight).unwrap_err();
-    assert_eq!(
-        refused,
-        Error::Rejected(Rejection::VersionMismatch { got: 2 })
-    );
+    assert_eq!(refused, Error::Rejected(Rejection::VersionMismatch { got: 2 }));
     assert!(refused.culprits().is_empty());
     simulator.run();
-    assert_eq!(
-        simulator.output(1).certificate,
-        simulator.output(2).certificate
-    );
+    assert_eq!(simulator.output(1).certificate, simulator.output(2).certificate);
 }
 
 #[test]
@@ -337,16 +254,9 @@ fn a15_strangers_impostors_and_misaddressed_messages_are_dropped_and_the_session
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 11);
     let committee = simulator.committee.clone();
     let (one, two, three) = (committee.node(1), committee.node(2), committee.node(3));
-    let genuine = simulator
-        .network
-        .iter()
-        .find(|f| f.from == two && f.to == one)
-        .unwrap()
-        .bytes
-        .clone();
-    let header = *Envelope::open(&committee.roster, &genuine)
-        .unwrap()
-        .header();
+    let genuine =
+        simulator.network.iter().find(|f| f.from == two && f.to == one).unwrap().bytes.clone();
+    let header = *Envelope::open(&committee.roster, &genuine).unwrap().header();
     let stranger = IdentityKey::generate(&mut rng(99));
     let body = vec![1; 96];
     let seal = |key: &IdentityKey, header: Header| Envelope::seal(key, &header, &body);
@@ -355,92 +265,41 @@ fn a15_strangers_impostors_and_misaddressed_messages_are_dropped_and_the_session
         (two, seal(&stranger, header), Rejection::BadSignature),
         (
             two,
-            seal(
-                &stranger,
-                Header {
-                    from: stranger.public().node_id(),
-                    ..header
-                },
-            ),
+            seal(&stranger, Header { from: stranger.public().node_id(), ..header }),
             Rejection::UnknownSender,
         ),
         // Party 3 with its own key as party 2.
-        (
-            three,
-            seal(committee.identity(3), header),
-            Rejection::BadSignature,
-        ),
-        (
-            one,
-            seal(
-                committee.identity(1),
-                Header {
-                    from: one,
-                    ..header
-                },
-            ),
-            Rejection::WrongSender,
-        ),
+        (three, seal(committee.identity(3), header), Rejection::BadSignature),
+        (one, seal(committee.identity(1), Header { from: one, ..header }), Rejection::WrongSender),
         (
             two,
-            seal(
-                committee.identity(2),
-                Header {
-                    to: Recipient::One(one),
-                    ..header
-                },
-            ),
+            seal(committee.identity(2), Header { to: Recipient::One(one), ..header }),
             Rejection::WrongRecipient,
         ),
         (
             two,
             seal(committee.identity(2), Header { round: 2, ..header }),
-            Rejection::Unexpected {
-                kind: Kind::DkgRound1,
-            },
+            Rejection::Unexpected { kind: Kind::DkgRound1 },
         ),
         (
             two,
-            seal(
-                committee.identity(2),
-                Header {
-                    kind: Kind::FrostShare,
-                    ..header
-                },
-            ),
-            Rejection::Unexpected {
-                kind: Kind::FrostShare,
-            },
+            seal(committee.identity(2), Header { kind: Kind::FrostShare, ..header }),
+            Rejection::Unexpected { kind: Kind::FrostShare },
         ),
-        (
-            two,
-            vec![1, 2, 3],
-            Rejection::Malformed(DecodeError::new("kind", Problem::Length)),
-        ),
+        (two, vec![1, 2, 3], Rejection::Malformed(DecodeError::new("kind", Problem::Length))),
     ];
     for (from, bytes, expected) in cases {
         assert_eq!(
-            simulator.deliver(Flight {
-                from,
-                to: one,
-                bytes
-            }),
+            simulator.deliver(Flight { from, to: one, bytes }),
             Err(Error::Rejected(expected))
         );
     }
     // What party 2 says to everybody, party 3 may pass on.
-    let passed_on = Flight {
-        from: three,
-        to: one,
-        bytes: genuine,
-    };
+    let passed_on = Flight { from: three, to: one, bytes: genuine };
     assert_eq!(simulator.deliver(passed_on), Ok(()));
     simulator.run();
     for index in 1..=3 {
-        assert_eq!(
-            simulator.output(index).certificate,
-            simulator.output(1).certificate
-        );
+        assert_eq!(simulator.output(index).certificate, simulator.output(1).certificate);
     }
 }
 
@@ -458,11 +317,7 @@ fn a75_early_messages_of_one_sender_are_bounded() {
             to: Recipient::Everyone,
         };
         let bytes = Envelope::seal(committee.identity(3), &header, body);
-        simulator.deliver(Flight {
-            from: three,
-            to: one,
-            bytes,
-        })
+        simulator.deliver(Flight { from: three, to: one, bytes })
     };
     let full = Err(Error::Rejected(Rejection::BufferFull));
     assert_eq!(early_of(0, &vec![0; 1 << 18]), full, "one that is too long");
@@ -476,12 +331,7 @@ fn a75_early_messages_of_one_sender_are_bounded() {
     let Error::Aborted(abort) = simulator.error(1) else {
         panic!("two versions of an early message")
     };
-    assert_eq!(
-        abort.fault,
-        Fault::Equivocated {
-            message: Kind::DkgRound2
-        }
-    );
+    assert_eq!(abort.fault, Fault::Equivocated { message: Kind::DkgRound2 });
 }
 
 #[test]
@@ -494,10 +344,7 @@ fn silence_is_named_and_not_blamed_in_every_round() {
             if dropped { vec![] } else { vec![flight] }
         });
         let one = simulator.committee.node(1);
-        assert_eq!(
-            simulator.sessions[&one].waiting_for(),
-            BTreeSet::from([three])
-        );
+        assert_eq!(simulator.sessions[&one].waiting_for(), BTreeSet::from([three]));
         simulator.now_ms = TIMEOUT_MS - 1;
         let now_ms = simulator.now_ms;
         let before = simulator.sessions.get_mut(&one).unwrap().tick(now_ms);
@@ -505,21 +352,10 @@ fn silence_is_named_and_not_blamed_in_every_round() {
         simulator.now_ms = 0;
         simulator.expire();
         let error = simulator.error(1).clone();
-        assert_eq!(
-            error,
-            Error::TimedOut {
-                missing: [three].into()
-            }
-        );
+        assert_eq!(error, Error::TimedOut { missing: [three].into() });
         assert!(error.culprits().is_empty());
         let session = simulator.sessions.get_mut(&one).unwrap();
-        let again = session.handle(
-            Inbound {
-                from: three,
-                bytes: Vec::new(),
-            },
-            0,
-        );
+        let again = session.handle(Inbound { from: three, bytes: Vec::new() }, 0);
         assert_eq!(again.unwrap_err(), error, "an ended session stays ended");
         let expected: &[WriteKind] = if kind == Kind::DkgRound3 {
             &[WriteKind::Replay, WriteKind::Share]
@@ -539,20 +375,12 @@ fn complaint(certificate: &[u8], accused: &NodeId, rest: &[u8]) -> Vec<u8> {
 fn a50_a_false_complaint_convicts_the_accuser() {
     let mut random = rng(14);
     let point = |random: &mut _| {
-        Point::<Ristretto255>::mul_base(&Scalar::random(random))
-            .encode()
-            .as_slice()
-            .to_vec()
+        Point::<Ristretto255>::mul_base(&Scalar::random(random)).encode().as_slice().to_vec()
     };
     let committee = Committee::new(3, 14);
     let scalar = Scalar::<Ristretto255>::random(&mut random).encode();
-    let rest = [
-        point(&mut random),
-        point(&mut random),
-        point(&mut random),
-        scalar.to_vec(),
-    ]
-    .concat();
+    let rest =
+        [point(&mut random), point(&mut random), point(&mut random), scalar.to_vec()].concat();
     let malformed = |field, problem| Fault::Malformed {
         message: Kind::DkgRound3,
         error: DecodeError::new(field, problem),
@@ -562,31 +390,11 @@ fn a50_a_false_complaint_convicts_the_accuser() {
     let cases = [
         (committee.node(1), rest.clone(), Fault::FalseComplaint),
         (committee.node(3), rest.clone(), Fault::FalseComplaint),
-        (
-            NodeId::from_bytes([5; 32]),
-            rest.clone(),
-            Fault::FalseComplaint,
-        ),
-        (
-            committee.node(1),
-            identity,
-            malformed("shared_key", Problem::Identity),
-        ),
-        (
-            committee.node(1),
-            not_canonical,
-            malformed("complaint_proof", Problem::NotCanonical),
-        ),
-        (
-            committee.node(1),
-            rest[1..].to_vec(),
-            malformed("body", Problem::Length),
-        ),
-        (
-            committee.node(1),
-            [&rest[..], &[0]].concat(),
-            malformed("body", Problem::Length),
-        ),
+        (NodeId::from_bytes([5; 32]), rest.clone(), Fault::FalseComplaint),
+        (committee.node(1), identity, malformed("shared_key", Problem::Identity)),
+        (committee.node(1), not_canonical, malformed("complaint_proof", Problem::NotCanonical)),
+        (committee.node(1), rest[1..].to_vec(), malformed("body", Problem::Length)),
+        (committee.node(1), [&rest[..], &[0]].concat(), malformed("body", Problem::Length)),
     ];
     for (accused, rest, fault) in cases {
         let mut simulator = Simulator::start_with(committee.clone(), Purpose::Ed25519, 2, 15);
@@ -614,11 +422,8 @@ fn a50_a_true_complaint_with_any_field_broken_convicts_nobody_but_its_author() {
     let share_of_two = 32 + 64 + 96 + 128 + 64 + 32;
     for field in 0..5 {
         let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 16);
-        let (one, two, three) = (
-            simulator.committee.node(1),
-            simulator.committee.node(2),
-            simulator.committee.node(3),
-        );
+        let (one, two, three) =
+            (simulator.committee.node(1), simulator.committee.node(2), simulator.committee.node(3));
         let other = Point::<Ristretto255>::mul_base(&Scalar::from_u64(5)).encode();
         simulator.run_with(|committee, flight| {
             let kind = kind_of(committee, &flight.bytes);
@@ -674,10 +479,7 @@ fn a_setup_that_contradicts_itself_is_refused() {
     let outside = setup(stranger.public().node_id(), Purpose::Ed25519, 3);
     assert_eq!(start(outside, &stranger), Error::Misuse(Misuse::NotAMember));
     let size = Misuse::InvalidRoster("the roster and the parameters differ in size");
-    assert_eq!(
-        start(setup(one, Purpose::Ed25519, 4), key),
-        Error::Misuse(size)
-    );
+    assert_eq!(start(setup(one, Purpose::Ed25519, 4), key), Error::Misuse(size));
 }
 
 #[test]
@@ -702,11 +504,6 @@ fn a_generator_that_is_stuck_gives_no_two_participants_or_sessions_the_same_valu
         let sent = Envelope::open(&committee.roster, &stage.network[0].bytes).unwrap();
         [sent.body()[..32].to_vec(), sent.body()[32..64].to_vec()]
     };
-    let all = [
-        drawn(1, 0, 7),
-        drawn(2, 0, 7),
-        drawn(1, 1, 7),
-        drawn(1, 0, 8),
-    ];
+    let all = [drawn(1, 0, 7), drawn(2, 0, 7), drawn(1, 1, 7), drawn(1, 0, 8)];
     assert_eq!(all.iter().flatten().collect::<BTreeSet<_>>().len(), 8);
 }

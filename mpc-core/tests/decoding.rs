@@ -19,9 +19,7 @@ fn point<G: Group>(bytes: &[u8]) -> Option<Problem> {
 }
 
 fn scalar<G: Group>(bytes: &[u8]) -> Option<Problem> {
-    Scalar::<G>::decode("scalar", bytes)
-        .err()
-        .map(|error| error.problem)
+    Scalar::<G>::decode("scalar", bytes).err().map(|error| error.problem)
 }
 
 fn bytes(text: &str) -> Vec<u8> {
@@ -39,10 +37,7 @@ fn a1_scalars_at_or_above_the_order_are_refused() {
     assert_eq!(scalar::<Ed25519>(&below), Some(Problem::NotCanonical));
     assert_eq!(scalar::<Ristretto255>(&below), Some(Problem::NotCanonical));
     below[0] -= 1;
-    assert_eq!(
-        (scalar::<Ed25519>(&below), scalar::<Ristretto255>(&below)),
-        (None, None)
-    );
+    assert_eq!((scalar::<Ed25519>(&below), scalar::<Ristretto255>(&below)), (None, None));
     below[31] |= 0x80;
     assert_eq!(scalar::<Ed25519>(&below), Some(Problem::NotCanonical));
 
@@ -50,10 +45,7 @@ fn a1_scalars_at_or_above_the_order_are_refused() {
     assert_eq!(scalar::<Secp256k1>(&below), Some(Problem::NotCanonical));
     below[31] -= 1;
     assert_eq!(scalar::<Secp256k1>(&below), None);
-    assert_eq!(
-        scalar::<Secp256k1>(&[0xFF; 32]),
-        Some(Problem::NotCanonical)
-    );
+    assert_eq!(scalar::<Secp256k1>(&[0xFF; 32]), Some(Problem::NotCanonical));
 }
 
 #[test]
@@ -81,36 +73,23 @@ fn secp256k1_points_have_one_spelling() {
     assert_eq!(point::<Secp256k1>(generator.as_slice()), None);
     assert_eq!(point::<Secp256k1>(&with(3, x)), None);
     for prefix in [1, 4, 5, 6, 7, 0xFF] {
-        assert_eq!(
-            point::<Secp256k1>(&with(prefix, x)),
-            Some(Problem::Unknown),
-            "prefix {prefix}"
-        );
+        assert_eq!(point::<Secp256k1>(&with(prefix, x)), Some(Problem::Unknown), "prefix {prefix}");
     }
     assert_eq!(point::<Secp256k1>(&with(0, x)), Some(Problem::Unknown));
     assert_eq!(point::<Secp256k1>(&[0; 33]), Some(Problem::Identity));
     assert_eq!(point::<Secp256k1>(&[0]), Some(Problem::Length));
     // Uncompressed and x-only forms.
-    assert_eq!(
-        point::<Secp256k1>(&with(4, &[x, x].concat())),
-        Some(Problem::Length)
-    );
+    assert_eq!(point::<Secp256k1>(&with(4, &[x, x].concat())), Some(Problem::Length));
     assert_eq!(point::<Secp256k1>(x), Some(Problem::Length));
     // x = 5 is not on the curve; p + 1 would be x = 1, which is.
     let mut five = [0; 32];
     five[31] = 5;
-    assert_eq!(
-        point::<Secp256k1>(&with(2, &five)),
-        Some(Problem::NotOnCurve)
-    );
+    assert_eq!(point::<Secp256k1>(&with(2, &five)), Some(Problem::NotOnCurve));
     let mut one = [0; 32];
     one[31] = 1;
     assert_eq!(point::<Secp256k1>(&with(2, &one)), None);
     let above = bytes("fffffffffffffffffffffffffffffffffffffffffffffffffffffffefffffc30");
-    assert_eq!(
-        point::<Secp256k1>(&with(2, &above)),
-        Some(Problem::NotCanonical)
-    );
+    assert_eq!(point::<Secp256k1>(&with(2, &above)), Some(Problem::NotCanonical));
 }
 
 #[test]
@@ -121,10 +100,7 @@ fn a51_ed25519_points_are_canonical_and_torsion_free() {
     // The identity with the sign bit, and y = p + 1: second spellings.
     let mut negative_zero = identity;
     negative_zero[31] = 0x80;
-    assert_eq!(
-        point::<Ed25519>(&negative_zero),
-        Some(Problem::NotCanonical)
-    );
+    assert_eq!(point::<Ed25519>(&negative_zero), Some(Problem::NotCanonical));
     let mut above = [0xFF; 32];
     (above[0], above[31]) = (0xEE, 0x7F);
     assert_eq!(point::<Ed25519>(&above), Some(Problem::NotCanonical));
@@ -156,15 +132,9 @@ fn ristretto_points_have_one_spelling() {
         "0100000000000000000000000000000000000000000000000000000000000000",
         "26948d35ca62e643e26a83177332e6b6afeb9d08e4268b650f1f5bbd8d81d371",
     ] {
-        assert_eq!(
-            point::<Ristretto255>(&bytes(bad)),
-            Some(Problem::NotOnCurve)
-        );
+        assert_eq!(point::<Ristretto255>(&bytes(bad)), Some(Problem::NotOnCurve));
     }
-    assert_eq!(
-        point::<Ristretto255>(Point::<Ristretto255>::generator().encode().as_slice()),
-        None
-    );
+    assert_eq!(point::<Ristretto255>(Point::<Ristretto255>::generator().encode().as_slice()), None);
 }
 
 /// Every proper prefix, and the whole with one more byte, is refused without a panic.
@@ -203,10 +173,7 @@ fn key_records_that_contradict_themselves_are_refused() {
     simulator.run();
     let share = &simulator.output(1).share;
     let package = share.public().encode();
-    assert_eq!(
-        PublicKeyPackage::decode(&package).as_ref(),
-        Ok(share.public())
-    );
+    assert_eq!(PublicKeyPackage::decode(&package).as_ref(), Ok(share.public()));
     // version 1, key id 32, sharing 32, purpose 1, epoch 4, attempt 4, t 2, n 2, chain code 32, X 32, then 66 bytes per member
     let refused = |at: usize, new: &[u8]| {
         let mut changed = package.clone();
@@ -215,34 +182,13 @@ fn key_records_that_contradict_themselves_are_refused() {
     };
     let other = Point::<Ed25519>::mul_base(&Scalar::from_u64(9)).encode();
     let member = |number: usize| 142 + 66 * number;
-    assert_eq!(
-        refused(0, &[1]),
-        DecodeError::new("version", Problem::Unknown)
-    );
-    assert_eq!(
-        refused(65, &[0]),
-        DecodeError::new("purpose", Problem::Unknown)
-    );
-    assert_eq!(
-        refused(74, &[0, 1]),
-        DecodeError::new("threshold", Problem::Unknown)
-    );
-    assert_eq!(
-        refused(74, &[0, 4]),
-        DecodeError::new("threshold", Problem::Unknown)
-    );
-    assert_eq!(
-        refused(110, other.as_slice()),
-        DecodeError::new("package", Problem::Unknown)
-    );
-    assert_eq!(
-        refused(member(0), &[0, 0]),
-        DecodeError::new("index", Problem::Unknown)
-    );
-    assert_eq!(
-        refused(member(1), &[0, 1]),
-        DecodeError::new("index", Problem::NotCanonical)
-    );
+    assert_eq!(refused(0, &[1]), DecodeError::new("version", Problem::Unknown));
+    assert_eq!(refused(65, &[0]), DecodeError::new("purpose", Problem::Unknown));
+    assert_eq!(refused(74, &[0, 1]), DecodeError::new("threshold", Problem::Unknown));
+    assert_eq!(refused(74, &[0, 4]), DecodeError::new("threshold", Problem::Unknown));
+    assert_eq!(refused(110, other.as_slice()), DecodeError::new("package", Problem::Unknown));
+    assert_eq!(refused(member(0), &[0, 0]), DecodeError::new("index", Problem::Unknown));
+    assert_eq!(refused(member(1), &[0, 1]), DecodeError::new("index", Problem::NotCanonical));
     for number in 0..3 {
         let error = refused(member(number) + 34, other.as_slice());
         assert_eq!(
@@ -252,19 +198,12 @@ fn key_records_that_contradict_themselves_are_refused() {
         );
     }
     let twice = package[member(0) + 2..member(0) + 34].to_vec();
-    assert_eq!(
-        refused(member(1) + 2, &twice),
-        DecodeError::new("package", Problem::Unknown)
-    );
+    assert_eq!(refused(member(1) + 2, &twice), DecodeError::new("package", Problem::Unknown));
 
     let mut stolen = share.dangerous_to_bytes();
     stolen[2] = 2;
     let error = KeyShare::dangerous_from_bytes(&stolen).unwrap_err();
-    assert_eq!(
-        error,
-        DecodeError::new("secret", Problem::Unknown),
-        "another member's index"
-    );
+    assert_eq!(error, DecodeError::new("secret", Problem::Unknown), "another member's index");
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -339,12 +278,8 @@ fn a59_moved_boundaries_hash_differently() {
     let hash = |fields: &[&[u8]]| transcript::hash(Tag::SSID).fields(fields).digest();
     let lists =
         |items: &[&[u8]], rest: &[u8]| transcript::hash(Tag::SSID).list(items).field(rest).digest();
-    let two_fields = [
-        hash(&[b"ab", b"c"]),
-        hash(&[b"a", b"bc"]),
-        hash(&[b"abc", b""]),
-        hash(&[b"", b"abc"]),
-    ];
+    let two_fields =
+        [hash(&[b"ab", b"c"]), hash(&[b"a", b"bc"]), hash(&[b"abc", b""]), hash(&[b"", b"abc"])];
     let list_and_field = [
         lists(&[b"ab", b"c"], b""),
         lists(&[b"ab"], b"c"),
@@ -363,23 +298,9 @@ fn a59_moved_boundaries_hash_differently() {
 fn the_transcript_is_what_the_notes_say() {
     use transcript::ciphersuite::sha256;
     let tag = sha256(&[b"TS1/v1/", b"ssid"]);
-    let by_hand = sha256(&[
-        &tag,
-        &tag,
-        &[0, 0, 0, 2],
-        b"ab",
-        &[0, 0, 0, 2],
-        &[0, 0, 0, 1],
-        b"c",
-        &[0; 4],
-    ]);
-    assert_eq!(
-        transcript::hash(Tag::SSID)
-            .field(b"ab")
-            .list([&b"c"[..], b""])
-            .digest(),
-        by_hand
-    );
+    let by_hand =
+        sha256(&[&tag, &tag, &[0, 0, 0, 2], b"ab", &[0, 0, 0, 2], &[0, 0, 0, 1], b"c", &[0; 4]]);
+    assert_eq!(transcript::hash(Tag::SSID).field(b"ab").list([&b"c"[..], b""]).digest(), by_hand);
     let wide = transcript::wide(Tag::SSID).field(b"x").digest();
     let lane = |lane: u8| transcript::hash(Tag::SSID).u8(lane).field(b"x").digest();
     assert_eq!(wide.to_vec(), [lane(0), lane(1)].concat());

@@ -39,9 +39,8 @@ fn interpolate<G: KeyGroup>(
 }
 
 fn shares_make_the_key<G: KeyGroup>(simulator: &Simulator, threshold: u16, parties: u16) {
-    let shares: BTreeMap<_, _> = (1..=parties)
-        .map(|i| (PartyIndex::new(i).unwrap(), &simulator.output(i).share))
-        .collect();
+    let shares: BTreeMap<_, _> =
+        (1..=parties).map(|i| (PartyIndex::new(i).unwrap(), &simulator.output(i).share)).collect();
     let public = simulator.output(1).share.public().clone();
     let key = public.view::<G>().unwrap().group_key;
     for (index, share) in &shares {
@@ -83,24 +82,15 @@ fn a11_the_certificate_is_the_same_everywhere_and_verifies_alone() {
     let roster = &simulator.committee.roster;
     for index in 1..=3 {
         assert_eq!(&simulator.output(index).certificate, certificate);
-        assert_eq!(
-            simulator.output(index).share.public().key_id(),
-            certificate.key_id()
-        );
+        assert_eq!(simulator.output(index).share.public().key_id(), certificate.key_id());
     }
     assert_eq!(certificate.verify(roster), Ok(()));
     let bytes = certificate.encode();
-    assert_eq!(
-        DkgCertificate::decode(roster, &bytes).as_ref(),
-        Ok(certificate)
-    );
+    assert_eq!(DkgCertificate::decode(roster, &bytes).as_ref(), Ok(certificate));
     for at in 0..bytes.len() {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
-        assert!(
-            DkgCertificate::decode(roster, &changed).is_err(),
-            "byte {at}"
-        );
+        assert!(DkgCertificate::decode(roster, &changed).is_err(), "byte {at}");
     }
     let two: Vec<_> = certificate.parts().values().take(2).collect();
     let missing = Err(Rejection::InvalidCertificate("a part is missing"));
@@ -121,10 +111,7 @@ fn writes_come_before_what_depends_on_them() {
     simulator.run();
     for stored in simulator.stores.values() {
         let kinds: Vec<_> = stored.iter().map(|write| write.kind).collect();
-        assert_eq!(
-            kinds,
-            [WriteKind::Replay, WriteKind::Share, WriteKind::Certificate]
-        );
+        assert_eq!(kinds, [WriteKind::Replay, WriteKind::Share, WriteKind::Certificate]);
     }
 }
 
@@ -137,11 +124,7 @@ fn a11_a_party_that_misses_the_last_message_finishes_from_its_stored_share() {
     simulator.run_with(|_, flight| {
         let count = sent.entry((flight.from, flight.to)).or_insert(0);
         *count += 1;
-        if flight.to == stuck && *count == 3 {
-            vec![]
-        } else {
-            vec![flight]
-        }
+        if flight.to == stuck && *count == 3 { vec![] } else { vec![flight] }
     });
     assert!(!simulator.results.contains_key(&stuck));
     simulator.expire();
@@ -155,11 +138,8 @@ fn a11_a_party_that_misses_the_last_message_finishes_from_its_stored_share() {
     let parts = simulator.output(1).certificate.parts();
     let incomplete: Vec<_> = parts.values().take(1).collect();
     assert!(pending().finish(incomplete).is_err());
-    let others: Vec<_> = parts
-        .iter()
-        .filter(|(node, _)| **node != stuck)
-        .map(|(_, part)| part)
-        .collect();
+    let others: Vec<_> =
+        parts.iter().filter(|(node, _)| **node != stuck).map(|(_, part)| part).collect();
     let finished = pending().finish(others).unwrap();
     assert_eq!(&finished.certificate, &simulator.output(1).certificate);
     assert_eq!(finished.share.public(), simulator.output(1).share.public());
@@ -168,11 +148,7 @@ fn a11_a_party_that_misses_the_last_message_finishes_from_its_stored_share() {
     // The certificate of another key is refused.
     let mut other = Simulator::start_with(simulator.committee.clone(), Purpose::Bip340, 2, 4);
     other.run();
-    assert!(
-        pending()
-            .finish(other.output(1).certificate.parts().values())
-            .is_err()
-    );
+    assert!(pending().finish(other.output(1).certificate.parts().values()).is_err());
 }
 
 #[test]
@@ -192,10 +168,7 @@ fn a13_a_bip340_key_commits_to_an_empty_script_tree() {
         let even = Point::lift_x("x", &internal.x_bytes()).unwrap();
         let tweak = bip340_tagged("TapTweak", &[&even.x_bytes()]);
         let output = even + Point::mul_base(&Scalar::decode("tweak", &tweak).unwrap());
-        assert_eq!(
-            simulator.output(1).share.public().public_key(),
-            output.encode().as_slice()
-        );
+        assert_eq!(simulator.output(1).share.public().public_key(), output.encode().as_slice());
         parities.insert((internal.has_even_y(), output.has_even_y()));
     }
     assert_eq!(parities.len(), 4, "all combinations of parities occur");
@@ -232,11 +205,7 @@ fn a76_every_order_of_the_messages_gives_the_same_key() {
             delivered.push(flight);
         }
         for index in 1..=3 {
-            assert_eq!(
-                simulator.output(index).share.public(),
-                &reference,
-                "order {order}"
-            );
+            assert_eq!(simulator.output(index).share.public(), &reference, "order {order}");
         }
     }
 }

@@ -51,11 +51,7 @@ fn cheated(simulator: &mut Simulator) -> Vec<u8> {
         };
         vec![Flight { bytes, ..flight }]
     });
-    let Error::Aborted(Abort {
-        evidence: Some(evidence),
-        ..
-    }) = simulator.error(1)
-    else {
+    let Error::Aborted(Abort { evidence: Some(evidence), .. }) = simulator.error(1) else {
         panic!("no evidence")
     };
     evidence.encode()
@@ -64,12 +60,7 @@ fn cheated(simulator: &mut Simulator) -> Vec<u8> {
 /// The context of evidence about the run of this committee with this seed, with its length in front.
 fn context(simulator: &Simulator, seed: u64) -> Vec<u8> {
     let committee = simulator.committee.clone();
-    let genuine = cheated(&mut Simulator::start_with(
-        committee,
-        Purpose::Ed25519,
-        2,
-        seed,
-    ));
+    let genuine = cheated(&mut Simulator::start_with(committee, Purpose::Ed25519, 2, seed));
     // Version and claim come before it; its length fits into the last byte of four.
     genuine[2..6 + usize::from(genuine[5])].to_vec()
 }
@@ -97,11 +88,8 @@ fn two_messages_are_equivocation_only_for_one_place() {
         to: Recipient::Everyone,
     };
     let seal = |header: Header, body: &[u8]| {
-        Envelope::open(
-            &committee.roster,
-            &Envelope::seal(committee.identity(1), &header, body),
-        )
-        .unwrap()
+        Envelope::open(&committee.roster, &Envelope::seal(committee.identity(1), &header, body))
+            .unwrap()
     };
     let verify = |a: &Envelope, b: &Envelope| {
         let bytes = evidence::Evidence::equivocation(a, b).encode();
@@ -109,21 +97,10 @@ fn two_messages_are_equivocation_only_for_one_place() {
     };
     let base = header(1, Kind::DkgRound1);
     let first = seal(base, b"one");
-    let fault = Fault::Equivocated {
-        message: Kind::DkgRound1,
-    };
-    assert_eq!(
-        verify(&first, &seal(base, b"two")),
-        Ok((committee.node(1), fault))
-    );
-    let elsewhere = Header {
-        session: SessionId::from_bytes([2; 32]),
-        ..base
-    };
-    let private = Header {
-        to: Recipient::One(committee.node(2)),
-        ..base
-    };
+    let fault = Fault::Equivocated { message: Kind::DkgRound1 };
+    assert_eq!(verify(&first, &seal(base, b"two")), Ok((committee.node(1), fault)));
+    let elsewhere = Header { session: SessionId::from_bytes([2; 32]), ..base };
+    let private = Header { to: Recipient::One(committee.node(2)), ..base };
     for (a, b) in [
         (first.clone(), seal(base, b"one")),
         (first.clone(), seal(elsewhere, b"two")),
@@ -144,10 +121,7 @@ fn evidence_is_refused_by_another_roster_and_with_any_byte_changed() {
     for at in 0..bytes.len() {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
-        assert!(
-            evidence::verify(&simulator.committee.roster, &changed).is_err(),
-            "byte {at}"
-        );
+        assert!(evidence::verify(&simulator.committee.roster, &changed).is_err(), "byte {at}");
     }
 }
 
@@ -187,9 +161,7 @@ fn no_made_up_terms_convict_an_honest_dealer() {
     let [first, second, third] = rounds(&simulator, &sent);
     let counted =
         |bytes: &[u8]| [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat();
-    let rest = genuine
-        .strip_prefix(counted(b"ed25519").as_slice())
-        .unwrap();
+    let rest = genuine.strip_prefix(counted(b"ed25519").as_slice()).unwrap();
     let purposes =
         ["bip340", "ecdsa", "ecdsa-raw"].map(|name| [&counted(name.as_bytes()), rest].concat());
     let changed = (0..genuine.len()).map(|at| {
@@ -234,22 +206,15 @@ fn a50_a_second_version_of_round_1_convicts_nobody_who_saw_the_first() {
     };
     let changed: Vec<_> = first.iter().map(version).collect();
     assert_ne!(first, changed);
-    let certificate = third
-        .iter()
-        .find(|bytes| header_of(committee, bytes).from == one);
+    let certificate = third.iter().find(|bytes| header_of(committee, bytes).from == one);
     let verdict = |first: &[Vec<u8>]| {
         let messages = [first, &second, &[certificate.unwrap().clone()]].concat();
         evidence::verify(&committee.roster, &claimed(ROUND3, &context, &messages))
     };
-    assert_eq!(
-        verdict(&first),
-        Err(EvidenceError::NotProven("the certificate is right"))
-    );
+    assert_eq!(verdict(&first), Err(EvidenceError::NotProven("the certificate is right")));
     assert_eq!(
         verdict(&changed),
-        Err(EvidenceError::NotProven(
-            "the accused had seen another round 1"
-        ))
+        Err(EvidenceError::NotProven("the accused had seen another round 1"))
     );
 }
 
@@ -285,10 +250,7 @@ fn a50_honest_originals_prove_nothing_to_a_smaller_roster() {
     let three = Simulator::start(Purpose::Ed25519, 2, 3, 22);
     let bytes = claimed(ECHO, &context(&three, 22), &[claim, shown]);
     for roster in [&smaller, &committee.roster] {
-        assert!(matches!(
-            evidence::verify(roster, &bytes),
-            Err(EvidenceError::NotProven(_))
-        ));
+        assert!(matches!(evidence::verify(roster, &bytes), Err(EvidenceError::NotProven(_))));
     }
 }
 
@@ -310,19 +272,9 @@ fn a50_originals_of_a_round_that_is_open_here_wait_and_then_convict() {
     let committee = simulator.committee.clone();
     let session = simulator.sessions[&one].name().unwrap();
     let mut send = |kind, round, body: &[u8]| {
-        let header = Header {
-            kind,
-            session,
-            round,
-            from: three,
-            to: Recipient::Everyone,
-        };
+        let header = Header { kind, session, round, from: three, to: Recipient::Everyone };
         let bytes = Envelope::seal(committee.identity(3), &header, body);
-        simulator.deliver(Flight {
-            from: three,
-            to: one,
-            bytes,
-        })
+        simulator.deliver(Flight { from: three, to: one, bytes })
     };
     let certificate = [&[1][..], &[7; 64], &[0; 8], &[7; 64]].concat();
     assert_eq!(send(Kind::DkgRound3, 3, &certificate), Ok(()));
@@ -331,9 +283,7 @@ fn a50_originals_of_a_round_that_is_open_here_wait_and_then_convict() {
     assert_eq!(simulator.sessions[&one].waiting_for(), [three].into());
 
     let _ = simulator.deliver(held.unwrap());
-    let fault = Fault::EchoUnsupported {
-        message: Kind::DkgRound2,
-    };
+    let fault = Fault::EchoUnsupported { message: Kind::DkgRound2 };
     let Error::Aborted(abort) = simulator.error(1) else {
         panic!("party 1 ended with {:?}", simulator.error(1));
     };
@@ -342,10 +292,7 @@ fn a50_originals_of_a_round_that_is_open_here_wait_and_then_convict() {
         (&fault, &[(three, Strength::Transferable)][..])
     );
     let bytes = abort.evidence.as_ref().unwrap().encode();
-    assert_eq!(
-        evidence::verify(&committee.roster, &bytes),
-        Ok((three, fault))
-    );
+    assert_eq!(evidence::verify(&committee.roster, &bytes), Ok((three, fault)));
 }
 
 #[test]
@@ -361,13 +308,7 @@ fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
     let committee = simulator.committee.clone();
     let session = simulator.sessions[&one].name().unwrap();
     let seal = |kind, round, body: &[u8]| {
-        let header = Header {
-            kind,
-            session,
-            round,
-            from: three,
-            to: Recipient::Everyone,
-        };
+        let header = Header { kind, session, round, from: three, to: Recipient::Everyone };
         Envelope::seal(committee.identity(3), &header, body)
     };
     let certificate = [&[1][..], &[7; 64], &[0; 8], &[7; 64]].concat();
@@ -376,21 +317,12 @@ fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
     let claim = seal(Kind::DkgRound3, 3, &certificate);
     let shown = seal(Kind::DkgOriginals, 2, &originals);
     for bytes in [&claim, &shown] {
-        let flight = Flight {
-            from: three,
-            to: one,
-            bytes: bytes.clone(),
-        };
+        let flight = Flight { from: three, to: one, bytes: bytes.clone() };
         assert_eq!(simulator.deliver(flight), Ok(()));
     }
     assert_eq!(simulator.sessions[&one].waiting_for(), [three].into());
     simulator.expire();
-    assert_eq!(
-        simulator.error(1),
-        &Error::TimedOut {
-            missing: [three].into()
-        }
-    );
+    assert_eq!(simulator.error(1), &Error::TimedOut { missing: [three].into() });
 
     // Nor does anybody else convict it.
     let mut other = Simulator::start(Purpose::Ed25519, 2, 3, 24);
@@ -400,9 +332,7 @@ fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
     let messages = [first, vec![claim, shown]].concat();
     assert!(matches!(
         evidence::verify(&committee.roster, &claimed(ECHO, &context, &messages)),
-        Err(EvidenceError::NotProven(
-            "the originals are in another version of the protocol"
-        ))
+        Err(EvidenceError::NotProven("the originals are in another version of the protocol"))
     ));
 }
 

@@ -34,18 +34,8 @@ fn sources() -> Vec<(String, String)> {
     assert!(files.len() > 20, "the walk found the sources");
     let read = |path: PathBuf| {
         let text = fs::read_to_string(&path).unwrap();
-        let code = text
-            .split("#[cfg(test)]\nmod tests")
-            .next()
-            .unwrap()
-            .to_owned();
-        (
-            path.strip_prefix(&root)
-                .unwrap()
-                .to_string_lossy()
-                .replace('\\', "/"),
-            code,
-        )
+        let code = text.split("#[cfg(test)]\nmod tests").next().unwrap().to_owned();
+        (path.strip_prefix(&root).unwrap().to_string_lossy().replace('\\', "/"), code)
     };
     files.into_iter().map(read).collect()
 }
@@ -53,14 +43,10 @@ fn sources() -> Vec<(String, String)> {
 /// Files whose code mentions `needle` outside comments.
 fn mentioning(needle: &str) -> Vec<String> {
     let mentions = |code: &str| {
-        code.lines()
-            .any(|line| !line.trim_start().starts_with("//") && line.contains(needle))
+        code.lines().any(|line| !line.trim_start().starts_with("//") && line.contains(needle))
     };
-    let mut files: Vec<_> = sources()
-        .into_iter()
-        .filter(|(_, code)| mentions(code))
-        .map(|(name, _)| name)
-        .collect();
+    let mut files: Vec<_> =
+        sources().into_iter().filter(|(_, code)| mentions(code)).map(|(name, _)| name).collect();
     files.sort();
     files
 }
@@ -69,24 +55,14 @@ fn mentioning(needle: &str) -> Vec<String> {
 fn hashing_happens_in_the_transcript_only() {
     assert_eq!(
         mentioning("sha2::"),
-        [
-            "transcript.rs",
-            "transcript/block.rs",
-            "transcript/ciphersuite.rs"
-        ]
+        ["transcript.rs", "transcript/block.rs", "transcript/ciphersuite.rs"]
     );
 }
 
 #[test]
 fn curve_libraries_end_at_their_modules() {
-    assert_eq!(
-        mentioning("curve25519_dalek::"),
-        ["group/ed25519.rs", "group/ristretto255.rs"]
-    );
-    assert_eq!(
-        mentioning(" k256::"),
-        ["group/secp256k1.rs", "verify.rs"].map(str::to_owned)
-    );
+    assert_eq!(mentioning("curve25519_dalek::"), ["group/ed25519.rs", "group/ristretto255.rs"]);
+    assert_eq!(mentioning(" k256::"), ["group/secp256k1.rs", "verify.rs"].map(str::to_owned));
     assert_eq!(mentioning("ed25519_dalek::"), ["identity.rs"]);
 }
 
@@ -107,33 +83,19 @@ fn a5_message_handlers_do_not_zip() {
         ("ceremony/round3.rs", 1),
     ];
     for (name, code) in sources().into_iter().filter(|(name, _)| {
-        ["ceremony/", "dkg/", "sharing.rs"]
-            .iter()
-            .any(|place| name.starts_with(place))
+        ["ceremony/", "dkg/", "sharing.rs"].iter().any(|place| name.starts_with(place))
             && name != tests
     }) {
         let zips = code.matches(".zip(").count();
-        let expected = allowed
-            .iter()
-            .find(|(file, _)| *file == name)
-            .map_or(0, |(_, count)| *count);
-        assert_eq!(
-            zips, expected,
-            "{name}: check the lengths, then count the new zip here"
-        );
+        let expected =
+            allowed.iter().find(|(file, _)| *file == name).map_or(0, |(_, count)| *count);
+        assert_eq!(zips, expected, "{name}: check the lengths, then count the new zip here");
     }
 }
 
 #[test]
 fn a79_a81_no_clock_no_own_randomness_no_unsafe() {
-    for forbidden in [
-        "SystemTime",
-        "OsRng",
-        "thread_rng",
-        "HashMap",
-        "HashSet",
-        "unsafe ",
-    ] {
+    for forbidden in ["SystemTime", "OsRng", "thread_rng", "HashMap", "HashSet", "unsafe "] {
         assert_eq!(mentioning(forbidden), Vec::<String>::new(), "{forbidden}");
     }
     assert_eq!(mentioning("Instant"), ["io/unix_transport.rs"]);
@@ -166,10 +128,7 @@ fn a25_a81_variable_time_stays_away_from_secrets() {
         "transcript/block.rs",
         "transcript/block/lanes.rs",
     ] {
-        let (_, code) = sources()
-            .into_iter()
-            .find(|(file, _)| file == name)
-            .unwrap();
+        let (_, code) = sources().into_iter().find(|(file, _)| file == name).unwrap();
         assert!(!code.contains("_vartime"), "{name}");
     }
 }
@@ -248,19 +207,12 @@ fn a80_printing_any_type_shows_no_secret() {
     let identity = simulator.committee.identity(1).dangerous_to_seed();
     for secret in [&share[3..35], &identity[..]] {
         for spelling in spellings(secret) {
-            assert!(
-                !printed.contains(&spelling),
-                "a secret is printed as {spelling}"
-            );
+            assert!(!printed.contains(&spelling), "a secret is printed as {spelling}");
         }
     }
     // The test can fail: a public value is found by the same search.
     let public = output.share.public().public_key();
-    assert!(
-        spellings(&public)
-            .iter()
-            .any(|spelling| printed.contains(spelling))
-    );
+    assert!(spellings(&public).iter().any(|spelling| printed.contains(spelling)));
 }
 
 /// Lowest first. What is not named (algebra, encodings, names, errors) is below all of them.
@@ -280,28 +232,15 @@ fn protocols_use_only_what_is_below_them() {
     let layer = |module: &str| LAYERS.iter().position(|layer| layer.contains(&module));
     let (mut seen, mut upward) = (0, Vec::new());
     for (name, code) in sources() {
-        if ["rigged.rs", "tests.rs", "vectors.rs"]
-            .iter()
-            .any(|test| name.ends_with(test))
-        {
+        if ["rigged.rs", "tests.rs", "vectors.rs"].iter().any(|test| name.ends_with(test)) {
             continue;
         }
         let module = name.split(['/', '.']).next().unwrap();
-        let lines = code
-            .lines()
-            .filter(|line| !line.trim_start().starts_with("//"));
+        let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
         for path in lines.collect::<String>().split("crate::").skip(1) {
             // `crate::one::..`, or `crate::{one, other}`.
-            let end = if path.starts_with('{') {
-                &[';'][..]
-            } else {
-                &[':', ';', ' ', ')']
-            };
-            let words = path
-                .split(end)
-                .next()
-                .unwrap()
-                .split(['{', '}', ',', ':', ' ']);
+            let end = if path.starts_with('{') { &[';'][..] } else { &[':', ';', ' ', ')'] };
+            let words = path.split(end).next().unwrap().split(['{', '}', ',', ':', ' ']);
             for used in words.filter(|used| *used != module && layer(used).is_some()) {
                 seen += 1;
                 if layer(used) >= layer(module) {

@@ -78,10 +78,7 @@ fn every_stored_key_generation_and_import_is_finished() {
 
 #[test]
 fn every_stored_reshare_is_activated() {
-    for record in ["reshare", "batch", "possession"]
-        .into_iter()
-        .flat_map(blocks)
-    {
+    for record in ["reshare", "batch", "possession"].into_iter().flat_map(blocks) {
         let prepared = Prepared::dangerous_from_bytes(&record.bytes("stored Share")).unwrap();
         let certificate = Certificate::decode(&record.bytes("stored Certificate")).unwrap();
         let share = prepared.activate(&certificate).unwrap().share.unwrap();
@@ -110,12 +107,7 @@ fn every_backup_and_export_opens() {
 fn all_evidence_convicts_whom_it_did() {
     let faults = [
         ("complaint", Fault::InvalidShare),
-        (
-            "echo",
-            Fault::EchoUnsupported {
-                message: Kind::DkgRound1,
-            },
-        ),
+        ("echo", Fault::EchoUnsupported { message: Kind::DkgRound1 }),
         ("blame", Fault::InvalidSignatureShare),
     ];
     for (name, expected) in faults {

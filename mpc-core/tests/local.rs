@@ -40,16 +40,10 @@ fn what_a_committee_cannot_do_is_refused_and_changes_nothing() {
         assert!(matches!(end, Err(Error::Misuse(_))), "{signers:?}");
     }
     let end = committee.preprocess(&[1, 2], rng);
-    assert!(matches!(
-        end,
-        Err(Error::Misuse(Misuse::WrongPurpose { .. }))
-    ));
+    assert!(matches!(end, Err(Error::Misuse(Misuse::WrongPurpose { .. }))));
     for (threshold, parties) in [(1, 3), (4, 3), (2, 33), (0, 0)] {
         let refusal = Misuse::InvalidParams { threshold, parties };
-        assert_eq!(
-            committee.reshare(threshold, parties, rng),
-            Err(refusal.into())
-        );
+        assert_eq!(committee.reshare(threshold, parties, rng), Err(refusal.into()));
     }
     assert_eq!(*committee.public(), before);
     assert!(committee.sign(&[3, 1], &request, rng).is_ok());

@@ -59,10 +59,7 @@ impl Wanted {
             while at + 32 <= end {
                 let length = PART.min(end - at);
                 // Some of what is mapped cannot be read.
-                if memory
-                    .read_exact_at(&mut part[..length], at as u64)
-                    .is_err()
-                {
+                if memory.read_exact_at(&mut part[..length], at as u64).is_err() {
                     break;
                 }
                 for place in 0..=length - 32 {
@@ -131,10 +128,7 @@ fn ecdsa(wanted: &mut Wanted) {
     let index = signers.committee.roster.index(&me).unwrap();
     let members = signers.public.members();
     let mut of_me = members.iter().filter(|member| member.index == index);
-    assert_eq!(
-        of_me.next().unwrap().verifying_share,
-        point.encode().as_slice()
-    );
+    assert_eq!(of_me.next().unwrap().verifying_share, point.encode().as_slice());
     wanted.add("key share", secret);
     want_draws(wanted);
     let entries = signers.preprocess(&set, SEED);
@@ -223,9 +217,7 @@ fn refresh_and_backup(wanted: &mut Wanted) {
     let recovery = ExchangeKey::generate(rng);
     wanted.add("recovery key", &recovery.dangerous_to_bytes());
     let backup = backup::create(share, &recovery.public(), rng).unwrap();
-    backup
-        .restore(share.public(), share.index(), &recovery)
-        .unwrap();
+    backup.restore(share.public(), share.index(), &recovery).unwrap();
 }
 
 /// A secret in blocks that are freed as they are: more than what follows can use again.

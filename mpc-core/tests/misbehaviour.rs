@@ -47,31 +47,20 @@ struct Field {
 }
 
 /// What messages of keys with a setup for every pair have in addition: about each of two peers, or once for each of them.
-const PEERS: [(&str, &str, &str, &str); 2] = [
-    ("gen1", "reuse1", "A1", "pid1"),
-    ("gen2", "reuse2", "A2", "pid2"),
-];
+const PEERS: [(&str, &str, &str, &str); 2] =
+    [("gen1", "reuse1", "A1", "pid1"), ("gen2", "reuse2", "A2", "pid2")];
 
 fn layout<G: Group>(purpose: Purpose) -> Vec<Field> {
     let mut fields = Vec::new();
     let mut message = |kind, parts: &[(&'static str, usize, Content)]| {
         let mut at = 0;
         for (name, len, content) in parts {
-            fields.push(Field {
-                kind,
-                name,
-                at: at..at + len,
-                content: *content,
-            });
+            fields.push(Field { kind, name, at: at..at + len, content: *content });
             at += len;
         }
     };
     use Content::{Bytes, Exchange, ExchangeScalar, ProofPoint};
-    let mut round1 = vec![
-        ("nonce", 32, Bytes),
-        ("D", 32, Exchange),
-        ("com", 32, Bytes),
-    ];
+    let mut round1 = vec![("nonce", 32, Bytes), ("D", 32, Exchange), ("com", 32, Bytes)];
     let mut certificate = vec![
         ("form", 1, Bytes),
         ("echo", 32, Bytes),
@@ -81,11 +70,7 @@ fn layout<G: Group>(purpose: Purpose) -> Vec<Field> {
     ];
     if purpose.needs_pairs() {
         for (generation, reuse, offer, name) in PEERS {
-            round1.extend([
-                (generation, 4, Bytes),
-                (reuse, 1, Bytes),
-                (offer, 32, Bytes),
-            ]);
+            round1.extend([(generation, 4, Bytes), (reuse, 1, Bytes), (offer, 32, Bytes)]);
             certificate.push((name, 32, Bytes));
         }
     }
@@ -171,24 +156,19 @@ fn broken<G: Group>(
         Change::Ones => vec![0xFF; own.len()],
         Change::OtherParty => other.to_vec(),
         Change::OtherSession => old.to_vec(),
-        Change::Identity if exchange => Point::<Ristretto255>::identity()
-            .encode()
-            .as_slice()
-            .to_vec(),
+        Change::Identity if exchange => {
+            Point::<Ristretto255>::identity().encode().as_slice().to_vec()
+        }
         Change::Identity => Point::<G>::identity().encode().as_slice().to_vec(),
         Change::Negated => match field.content {
             Content::Scalar => (-Scalar::<G>::decode("", own).unwrap()).encode().to_vec(),
-            Content::ExchangeScalar => (-Scalar::<Ristretto255>::decode("", own).unwrap())
-                .encode()
-                .to_vec(),
-            _ if exchange => (-Point::<Ristretto255>::decode("", own).unwrap())
-                .encode()
-                .as_slice()
-                .to_vec(),
-            _ => (-Point::<G>::decode("", own).unwrap())
-                .encode()
-                .as_slice()
-                .to_vec(),
+            Content::ExchangeScalar => {
+                (-Scalar::<Ristretto255>::decode("", own).unwrap()).encode().to_vec()
+            }
+            _ if exchange => {
+                (-Point::<Ristretto255>::decode("", own).unwrap()).encode().as_slice().to_vec()
+            }
+            _ => (-Point::<G>::decode("", own).unwrap()).encode().as_slice().to_vec(),
         },
         Change::Torsion(which) => {
             let point = Point::<Ed25519>::decode("", own).unwrap();
@@ -198,10 +178,7 @@ fn broken<G: Group>(
 }
 
 fn malformed(message: Kind, field: &'static str, problem: Problem) -> Fault {
-    Fault::Malformed {
-        message,
-        error: DecodeError::new(field, problem),
-    }
+    Fault::Malformed { message, error: DecodeError::new(field, problem) }
 }
 
 /// The fault that a change must lead to.
@@ -223,14 +200,10 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
             ("A1" | "A2", Change::Ones) => malformed(field.kind, "offer", Problem::NotCanonical),
             ("D", Change::Ones) => malformed(field.kind, "receiving_key", Problem::NotOnCurve),
             // The cheat goes on with what it had drawn, which exposes a second version of its message.
-            _ => Fault::Equivocated {
-                message: Kind::DkgRound1,
-            },
+            _ => Fault::Equivocated { message: Kind::DkgRound1 },
         },
         Kind::DkgRound2 => match (field.name, change) {
-            ("echo", _) => Fault::EchoUnsupported {
-                message: Kind::DkgRound1,
-            },
+            ("echo", _) => Fault::EchoUnsupported { message: Kind::DkgRound1 },
             ("C0" | "C1", Change::Zero) if ed25519 => {
                 malformed(field.kind, "coefficients", Problem::Torsion)
             }
@@ -238,11 +211,7 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
                 malformed(field.kind, "coefficients", Problem::Identity)
             }
             ("C0" | "C1", Change::Ones) => {
-                let problem = if ed25519 {
-                    Problem::NotCanonical
-                } else {
-                    Problem::Unknown
-                };
+                let problem = if ed25519 { Problem::NotCanonical } else { Problem::Unknown };
                 malformed(field.kind, "coefficients", problem)
             }
             ("C0" | "C1", Change::Torsion(_)) => {
@@ -259,23 +228,12 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
             ("poe.z", Change::Ones) => {
                 malformed(field.kind, "sending_proof", Problem::NotCanonical)
             }
-            ("pop0.T" | "pop0.z", _) => Fault::InvalidProof {
-                proof: "coefficient",
-                number: 0,
-            },
-            ("pop1.T" | "pop1.z", _) => Fault::InvalidProof {
-                proof: "coefficient",
-                number: 1,
-            },
-            ("poe.T" | "poe.z", _) => Fault::InvalidProof {
-                proof: "sending key",
-                number: 0,
-            },
+            ("pop0.T" | "pop0.z", _) => Fault::InvalidProof { proof: "coefficient", number: 0 },
+            ("pop1.T" | "pop1.z", _) => Fault::InvalidProof { proof: "coefficient", number: 1 },
+            ("poe.T" | "poe.z", _) => Fault::InvalidProof { proof: "sending key", number: 0 },
             (_, Change::Ones) => malformed(field.kind, "shares", Problem::NotCanonical),
             // The cheat's own share concerns nobody else: only its echo shows that it had sent another version.
-            ("ct3", _) => Fault::Equivocated {
-                message: Kind::DkgRound2,
-            },
+            ("ct3", _) => Fault::Equivocated { message: Kind::DkgRound2 },
             _ => Fault::InvalidShare,
         },
         _ => match (field.name, change) {
@@ -285,15 +243,10 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
             _ if resized => malformed(field.kind, "body", Problem::Length),
             ("epoch", Change::Ones) => malformed(field.kind, "epoch", Problem::Unknown),
             ("attempt", Change::Ones) => malformed(field.kind, "attempt", Problem::Unknown),
-            ("echo", _) => Fault::EchoUnsupported {
-                message: Kind::DkgRound2,
-            },
+            ("echo", _) => Fault::EchoUnsupported { message: Kind::DkgRound2 },
             ("T", _) => Fault::CertificateMismatch,
             // The names of the setups are under the signature.
-            ("sig" | "pid1" | "pid2", _) => Fault::InvalidProof {
-                proof: "certificate",
-                number: 0,
-            },
+            ("sig" | "pid1" | "pid2", _) => Fault::InvalidProof { proof: "certificate", number: 0 },
             other => panic!("no expectation for {other:?}"),
         },
     }
@@ -302,28 +255,14 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
 fn convicted(simulator: &Simulator, index: u16, fault: &Fault, case: &str) {
     let cheat = simulator.committee.node(CHEAT);
     assert!(
-        simulator
-            .results
-            .contains_key(&simulator.committee.node(index)),
+        simulator.results.contains_key(&simulator.committee.node(index)),
         "{case}: party {index} has not ended"
     );
-    let Error::Aborted(Abort {
-        fault: found,
-        culprits,
-        evidence,
-    }) = simulator.error(index)
-    else {
-        panic!(
-            "{case}: party {index} ended with {:?}",
-            simulator.error(index)
-        );
+    let Error::Aborted(Abort { fault: found, culprits, evidence }) = simulator.error(index) else {
+        panic!("{case}: party {index} ended with {:?}", simulator.error(index));
     };
     assert_eq!(found, fault, "{case}: party {index}");
-    assert_eq!(
-        culprits,
-        &[(cheat, Strength::Transferable)],
-        "{case}: party {index}"
-    );
+    assert_eq!(culprits, &[(cheat, Strength::Transferable)], "{case}: party {index}");
     let bytes = evidence.as_ref().unwrap().encode();
     let verdict = evidence::verify(&simulator.committee.roster, &bytes);
     assert_eq!(verdict, Ok((cheat, fault.clone())), "{case}: party {index}");
@@ -352,10 +291,7 @@ fn live_pairs(
             let nodes = [one, other].map(|index| committee.node(index));
             let records = PairRecord::deal(nodes, 3, &mut rng(u64::from(one * other)));
             for (node, record) in nodes.into_iter().zip(records) {
-                let status = PairStatus {
-                    last_generation: 3,
-                    live: Some(Arc::new(record)),
-                };
+                let status = PairStatus { last_generation: 3, live: Some(Arc::new(record)) };
                 let peer = nodes.into_iter().find(|peer| *peer != node).unwrap();
                 pairs.entry(node).or_default().insert(peer, status);
             }
@@ -375,11 +311,7 @@ fn cases<G: Group>(committee: &Committee, purpose: Purpose) -> Vec<(Field, Chang
     let other_session = bodies(&mut start(committee, purpose, 2));
     let this_session = bodies(&mut start(committee, purpose, 1));
     let body = |of: &[(Kind, u16, Vec<u8>)], kind, sender| {
-        of.iter()
-            .find(|(k, s, _)| (*k, *s) == (kind, sender))
-            .unwrap()
-            .2
-            .clone()
+        of.iter().find(|(k, s, _)| (*k, *s) == (kind, sender)).unwrap().2.clone()
     };
     for field in layout::<G>(purpose) {
         let own = body(&this_session, field.kind, CHEAT)[field.at.clone()].to_vec();
@@ -429,22 +361,15 @@ fn matrix<G: Group>(purpose: Purpose) {
         let mut simulator = cheated(begun, &field, &replacement, None);
         let cheat = simulator.committee.node(CHEAT);
         // A cheat that has finished does not answer for the echo it broke: that is silence, not proof.
-        let silent = (
-            field.kind,
-            field.name,
-            change == Change::Absent || change == Change::Longer,
-        ) == (Kind::DkgRound3, "echo", false);
+        let silent = (field.kind, field.name, change == Change::Absent || change == Change::Longer)
+            == (Kind::DkgRound3, "echo", false);
         if silent {
             simulator.expire();
         }
         for index in 1..CHEAT {
             if silent {
                 let missing = [cheat].into();
-                assert_eq!(
-                    simulator.error(index),
-                    &Error::TimedOut { missing },
-                    "{case}"
-                );
+                assert_eq!(simulator.error(index), &Error::TimedOut { missing }, "{case}");
             } else {
                 convicted(&simulator, index, &expected::<G>(&field, change), &case);
             }
@@ -464,10 +389,7 @@ fn matrix_towards_one<G: Group>(purpose: Purpose) {
         let simulator = cheated(begun, &field, &replacement, Some(1));
         for index in 1..CHEAT {
             let party = simulator.committee.node(index);
-            assert!(
-                simulator.results.contains_key(&party),
-                "{case}: {index} waits"
-            );
+            assert!(simulator.results.contains_key(&party), "{case}: {index} waits");
             let Error::Aborted(abort) = simulator.error(index) else {
                 panic!("{case}: party {index}: {:?}", simulator.error(index));
             };

@@ -81,10 +81,7 @@ impl Pair {
     fn run(&self, seed: u64) -> (SenderOutput, ReceiverOutput) {
         let (receiver, first) = self.first(seed);
         let (sender, second) = self.second(&first, !seed).expect("an honest receiver");
-        (
-            sender,
-            self.third(receiver, &second).expect("an honest sender"),
-        )
+        (sender, self.third(receiver, &second).expect("an honest sender"))
     }
 }
 
@@ -154,16 +151,10 @@ fn no_bit_of_any_output_is_biased() {
     // 1792 counts of 256 fair coins: 8 is the standard deviation, six of them happen once in 280 000 tries.
     for (value, counts) in set.iter().enumerate() {
         for (bit, count) in counts.iter().enumerate() {
-            assert!(
-                (80..=176).contains(count),
-                "value {value}, bit {bit}: {count} of 256"
-            );
+            assert!((80..=176).contains(count), "value {value}, bit {bit}: {count} of 256");
         }
         let total: u32 = counts.iter().sum();
-        assert!(
-            (31_700..=33_836).contains(&total),
-            "value {value}: {total} of 65536"
-        );
+        assert!((31_700..=33_836).contains(&total), "value {value}: {total} of 65536");
     }
 }
 
@@ -225,28 +216,14 @@ fn a42_scalars_at_or_above_the_order_are_malformed_not_failed() {
 
 #[test]
 fn short_messages_are_refused_by_field() {
-    for (len, field) in [
-        (0, "U"),
-        (14_335, "U"),
-        (14_336, "xt"),
-        (14_351, "xt"),
-        (14_383, "hV"),
-    ] {
+    for (len, field) in [(0, "U"), (14_335, "U"), (14_336, "xt"), (14_351, "xt"), (14_383, "hV")] {
         let error = extension::Message::read(&mut Reader::new(&vec![0; len]));
-        assert_eq!(
-            error,
-            Err(DecodeError::new(field, Problem::Length)),
-            "{len} bytes"
-        );
+        assert_eq!(error, Err(DecodeError::new(field, Problem::Length)), "{len} bytes");
     }
     for (len, field) in [(0, "Q"), (73_727, "Q"), (73_759, "hu"), (73_791, "v")] {
         let short = vec![0; len];
         let error = vole::Message::read(&mut Reader::new(&short));
-        assert_eq!(
-            error,
-            Err(DecodeError::new(field, Problem::Length)),
-            "{len} bytes"
-        );
+        assert_eq!(error, Err(DecodeError::new(field, Problem::Length)), "{len} bytes");
     }
 }
 
@@ -275,32 +252,10 @@ fn a23_the_nonce_of_an_extension_depends_on_everything() {
     let others = [
         (SessionId::from_bytes([9; 32]), contribution, base),
         (session, [9; 32], base),
-        (
-            session,
-            contribution,
-            Direction {
-                receiver: node,
-                ..base
-            },
-        ),
-        (
-            session,
-            contribution,
-            Direction {
-                sender: node,
-                ..base
-            },
-        ),
+        (session, contribution, Direction { receiver: node, ..base }),
+        (session, contribution, Direction { sender: node, ..base }),
         (session, contribution, Direction { pair, ..base }),
-        (
-            session,
-            contribution,
-            Direction {
-                receiver: base.sender,
-                sender: base.receiver,
-                ..base
-            },
-        ),
+        (session, contribution, Direction { receiver: base.sender, sender: base.receiver, ..base }),
     ];
     let reference = Nonce::new(&session, &contribution, &base);
     for (session, contribution, direction) in others {
@@ -317,30 +272,9 @@ fn a22_a23_the_pads_of_a_multiplication_depend_on_everything() {
     let (node, setup) = (NodeId::from_bytes([9; 32]), PairId::from_bytes([9; 32]));
     let others = [
         (SessionId::from_bytes([9; 32]), base, hash),
-        (
-            session,
-            Direction {
-                receiver: node,
-                ..base
-            },
-            hash,
-        ),
-        (
-            session,
-            Direction {
-                sender: node,
-                ..base
-            },
-            hash,
-        ),
-        (
-            session,
-            Direction {
-                pair: setup,
-                ..base
-            },
-            hash,
-        ),
+        (session, Direction { receiver: node, ..base }, hash),
+        (session, Direction { sender: node, ..base }, hash),
+        (session, Direction { pair: setup, ..base }, hash),
         (session, base, other_hash),
     ];
     let reference = Context::new(&session, &base, &hash);
@@ -384,10 +318,7 @@ fn a22_the_same_setup_and_choices_in_another_session_share_no_byte_pattern() {
     let (_, two) = later.first(1);
     // Same seeds and same choices: were the columns equal too, the difference of the corrections would be zero.
     let equal = one.iter().zip(&two).filter(|(a, b)| a == b).count();
-    assert!(
-        equal < 120,
-        "14 384 bytes agree by chance in about 56 places, got {equal}"
-    );
+    assert!(equal < 120, "14 384 bytes agree by chance in about 56 places, got {equal}");
 }
 
 #[test]
@@ -494,10 +425,7 @@ fn reduction_of_32_bytes_subtracts_the_order_at_most_once() {
     assert!(Scalar::from_be_reduced(&[0; 32]).is_zero());
     let mut wide = [0; 64];
     wide[32..].fill(0xFF);
-    assert_eq!(
-        Scalar::from_be_reduced(&[0xFF; 32]),
-        Scalar::<Secp256k1>::from_wide_be(&wide)
-    );
+    assert_eq!(Scalar::from_be_reduced(&[0xFF; 32]), Scalar::<Secp256k1>::from_wide_be(&wide));
 }
 
 proptest! {

@@ -9,23 +9,14 @@ pub(crate) struct Record(BTreeMap<String, String>);
 impl Record {
     /// All blocks of a file.
     pub(crate) fn parse(text: &str) -> Vec<Self> {
-        let lines = text
-            .lines()
-            .filter(|line| !line.starts_with('#'))
-            .collect::<Vec<_>>();
-        let blocks = lines
-            .split(|line| line.is_empty())
-            .filter(|block| !block.is_empty());
-        blocks
-            .map(|block| Self(block.iter().map(|line| field(line)).collect()))
-            .collect()
+        let lines = text.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>();
+        let blocks = lines.split(|line| line.is_empty()).filter(|block| !block.is_empty());
+        blocks.map(|block| Self(block.iter().map(|line| field(line)).collect())).collect()
     }
 
     /// The value of a field that must be there.
     pub(crate) fn text(&self, name: &str) -> &str {
-        self.0
-            .get(name)
-            .unwrap_or_else(|| panic!("no field {name} in {self:?}"))
+        self.0.get(name).unwrap_or_else(|| panic!("no field {name} in {self:?}"))
     }
 
     /// A field in hexadecimal.
@@ -43,8 +34,6 @@ impl Record {
 }
 
 fn field(line: &str) -> (String, String) {
-    let (name, value) = line
-        .split_once('=')
-        .unwrap_or_else(|| panic!("not a field: {line}"));
+    let (name, value) = line.split_once('=').unwrap_or_else(|| panic!("not a field: {line}"));
     (name.trim().to_owned(), value.trim().to_owned())
 }

@@ -53,9 +53,7 @@ pub fn at(chain: Chain, scheme: Scheme, public_key: &[u8]) -> Result<Address, Ad
         #[cfg(feature = "bitcoin")]
         (Family::Bitcoin, Scheme::Bip340 | Scheme::Ecdsa, Chain::Bitcoin(network)) => {
             let script = output(scheme, public_key)?;
-            Ok(Address::Bitcoin(crate::chain::BitcoinAddress::new(
-                network, script,
-            )))
+            Ok(Address::Bitcoin(crate::chain::BitcoinAddress::new(network, script)))
         }
         #[cfg(feature = "ethereum")]
         (Family::Ethereum, Scheme::Ecdsa, _) => {
@@ -89,18 +87,8 @@ mod tests {
     #[test]
     fn published_addresses() {
         for (chain, scheme, key, expected) in [
-            (
-                "ethereum:1",
-                "ecdsa",
-                ONE,
-                "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf",
-            ),
-            (
-                "ethereum:31337",
-                "ecdsa",
-                TWO,
-                "0x2B5AD5c4795c026514f8317c7a215E218DcCD6cF",
-            ),
+            ("ethereum:1", "ecdsa", ONE, "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf"),
+            ("ethereum:31337", "ecdsa", TWO, "0x2B5AD5c4795c026514f8317c7a215E218DcCD6cF"),
             // BIP 84 and BIP 86, first receiving address of each.
             (
                 "bitcoin:mainnet",
@@ -115,12 +103,7 @@ mod tests {
                 "bc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxqkedrcr",
             ),
             // BIP 173's example of a test network.
-            (
-                "bitcoin:testnet",
-                "ecdsa",
-                ONE,
-                "tb1qw508d6qejxtdg4y5r3zarvary0c5xw7kxpjzsx",
-            ),
+            ("bitcoin:testnet", "ecdsa", ONE, "tb1qw508d6qejxtdg4y5r3zarvary0c5xw7kxpjzsx"),
         ] {
             assert_eq!(address(chain, scheme, key).as_deref(), Ok(expected));
         }
@@ -137,10 +120,7 @@ mod tests {
             address("bitcoin:mainnet", "bip340", &odd),
             address("bitcoin:mainnet", "bip340", ONE)
         );
-        assert_ne!(
-            address("ethereum:1", "ecdsa", &odd),
-            address("ethereum:1", "ecdsa", ONE)
-        );
+        assert_ne!(address("ethereum:1", "ecdsa", &odd), address("ethereum:1", "ecdsa", ONE));
     }
 
     #[test]

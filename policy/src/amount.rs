@@ -51,9 +51,7 @@ impl Amount {
             return Err(AmountError::Empty);
         }
         if let Some(offset) = text.chars().position(|c| !c.is_ascii_digit()) {
-            return Err(AmountError::NotADigit {
-                position: offset.saturating_add(1),
-            });
+            return Err(AmountError::NotADigit { position: offset.saturating_add(1) });
         }
         if text.len() > 1 && text.starts_with('0') {
             return Err(AmountError::LeadingZero);
@@ -61,9 +59,7 @@ impl Amount {
         if text.len() > MAX_DIGITS {
             return Err(AmountError::TooLarge);
         }
-        U256::from_str_radix(text, 10)
-            .map(Self)
-            .map_err(|_| AmountError::TooLarge)
+        U256::from_str_radix(text, 10).map(Self).map_err(|_| AmountError::TooLarge)
     }
 
     /// The amount of that many base units.
@@ -137,11 +133,8 @@ impl Amount {
         }
         let (numerator, denominator) = (U256::from(numerator), U256::from(denominator));
         let whole = self.0.checked_div(denominator)?.checked_mul(numerator)?;
-        let rest = self
-            .0
-            .checked_rem(denominator)?
-            .checked_mul(numerator)?
-            .checked_div(denominator)?;
+        let rest =
+            self.0.checked_rem(denominator)?.checked_mul(numerator)?.checked_div(denominator)?;
         whole.checked_add(rest).map(Self)
     }
 }
@@ -171,10 +164,7 @@ mod tests {
         assert_eq!(Amount::parse(over), Err(AmountError::TooLarge));
         assert_eq!(Amount::parse(&"9".repeat(4096)), Err(AmountError::TooLarge));
         assert_eq!(Amount::parse("0"), Ok(Amount::ZERO));
-        assert_eq!(
-            Amount::parse("5000000000"),
-            Ok(Amount::from_u64(5_000_000_000))
-        );
+        assert_eq!(Amount::parse("5000000000"), Ok(Amount::from_u64(5_000_000_000)));
         assert_eq!(Amount::parse(""), Err(AmountError::Empty));
         assert_eq!(Amount::parse("00"), Err(AmountError::LeadingZero));
         assert_eq!(Amount::parse("07"), Err(AmountError::LeadingZero));
@@ -202,11 +192,7 @@ mod tests {
             ("NaN", 1),
             ("inf", 1),
         ] {
-            assert_eq!(
-                Amount::parse(text),
-                Err(AmountError::NotADigit { position }),
-                "{text:?}"
-            );
+            assert_eq!(Amount::parse(text), Err(AmountError::NotADigit { position }), "{text:?}");
         }
     }
 
@@ -221,15 +207,9 @@ mod tests {
 
     #[test]
     fn a_share_of_a_limit_is_rounded_down() {
-        assert_eq!(
-            Amount::from_u64(10).scaled_floor(2, 3),
-            Some(Amount::from_u64(6))
-        );
+        assert_eq!(Amount::from_u64(10).scaled_floor(2, 3), Some(Amount::from_u64(6)));
         assert_eq!(Amount::from_u64(1).scaled_floor(2, 3), Some(Amount::ZERO));
-        assert_eq!(
-            Amount::MAX.scaled_floor(u64::MAX, u64::MAX),
-            Some(Amount::MAX)
-        );
+        assert_eq!(Amount::MAX.scaled_floor(u64::MAX, u64::MAX), Some(Amount::MAX));
         assert_eq!(Amount::MAX.scaled_floor(1, 1), Some(Amount::MAX));
         assert_eq!(Amount::from_u64(9).scaled_floor(3, 2), None);
         assert_eq!(Amount::from_u64(9).scaled_floor(0, 0), None);

@@ -97,10 +97,7 @@ impl Approval {
             ("request", self.request == intent.digest()),
             ("policy", self.policy == *policy),
             ("wallet", self.wallet == intent.wallet),
-            (
-                "display",
-                self.lines == own_lines && self.display == display_digest(own_lines),
-            ),
+            ("display", self.lines == own_lines && self.display == display_digest(own_lines)),
         ];
         match fields.into_iter().find(|(_, equal)| !equal) {
             None => Ok(()),
@@ -118,9 +115,7 @@ impl Approval {
     }
 
     pub(crate) fn write_lines(&self, writer: TextWriter) -> TextWriter {
-        self.lines
-            .iter()
-            .fold(writer, |writer, line| writer.line("line", line))
+        self.lines.iter().fold(writer, |writer, line| writer.line("line", line))
     }
 
     pub(crate) fn read(
@@ -137,15 +132,7 @@ impl Approval {
         if display != display_digest(&lines) {
             return Err(StatementError::BadValue { key: "display" });
         }
-        Ok(Self {
-            common,
-            request,
-            decision,
-            policy,
-            display,
-            wallet,
-            lines,
-        })
+        Ok(Self { common, request, decision, policy, display, wallet, lines })
     }
 }
 
@@ -160,10 +147,7 @@ pub fn display_digest(lines: &[String]) -> [u8; 32] {
 #[must_use]
 pub fn summary_lines(intent: &Intent, rendering: &[String]) -> Vec<String> {
     let mut lines = vec![
-        format!(
-            "initiator {} asks wallet {} on {}",
-            intent.initiator, intent.wallet, intent.chain
-        ),
+        format!("initiator {} asks wallet {} on {}", intent.initiator, intent.wallet, intent.chain),
         format!("request valid until {}", format_utc(intent.expires_ms)),
     ];
     lines.extend(rendering.iter().cloned());

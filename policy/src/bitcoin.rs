@@ -100,12 +100,9 @@ pub(crate) fn plan(
 
     let spends = spends(&parsed, &wallet)?;
     let mut outputs = Outputs::read(&parsed, &wallet, &spends, (network, from))?;
-    let spent = spends.iter().try_fold(0_u64, |sum, spend| {
-        sum.checked_add(spend.previous.value.to_sat())
-    });
-    let fee = spent
-        .and_then(|spent| spent.checked_sub(outputs.sum))
-        .ok_or(Refusal::Amounts)?;
+    let spent =
+        spends.iter().try_fold(0_u64, |sum, spend| sum.checked_add(spend.previous.value.to_sat()));
+    let fee = spent.and_then(|spent| spent.checked_sub(outputs.sum)).ok_or(Refusal::Amounts)?;
     let vbytes = weight.div_ceil(4);
     if fee > MAX_RATE.saturating_mul(vbytes) {
         return Err(Refusal::FeeRate { fee, vbytes });
@@ -119,11 +116,7 @@ pub(crate) fn plan(
             path_text(&spend.path),
             input.sequence.to_consensus_u32(),
         );
-        outputs.ends.push(End {
-            way: Way::Spent,
-            satoshi,
-            line,
-        });
+        outputs.ends.push(End { way: Way::Spent, satoshi, line });
     }
     let mut whole = Vec::new();
     if outputs.transfers.is_empty() {
@@ -151,10 +144,7 @@ pub(crate) fn plan(
             conflicts,
             rendering: words::lines(&outputs.ends, &whole),
             tasks,
-            caveats: Caveats {
-                has_memo: outputs.remarks.has_data,
-                ..Caveats::default()
-            },
+            caveats: Caveats { has_memo: outputs.remarks.has_data, ..Caveats::default() },
         },
         remarks: outputs.remarks,
         tx: parsed.tx,
@@ -206,9 +196,8 @@ impl Plan {
         }
         let ends = self.tx.input.iter_mut().zip(&self.spends).zip(signatures);
         for (index, ((input, spend), signature)) in ends.enumerate() {
-            input.witness = spend
-                .witness(signature)
-                .map_err(|why| AssembleError::Signature { index, why })?;
+            input.witness =
+                spend.witness(signature).map_err(|why| AssembleError::Signature { index, why })?;
         }
         Ok(consensus::serialize(&self.tx))
     }

@@ -66,11 +66,7 @@ impl Booking {
             let amounts = Part::of(sum, threshold);
             (scope, Share { amounts, requests })
         });
-        Self {
-            at_ms,
-            shares: shares.collect(),
-            parts: BTreeMap::new(),
-        }
+        Self { at_ms, shares: shares.collect(), parts: BTreeMap::new() }
     }
 
     /// What is booked on a meter.
@@ -91,11 +87,7 @@ impl Booking {
     #[must_use]
     pub fn scopes(&self) -> BTreeSet<&str> {
         let named = self.parts.keys().map(Meter::scope);
-        self.shares
-            .keys()
-            .map(String::as_str)
-            .chain(named)
-            .collect()
+        self.shares.keys().map(String::as_str).chain(named).collect()
     }
 
     /// The larger of both everywhere, at the later time.
@@ -108,11 +100,7 @@ impl Booking {
         }
         let named = self.parts.keys().chain(other.parts.keys());
         let parts = named.map(|meter| (meter.clone(), self.part(meter).max(other.part(meter))));
-        Self {
-            at_ms: self.at_ms.max(other.at_ms),
-            parts: parts.collect(),
-            shares,
-        }
+        Self { at_ms: self.at_ms.max(other.at_ms), parts: parts.collect(), shares }
     }
 }
 
@@ -251,9 +239,7 @@ impl Bookings {
                     Counted::Requests,
                 ));
                 let named: Vec<Meter> = named.map(|(meter, _)| meter.clone()).collect();
-                named
-                    .iter()
-                    .for_each(|meter| drop(self.named.remove(meter)));
+                named.iter().for_each(|meter| drop(self.named.remove(meter)));
             }
         }
     }
@@ -273,8 +259,7 @@ impl Bookings {
         if versions.requests.is_empty() {
             self.versions.remove(version);
             let counted = counted.clone();
-            self.closed
-                .extend(counted.map(|counted| (*version, counted)));
+            self.closed.extend(counted.map(|counted| (*version, counted)));
         } else if let Some(counted) = &counted {
             versions.counted = counted.clone();
         }
@@ -296,10 +281,7 @@ impl Bookings {
         }
         for scope in booking.scopes() {
             let unnamed = self.unnamed.entry(scope.to_owned()).or_default();
-            for (sums, counted) in unnamed
-                .iter_mut()
-                .zip([Counted::Amounts, Counted::Requests])
-            {
+            for (sums, counted) in unnamed.iter_mut().zip([Counted::Amounts, Counted::Requests]) {
                 change(sums, at_ms, booking.of_later(scope, counted));
             }
             let named = self.named.range_mut(Meter::first_of(scope)..);
@@ -370,14 +352,12 @@ impl Bookings {
         for sums in self.unnamed.values_mut().flatten() {
             sums.forget_before(at_ms);
         }
-        self.unnamed
-            .retain(|_, sums| !sums.iter().all(Sums::is_empty));
+        self.unnamed.retain(|_, sums| !sums.iter().all(Sums::is_empty));
         for sums in self.named.values_mut() {
             sums.forget_before(at_ms);
         }
         let unnamed = &self.unnamed;
-        self.named
-            .retain(|meter, _| unnamed.contains_key(meter.scope()));
+        self.named.retain(|meter, _| unnamed.contains_key(meter.scope()));
     }
 }
 

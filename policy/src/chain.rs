@@ -217,10 +217,7 @@ impl Kind {
     /// # Errors
     /// [`ChainError::BadKind`] for any other text.
     pub fn parse(text: &str) -> Result<Self, ChainError> {
-        Self::ALL
-            .into_iter()
-            .find(|kind| kind.as_str() == text)
-            .ok_or(ChainError::BadKind)
+        Self::ALL.into_iter().find(|kind| kind.as_str() == text).ok_or(ChainError::BadKind)
     }
 
     /// All kinds that a policy means by those it names. `transfer` lets coins go anywhere, so it covers what leaves them in the
@@ -338,11 +335,7 @@ mod tests {
         for kind in Kind::ALL {
             assert_eq!(Kind::parse(kind.as_str()), Ok(kind));
         }
-        for asset in [
-            Asset::Native,
-            Asset::SplMint([7; 32]),
-            Asset::Erc20([7; 20]),
-        ] {
+        for asset in [Asset::Native, Asset::SplMint([7; 32]), Asset::Erc20([7; 20])] {
             assert_eq!(Asset::parse(&asset.to_string()), Ok(asset));
         }
         for text in [

@@ -147,10 +147,7 @@ impl ClusterFile {
             )));
         }
         let text = core::str::from_utf8(bytes).map_err(|error| {
-            whole(format!(
-                "file is not UTF-8 from byte {} on",
-                error.valid_up_to()
-            ))
+            whole(format!("file is not UTF-8 from byte {} on", error.valid_up_to()))
         })?;
         let mut problems = Problems::new(text);
         problems.add_deceptive();
@@ -161,11 +158,7 @@ impl ClusterFile {
             problems.add(offset, "", format!("not valid TOML: {}", error.message()));
         }
         // What could be recovered from broken text would only raise faults that are not there.
-        let file = if broken {
-            None
-        } else {
-            read(Table::root(root.get_ref()), &mut problems)
-        };
+        let file = if broken { None } else { read(Table::root(root.get_ref()), &mut problems) };
         match file {
             Some(file) if problems.is_empty() => Ok(file),
             _ => Err(refused(problems)),
@@ -191,19 +184,15 @@ impl ClusterFile {
         if self.minority_threshold {
             writeln!(out, "minority_threshold = true")?;
         }
-        let CoordinatorEntry {
-            server_name, pins, ..
-        } = &self.coordinator;
+        let CoordinatorEntry { server_name, pins, .. } = &self.coordinator;
         let addresses = self.coordinator.addresses();
         let addresses: Vec<String> = addresses.map(|addr| format!("\"{addr}\"")).collect();
         let addr = match addresses.as_slice() {
             [one] => one.clone(),
             several => format!("[{}]", several.join(", ")),
         };
-        let pins: Vec<String> = pins
-            .iter()
-            .map(|pin| format!("\"{}\"", hex::encode(pin)))
-            .collect();
+        let pins: Vec<String> =
+            pins.iter().map(|pin| format!("\"{}\"", hex::encode(pin))).collect();
         writeln!(
             out,
             "\n[coordinator]\naddr = {addr}\nserver_name = \"{server_name}\"\npins = [{}]",
@@ -218,12 +207,7 @@ impl ClusterFile {
             )?;
         }
         writeln!(out, "\n[genesis]\nmin = {}", self.genesis.min)?;
-        for Governor {
-            person,
-            credential,
-            key,
-        } in &self.genesis.governors
-        {
+        for Governor { person, credential, key } in &self.genesis.governors {
             writeln!(
                 out,
                 "\n[[genesis.governor]]\nperson = \"{person}\"\ncredential = \"{credential}\""
@@ -241,23 +225,14 @@ impl ClusterFile {
 }
 
 fn whole(message: String) -> ClusterError {
-    ClusterError {
-        problems: vec![Problem {
-            line: 1,
-            column: 1,
-            path: String::new(),
-            message,
-        }],
-    }
+    ClusterError { problems: vec![Problem { line: 1, column: 1, path: String::new(), message }] }
 }
 
 fn refused(problems: Problems<'_>) -> ClusterError {
     if problems.is_empty() {
         return whole("file could not be read".to_owned());
     }
-    ClusterError {
-        problems: problems.into_error().problems,
-    }
+    ClusterError { problems: problems.into_error().problems }
 }
 
 fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<ClusterFile> {
@@ -266,9 +241,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Cluster
         _ => v.fault("schema must be 1", p),
     });
     let cluster_id = table.required("cluster_id", problems, |v, p| v.parsed(p, ClusterId::parse));
-    let threshold = table.required("threshold", problems, |v, p| {
-        Some((v.number(p)?, v.clone()))
-    });
+    let threshold = table.required("threshold", problems, |v, p| Some((v.number(p)?, v.clone())));
     let minority_threshold = table
         .optional("minority_threshold", problems, |v, p| v.boolean(p))
         .map(|said| said.unwrap_or(false));
@@ -324,31 +297,18 @@ fn read_coordinator(
 ) -> Option<CoordinatorEntry> {
     let mut table = value.table(problems)?;
     let addr = table.required("addr", problems, read_addresses);
-    let server_name = table.required("server_name", problems, |v, p| {
-        v.parsed(p, parse_server_name)
-    });
+    let server_name =
+        table.required("server_name", problems, |v, p| v.parsed(p, parse_server_name));
     let pins = table.required("pins", problems, |v, p| {
         let mut seen = BTreeSet::new();
         let pins = v.list(p, |item, p| {
             let pin = item.parsed(p, parse_hex32)?;
-            if seen.insert(pin) {
-                Some(pin)
-            } else {
-                item.fault("this pin is listed twice", p)
-            }
+            if seen.insert(pin) { Some(pin) } else { item.fault("this pin is listed twice", p) }
         })?;
-        if pins.is_empty() {
-            v.fault("at least one pin is needed", p)
-        } else {
-            Some(pins)
-        }
+        if pins.is_empty() { v.fault("at least one pin is needed", p) } else { Some(pins) }
     });
     table.finish(problems);
-    Some(CoordinatorEntry {
-        addr: addr?,
-        server_name: server_name?,
-        pins: pins?,
-    })
+    Some(CoordinatorEntry { addr: addr?, server_name: server_name?, pins: pins? })
 }
 
 fn read_addresses(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<String> {
@@ -365,10 +325,8 @@ fn read_addresses(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<
         }
     })?;
     if !(1..=MAX_COORDINATORS).contains(&addresses.len()) {
-        let message = format!(
-            "there are {} addresses; list 1 to {MAX_COORDINATORS}",
-            addresses.len()
-        );
+        let message =
+            format!("there are {} addresses; list 1 to {MAX_COORDINATORS}", addresses.len());
         return value.fault(message, problems);
     }
     Some(addresses.join(","))
@@ -401,30 +359,16 @@ fn read_nodes(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Vec<
         let exchange = table.required("exchange", problems, |v, p| {
             let bytes = v.parsed(p, parse_hex32)?;
             let fresh = keys.insert(format!("exchange {}", hex::encode(bytes)));
-            if fresh {
-                Some(bytes)
-            } else {
-                v.fault("this key is another node's too", p)
-            }
+            if fresh { Some(bytes) } else { v.fault("this key is another node's too", p) }
         });
         table.finish(problems);
-        Some(NodeEntry {
-            index: index?,
-            identity: identity?,
-            exchange: exchange?,
-        })
+        Some(NodeEntry { index: index?, identity: identity?, exchange: exchange? })
     });
     let mut nodes = nodes?;
     nodes.sort_by_key(|node| node.index);
-    let without_gap = nodes
-        .iter()
-        .zip(1_u16..)
-        .all(|(node, due)| node.index == due);
+    let without_gap = nodes.iter().zip(1_u16..).all(|(node, due)| node.index == due);
     if nodes.is_empty() || !without_gap {
-        return value.fault(
-            "nodes must have the indices 1, 2, and so on without a gap",
-            problems,
-        );
+        return value.fault("nodes must have the indices 1, 2, and so on without a gap", problems);
     }
     Some(nodes)
 }
@@ -452,25 +396,18 @@ fn read_genesis(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Ge
     let people: BTreeSet<&PersonId> = governors.iter().map(|governor| &governor.person).collect();
     if number == 0 || usize::try_from(number).is_ok_and(|number| number > people.len()) {
         return place.fault(
-            format!(
-                "min must be 1 to the number of distinct people, {}",
-                people.len()
-            ),
+            format!("min must be 1 to the number of distinct people, {}", people.len()),
             problems,
         );
     }
-    Some(GenesisEntry {
-        min: number,
-        governors,
-    })
+    Some(GenesisEntry { min: number, governors })
 }
 
 fn read_governor(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Governor> {
     let mut table = value.table(problems)?;
     let person = table.required("person", problems, |v, p| v.parsed(p, PersonId::parse));
-    let credential = table.required("credential", problems, |v, p| {
-        v.parsed(p, CredentialId::parse)
-    });
+    let credential =
+        table.required("credential", problems, |v, p| v.parsed(p, CredentialId::parse));
     let kind = table.required("kind", problems, |v, p| v.text(p));
     let key = match kind {
         Some(passkey::KIND) => passkey::table::read(&mut table, problems),
@@ -480,11 +417,7 @@ fn read_governor(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<G
         }),
     };
     table.finish(problems);
-    Some(Governor {
-        person: person?,
-        credential: credential?,
-        key: key?,
-    })
+    Some(Governor { person: person?, credential: credential?, key: key? })
 }
 
 fn parse_hex32(text: &str) -> Result<[u8; 32], &'static str> {
@@ -504,18 +437,13 @@ fn parse_addr(text: &str) -> Result<String, String> {
         )
     };
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
-    let port_is_good = port
-        .parse::<u16>()
-        .is_ok_and(|number| number != 0 && number.to_string() == port);
+    let port_is_good =
+        port.parse::<u16>().is_ok_and(|number| number != 0 && number.to_string() == port);
     let is_ipv6 = host
         .strip_prefix('[')
         .and_then(|rest| rest.strip_suffix(']'))
         .is_some_and(|inner| inner.parse::<core::net::Ipv6Addr>().is_ok());
-    if port_is_good && (is_ipv6 || is_host_name(host)) {
-        Ok(text.to_owned())
-    } else {
-        Err(wrong())
-    }
+    if port_is_good && (is_ipv6 || is_host_name(host)) { Ok(text.to_owned()) } else { Err(wrong()) }
 }
 
 fn parse_server_name(text: &str) -> Result<String, &'static str> {
@@ -582,21 +510,14 @@ key = "{THIRD}"
 
     fn problems(text: &str) -> Vec<(usize, String)> {
         let error = ClusterFile::parse(text.as_bytes()).unwrap_err();
-        error
-            .problems
-            .into_iter()
-            .map(|it| (it.line, it.path))
-            .collect()
+        error.problems.into_iter().map(|it| (it.line, it.path)).collect()
     }
 
     #[test]
     fn what_is_rendered_is_the_file() {
         let file = ClusterFile::parse(good().as_bytes()).unwrap();
         assert_eq!(file.render(), good());
-        assert_eq!(
-            file.node(2).map(|node| hex::encode(node.identity)),
-            Some(OTHER.to_owned())
-        );
+        assert_eq!(file.node(2).map(|node| hex::encode(node.identity)), Some(OTHER.to_owned()));
         assert_eq!(file.node(3), None);
     }
 
@@ -625,24 +546,14 @@ key = "{THIRD}"
         assert!(ClusterFile::parse(listed(&many(8).join(", ")).as_bytes()).is_ok());
         for (items, path, said) in [
             ("", "coordinator.addr", "0 addresses"),
-            (
-                many(9).join(", ").as_str(),
-                "coordinator.addr",
-                "9 addresses",
-            ),
+            (many(9).join(", ").as_str(), "coordinator.addr", "9 addresses"),
             ("\"a:1\", \"b\"", "coordinator.addr[1]", "\"b\" must be"),
             ("\"a:1,b:2\"", "coordinator.addr[0]", "\"a:1,b:2\" must be"),
-            (
-                "\"a:1\", \"b:1\", \"A:1\"",
-                "coordinator.addr[2]",
-                "A:1 is listed",
-            ),
+            ("\"a:1\", \"b:1\", \"A:1\"", "coordinator.addr[2]", "A:1 is listed"),
             ("\"a:1\", 7", "coordinator.addr[1]", "expected a string"),
         ] {
             let error = ClusterFile::parse(listed(items).as_bytes()).unwrap_err();
-            let [problem] = error.problems.as_slice() else {
-                panic!("{items}: {error}")
-            };
+            let [problem] = error.problems.as_slice() else { panic!("{items}: {error}") };
             assert_eq!((problem.line, problem.path.as_str()), (6, path));
             assert!(problem.message.contains(said), "{}", problem.message);
         }
@@ -682,11 +593,7 @@ key = "{THIRD}"
         assert!(file.minority_threshold);
         assert_eq!(file.render(), meant);
         let three = four.replace("threshold = 2", "threshold = 3");
-        assert!(
-            !ClusterFile::parse(three.as_bytes())
-                .unwrap()
-                .minority_threshold
-        );
+        assert!(!ClusterFile::parse(three.as_bytes()).unwrap().minority_threshold);
     }
 
     /// Without a bound on what is reported, 40 kilobytes of this took minutes.
@@ -698,73 +605,27 @@ key = "{THIRD}"
 
     #[test]
     fn one_fault_each() {
-        let doubled = good().replace(
-            &format!("identity = \"{OTHER}\""),
-            &format!("identity = \"{KEY}\""),
-        );
+        let doubled =
+            good().replace(&format!("identity = \"{OTHER}\""), &format!("identity = \"{KEY}\""));
         let pins = format!("pins = [\"{KEY}\"]");
         let weak = "0100000000000000000000000000000000000000000000000000000000000000";
         for (text, line, path) in [
-            (
-                good().replace("threshold = 2", "threshold = 1"),
-                3,
-                "threshold",
-            ),
-            (
-                good().replace("threshold = 2", "threshold = 3"),
-                3,
-                "threshold",
-            ),
-            (
-                good().replace("threshold = 2", "threshold = 65538"),
-                3,
-                "threshold",
-            ),
-            (
-                good().replace("threshold = 2", "threshold = \"2\""),
-                3,
-                "threshold",
-            ),
+            (good().replace("threshold = 2", "threshold = 1"), 3, "threshold"),
+            (good().replace("threshold = 2", "threshold = 3"), 3, "threshold"),
+            (good().replace("threshold = 2", "threshold = 65538"), 3, "threshold"),
+            (good().replace("threshold = 2", "threshold = \"2\""), 3, "threshold"),
             (good().replace("\"c-01\"", "\"C 01\""), 2, "cluster_id"),
-            (
-                good().replace("index = 2", "index = 1"),
-                16,
-                "node[1].index",
-            ),
-            (
-                good().replace("index = 2", "index = 33"),
-                16,
-                "node[1].index",
-            ),
-            (
-                good().replace("index = 1", "index = 0"),
-                11,
-                "node[0].index",
-            ),
+            (good().replace("index = 2", "index = 1"), 16, "node[1].index"),
+            (good().replace("index = 2", "index = 33"), 16, "node[1].index"),
+            (good().replace("index = 1", "index = 0"), 11, "node[0].index"),
             (doubled, 17, "node[1].identity"),
             (good().replace(THIRD, weak), 27, "genesis.governor[0].key"),
-            (
-                good().replace("kind = \"ed25519\"", "kind = \"rsa\""),
-                27,
-                "genesis.governor[0].key",
-            ),
-            (
-                good().replace("kind = \"ed25519\"\n", ""),
-                23,
-                "genesis.governor[0].kind",
-            ),
+            (good().replace("kind = \"ed25519\"", "kind = \"rsa\""), 27, "genesis.governor[0].key"),
+            (good().replace("kind = \"ed25519\"\n", ""), 23, "genesis.governor[0].kind"),
             (good().replace("min = 1", "min = 0"), 21, "genesis.min"),
-            (
-                good().replace("coordinator.c-01", "coordinator c-01"),
-                7,
-                "coordinator.server_name",
-            ),
+            (good().replace("coordinator.c-01", "coordinator c-01"), 7, "coordinator.server_name"),
             (good().replace(&pins, "pins = []"), 8, "coordinator.pins"),
-            (
-                good().replace(&pins, "pins = [\"00\"]"),
-                8,
-                "coordinator.pins[0]",
-            ),
+            (good().replace(&pins, "pins = [\"00\"]"), 8, "coordinator.pins[0]"),
             (good().replace(":7443", ":0"), 6, "coordinator.addr"),
             (good().replace(":7443", ":07443"), 6, "coordinator.addr"),
             (good().replace("min = 1", "min = 1\nmin = 1"), 22, ""),

@@ -84,10 +84,8 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// [`CodecError::Truncated`].
     pub fn array<const N: usize>(&mut self, field: &'static str) -> Result<[u8; N], CodecError> {
-        let (head, rest) = self
-            .rest
-            .split_first_chunk::<N>()
-            .ok_or(CodecError::Truncated { field })?;
+        let (head, rest) =
+            self.rest.split_first_chunk::<N>().ok_or(CodecError::Truncated { field })?;
         self.rest = rest;
         Ok(*head)
     }
@@ -97,10 +95,8 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// [`CodecError::Truncated`].
     pub fn take(&mut self, field: &'static str, len: usize) -> Result<&'a [u8], CodecError> {
-        let (head, rest) = self
-            .rest
-            .split_at_checked(len)
-            .ok_or(CodecError::Truncated { field })?;
+        let (head, rest) =
+            self.rest.split_at_checked(len).ok_or(CodecError::Truncated { field })?;
         self.rest = rest;
         Ok(head)
     }
@@ -148,11 +144,7 @@ impl<'a> Reader<'a> {
     /// [`CodecError::BadText`] and those of [`Reader::bytes`].
     pub fn identifier(&mut self, field: &'static str) -> Result<String, CodecError> {
         let text = self.text(field, MAX_IDENTIFIER)?;
-        if is_identifier(&text) {
-            Ok(text)
-        } else {
-            Err(CodecError::BadText { field })
-        }
+        if is_identifier(&text) { Ok(text) } else { Err(CodecError::BadText { field }) }
     }
 
     /// Ends the reading.
@@ -229,13 +221,8 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_back() {
-        let bytes = Writer::new()
-            .byte(3)
-            .number(9)
-            .array(&[1, 2])
-            .bytes(b"abc")
-            .bytes(b"who")
-            .finish();
+        let bytes =
+            Writer::new().byte(3).number(9).array(&[1, 2]).bytes(b"abc").bytes(b"who").finish();
         let mut reader = Reader::new(&bytes);
         assert_eq!(reader.byte("a"), Ok(3));
         assert_eq!(reader.number("b"), Ok(9));
@@ -250,40 +237,24 @@ mod tests {
         let mut reader = Reader::new(&[0x80, 0, 0, 0]);
         assert_eq!(
             reader.bytes("x", 10),
-            Err(CodecError::TooLong {
-                field: "x",
-                len: 0x8000_0000,
-                max: 10
-            })
+            Err(CodecError::TooLong { field: "x", len: 0x8000_0000, max: 10 })
         );
         let mut reader = Reader::new(&[0, 0, 0, 5, 1]);
-        assert_eq!(
-            reader.bytes("x", 10),
-            Err(CodecError::Truncated { field: "x" })
-        );
+        assert_eq!(reader.bytes("x", 10), Err(CodecError::Truncated { field: "x" }));
     }
 
     #[test]
     fn trailing_bytes_are_refused() {
-        assert_eq!(
-            Reader::new(&[0]).finish(),
-            Err(CodecError::Trailing { count: 1 })
-        );
+        assert_eq!(Reader::new(&[0]).finish(), Err(CodecError::Trailing { count: 1 }));
     }
 
     #[test]
     fn text_is_printable_ascii_only() {
         for bad in ["a\n", "a\u{7f}", "\u{e9}"] {
             let bytes = Writer::new().bytes(bad.as_bytes()).finish();
-            assert_eq!(
-                Reader::new(&bytes).text("t", 10),
-                Err(CodecError::BadText { field: "t" })
-            );
+            assert_eq!(Reader::new(&bytes).text("t", 10), Err(CodecError::BadText { field: "t" }));
         }
         let bytes = Writer::new().bytes(&[0xff]).finish();
-        assert_eq!(
-            Reader::new(&bytes).text("t", 10),
-            Err(CodecError::BadText { field: "t" })
-        );
+        assert_eq!(Reader::new(&bytes).text("t", 10), Err(CodecError::BadText { field: "t" }));
     }
 }

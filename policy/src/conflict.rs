@@ -53,20 +53,12 @@ impl ConflictKey {
     pub fn digest(&self) -> [u8; 32] {
         let hasher = Hasher::new(Tag::CONFLICT_KEY);
         match self {
-            Self::DurableNonce {
-                chain,
-                account,
-                value,
-            } => hasher
+            Self::DurableNonce { chain, account, value } => hasher
                 .field(b"durable nonce")
                 .field(chain.to_string().as_bytes())
                 .field(account.to_string().as_bytes())
                 .field(value),
-            Self::Nonce {
-                chain,
-                account,
-                nonce,
-            } => hasher
+            Self::Nonce { chain, account, nonce } => hasher
                 .field(b"nonce")
                 .field(chain.to_string().as_bytes())
                 .field(account.to_string().as_bytes())
@@ -84,20 +76,12 @@ impl ConflictKey {
 impl fmt::Display for ConflictKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::DurableNonce {
-                chain,
-                account,
-                value,
-            } => write!(
-                f,
-                "durable nonce {} of {account} on {chain}",
-                Address::from_bytes(*value)
-            ),
-            Self::Nonce {
-                chain,
-                account,
-                nonce,
-            } => write!(f, "nonce {nonce} of {account} on {chain}"),
+            Self::DurableNonce { chain, account, value } => {
+                write!(f, "durable nonce {} of {account} on {chain}", Address::from_bytes(*value))
+            }
+            Self::Nonce { chain, account, nonce } => {
+                write!(f, "nonce {nonce} of {account} on {chain}")
+            }
             Self::Outpoint { chain, txid, vout } => {
                 write!(f, "output {vout} of {txid} on {chain}")
             }
@@ -138,17 +122,13 @@ pub fn exclusive_keys(uses: &[ConflictKey]) -> Vec<[u8; 32]> {
 /// address, so it distinguishes equal bytes from different accounts.
 #[must_use]
 pub fn account_nonce(uses: &[ConflictKey]) -> Option<[u8; 32]> {
-    uses.iter()
-        .find(|key| matches!(key, ConflictKey::Nonce { .. }))
-        .map(ConflictKey::digest)
+    uses.iter().find(|key| matches!(key, ConflictKey::Nonce { .. })).map(ConflictKey::digest)
 }
 
 /// Whether the chain confirms at most one of two transactions that use these things. Not by a durable nonce of Solana, see [`version`].
 #[must_use]
 pub fn exclude(one: &[ConflictKey], other: &[ConflictKey]) -> bool {
-    let mut sure = one
-        .iter()
-        .filter(|key| !matches!(key, ConflictKey::DurableNonce { .. }));
+    let mut sure = one.iter().filter(|key| !matches!(key, ConflictKey::DurableNonce { .. }));
     sure.any(|key| other.contains(key))
 }
 

@@ -67,10 +67,9 @@ impl CredentialKey {
     pub fn parse(kind: &str, text: &str) -> Result<Self, CredentialError> {
         match kind {
             "ed25519" => Self::parse_ed25519(text),
-            passkey::KIND => Passkey::from_line(text)
-                .as_ref()
-                .map(Self::from)
-                .ok_or(CredentialError::BadKind),
+            passkey::KIND => {
+                Passkey::from_line(text).as_ref().map(Self::from).ok_or(CredentialError::BadKind)
+            }
             "ssh" => ssh::parse(text).map(Self::Ssh),
             _ => Err(CredentialError::BadKind),
         }
@@ -92,15 +91,10 @@ impl CredentialKey {
         if cfg!(feature = "ssh") || kind != "ssh" {
             return Self::parse(kind, text);
         }
-        let is_word = |word: &&str| {
-            word.chars()
-                .all(|c| c.is_ascii_alphanumeric() || "+/=-@.".contains(c))
-        };
+        let is_word =
+            |word: &&str| word.chars().all(|c| c.is_ascii_alphanumeric() || "+/=-@.".contains(c));
         let mut words = text.split_ascii_whitespace().take_while(is_word);
-        let (algorithm, key) = words
-            .next()
-            .zip(words.next())
-            .ok_or(CredentialError::NotSsh)?;
+        let (algorithm, key) = words.next().zip(words.next()).ok_or(CredentialError::NotSsh)?;
         Ok(Self::Ssh(format!("{algorithm} {key}")))
     }
 
@@ -137,10 +131,7 @@ impl CredentialKey {
     pub fn toml_pairs(&self) -> Vec<String> {
         match self.passkey() {
             Some(passkey) => passkey::table::pairs(&passkey),
-            None => vec![
-                format!("kind = \"{}\"", self.kind()),
-                format!("key = \"{self}\""),
-            ],
+            None => vec![format!("kind = \"{}\"", self.kind()), format!("key = \"{self}\"")],
         }
     }
 
@@ -151,9 +142,9 @@ impl CredentialKey {
     pub fn material(&self) -> String {
         match self {
             Self::Ed25519(bytes) => ed25519_material(bytes),
-            Self::Ssh(line) => self
-                .passkey()
-                .map_or_else(|| ssh::material(line), |passkey| passkey.material()),
+            Self::Ssh(line) => {
+                self.passkey().map_or_else(|| ssh::material(line), |passkey| passkey.material())
+            }
         }
     }
 
@@ -227,20 +218,14 @@ mod tests {
             all.push(CredentialKey::parse("ssh", &line).unwrap());
         }
         let materials: Vec<String> = all.iter().map(CredentialKey::material).collect();
-        assert!(
-            materials.iter().all(|it| *it == materials[0]),
-            "{materials:?}"
-        );
+        assert!(materials.iter().all(|it| *it == materials[0]), "{materials:?}");
 
         // The base point of P-256.
         let x = "6b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296";
         let y = "4fe342e2fe1a7f9b8ee7eb4a7c0f9e162bce33576b315ececbb6406837bf51f5";
         let (plain, sk) = ("ecdsa-sha2-nistp256", "sk-ecdsa-sha2-nistp256@openssh.com");
         let lines = |point: &[u8]| {
-            [
-                line_of(plain, &[b"nistp256", point]),
-                line_of(sk, &[b"nistp256", point, b"ssh:"]),
-            ]
+            [line_of(plain, &[b"nistp256", point]), line_of(sk, &[b"nistp256", point, b"ssh:"])]
         };
         let whole = hex::decode(format!("04{x}{y}")).unwrap();
         let [one, other] = lines(&whole).map(|line| CredentialKey::parse("ssh", &line).unwrap());
@@ -248,10 +233,7 @@ mod tests {
         assert_eq!(one.material(), other.material());
         // The other text of the same point.
         for line in lines(&hex::decode(format!("03{x}")).unwrap()) {
-            assert_eq!(
-                CredentialKey::parse("ssh", &line),
-                Err(CredentialError::NotSsh)
-            );
+            assert_eq!(CredentialKey::parse("ssh", &line), Err(CredentialError::NotSsh));
         }
     }
 
@@ -259,36 +241,18 @@ mod tests {
     fn keys_that_verify_anything_or_nothing_are_refused() {
         let identity = "0100000000000000000000000000000000000000000000000000000000000000";
         let off_curve = "0200000000000000000000000000000000000000000000000000000000000000";
-        assert_eq!(
-            CredentialKey::parse("ed25519", identity),
-            Err(CredentialError::WeakKey)
-        );
-        assert_eq!(
-            CredentialKey::parse("ed25519", off_curve),
-            Err(CredentialError::WeakKey)
-        );
+        assert_eq!(CredentialKey::parse("ed25519", identity), Err(CredentialError::WeakKey));
+        assert_eq!(CredentialKey::parse("ed25519", off_curve), Err(CredentialError::WeakKey));
         // The prime of the field and 3: on the curve, not of small order, and the same point as 3.
         let second = format!("f0{}7f", "ff".repeat(30));
-        assert_eq!(
-            CredentialKey::parse("ed25519", &second),
-            Err(CredentialError::WeakKey)
-        );
+        assert_eq!(CredentialKey::parse("ed25519", &second), Err(CredentialError::WeakKey));
         assert!(CredentialKey::parse("ed25519", &format!("03{}", "00".repeat(31))).is_ok());
         assert_eq!(
             CredentialKey::parse("ed25519", &HEX.to_uppercase()),
             Err(CredentialError::NotHex)
         );
-        assert_eq!(
-            CredentialKey::parse("ed25519", ""),
-            Err(CredentialError::NotHex)
-        );
-        assert_eq!(
-            CredentialKey::parse("ssh", "hello"),
-            Err(CredentialError::NotSsh)
-        );
-        assert_eq!(
-            CredentialKey::parse("webauthn", HEX),
-            Err(CredentialError::BadKind)
-        );
+        assert_eq!(CredentialKey::parse("ed25519", ""), Err(CredentialError::NotHex));
+        assert_eq!(CredentialKey::parse("ssh", "hello"), Err(CredentialError::NotSsh));
+        assert_eq!(CredentialKey::parse("webauthn", HEX), Err(CredentialError::BadKind));
     }
 }

@@ -64,11 +64,8 @@ pub fn of(
         chain_code: ChainCode::from(*chain_code),
     };
     let wallet = root.derive_pub(&Secp256k1::verification_only(), &steps);
-    let origin = path
-        .iter()
-        .fold(root.fingerprint().to_string(), |origin, step| {
-            format!("{origin}/{step}")
-        });
+    let origin =
+        path.iter().fold(root.fingerprint().to_string(), |origin, step| format!("{origin}/{step}"));
     let extended_key = format!("[{origin}]{}", wallet.ok()?);
     let below = |steps: &str| {
         let text = format!("{function}({extended_key}{steps})");
@@ -92,13 +89,8 @@ impl Checksum for Bip380 {
     // As long as any three errors are found.
     const CODE_LENGTH: usize = 49_154;
     const CHECKSUM_LENGTH: usize = 8;
-    const GENERATOR_SH: [u64; 5] = [
-        0xf5_dee5_1989,
-        0xa9_fdca_3312,
-        0x1b_ab10_e32d,
-        0x37_06b1_677a,
-        0x64_4d62_6ffd,
-    ];
+    const GENERATOR_SH: [u64; 5] =
+        [0xf5_dee5_1989, 0xa9_fdca_3312, 0x1b_ab10_e32d, 0x37_06b1_677a, 0x64_4d62_6ffd];
     const TARGET_RESIDUE: u64 = 1;
 }
 
@@ -119,10 +111,7 @@ fn checksum(text: &str) -> Option<String> {
     }
     engine.input_target_residue();
     let character = |place| Fe32::try_from(engine.residue().unpack(place)).ok();
-    (0..Bip380::CHECKSUM_LENGTH)
-        .rev()
-        .map(|place| character(place).map(Fe32::to_char))
-        .collect()
+    (0..Bip380::CHECKSUM_LENGTH).rev().map(|place| character(place).map(Fe32::to_char)).collect()
 }
 
 #[cfg(test)]

@@ -93,10 +93,7 @@ pub struct Hasher(Sha256);
 impl Hasher {
     /// Starts under a tag.
     pub fn new(tag: Tag) -> Self {
-        let tag_hash = Sha256::new()
-            .chain_update(PREFIX)
-            .chain_update(tag.0.as_bytes())
-            .finalize();
+        let tag_hash = Sha256::new().chain_update(PREFIX).chain_update(tag.0.as_bytes()).finalize();
         Self(Sha256::new().chain_update(tag_hash).chain_update(tag_hash))
     }
 
@@ -149,26 +146,14 @@ mod tests {
         input.extend_from_slice(b"ab");
         input.extend_from_slice(&[0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 7]);
         let expected: [u8; 32] = Sha256::digest(&input).into();
-        assert_eq!(
-            Hasher::new(Tag::INTENT).field(b"ab").number(7).finish(),
-            expected
-        );
+        assert_eq!(Hasher::new(Tag::INTENT).field(b"ab").number(7).finish(), expected);
     }
 
     #[test]
     fn moving_a_boundary_changes_the_hash() {
-        assert_ne!(
-            hash(Tag::INTENT, &[b"ab", b"c"]),
-            hash(Tag::INTENT, &[b"a", b"bc"])
-        );
-        assert_ne!(
-            hash(Tag::INTENT, &[b"abc"]),
-            hash(Tag::INTENT, &[b"abc", b""])
-        );
-        assert_ne!(
-            hash_list(Tag::DISPLAY, &["a", "b"]),
-            hash_list(Tag::DISPLAY, &["ab"])
-        );
+        assert_ne!(hash(Tag::INTENT, &[b"ab", b"c"]), hash(Tag::INTENT, &[b"a", b"bc"]));
+        assert_ne!(hash(Tag::INTENT, &[b"abc"]), hash(Tag::INTENT, &[b"abc", b""]));
+        assert_ne!(hash_list(Tag::DISPLAY, &["a", "b"]), hash_list(Tag::DISPLAY, &["ab"]));
     }
 
     #[test]

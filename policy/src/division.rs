@@ -85,31 +85,16 @@ pub fn divide(quorum: &Quorum, meters: &[Rooms]) -> Option<Division> {
     signers.sort_by(|(one, _), (other, _)| other.cmp(one));
     let signers: Vec<u16> = signers.into_iter().map(|(_, member)| member).collect();
     let first: BTreeSet<u16> = signers.iter().copied().take(threshold).collect();
-    let alone = |even: bool| {
-        meters
-            .iter()
-            .all(|meter| is_enough(&first, quorum, meter, even))
-    };
+    let alone = |even: bool| meters.iter().all(|meter| is_enough(&first, quorum, meter, even));
     if alone(true) {
-        return Some(Division {
-            signers,
-            parts: None,
-        });
+        return Some(Division { signers, parts: None });
     }
-    let parts: Option<Vec<_>> = meters
-        .iter()
-        .map(|meter| level(&meter.rooms, meter.asked, quorum.highest))
-        .collect();
+    let parts: Option<Vec<_>> =
+        meters.iter().map(|meter| level(&meter.rooms, meter.asked, quorum.highest)).collect();
     match parts {
-        Some(parts) => Some(Division {
-            signers,
-            parts: Some(parts),
-        }),
+        Some(parts) => Some(Division { signers, parts: Some(parts) }),
         // Uneven, but it passes. That happens where keys have other thresholds than the cluster.
-        None => alone(false).then_some(Division {
-            signers,
-            parts: None,
-        }),
+        None => alone(false).then_some(Division { signers, parts: None }),
     }
 }
 
@@ -133,11 +118,7 @@ fn is_enough(signers: &BTreeSet<u16>, quorum: &Quorum, meter: &Rooms, even: bool
         return false;
     }
     let left = meter.rooms.iter().map(|(keeper, room)| {
-        if signers.contains(keeper) {
-            room.saturating_sub(part)
-        } else {
-            *room
-        }
+        if signers.contains(keeper) { room.saturating_sub(part) } else { *room }
     });
     let (most, all) = left.fold((Part::ZERO, Part::ZERO), |(most, all), left| {
         (most.max(left), all.saturating_add(left))
@@ -151,15 +132,10 @@ fn level(rooms: &BTreeMap<u16, Part>, asked: Amount, highest: u16) -> Option<BTr
     let (whole, most) = (Part::of(asked, 1), most_believed(asked, highest));
     let taken = |line: Part| -> BTreeMap<u16, Part> {
         let above = |room: &Part| room.saturating_sub(line).min(most);
-        rooms
-            .iter()
-            .map(|(keeper, room)| (*keeper, above(room)))
-            .collect()
+        rooms.iter().map(|(keeper, room)| (*keeper, above(room))).collect()
     };
     let sum = |parts: &BTreeMap<u16, Part>| {
-        parts
-            .values()
-            .fold(Part::ZERO, |sum, part| sum.saturating_add(*part))
+        parts.values().fold(Part::ZERO, |sum, part| sum.saturating_add(*part))
     };
     if whole == Part::ENDLESS || sum(&taken(Part::ZERO)) < whole {
         return None;
@@ -167,9 +143,7 @@ fn level(rooms: &BTreeMap<u16, Part>, asked: Amount, highest: u16) -> Option<BTr
     // The highest line above which there is enough. What has no end needs no line.
     let finite = rooms.values().filter(|room| **room < Part::ENDLESS);
     let (mut low, mut high) = (Part::ZERO, Part::LEAST);
-    high = finite.fold(high, |high, room| {
-        high.max(room.saturating_add(Part::LEAST))
-    });
+    high = finite.fold(high, |high, room| high.max(room.saturating_add(Part::LEAST)));
     while low.saturating_add(Part::LEAST) < high {
         let middle = low.midpoint(high);
         if sum(&taken(middle)) >= whole {
@@ -200,11 +174,7 @@ mod tests {
     use super::*;
 
     fn quorum(members: impl IntoIterator<Item = u16>, threshold: u16, highest: u16) -> Quorum {
-        Quorum {
-            members: members.into_iter().collect(),
-            threshold,
-            highest,
-        }
+        Quorum { members: members.into_iter().collect(), threshold, highest }
     }
 
     fn share(limit: u64, nodes: u16) -> Part {
@@ -212,10 +182,7 @@ mod tests {
     }
 
     fn rooms(asked: u64, rooms: &[Part]) -> Rooms {
-        Rooms {
-            asked: Amount::from_u64(asked),
-            rooms: (1..).zip(rooms.iter().copied()).collect(),
-        }
+        Rooms { asked: Amount::from_u64(asked), rooms: (1..).zip(rooms.iter().copied()).collect() }
     }
 
     /// Books a payment; whether it passed, and whether keepers had to vouch before.
@@ -244,15 +211,9 @@ mod tests {
         for (threshold, nodes) in [(2, 2), (2, 3), (3, 3), (3, 5), (4, 7), (17, 32)] {
             let quorum = quorum(1..=nodes, threshold, threshold);
             let mut left = vec![share(1_000, nodes); nodes.into()];
-            assert_eq!(
-                passes(left.iter().copied(), threshold),
-                Amount::from_u64(1_000)
-            );
+            assert_eq!(passes(left.iter().copied(), threshold), Amount::from_u64(1_000));
             assert!(pay(&quorum, &mut left, 1_001).is_none());
-            assert!(
-                pay(&quorum, &mut left, 1_000).is_some(),
-                "{threshold} of {nodes}"
-            );
+            assert!(pay(&quorum, &mut left, 1_000).is_some(), "{threshold} of {nodes}");
             assert!(pay(&quorum, &mut left, 1).is_none());
         }
     }
@@ -280,9 +241,7 @@ mod tests {
     fn limits_without_end_need_no_line() {
         let unlike = rooms(5, &[Part::ENDLESS, Part::ENDLESS, share(1, 3)]);
         let parts = level(&unlike.rooms, unlike.asked, 2).unwrap();
-        let all = parts
-            .values()
-            .fold(Part::ZERO, |sum, part| sum.saturating_add(*part));
+        let all = parts.values().fold(Part::ZERO, |sum, part| sum.saturating_add(*part));
         assert_eq!(all, Part::of(Amount::from_u64(5), 1));
     }
 

@@ -266,17 +266,9 @@ impl Document {
     /// The person or machine of that name.
     #[must_use]
     pub fn voter(&self, name: &str) -> Option<Voter<'_>> {
-        let person = PersonId::parse(name)
-            .ok()
-            .and_then(|id| self.people.get(&id));
-        let machine = || {
-            MachineId::parse(name)
-                .ok()
-                .and_then(|id| self.machines.get(&id))
-        };
-        person
-            .map(Voter::Person)
-            .or_else(|| machine().map(Voter::Machine))
+        let person = PersonId::parse(name).ok().and_then(|id| self.people.get(&id));
+        let machine = || MachineId::parse(name).ok().and_then(|id| self.machines.get(&id));
+        person.map(Voter::Person).or_else(|| machine().map(Voter::Machine))
     }
 
     /// The records of the suspensions that this document ends.
@@ -342,22 +334,14 @@ impl Document {
         let Some(Voter::Person(person)) = self.voter(person) else {
             return Vec::new();
         };
-        let usable = person
-            .credentials
-            .iter()
-            .filter(|(_, key)| !self.is_suspended(key));
-        usable
-            .filter_map(|(id, key)| Some((id, key.passkey()?)))
-            .collect()
+        let usable = person.credentials.iter().filter(|(_, key)| !self.is_suspended(key));
+        usable.filter_map(|(id, key)| Some((id, key.passkey()?))).collect()
     }
 
     /// Whether it has a passkey or a `[[group]]` table, for which a build from before passkeys refuses it.
     #[must_use]
     pub fn needs_passkey_support(&self) -> bool {
-        let mut keys = self
-            .people
-            .values()
-            .flat_map(|person| person.credentials.values());
+        let mut keys = self.people.values().flat_map(|person| person.credentials.values());
         !self.groups.is_empty() || keys.any(|key| key.kind() == passkey::KIND)
     }
 
@@ -387,18 +371,11 @@ impl Document {
     /// count as a human.
     #[must_use]
     pub fn members(&self, group: &GroupId) -> BTreeSet<PrincipalId> {
-        let people = self
-            .people
-            .values()
-            .filter(|person| person.groups.contains(group));
+        let people = self.people.values().filter(|person| person.groups.contains(group));
         let mut members: BTreeSet<PrincipalId> =
             people.map(|person| person.id.clone().into()).collect();
         let only_machines = members.is_empty();
-        for machine in self
-            .machines
-            .values()
-            .filter(|machine| machine.groups.contains(group))
-        {
+        for machine in self.machines.values().filter(|machine| machine.groups.contains(group)) {
             if only_machines || machine.may_count_as_human {
                 members.insert(machine.id.clone().into());
             }
@@ -409,10 +386,7 @@ impl Document {
     /// The people of a group, without machines.
     #[must_use]
     pub fn people_of(&self, group: &GroupId) -> BTreeSet<PersonId> {
-        let people = self
-            .people
-            .values()
-            .filter(|person| person.groups.contains(group));
+        let people = self.people.values().filter(|person| person.groups.contains(group));
         people.map(|person| person.id.clone()).collect()
     }
 }
@@ -424,12 +398,7 @@ fn parse_toml<T>(
     read: impl FnOnce(Table<'_, '_>, &mut Problems<'_>) -> Option<T>,
 ) -> Result<T, DocumentError> {
     let whole = |message: String| DocumentError {
-        problems: vec![Problem {
-            line: 1,
-            column: 1,
-            path: String::new(),
-            message,
-        }],
+        problems: vec![Problem { line: 1, column: 1, path: String::new(), message }],
     };
     if bytes.len() > max {
         return Err(whole(format!(
@@ -438,10 +407,7 @@ fn parse_toml<T>(
         )));
     }
     let text = core::str::from_utf8(bytes).map_err(|error| {
-        whole(format!(
-            "document is not UTF-8 from byte {} on",
-            error.valid_up_to()
-        ))
+        whole(format!("document is not UTF-8 from byte {} on", error.valid_up_to()))
     })?;
     let mut problems = Problems::new(text);
     problems.add_deceptive();
@@ -464,10 +430,7 @@ fn parse_toml<T>(
 fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
     let schema = table.required("schema", problems, |v, p| match v.number(p)? {
         1 => Some(()),
-        other => v.fault(
-            format!("schema {other} is not known; this version reads schema 1"),
-            p,
-        ),
+        other => v.fault(format!("schema {other} is not known; this version reads schema 1"), p),
     });
     let policy_id = table.required("policy_id", problems, |v, p| v.parsed(p, PolicyId::parse));
     let version = table.required("version", problems, |v, p| match v.number(p)? {
@@ -484,10 +447,9 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
             );
             None
         }
-        (Some(value), Some(1)) => value.fault(
-            "version 1 has no version before it; leave this key out",
-            problems,
-        ),
+        (Some(value), Some(1)) => {
+            value.fault("version 1 has no version before it; leave this key out", problems)
+        }
         (Some(value), _) => value.parsed(problems, parse_hex32).map(PolicyHash),
         (None, _) => None,
     };
@@ -495,11 +457,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
     let not_before = table.required("not_before", problems, |v, p| v.parsed(p, parse_utc));
     let authority = table.required("governance", problems, |v, p| {
         let value = authority::read_authority(v, p)?;
-        Some(Placed {
-            value,
-            offset: v.offset,
-            path: v.path.clone(),
-        })
+        Some(Placed { value, offset: v.offset, path: v.path.clone() })
     });
     let reinstates = table.optional("reinstate", problems, read_records);
     let lifts = table.optional("lift", problems, read_records);
@@ -516,10 +474,8 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         defence: Defence::read(&mut table, problems),
     };
     if parts.rules.len() > MAX_RULES {
-        let message = format!(
-            "document has {} rules; at most {MAX_RULES} are allowed",
-            parts.rules.len()
-        );
+        let message =
+            format!("document has {} rules; at most {MAX_RULES} are allowed", parts.rules.len());
         problems.add(0, "rule", message);
     }
     table.finish(problems);
@@ -544,16 +500,8 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
             .map(|placed| (placed.value.id, placed.value.options))
             .collect(),
         wallets: by_name(parts.wallets, |wallet| wallet.id.clone()),
-        addresses: parts
-            .addresses
-            .into_iter()
-            .map(|placed| placed.value)
-            .collect(),
-        assets: parts
-            .assets
-            .into_iter()
-            .map(|placed| placed.value)
-            .collect(),
+        addresses: parts.addresses.into_iter().map(|placed| placed.value).collect(),
+        assets: parts.assets.into_iter().map(|placed| placed.value).collect(),
         rules: parts.rules.into_iter().map(|placed| placed.value).collect(),
         ledger: ledger?.unwrap_or_default(),
         reinstates: reinstates?.unwrap_or_default(),
@@ -566,9 +514,7 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
 }
 
 fn read_records(list: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<BTreeSet<RecordId>> {
-    list.set(problems, |item, p| {
-        item.parsed(p, |text| parse_hex32(text).map(RecordId::from_bytes))
-    })
+    list.set(problems, |item, p| item.parsed(p, |text| parse_hex32(text).map(RecordId::from_bytes)))
 }
 
 /// Every entry of an array of tables that may be absent; faulty entries are noted and left out.
@@ -578,25 +524,16 @@ fn read_all<T>(
     problems: &mut Problems<'_>,
     read: impl Fn(&Value<'_, '_>, &mut Problems<'_>) -> Option<T>,
 ) -> Vec<Placed<T>> {
-    let items = table
-        .take(key)
-        .and_then(|list| list.items(problems))
-        .unwrap_or_default();
+    let items = table.take(key).and_then(|list| list.items(problems)).unwrap_or_default();
     let mut all = Vec::with_capacity(items.len());
     for item in items {
         if let Some(value) = read(&item, problems) {
-            all.push(Placed {
-                value,
-                offset: item.offset,
-                path: item.path,
-            });
+            all.push(Placed { value, offset: item.offset, path: item.path });
         }
     }
     all
 }
 
 fn by_name<K: Ord, T>(list: Vec<Placed<T>>, name: impl Fn(&T) -> K) -> BTreeMap<K, T> {
-    list.into_iter()
-        .map(|placed| (name(&placed.value), placed.value))
-        .collect()
+    list.into_iter().map(|placed| (name(&placed.value), placed.value)).collect()
 }

@@ -7,9 +7,7 @@ use crate::verified;
 /// Strict Ed25519: a canonical signature, no small-order key or nonce point, cofactorless. Whether the key is in its one encoding is checked
 /// where it is read, see [`CredentialKey::parse`](crate::credential::CredentialKey::parse).
 pub(crate) fn verify_ed25519(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
-    verified::once(key, message, signature, || {
-        verify_unremembered(key, message, signature)
-    })
+    verified::once(key, message, signature, || verify_unremembered(key, message, signature))
 }
 
 /// The same for a signature that does not come again, and would only push out one that does.

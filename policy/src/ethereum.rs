@@ -126,11 +126,7 @@ impl Unsigned {
             Some((number @ ..0x80, _)) => return refuse(*number, "the type is not known here"),
             Some(_) | None => return Err(Refusal::Malformed),
         };
-        if parsed.encode() == raw {
-            Ok(parsed)
-        } else {
-            Err(Refusal::Malformed)
-        }
+        if parsed.encode() == raw { Ok(parsed) } else { Err(Refusal::Malformed) }
     }
 
     /// The signing payload.
@@ -165,11 +161,7 @@ impl Unsigned {
 /// Decodes all of the bytes.
 fn whole<T: Decodable>(mut bytes: &[u8]) -> Result<T, Refusal> {
     let value = T::decode(&mut bytes).map_err(|_| Refusal::Malformed)?;
-    if bytes.is_empty() {
-        Ok(value)
-    } else {
-        Err(Refusal::Malformed)
-    }
+    if bytes.is_empty() { Ok(value) } else { Err(Refusal::Malformed) }
 }
 
 /// The nine fields of EIP-155: those of the transaction, the chain id, and two zeros.
@@ -205,18 +197,12 @@ pub fn decode(raw: &[u8], chain_id: u64, key: &[u8], path: &[u32]) -> Result<Tra
     let tx = unsigned.fields();
     let got = tx.chain_id().ok_or(Refusal::NoChainId)?;
     if got != chain_id {
-        return Err(Refusal::ChainId {
-            expected: chain_id,
-            got,
-        });
+        return Err(Refusal::ChainId { expected: chain_id, got });
     }
     let TxKind::Call(to) = tx.kind() else {
         return Err(Refusal::Creation);
     };
-    if tx
-        .max_priority_fee_per_gas()
-        .is_some_and(|priority| priority > tx.max_fee_per_gas())
-    {
+    if tx.max_priority_fee_per_gas().is_some_and(|priority| priority > tx.max_fee_per_gas()) {
         return Err(Refusal::Priority);
     }
     // 64 bits times 128 bits fit 256.
@@ -256,11 +242,7 @@ pub(crate) fn purpose(raw: &[u8]) -> Option<[u8; 32]> {
     let unsigned = Unsigned::parse(raw).ok()?;
     let tx = unsigned.fields();
     // A call does less if it runs out of gas half-way.
-    let gas = if tx.input().is_empty() {
-        0
-    } else {
-        tx.gas_limit()
-    };
+    let gas = if tx.input().is_empty() { 0 } else { tx.gas_limit() };
     let mut listed = Vec::new();
     if let Some(list) = tx.access_list() {
         list.encode(&mut listed);
@@ -287,10 +269,7 @@ pub(crate) fn call(
     data: &[u8],
 ) -> Result<(Transfer, Vec<String>), Refusal> {
     if data.len() > MAX_DATA {
-        return Err(Refusal::DataTooLong {
-            len: data.len(),
-            max: MAX_DATA,
-        });
+        return Err(Refusal::DataTooLong { len: data.len(), max: MAX_DATA });
     }
     let transfer = transfer(from, contract, value, data)?;
     let lines = render::transfer(&transfer, &contract, data);
@@ -316,20 +295,11 @@ fn transfer(
         return Err(Refusal::Key);
     };
     let without_coin = |function| {
-        if value.is_zero() {
-            Ok(())
-        } else {
-            Err(Refusal::ValueWithToken { value, function })
-        }
+        if value.is_zero() { Ok(()) } else { Err(Refusal::ValueWithToken { value, function }) }
     };
     match Call::read(called, data)? {
         Call::None => Ok(native),
-        Call::Approve {
-            function,
-            token,
-            spender,
-            amount,
-        } => {
+        Call::Approve { function, token, spender, amount } => {
             without_coin(function)?;
             Ok(Transfer {
                 kind: Kind::Erc20Approve,
@@ -339,12 +309,7 @@ fn transfer(
                 ..native
             })
         }
-        Call::Transfer {
-            function,
-            from: owner,
-            to,
-            amount,
-        } => {
+        Call::Transfer { function, from: owner, to, amount } => {
             without_coin(function)?;
             Ok(Transfer {
                 kind: Kind::Erc20Transfer,
@@ -355,11 +320,9 @@ fn transfer(
                 ..native
             })
         }
-        Call::Unknown { selector } => Ok(Transfer {
-            kind: Kind::ContractCall,
-            selector: Some(Selector(selector)),
-            ..native
-        }),
+        Call::Unknown { selector } => {
+            Ok(Transfer { kind: Kind::ContractCall, selector: Some(Selector(selector)), ..native })
+        }
     }
 }
 

@@ -67,10 +67,7 @@ pub struct Fraction {
 
 impl Fraction {
     /// All of it.
-    pub const WHOLE: Self = Self {
-        numerator: 1,
-        denominator: 1,
-    };
+    pub const WHOLE: Self = Self { numerator: 1, denominator: 1 };
 
     /// `numerator / denominator`; `None` above one or with a denominator of zero.
     #[must_use]
@@ -78,19 +75,14 @@ impl Fraction {
         if denominator == 0 || numerator > denominator {
             None
         } else {
-            Some(Self {
-                numerator,
-                denominator,
-            })
+            Some(Self { numerator, denominator })
         }
     }
 
     /// That part of a limit, rounded down.
     #[must_use]
     pub fn of(self, limit: Amount) -> Amount {
-        limit
-            .scaled_floor(self.numerator, self.denominator)
-            .unwrap_or(Amount::ZERO)
+        limit.scaled_floor(self.numerator, self.denominator).unwrap_or(Amount::ZERO)
     }
 }
 
@@ -203,9 +195,7 @@ impl Denied {
     /// ends, a freeze that is lifted.
     #[must_use]
     pub fn may_pass_later(&self) -> bool {
-        self.reasons
-            .iter()
-            .all(|reason| reason.code.may_pass_later())
+        self.reasons.iter().all(|reason| reason.code.may_pass_later())
     }
 }
 
@@ -345,9 +335,7 @@ pub fn evaluate(
             format!("policy version {} is not in force yet", document.version()),
         )
         .remedy(format!("in force from {from}"));
-        return Verdict::Denied(Denied {
-            reasons: vec![reason],
-        });
+        return Verdict::Denied(Denied { reasons: vec![reason] });
     }
     match decide(document, hash, keys, intent, approvals, facts) {
         Decision::Denied(reasons) => Verdict::Denied(Denied { reasons }),
@@ -390,14 +378,9 @@ pub fn explain(
     match decide(document, hash, keys, intent, approvals, facts) {
         Decision::Denied(reasons) => Explanation::Denied(Denied { reasons }),
         Decision::Needs(needs) => Explanation::Needs(needs),
-        Decision::Pass {
-            outline,
-            expires_ms,
-            ..
-        } => Explanation::WouldSign {
-            outline,
-            expires_ms,
-        },
+        Decision::Pass { outline, expires_ms, .. } => {
+            Explanation::WouldSign { outline, expires_ms }
+        }
     }
 }
 
@@ -436,14 +419,7 @@ fn decide(
                 .remedy("resume with an unfreeze quorum of the policy"),
         );
     }
-    let bytes = late::complete(
-        document,
-        &mut request,
-        signed,
-        approvals,
-        facts,
-        &mut denials,
-    );
+    let bytes = late::complete(document, &mut request, signed, approvals, facts, &mut denials);
     let raw_digest = match &bytes {
         Bytes::With(message) => intent::raw_digest(&intent.chain, message),
         Bytes::AsAsked | Bytes::Open => intent.raw_digest(),
@@ -473,14 +449,8 @@ fn decide(
         matched.add(bound, &request);
     }
     let metered = limits::check(&matched, &request, facts, &mut denials);
-    let gated = gate::check(
-        document,
-        (intent, &request),
-        approvals,
-        facts,
-        &mut matched,
-        &mut denials,
-    );
+    let gated =
+        gate::check(document, (intent, &request), approvals, facts, &mut matched, &mut denials);
 
     // A payment on which nobody has voted does not pay for looking up names.
     let is_vote = |it: &SignedStatement| matches!(it.statement(), Statement::Approval(_));
@@ -496,19 +466,13 @@ fn decide(
     // What could not be signed itself any more gives its approvals to nobody.
     let ground = ground.filter(|ground| {
         let lasts = |period: Period| ground.first_seen_ms.saturating_add(period.as_ms());
-        matched
-            .expires()
-            .is_none_or(|period| facts.now_ms < lasts(period))
+        matched.expires().is_none_or(|period| facts.now_ms < lasts(period))
     });
     let votes = votes::Votes::count(
         document,
         hash,
         &matched,
-        &votes::Asked {
-            intent,
-            lines: &lines,
-            ground: ground.as_ref(),
-        },
+        &votes::Asked { intent, lines: &lines, ground: ground.as_ref() },
         approvals,
         facts.now_ms,
     );
@@ -516,13 +480,10 @@ fn decide(
     let groups = votes.missing(document, &matched, intent, &mut denials);
 
     let seen_ms = facts.first_seen_ms.unwrap_or(facts.now_ms);
-    let seen_ms = ground
-        .as_ref()
-        .map_or(seen_ms, |ground| ground.first_seen_ms.min(seen_ms));
+    let seen_ms = ground.as_ref().map_or(seen_ms, |ground| ground.first_seen_ms.min(seen_ms));
     let not_before_ms = seen_ms.saturating_add(matched.delay().as_ms());
-    let rule_expiry = matched
-        .expires()
-        .map_or(u64::MAX, |period| seen_ms.saturating_add(period.as_ms()));
+    let rule_expiry =
+        matched.expires().map_or(u64::MAX, |period| seen_ms.saturating_add(period.as_ms()));
     let expires_ms = rule_expiry.min(intent.expires_ms);
     if facts.now_ms >= expires_ms {
         denials.push(
@@ -573,12 +534,7 @@ fn decide(
     if !reasons.is_empty() {
         reasons.extend(no_ground.filter(|_| !groups.is_empty()));
         reasons.extend(votes.ignored);
-        return Decision::Needs(Needs {
-            reasons,
-            groups,
-            not_before_ms,
-            expires_ms,
-        });
+        return Decision::Needs(Needs { reasons, groups, not_before_ms, expires_ms });
     }
     let rules = matched.allows().map(|rule| rule.id.clone()).collect();
     let outline = Outline {

@@ -127,11 +127,7 @@ impl Said {
             _ => '?',
         };
         let reason: String = reason.chars().take(MAX_REASON).map(clean).collect();
-        Self {
-            answer,
-            reason: reason.trim().to_owned(),
-            signature,
-        }
+        Self { answer, reason: reason.trim().to_owned(), signature }
     }
 
     /// What a statement in the name of this gate says about this request.

@@ -40,9 +40,7 @@ fn check(text: &str) -> Result<(), IdError> {
         c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | ':' | '-')
     };
     match text.chars().position(|c| !allowed(c)) {
-        Some(offset) => Err(IdError::BadCharacter {
-            position: offset.saturating_add(1),
-        }),
+        Some(offset) => Err(IdError::BadCharacter { position: offset.saturating_add(1) }),
         None => Ok(()),
     }
 }
@@ -142,10 +140,7 @@ mod tests {
             Ok("svc:payout-1.eu_west".to_owned())
         );
         assert!(PersonId::parse(&"a".repeat(64)).is_ok());
-        assert_eq!(
-            PersonId::parse(&"a".repeat(65)),
-            Err(IdError::TooLong { length: 65 })
-        );
+        assert_eq!(PersonId::parse(&"a".repeat(65)), Err(IdError::TooLong { length: 65 }));
         assert_eq!(PersonId::parse(""), Err(IdError::Empty));
         for (text, position) in [
             ("Bob", 1),
@@ -156,11 +151,7 @@ mod tests {
             ("a\"", 2),
             ("\u{202e}bob", 1),
         ] {
-            assert_eq!(
-                PersonId::parse(text),
-                Err(IdError::BadCharacter { position }),
-                "{text:?}"
-            );
+            assert_eq!(PersonId::parse(text), Err(IdError::BadCharacter { position }), "{text:?}");
         }
     }
 }

@@ -97,11 +97,7 @@ impl Intent {
         match reader.byte("version")? {
             VERSION => {}
             value => {
-                return Err(CodecError::UnknownValue {
-                    field: "version",
-                    value,
-                }
-                .into());
+                return Err(CodecError::UnknownValue { field: "version", value }.into());
             }
         }
         let intent = Self {
@@ -142,22 +138,14 @@ impl Intent {
             ("note", &self.note, MAX_NOTE, check_line(&self.note).is_ok()),
         ] {
             if text.len() > max {
-                return Err(CodecError::TooLong {
-                    field,
-                    len: text.len(),
-                    max,
-                }
-                .into());
+                return Err(CodecError::TooLong { field, len: text.len(), max }.into());
             }
             if !fits {
                 return Err(CodecError::BadText { field }.into());
             }
         }
         if self.idempotency_key.is_empty() {
-            return Err(CodecError::BadText {
-                field: "idempotency_key",
-            }
-            .into());
+            return Err(CodecError::BadText { field: "idempotency_key" }.into());
         }
         if self.raw_tx.is_empty() {
             return Err(CodecError::Truncated { field: "raw_tx" }.into());
@@ -221,11 +209,7 @@ impl SignedIntent {
         intent.check()?;
         let digest = intent.digest();
         let signature = key.sign(&signed_hash(&digest)).to_bytes();
-        Ok(Self {
-            intent,
-            digest,
-            signature,
-        })
+        Ok(Self { intent, digest, signature })
     }
 
     /// As [`Self::sign`], with a key that is kept elsewhere.
@@ -239,11 +223,7 @@ impl SignedIntent {
         intent.check().map_err(SignError::Invalid)?;
         let digest = intent.digest();
         let signature = initiator::sign(key, signed_hash(&digest)).await?;
-        Ok(Self {
-            intent,
-            digest,
-            signature,
-        })
+        Ok(Self { intent, digest, signature })
     }
 
     /// Decodes; total on any bytes.
@@ -256,20 +236,13 @@ impl SignedIntent {
         let signature = reader.array("signature")?;
         reader.finish()?;
         let digest = intent.digest();
-        Ok(Self {
-            intent,
-            digest,
-            signature,
-        })
+        Ok(Self { intent, digest, signature })
     }
 
     /// Encodes: the intent's encoding and the 64 bytes of the signature; at most [`MAX_SIGNED`] bytes.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        Writer::new()
-            .array(&self.intent.encode())
-            .array(&self.signature)
-            .finish()
+        Writer::new().array(&self.intent.encode()).array(&self.signature).finish()
     }
 
     /// What is asked for.

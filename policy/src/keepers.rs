@@ -41,9 +41,7 @@ impl Keepers {
         let first = all.partition_point(|(from, _)| *from <= since_ms);
         let seen = all.get(first.saturating_sub(1)..).unwrap_or_default();
         let most = seen.iter().map(|(_, nodes)| nodes.len()).max();
-        most.and_then(|most| u16::try_from(most).ok())
-            .unwrap_or(1)
-            .max(1)
+        most.and_then(|most| u16::try_from(most).ok()).unwrap_or(1).max(1)
     }
 
     /// Since when a node has been one of them without a break; `None` if it is none.

@@ -123,30 +123,13 @@ impl Debit {
     #[must_use]
     pub fn scopes(&self) -> Vec<ScopeKey> {
         let mut scopes = vec![
-            ScopeKey::Asset {
-                chain: self.chain,
-                asset: self.asset,
-            },
-            ScopeKey::Wallet {
-                wallet: self.wallet.clone(),
-                asset: Some(self.asset),
-            },
-            ScopeKey::Wallet {
-                wallet: self.wallet.clone(),
-                asset: None,
-            },
+            ScopeKey::Asset { chain: self.chain, asset: self.asset },
+            ScopeKey::Wallet { wallet: self.wallet.clone(), asset: Some(self.asset) },
+            ScopeKey::Wallet { wallet: self.wallet.clone(), asset: None },
         ];
         if let Some(to) = self.destination {
-            scopes.push(ScopeKey::Destination {
-                chain: self.chain,
-                to,
-                asset: Some(self.asset),
-            });
-            scopes.push(ScopeKey::Destination {
-                chain: self.chain,
-                to,
-                asset: None,
-            });
+            scopes.push(ScopeKey::Destination { chain: self.chain, to, asset: Some(self.asset) });
+            scopes.push(ScopeKey::Destination { chain: self.chain, to, asset: None });
         }
         scopes
     }
@@ -251,17 +234,12 @@ impl Ledger {
     /// A ledger without entries.
     #[must_use]
     pub const fn new() -> Self {
-        Self {
-            entries: BTreeMap::new(),
-            held: BTreeMap::new(),
-            nonces: BTreeMap::new(),
-        }
+        Self { entries: BTreeMap::new(), held: BTreeMap::new(), nonces: BTreeMap::new() }
     }
 
     /// Records what a request uses up; it can be signed until `expires_ms`.
     pub fn hold(&mut self, digest: [u8; 32], conflicts: &[ConflictKey], expires_ms: u64) {
-        self.nonces
-            .extend(conflict::account_nonce(conflicts).map(|nonce| (digest, nonce)));
+        self.nonces.extend(conflict::account_nonce(conflicts).map(|nonce| (digest, nonce)));
         let version = conflict::version(conflicts, |name| self.held.get(name)?.2);
         for name in conflicts.iter().map(ConflictKey::digest) {
             let other = self.held.get(&name).filter(|(_, _, of)| *of == version);
@@ -278,10 +256,7 @@ impl Ledger {
     /// The ledger as the request with this digest sees it: without its own entry.
     #[must_use]
     pub const fn view(&self, digest: [u8; 32]) -> View<'_> {
-        View {
-            ledger: self,
-            digest,
-        }
+        View { ledger: self, digest }
     }
 }
 
@@ -294,19 +269,14 @@ pub struct View<'l> {
 
 impl View<'_> {
     fn others(&self) -> impl Iterator<Item = (&[u8; 32], &Entry)> {
-        self.ledger
-            .entries
-            .iter()
-            .filter(|(digest, _)| **digest != self.digest)
+        self.ledger.entries.iter().filter(|(digest, _)| **digest != self.digest)
     }
 }
 
 impl LedgerView for View<'_> {
     fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
         let recent = self.others().filter(|(_, entry)| entry.at_ms >= since_ms);
-        let debits = recent
-            .flat_map(|(_, entry)| &entry.debits)
-            .filter(|debit| debit.is_in(scope));
+        let debits = recent.flat_map(|(_, entry)| &entry.debits).filter(|debit| debit.is_in(scope));
         debits.fold(Amount::ZERO, |sum, debit| sum.saturating_add(debit.amount))
     }
 
@@ -372,25 +342,15 @@ mod tests {
         let start = window_start(now, day);
         assert_eq!(start, begin - begin % step);
         let mut ledger = Ledger::new();
-        for (n, at_ms) in [begin + 1_000, begin, begin - 1_000, start, start - 1]
-            .into_iter()
-            .enumerate()
+        for (n, at_ms) in
+            [begin + 1_000, begin, begin - 1_000, start, start - 1].into_iter().enumerate()
         {
             let n = u8::try_from(n).unwrap();
-            ledger.record(
-                [n; 32],
-                Entry {
-                    at_ms,
-                    raw_digest: [n; 32],
-                    debits: vec![debit(1 << n)],
-                },
-            );
+            ledger
+                .record([n; 32], Entry { at_ms, raw_digest: [n; 32], debits: vec![debit(1 << n)] });
         }
         let scope = debit(0).scopes().remove(0);
-        assert_eq!(
-            ledger.view([99; 32]).sum(&scope, start),
-            Amount::from_u64(0b01111)
-        );
+        assert_eq!(ledger.view([99; 32]).sum(&scope, start), Amount::from_u64(0b01111));
         assert_eq!(ledger.view([99; 32]).count(&scope, start), 4);
     }
 
@@ -399,27 +359,12 @@ mod tests {
         let mut ledger = Ledger::new();
         ledger.record(
             [1; 32],
-            Entry {
-                at_ms: 5,
-                raw_digest: [7; 32],
-                debits: vec![debit(3), debit(4)],
-            },
+            Entry { at_ms: 5, raw_digest: [7; 32], debits: vec![debit(3), debit(4)] },
         );
-        ledger.record(
-            [1; 32],
-            Entry {
-                at_ms: 5,
-                raw_digest: [7; 32],
-                debits: vec![debit(9)],
-            },
-        );
+        ledger.record([1; 32], Entry { at_ms: 5, raw_digest: [7; 32], debits: vec![debit(9)] });
         for scope in debit(0).scopes() {
             assert_eq!(ledger.view([1; 32]).sum(&scope, 0), Amount::ZERO);
-            assert_eq!(
-                ledger.view([2; 32]).sum(&scope, 0),
-                Amount::from_u64(7),
-                "{scope}"
-            );
+            assert_eq!(ledger.view([2; 32]).sum(&scope, 0), Amount::from_u64(7), "{scope}");
             assert_eq!(ledger.view([2; 32]).count(&scope, 0), 1, "{scope}");
         }
         assert_eq!(ledger.view([2; 32]).conflict(&[7; 32]), Some([1; 32]));
@@ -432,10 +377,7 @@ mod tests {
         let texts: BTreeSet<String> = debit(0).scopes().iter().map(ToString::to_string).collect();
         assert_eq!(texts.len(), debit(0).scopes().len());
         assert!(texts.contains("wallet/hot/native"), "{texts:?}");
-        let fee = Debit {
-            destination: None,
-            ..debit(1)
-        };
+        let fee = Debit { destination: None, ..debit(1) };
         assert_eq!(fee.scopes().len(), 3);
     }
 

@@ -193,12 +193,8 @@ pub fn waits_on_solana(document: &Document) -> Option<Warning> {
             && (!rule.require.is_empty() || rule.delay.as_ms() > 0)
             && wallets_of(document, &rule.matches).iter().any(on_solana)
     };
-    let rules: Vec<&str> = document
-        .rules()
-        .iter()
-        .filter(waits)
-        .map(|rule| rule.id.as_str())
-        .collect();
+    let rules: Vec<&str> =
+        document.rules().iter().filter(waits).map(|rule| rule.id.as_str()).collect();
     if rules.is_empty() {
         return None;
     }
@@ -237,21 +233,12 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
     if wallets.is_empty() {
         return Some("there is no wallet it could match".to_owned());
     }
-    let kinds: BTreeSet<Kind> = wallets
-        .iter()
-        .flat_map(|wallet| &wallet.kinds)
-        .copied()
-        .collect();
+    let kinds: BTreeSet<Kind> = wallets.iter().flat_map(|wallet| &wallet.kinds).copied().collect();
     let possible = |kind: &Kind| {
         let asset_fits = |asset: &Asset| kind.moves(asset);
         // A rule with functions is about calls of unknown effect alone, and one with types about typed data; an allow rule without is
         // about everything else, and about texts only if it says so.
-        let Match {
-            contracts,
-            types,
-            kinds,
-            ..
-        } = &rule.matches;
+        let Match { contracts, types, kinds, .. } = &rule.matches;
         let call_fits = match (contracts, types, rule.effect) {
             (_, Some(_), _) => !matches!(kind, Kind::ContractCall | Kind::Message),
             (Some(_), None, _) => *kind == Kind::ContractCall,
@@ -263,16 +250,8 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
             (None, None, Effect::Deny) => true,
         };
         call_fits
-            && rule
-                .matches
-                .kinds
-                .as_ref()
-                .is_none_or(|wanted| wanted.contains(kind))
-            && rule
-                .matches
-                .assets
-                .as_ref()
-                .is_none_or(|assets| assets.iter().any(asset_fits))
+            && rule.matches.kinds.as_ref().is_none_or(|wanted| wanted.contains(kind))
+            && rule.matches.assets.as_ref().is_none_or(|assets| assets.iter().any(asset_fits))
     };
     if !kinds.iter().any(possible) {
         return Some("none of its wallets makes a transfer of these kinds and assets".to_owned());
@@ -327,18 +306,12 @@ fn keeps_all(rule: &Rule) -> bool {
 
 fn lint_approvals(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, String)) {
     if rule.require.is_empty() && rule.matches.to == Destinations::Any && !keeps_all(rule) {
-        say(
-            Lint::Unattended,
-            "it lets transfers go to any address without an approval".to_owned(),
-        );
+        say(Lint::Unattended, "it lets transfers go to any address without an approval".to_owned());
     }
     if rule.require.is_empty() && rule.delay.as_ms() > 0 {
         say(
             Lint::DelayWithoutApprovals,
-            format!(
-                "its delay of {} passes without anybody being asked",
-                rule.delay
-            ),
+            format!("its delay of {} passes without anybody being asked", rule.delay),
         );
     }
     let initiators = rule.matches.initiators.as_ref();
@@ -347,10 +320,8 @@ fn lint_approvals(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, S
         let size = u32::try_from(members.len()).unwrap_or(u32::MAX);
         let may_ask = |id: &PrincipalId| initiators.is_none_or(|ids| ids.contains(id));
         if size < one.min {
-            let message = format!(
-                "{} of group {} must approve and it has {size}",
-                one.min, one.group
-            );
+            let message =
+                format!("{} of group {} must approve and it has {size}", one.min, one.group);
             say(Lint::UnreachableGroup, message);
         } else if size == one.min && members.iter().any(may_ask) {
             let message = format!(
@@ -382,34 +353,17 @@ fn lint_approvals(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, S
 
 fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
     let mut say = |lint, message: String| {
-        warnings.push(Warning {
-            lint,
-            rule: None,
-            message,
-            details: Vec::new(),
-        });
+        warnings.push(Warning { lint, rule: None, message, details: Vec::new() });
     };
     for wallet in document.wallets().values() {
-        let mut allows = document
-            .rules()
-            .iter()
-            .filter(|rule| rule.effect == Effect::Allow);
-        if !allows.any(|rule| {
-            rule.matches
-                .wallets
-                .as_ref()
-                .is_none_or(|ids| ids.contains(&wallet.id))
-        }) {
-            say(
-                Lint::WalletUnused,
-                format!("no rule lets wallet {} move anything", wallet.id),
-            );
+        let mut allows = document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
+        if !allows
+            .any(|rule| rule.matches.wallets.as_ref().is_none_or(|ids| ids.contains(&wallet.id)))
+        {
+            say(Lint::WalletUnused, format!("no rule lets wallet {} move anything", wallet.id));
         }
     }
-    let list_used = document
-        .rules()
-        .iter()
-        .any(|rule| rule.matches.to == Destinations::Allowlist);
+    let list_used = document.rules().iter().any(|rule| rule.matches.to == Destinations::Allowlist);
     if !document.addresses().is_empty() && !list_used {
         say(
             Lint::AllowlistUnused,
@@ -428,32 +382,19 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
             .map(|one| &one.group),
     );
     let people = document.people().values().flat_map(|person| &person.groups);
-    let groups: BTreeSet<&GroupId> = people
-        .chain(
-            document
-                .machines()
-                .values()
-                .flat_map(|machine| &machine.groups),
-        )
-        .collect();
+    let groups: BTreeSet<&GroupId> =
+        people.chain(document.machines().values().flat_map(|machine| &machine.groups)).collect();
     for group in groups.difference(&named) {
         say(Lint::GroupUnused, format!("nothing names group {group}"));
     }
     let alone = document.people().values().find(|person| {
-        authority
-            .loosen
-            .quorum
-            .iter()
-            .all(|one| one.min == 1 && person.groups.contains(&one.group))
+        authority.loosen.quorum.iter().all(|one| one.min == 1 && person.groups.contains(&one.group))
     });
     if let Some(person) = alone {
         let delay = authority.loosen.delay;
         say(
             Lint::OnePersonLoosens,
-            format!(
-                "{} alone can loosen this document, after a delay of {delay}",
-                person.id
-            ),
+            format!("{} alone can loosen this document, after a delay of {delay}", person.id),
         );
     }
 }

@@ -16,10 +16,7 @@
 //! A message uses nothing up. A second signature over the same bytes is worth no more than the first, so any number of requests may ask
 //! for one.
 
-#[cfg_attr(
-    not(feature = "ethereum"),
-    expect(unreachable_pub, reason = "`typed` exports them")
-)]
+#[cfg_attr(not(feature = "ethereum"), expect(unreachable_pub, reason = "`typed` exports them"))]
 mod bounds;
 #[cfg(feature = "ethereum")]
 mod effect;
@@ -176,27 +173,16 @@ pub(crate) fn decode(
     let scheme = keys.scheme().ok_or(transaction::Refusal::Key)?;
     let key = keys.public_key_at(path).ok_or(transaction::Refusal::Key)?;
     let wallet = address::at(chain, scheme, &key).map_err(|_| transaction::Refusal::Key)?;
-    let task = |hash, message| Task {
-        scheme,
-        path: path.to_vec(),
-        hash,
-        message,
-        tweak: Tweak::None,
-    };
+    let task =
+        |hash, message| Task { scheme, path: path.to_vec(), hash, message, tweak: Tweak::None };
     #[cfg(feature = "ethereum")]
     if let (Chain::Ethereum(chain_id), Some(b'{')) = (chain, raw.first()) {
         let data = typed::TypedData::read(raw, chain_id)?;
         let task = task(Hash::Keccak256, data.preimage());
         let mut caveats = Caveats::default();
         let (transfers, lines) = effect::of(&data, wallet, &mut caveats)?;
-        let remarks = Remarks {
-            typed: Some(data.for_rules()),
-            ..Remarks::default()
-        };
-        let transaction = Transaction {
-            caveats,
-            ..signed(transfers, lines, task)?
-        };
+        let remarks = Remarks { typed: Some(data.for_rules()), ..Remarks::default() };
+        let transaction = Transaction { caveats, ..signed(transfers, lines, task)? };
         return Ok((transaction, remarks));
     }
     let text = to_text(chain.family(), raw)?;
@@ -216,10 +202,8 @@ pub(crate) fn decode(
             task(Hash::None, raw.to_vec())
         }
     };
-    let mut lines = vec![format!(
-        "signs a text of {} bytes as {wallet}, and no transaction",
-        text.len()
-    )];
+    let mut lines =
+        vec![format!("signs a text of {} bytes as {wallet}, and no transaction", text.len())];
     lines.extend(text::quoted("text:", text));
     let transfer = Transfer {
         kind: Kind::Message,
@@ -239,15 +223,10 @@ fn signed(
     rendering: Vec<String>,
     task: Task,
 ) -> Result<Transaction, Refusal> {
-    let each = rendering
-        .iter()
-        .map(|line| line.len().saturating_add(AROUND));
+    let each = rendering.iter().map(|line| line.len().saturating_add(AROUND));
     let shown = each.fold(0, usize::saturating_add);
     if shown > MAX_SHOWN {
-        return Err(Refusal::TooLong {
-            shown,
-            max: MAX_SHOWN,
-        });
+        return Err(Refusal::TooLong { shown, max: MAX_SHOWN });
     }
     Ok(Transaction {
         transfers,
@@ -287,10 +266,7 @@ pub(crate) fn assemble(
         Chain::SolanaDevnet | Chain::SolanaLocalnet | Chain::SolanaMainnet => {
             match signature.len() {
                 64 => Ok(signature.clone()),
-                _ => Err(AssembleError::Signature {
-                    index: 0,
-                    why: "it does not have 64 bytes",
-                }),
+                _ => Err(AssembleError::Signature { index: 0, why: "it does not have 64 bytes" }),
             }
         }
         #[cfg(not(feature = "ethereum"))]

@@ -34,20 +34,12 @@ impl Meter {
     /// The meter of a scope.
     #[must_use]
     pub fn new(scope: &ScopeKey, window: Period, counted: Counted) -> Self {
-        Self {
-            scope: scope.to_string(),
-            window,
-            counted,
-        }
+        Self { scope: scope.to_string(), window, counted }
     }
 
     /// Of all meters of a scope the first in their order.
     pub(crate) fn first_of(scope: &str) -> Self {
-        Self {
-            scope: scope.to_owned(),
-            window: Period::ZERO,
-            counted: Counted::Amounts,
-        }
+        Self { scope: scope.to_owned(), window: Period::ZERO, counted: Counted::Amounts }
     }
 
     /// A meter that somebody names; `None` for a scope above [`MAX_SCOPE`] bytes or with other characters than printable ASCII,
@@ -57,11 +49,7 @@ impl Meter {
         let plain = scope.bytes().all(|byte| byte.is_ascii_graphic());
         let known = !scope.is_empty() && scope.len() <= MAX_SCOPE && plain;
         let possible = window > Period::ZERO && window.as_ms() <= crate::time::MAX_PERIOD_MS;
-        (known && possible).then(|| Self {
-            scope: scope.to_owned(),
-            window,
-            counted,
-        })
+        (known && possible).then(|| Self { scope: scope.to_owned(), window, counted })
     }
 
     /// Its name in statements of nodes, 32 bytes.

@@ -38,8 +38,7 @@ impl Part {
         }
         let among = U256::from(among.clamp(1, MOST));
         let each = U256::from(PER_UNIT).checked_div(among);
-        each.and_then(|each| amount.to_u256().checked_mul(each))
-            .map_or(Self::ENDLESS, Self)
+        each.and_then(|each| amount.to_u256().checked_mul(each)).map_or(Self::ENDLESS, Self)
     }
 
     /// The part whose 32 bytes, most significant first, are given.
@@ -69,11 +68,7 @@ impl Part {
     /// The difference, at least nothing. What is endless stays so.
     #[must_use]
     pub fn saturating_sub(self, other: Self) -> Self {
-        if self == Self::ENDLESS {
-            self
-        } else {
-            Self(self.0.saturating_sub(other.0))
-        }
+        if self == Self::ENDLESS { self } else { Self(self.0.saturating_sub(other.0)) }
     }
 
     /// So many times the part; endless if it does not fit.
@@ -145,9 +140,8 @@ mod tests {
     fn parts_of_an_amount_add_up_to_it() {
         let amount = Amount::from_u64(1_000_003);
         for among in 1..=MOST {
-            let all = (0..among).fold(Part::ZERO, |sum, _| {
-                sum.saturating_add(Part::of(amount, among))
-            });
+            let all =
+                (0..among).fold(Part::ZERO, |sum, _| sum.saturating_add(Part::of(amount, among)));
             assert_eq!(all, Part::of(amount, 1), "{among}");
             assert_eq!(all.floor(), amount);
         }
@@ -162,9 +156,6 @@ mod tests {
         assert!(!Part::ENDLESS.fits(Part::ZERO, Part::ENDLESS));
         assert!(!Part::of(below, 1).fits(Part::of(below, 1), Part::ENDLESS));
         assert!(Part::of(below, 2).fits(Part::ZERO, Part::ENDLESS));
-        assert_eq!(
-            Part::ENDLESS.saturating_sub(Part::of(below, 1)),
-            Part::ENDLESS
-        );
+        assert_eq!(Part::ENDLESS.saturating_sub(Part::of(below, 1)), Part::ENDLESS);
     }
 }

@@ -91,11 +91,7 @@ impl Lines {
         intent: &Intent,
         policy: &[u8; 32],
     ) -> Result<(), Mismatch> {
-        let own = if approval.lines.len() == self.all.len() {
-            self.all()
-        } else {
-            self.details()
-        };
+        let own = if approval.lines.len() == self.all.len() { self.all() } else { self.details() };
         approval.check(intent, policy, own)
     }
 

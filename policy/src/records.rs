@@ -85,10 +85,7 @@ impl Moment {
     /// A moment of the wall clock alone.
     #[must_use]
     pub const fn of_wall(wall_ms: u64) -> Self {
-        Self {
-            wall_ms,
-            witnessed_ms: wall_ms,
-        }
+        Self { wall_ms, witnessed_ms: wall_ms }
     }
 
     /// The wall time that has come for sure at `now` for something that began to wait here: neither a wall clock set ahead nor time that
@@ -138,10 +135,7 @@ impl Record {
         statements.retain(|one| Some(one.statement().kind()) == kind);
         match Self::order(statements.clone()) {
             Some(order) => vec![order],
-            None => statements
-                .into_iter()
-                .filter_map(|one| Self::order(vec![one]))
-                .collect(),
+            None => statements.into_iter().filter_map(|one| Self::order(vec![one])).collect(),
         }
     }
 
@@ -164,9 +158,9 @@ impl Record {
     pub fn kind(&self) -> StatementKind {
         match self {
             Self::Policy(_) => StatementKind::Policy,
-            Self::Order(statements) => statements
-                .first()
-                .map_or(StatementKind::Unfreeze, |first| first.statement().kind()),
+            Self::Order(statements) => {
+                statements.first().map_or(StatementKind::Unfreeze, |first| first.statement().kind())
+            }
         }
     }
 

@@ -77,9 +77,7 @@ const fn rent(space: u64) -> u64 {
     /// What the chain adds to the size of each account.
     const OVERHEAD: u64 = 128;
     const LAMPORTS_PER_BYTE: u64 = 6_960;
-    space
-        .saturating_add(OVERHEAD)
-        .saturating_mul(LAMPORTS_PER_BYTE)
+    space.saturating_add(OVERHEAD).saturating_mul(LAMPORTS_PER_BYTE)
 }
 
 /// Which encoding a message has.
@@ -152,11 +150,7 @@ pub fn decode(raw: &[u8], wallet: &[u8; 32]) -> Result<Transaction, Refusal> {
     let payer = message.signers().first().copied().unwrap_or(address);
     let mut rendering = draft.lines;
     rendering.push(render::fee(costs.fee, &payer));
-    rendering.push(render::envelope(
-        message.version,
-        raw.len(),
-        &message.blockhash,
-    ));
+    rendering.push(render::envelope(message.version, raw.len(), &message.blockhash));
     Ok(Transaction {
         version: message.version,
         transfers: draft.transfers,
@@ -197,11 +191,7 @@ pub fn assemble_for(
     message.check(&wallet)?;
     let mut out = vec![message.required_signatures];
     for signer in message.signers() {
-        out.extend_from_slice(if *signer == wallet {
-            signature
-        } else {
-            &[0; SIGNATURE]
-        });
+        out.extend_from_slice(if *signer == wallet { signature } else { &[0; SIGNATURE] });
     }
     out.extend_from_slice(raw);
     Ok(out)
@@ -211,11 +201,7 @@ pub fn assemble_for(
 fn check_length(raw: &[u8], signatures: usize) -> Result<(), Refusal> {
     let others = signatures.saturating_sub(1).saturating_mul(SIGNATURE);
     let (len, max) = (raw.len(), MAX_MESSAGE.saturating_sub(others));
-    if len > max {
-        Err(Refusal::TooLong { len, max })
-    } else {
-        Ok(())
-    }
+    if len > max { Err(Refusal::TooLong { len, max }) } else { Ok(()) }
 }
 
 #[cfg(test)]

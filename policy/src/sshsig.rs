@@ -39,8 +39,7 @@ pub enum SshSigError {
 
 /// Whether a text could be an armoured signature by its characters alone: printable ASCII and line feeds.
 pub(crate) fn is_armour_text(pem: &str) -> bool {
-    pem.bytes()
-        .all(|byte| byte == b'\n' || (0x20..=0x7e).contains(&byte))
+    pem.bytes().all(|byte| byte == b'\n' || (0x20..=0x7e).contains(&byte))
 }
 
 /// Without the feature `ssh` no signature is read, so none counts.

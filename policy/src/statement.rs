@@ -231,16 +231,10 @@ impl Common {
     /// [`TimingError`].
     pub const fn check_time(&self, now_ms: u64, skew_ms: u64) -> Result<(), TimingError> {
         if now_ms >= self.expires_ms {
-            return Err(TimingError::Expired {
-                expires_ms: self.expires_ms,
-                now_ms,
-            });
+            return Err(TimingError::Expired { expires_ms: self.expires_ms, now_ms });
         }
         if self.issued_ms > now_ms.saturating_add(skew_ms) {
-            return Err(TimingError::FromTheFuture {
-                issued_ms: self.issued_ms,
-                now_ms,
-            });
+            return Err(TimingError::FromTheFuture { issued_ms: self.issued_ms, now_ms });
         }
         Ok(())
     }
@@ -346,18 +340,13 @@ impl Statement {
             Self::LateBlockhash(it) => self.common().write(it.write(writer)),
             Self::Lift(it) => self.common().write(it.write(writer)),
             Self::Policy(it) => self.common().write(it.write(writer)),
-            Self::Export(it) => self
-                .common()
-                .write(it.matter.write(writer))
-                .words(&it.matter.lines()),
-            Self::Reshare(it) => self
-                .common()
-                .write(it.plan.write(writer))
-                .words(&it.plan.lines()),
-            Self::Retire(it) => self
-                .common()
-                .write(it.matter.write(writer))
-                .words(&it.matter.lines()),
+            Self::Export(it) => {
+                self.common().write(it.matter.write(writer)).words(&it.matter.lines())
+            }
+            Self::Reshare(it) => self.common().write(it.plan.write(writer)).words(&it.plan.lines()),
+            Self::Retire(it) => {
+                self.common().write(it.matter.write(writer)).words(&it.matter.lines())
+            }
             Self::Suspend(it) => self.common().write(it.write(writer)),
             Self::Freeze(_) | Self::Unfreeze(_) => self.common().write(writer),
         }
@@ -378,25 +367,21 @@ impl Statement {
             StatementKind::Export => Self::Export(Export::read(cluster, &mut reader)?),
             StatementKind::Reshare => Self::Reshare(Reshare::read(cluster, &mut reader)?),
             StatementKind::Retire => Self::Retire(Retire::read(cluster, &mut reader)?),
-            StatementKind::Freeze => Self::Freeze(Freeze {
-                common: Common::read(cluster, &mut reader)?,
-            }),
+            StatementKind::Freeze => {
+                Self::Freeze(Freeze { common: Common::read(cluster, &mut reader)? })
+            }
             StatementKind::LateBlockhash => {
                 Self::LateBlockhash(LateBlockhash::read(cluster, &mut reader)?)
             }
             StatementKind::Lift => Self::Lift(Lift::read(cluster, &mut reader)?),
             StatementKind::Policy => Self::Policy(PolicyConsent::read(cluster, &mut reader)?),
             StatementKind::Suspend => Self::Suspend(Suspend::read(cluster, &mut reader)?),
-            StatementKind::Unfreeze => Self::Unfreeze(Unfreeze {
-                common: Common::read(cluster, &mut reader)?,
-            }),
+            StatementKind::Unfreeze => {
+                Self::Unfreeze(Unfreeze { common: Common::read(cluster, &mut reader)? })
+            }
         };
         reader.finish()?;
-        if statement.render() == body {
-            Ok(statement)
-        } else {
-            Err(StatementError::NotCanonical)
-        }
+        if statement.render() == body { Ok(statement) } else { Err(StatementError::NotCanonical) }
     }
 }
 
@@ -412,11 +397,7 @@ pub(crate) fn identifier(
     key: &'static str,
 ) -> Result<String, StatementError> {
     let value = reader.value(key)?;
-    if is_identifier(value) {
-        Ok(value.to_owned())
-    } else {
-        Err(StatementError::BadValue { key })
-    }
+    if is_identifier(value) { Ok(value.to_owned()) } else { Err(StatementError::BadValue { key }) }
 }
 
 /// Whether a text may be one line of what an approver is shown.
@@ -461,11 +442,7 @@ impl SignedStatement {
         {
             return Err(StatementError::BadValue { key: "signature" });
         }
-        Ok(Self {
-            statement,
-            body,
-            signature,
-        })
+        Ok(Self { statement, body, signature })
     }
 
     /// Signs with an Ed25519 credential.
@@ -501,11 +478,7 @@ impl SignedStatement {
         match reader.byte("version")? {
             VERSION => {}
             value => {
-                return Err(CodecError::UnknownValue {
-                    field: "version",
-                    value,
-                }
-                .into());
+                return Err(CodecError::UnknownValue { field: "version", value }.into());
             }
         }
         let body = reader.bytes("body", MAX_BODY)?.to_vec();
@@ -520,11 +493,7 @@ impl SignedStatement {
                 Signature::Ssh(pem.to_owned())
             }
             value => {
-                return Err(CodecError::UnknownValue {
-                    field: "signature kind",
-                    value,
-                }
-                .into());
+                return Err(CodecError::UnknownValue { field: "signature kind", value }.into());
             }
         };
         reader.finish()?;
@@ -533,9 +502,7 @@ impl SignedStatement {
             return Err(StatementError::SignerMismatch { field: "person" });
         }
         if signed.credential() != credential {
-            return Err(StatementError::SignerMismatch {
-                field: "credential",
-            });
+            return Err(StatementError::SignerMismatch { field: "credential" });
         }
         Ok(signed)
     }

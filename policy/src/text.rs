@@ -97,13 +97,11 @@ pub fn composed(text: &str) -> String {
 pub fn check_line(text: &str) -> Result<(), LineError> {
     let mut before = Before::default();
     for (position, character) in (1..).zip(text.chars()) {
-        before = before
-            .then(character)
-            .map_err(|flaw| LineError::Character {
-                position,
-                character,
-                flaw,
-            })?;
+        before = before.then(character).map_err(|flaw| LineError::Character {
+            position,
+            character,
+            flaw,
+        })?;
     }
     if text.starts_with(' ') || text.ends_with(' ') {
         Err(LineError::Edge)
@@ -152,14 +150,8 @@ impl Before {
             | Is::LowercaseLetter
             | Is::TitlecaseLetter
             | Is::ModifierLetter
-            | Is::OtherLetter => Ok(Self {
-                is_letter: true,
-                ..Self::default()
-            }),
-            _ => Ok(Self {
-                is_emoji: !c.is_ascii() && c.is_emoji_char(),
-                ..Self::default()
-            }),
+            | Is::OtherLetter => Ok(Self { is_letter: true, ..Self::default() }),
+            _ => Ok(Self { is_emoji: !c.is_ascii() && c.is_emoji_char(), ..Self::default() }),
         }
     }
 
@@ -170,11 +162,7 @@ impl Before {
         if !self.is_letter || class == OVERLAY || piled > MAX_PILED || marks > MAX_MARKS {
             return Err(Flaw::Mark);
         }
-        Ok(Self {
-            marks,
-            piled,
-            ..self
-        })
+        Ok(Self { marks, piled, ..self })
     }
 }
 
@@ -271,12 +259,7 @@ mod tests {
             ("x\u{323}\u{324}\u{325}", 4, Mark),
         ] {
             let found = check_line(text);
-            let Err(LineError::Character {
-                position: at,
-                flaw: why,
-                character,
-            }) = found
-            else {
+            let Err(LineError::Character { position: at, flaw: why, character }) = found else {
                 panic!("{text:?}: {found:?}");
             };
             assert_eq!((at, why), (position, flaw), "{text:?}");

@@ -76,12 +76,8 @@ impl Period {
 impl fmt::Display for Period {
     /// The largest unit that divides the duration, so that `"24h"` reads `1d` and `"90m"` reads `90m`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (unit, factor) in [
-            ("d", 86_400_000_u64),
-            ("h", 3_600_000),
-            ("m", 60_000),
-            ("s", 1_000),
-        ] {
+        for (unit, factor) in [("d", 86_400_000_u64), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)]
+        {
             if self.0 != 0 && self.0.is_multiple_of(factor) {
                 return write!(f, "{}{unit}", self.0.checked_div(factor).unwrap_or(0));
             }
@@ -114,11 +110,7 @@ pub fn parse_utc(text: &str) -> Result<u64, TimeError> {
     }
     let stamp: Timestamp = text.parse().map_err(|_| TimeError::BadInstant)?;
     let ms = u64::try_from(stamp.as_millisecond()).map_err(|_| TimeError::BadInstant)?;
-    if format_utc(ms) == text {
-        Ok(ms)
-    } else {
-        Err(TimeError::BadInstant)
-    }
+    if format_utc(ms) == text { Ok(ms) } else { Err(TimeError::BadInstant) }
 }
 
 /// The text of an instant, the exact inverse of [`parse_utc`]. An instant past [`MAX_INSTANT_MS`] is shown as that one.
@@ -174,10 +166,7 @@ mod tests {
     #[test]
     fn durations_print_in_their_largest_exact_unit() {
         for (text, shown) in [("24h", "1d"), ("90m", "90m"), ("3600s", "1h"), ("0h", "0s")] {
-            assert_eq!(
-                Period::parse(text).map(|p| p.to_string()),
-                Ok(shown.to_owned())
-            );
+            assert_eq!(Period::parse(text).map(|p| p.to_string()), Ok(shown.to_owned()));
         }
         assert_eq!(Period::from_ms(1500).to_string(), "1500ms");
     }

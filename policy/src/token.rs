@@ -74,12 +74,8 @@ impl Token {
         body: &[u8],
         key: &SigningKey,
     ) -> Self {
-        let mut token = Self {
-            name: name.to_owned(),
-            expires_ms,
-            body: sha256(body),
-            signature: [0; 64],
-        };
+        let mut token =
+            Self { name: name.to_owned(), expires_ms, body: sha256(body), signature: [0; 64] };
         token.signature = key.sign(&token.signed_hash(call)).to_bytes();
         token
     }
@@ -105,9 +101,7 @@ impl Token {
             return Err(TokenError::Time { expires_ms, now_ms });
         }
         let message = self.signed_hash(call);
-        let signer = keys
-            .iter()
-            .find(|key| verify_unremembered(key, &message, &self.signature));
+        let signer = keys.iter().find(|key| verify_unremembered(key, &message, &self.signature));
         signer.copied().ok_or(TokenError::Signature)
     }
 
@@ -144,12 +138,7 @@ impl FromStr for Token {
         if !is_identifier(name) {
             return Err(TokenError::Form);
         }
-        Ok(Self {
-            name: name.to_owned(),
-            expires_ms,
-            body,
-            signature,
-        })
+        Ok(Self { name: name.to_owned(), expires_ms, body, signature })
     }
 }
 

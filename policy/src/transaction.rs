@@ -323,11 +323,7 @@ fn decode_other(
             // Nothing to oneself is how people take the place of another transaction.
             let cancels = transaction.transfers.iter().all(Transfer::is_empty);
             let remarks = Remarks {
-                purpose: if cancels {
-                    None
-                } else {
-                    ethereum::purpose(raw)
-                },
+                purpose: if cancels { None } else { ethereum::purpose(raw) },
                 ..Remarks::default()
             };
             Ok((transaction, remarks))
@@ -336,13 +332,11 @@ fn decode_other(
             let key = keys.public_key_at(path).ok_or(Refusal::Key)?;
             let key = <[u8; 32]>::try_from(key).map_err(|_| Refusal::Key)?;
             let decoded = solana::decode(raw, &key)?;
-            let nonce = decoded
-                .nonce_account
-                .map(|account| ConflictKey::DurableNonce {
-                    chain,
-                    account,
-                    value: decoded.blockhash,
-                });
+            let nonce = decoded.nonce_account.map(|account| ConflictKey::DurableNonce {
+                chain,
+                account,
+                value: decoded.blockhash,
+            });
             let remarks = Remarks {
                 is_open: solana::is_open(raw),
                 overfunded_nonce: decoded.overfunded_nonce,

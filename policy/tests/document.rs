@@ -22,10 +22,7 @@ fn the_annotated_example_parses() {
     let [call] = found.as_slice() else {
         panic!("{found:?}");
     };
-    assert!(
-        call.to_string()
-            .starts_with("rule stake: the effect of the calls")
-    );
+    assert!(call.to_string().starts_with("rule stake: the effect of the calls"));
 }
 
 /// The example in docs/policy.md says what it means and means what it says.
@@ -37,10 +34,8 @@ fn the_example_of_the_manual_parses() {
     let (example, _) = example.split_once("```").unwrap();
     let document =
         Document::parse(example.as_bytes()).unwrap_or_else(|problems| panic!("{problems}"));
-    let found: Vec<String> = quorate_policy::lint::lint(&document, None)
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let found: Vec<String> =
+        quorate_policy::lint::lint(&document, None).iter().map(ToString::to_string).collect();
     let [call] = found.as_slice() else {
         panic!("{found:?}");
     };
@@ -51,18 +46,13 @@ fn the_example_of_the_manual_parses() {
 #[test]
 fn every_bad_document_is_refused_with_exactly_its_faults() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/bad");
-    let mut files: Vec<_> = fs::read_dir(folder)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .collect();
+    let mut files: Vec<_> =
+        fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     let mut wrong = Vec::new();
     for file in &files {
         let text = fs::read_to_string(file).unwrap();
-        let expected: Vec<&str> = text
-            .lines()
-            .map_while(|line| line.strip_prefix("#! "))
-            .collect();
+        let expected: Vec<&str> = text.lines().map_while(|line| line.strip_prefix("#! ")).collect();
         let found: Vec<String> = match Document::parse(text.as_bytes()) {
             Ok(_) => Vec::new(),
             Err(error) => error.problems.iter().map(ToString::to_string).collect(),
@@ -71,10 +61,7 @@ fn every_bad_document_is_refused_with_exactly_its_faults() {
             let name = file.file_name().unwrap().to_string_lossy().into_owned();
             wrong.push(format!(
                 "{name}\n{}",
-                found
-                    .iter()
-                    .map(|line| format!("#! {line}\n"))
-                    .collect::<String>()
+                found.iter().map(|line| format!("#! {line}\n")).collect::<String>()
             ));
         }
     }
@@ -87,15 +74,8 @@ fn keys_of(value: &toml::Value, kind: &str, found: &mut BTreeMap<String, BTreeSe
     match value {
         toml::Value::Table(table) => {
             for (key, below) in table {
-                found
-                    .entry(kind.to_owned())
-                    .or_default()
-                    .insert(key.clone());
-                keys_of(
-                    below,
-                    format!("{kind}.{key}").trim_start_matches('.'),
-                    found,
-                );
+                found.entry(kind.to_owned()).or_default().insert(key.clone());
+                keys_of(below, format!("{kind}.{key}").trim_start_matches('.'), found);
             }
         }
         toml::Value::Array(items) => items.iter().for_each(|item| keys_of(item, kind, found)),
@@ -106,13 +86,8 @@ fn keys_of(value: &toml::Value, kind: &str, found: &mut BTreeMap<String, BTreeSe
 /// The way to a table without numbers, and the keys that the reader knows there, from its complaint about a surplus one.
 fn known_by_the_reader(problem: &Problem) -> (String, BTreeSet<String>) {
     let (table, _) = problem.path.rsplit_once('.').unwrap_or_default();
-    let kind = table
-        .split('.')
-        .map(|part| part.split('[').next().unwrap_or_default());
-    let (_, known) = problem
-        .message
-        .split_once("known here: ")
-        .unwrap_or_default();
+    let kind = table.split('.').map(|part| part.split('[').next().unwrap_or_default());
+    let (_, known) = problem.message.split_once("known here: ").unwrap_or_default();
     let known = known.split(", ").map(str::to_owned).collect();
     (kind.collect::<Vec<_>>().join("."), known)
 }
@@ -125,39 +100,24 @@ fn any_unknown_key_anywhere_refuses_the_document() {
     let mut tried = 0;
     for (number, line) in FULL.lines().enumerate() {
         let trimmed = line.trim_start();
-        let sets_a_key = trimmed
-            .chars()
-            .next()
-            .is_some_and(|c| c.is_ascii_lowercase())
+        let sets_a_key = trimmed.chars().next().is_some_and(|c| c.is_ascii_lowercase())
             && trimmed.contains('=')
             && !trimmed.contains("= [ #")
             && !trimmed.ends_with('[');
         let mut texts = Vec::new();
         if sets_a_key {
-            texts.push(replace_line(
-                number,
-                &format!("{line}\nsurplus_{number} = 1"),
-            ));
+            texts.push(replace_line(number, &format!("{line}\nsurplus_{number} = 1")));
         }
         if !trimmed.starts_with('#') && line.contains("{ ") {
-            texts.push(replace_line(
-                number,
-                &line.replacen("{ ", "{ surplus = 1, ", 1),
-            ));
+            texts.push(replace_line(number, &line.replacen("{ ", "{ surplus = 1, ", 1)));
         }
         for text in texts {
             let error = Document::parse(text.as_bytes()).unwrap_err();
             assert_eq!(error.problems.len(), 1, "{error}");
-            assert!(
-                error.problems[0].message.starts_with("unknown key"),
-                "{error}"
-            );
+            assert!(error.problems[0].message.starts_with("unknown key"), "{error}");
             let (kind, known) = known_by_the_reader(&error.problems[0]);
             let missing: Vec<_> = known.difference(&written[&kind]).collect();
-            assert!(
-                missing.is_empty(),
-                "the example lacks {missing:?} in [{kind}]"
-            );
+            assert!(missing.is_empty(), "the example lacks {missing:?} in [{kind}]");
             tried += 1;
         }
     }
@@ -165,10 +125,7 @@ fn any_unknown_key_anywhere_refuses_the_document() {
 }
 
 fn replace_line(number: usize, with: &str) -> String {
-    let lines = FULL
-        .lines()
-        .enumerate()
-        .map(|(at, line)| if at == number { with } else { line });
+    let lines = FULL.lines().enumerate().map(|(at, line)| if at == number { with } else { line });
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -182,14 +139,7 @@ fn a104_a_comment_cannot_hide_or_add_lines_on_a_screen() {
             "line 1, column 3: invisible or direction-changing character U+{:04X}",
             u32::from(hidden)
         );
-        assert_eq!(
-            error
-                .problems
-                .iter()
-                .map(ToString::to_string)
-                .collect::<Vec<_>>(),
-            [message]
-        );
+        assert_eq!(error.problems.iter().map(ToString::to_string).collect::<Vec<_>>(), [message]);
     }
 }
 
@@ -201,11 +151,7 @@ fn bytes_that_are_no_text_or_too_many_are_refused() {
         "policy document refused\n  line 1, column 1: document is not UTF-8 from byte 11 on"
     );
     let error = Document::parse(&vec![b'#'; MAX_DOCUMENT + 1]).unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("document has 1048577 bytes; at most 1048576 are allowed")
-    );
+    assert!(error.to_string().contains("document has 1048577 bytes; at most 1048576 are allowed"));
     assert!(Document::parse(b"").is_err());
     let nested = "a = ".to_owned() + &"[".repeat(100_000);
     assert!(Document::parse(nested.as_bytes()).is_err());
@@ -222,13 +168,7 @@ fn a_hundred_faults_are_reported_and_the_rest_is_not_looked_for() {
     let error = Document::parse(keys.as_bytes()).unwrap_err();
     assert_eq!(error.problems.len(), MAX_PROBLEMS);
     let hidden = "#\u{200b}".repeat(200_000);
-    assert_eq!(
-        Document::parse(hidden.as_bytes())
-            .unwrap_err()
-            .problems
-            .len(),
-        MAX_PROBLEMS
-    );
+    assert_eq!(Document::parse(hidden.as_bytes()).unwrap_err().problems.len(), MAX_PROBLEMS);
 }
 
 #[test]

@@ -1,9 +1,6 @@
 //! The formats against an independent construction: see `data/formats/README.md`.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test whose fixture is broken should stop there"
-)]
+#![expect(clippy::unwrap_used, reason = "a test whose fixture is broken should stop there")]
 
 use ed25519_dalek::SigningKey;
 use quorate_policy::approval::{Approval, Decision, display_digest};
@@ -79,28 +76,14 @@ fn approvals_have_the_documented_bytes() {
         issued_ms: NOW,
         expires_ms: NOW + 3_600_000,
     };
-    let approval = Approval::new(
-        common,
-        &formats.intent(),
-        *policy.as_bytes(),
-        Decision::Approve,
-        lines,
-    );
+    let approval =
+        Approval::new(common, &formats.intent(), *policy.as_bytes(), Decision::Approve, lines);
     let statement = Statement::Approval(approval);
-    assert_eq!(
-        String::from_utf8(statement.render()).unwrap(),
-        formats.text("approval_text")
-    );
-    assert_eq!(
-        signed_hash(&statement.render()),
-        formats.hash("approval_hash")
-    );
+    assert_eq!(String::from_utf8(statement.render()).unwrap(), formats.text("approval_text"));
+    assert_eq!(signed_hash(&statement.render()), formats.hash("approval_hash"));
 
     let signed = SignedStatement::sign(&statement, &SigningKey::from_bytes(&[4; 32])).unwrap();
     assert_eq!(signed.encode(), formats.bytes("signed_approval"));
     let read = SignedStatement::decode(&formats.bytes("signed_approval")).unwrap();
-    assert_eq!(
-        read.verify(&CredentialKey::Ed25519(formats.hash("approver_key"))),
-        Ok(())
-    );
+    assert_eq!(read.verify(&CredentialKey::Ed25519(formats.hash("approver_key"))), Ok(()));
 }

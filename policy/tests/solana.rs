@@ -83,12 +83,7 @@ fn a100_what_the_library_compiles_is_read_equally() {
         }
 
         let signature: [u8; 64] = bytes(&case["signature"]).try_into().unwrap();
-        assert_eq!(
-            assemble(&message, &signature),
-            bytes(&case["transaction"]),
-            "{}",
-            case["name"]
-        );
+        assert_eq!(assemble(&message, &signature), bytes(&case["transaction"]), "{}", case["name"]);
         VerifyingKey::from_bytes(&wallet)
             .unwrap()
             .verify_strict(&message, &Signature::from_bytes(&signature))
@@ -105,12 +100,7 @@ fn a103_everything_else_is_refused_by_its_name() {
     let mut names = BTreeSet::new();
     for case in cases {
         let refusal = decode(&bytes(&case["message"]), &wallet).unwrap_err();
-        assert_eq!(
-            name(&refusal),
-            case["why"].as_str().unwrap(),
-            "{}: {refusal}",
-            case["name"]
-        );
+        assert_eq!(name(&refusal), case["why"].as_str().unwrap(), "{}: {refusal}", case["name"]);
         names.insert(name(&refusal));
     }
     // Every refusal there is has its case, here or among the programs, but for the one that no bytes can reach while encoding is the
@@ -122,13 +112,8 @@ fn a103_everything_else_is_refused_by_its_name() {
 #[test]
 fn a100_changed_bytes_are_never_read_differently() {
     /// Where the library reads on, these rules of ours may still refuse.
-    const STRICTER: [&str; 5] = [
-        "Access",
-        "InstructionAccounts",
-        "InstructionData",
-        "Repeated",
-        "UnusedAccount",
-    ];
+    const STRICTER: [&str; 5] =
+        ["Access", "InstructionAccounts", "InstructionData", "Repeated", "UnusedAccount"];
     let corpus = corpus();
     let wallet = wallet(&corpus);
     let cases = corpus["mutated"].as_array().unwrap();
@@ -138,12 +123,7 @@ fn a100_changed_bytes_are_never_read_differently() {
         let message = bytes(&case["message"]);
         match decode(&message, &wallet) {
             Ok(transaction) => {
-                assert_eq!(
-                    reading(&transaction),
-                    case["expected"],
-                    "{}",
-                    case["message"]
-                );
+                assert_eq!(reading(&transaction), case["expected"], "{}", case["message"]);
                 both += 1;
             }
             Err(refusal) if !case["expected"].is_null() => {
@@ -156,10 +136,7 @@ fn a100_changed_bytes_are_never_read_differently() {
             Err(_) => {}
         }
     }
-    assert!(
-        both >= 100,
-        "only {both} of the changed messages are still read by both"
-    );
+    assert!(both >= 100, "only {both} of the changed messages are still read by both");
 }
 
 #[test]
@@ -182,13 +159,9 @@ fn the_builder_compiles_what_the_library_compiles() {
             .iter()
             .map(|it| Instruction::transfer(it.from, it.to, it.amount.to_u64().unwrap()))
             .collect();
-        let built = build::message(
-            wallet,
-            &instructions,
-            transaction.blockhash,
-            transaction.version,
-        )
-        .unwrap();
+        let built =
+            build::message(wallet, &instructions, transaction.blockhash, transaction.version)
+                .unwrap();
         assert_eq!(built, message, "{name}");
         rebuilt += 1;
     }
@@ -197,13 +170,7 @@ fn the_builder_compiles_what_the_library_compiles() {
 
 fn sample(version: Version) -> Vec<u8> {
     let [wallet, to, mint, from] = [1, 2, 3, 4].map(|byte| Address::from_bytes([byte; 32]));
-    let tokens = TokenTransfer {
-        from,
-        mint,
-        to,
-        authority: wallet,
-        decimals: 6,
-    };
+    let tokens = TokenTransfer { from, mint, to, authority: wallet, decimals: 6 };
     let instructions = [
         Instruction::unit_price(1_000_000_000),
         Instruction::unit_limit(1_000_000),
@@ -260,9 +227,8 @@ fn a100_no_changed_byte_decodes_to_the_same_meaning() {
         let original = decode(&message, &[1; 32]).unwrap();
         for (place, byte) in message.iter().enumerate() {
             let flips = (0..8).map(|bit| byte ^ (1 << bit));
-            for value in flips
-                .chain([0, 1, 2, 3, 0x7f, 0x80, 0x81, 0xff])
-                .filter(|value| value != byte)
+            for value in
+                flips.chain([0, 1, 2, 3, 0x7f, 0x80, 0x81, 0xff]).filter(|value| value != byte)
             {
                 let mut changed = message.clone();
                 changed[place] = value;
@@ -282,26 +248,15 @@ fn a100_no_changed_byte_decodes_to_the_same_meaning() {
 fn a104_an_approver_can_always_be_shown_everything() {
     let [wallet, mint, from, to] =
         [1, 0xfd, 0xfe, 0xff].map(|byte| Address::from_bytes([byte; 32]));
-    let tokens = TokenTransfer {
-        from,
-        mint,
-        to,
-        authority: wallet,
-        decimals: 19,
-    };
+    let tokens = TokenTransfer { from, mint, to, authority: wallet, decimals: 19 };
     let mut instructions = vec![Instruction::token_transfer(&tokens, u64::MAX); 32];
-    let used = build::message(wallet, &instructions, [0xff; 32], Version::V0)
-        .unwrap()
-        .len();
+    let used = build::message(wallet, &instructions, [0xff; 32], Version::V0).unwrap().len();
     // The memo's program, its instruction and its two bytes of length take 36 bytes.
     let room = MAX_MESSAGE - used - 36;
     instructions.push(Instruction::memo(&"\u{7f}".repeat(room)));
     let message = build::message(wallet, &instructions, [0xff; 32], Version::V0).unwrap();
     assert_eq!(message.len(), MAX_MESSAGE);
-    approval_of(
-        &message,
-        &decode(&message, wallet.solana().unwrap()).unwrap(),
-    );
+    approval_of(&message, &decode(&message, wallet.solana().unwrap()).unwrap());
 }
 
 /// Checks that the approval of a message survives its parser with everything around it as long as it may be.
@@ -328,25 +283,15 @@ fn approval_of(message: &[u8], transaction: &Transaction) {
         expires_ms: 2,
     };
     let lines = summary_lines(&intent, &transaction.rendering);
-    let approval = Statement::Approval(Approval::new(
-        common,
-        &intent,
-        [0; 32],
-        Decision::Approve,
-        lines,
-    ));
+    let approval =
+        Statement::Approval(Approval::new(common, &intent, [0; 32], Decision::Approve, lines));
     assert_eq!(Statement::parse(&approval.render()), Ok(approval));
 }
 
 #[test]
 fn another_wallet_refuses() {
     let refusal = decode(&sample(Version::Legacy), &[5; 32]);
-    assert_eq!(
-        refusal,
-        Err(Refusal::WalletNotPayer {
-            payer: Address::from_bytes([1; 32])
-        })
-    );
+    assert_eq!(refusal, Err(Refusal::WalletNotPayer { payer: Address::from_bytes([1; 32]) }));
 }
 
 proptest! {

@@ -1,9 +1,6 @@
 //! Signatures made with the real `ssh-keygen`, and those of an emulated security key.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test whose fixture is broken should stop there"
-)]
+#![expect(clippy::unwrap_used, reason = "a test whose fixture is broken should stop there")]
 #![expect(clippy::string_slice, reason = "the armour is ASCII")]
 
 #[path = "decisions/security_key.rs"]
@@ -30,11 +27,8 @@ use self::security_key::security_key_signature;
 
 /// Whether the tool is here; says so where it is not, because the test then proves nothing.
 fn ssh_keygen_is_here() -> bool {
-    let found = Command::new("ssh-keygen")
-        .arg("-?")
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status();
+    let found =
+        Command::new("ssh-keygen").arg("-?").stdout(Stdio::null()).stderr(Stdio::null()).status();
     if found.is_err() {
         skip::report("ssh-keygen", "install the package openssh-client");
     }
@@ -54,24 +48,9 @@ fn run(folder: &Path, arguments: &[&str]) {
 
 /// Makes a key and returns its public line without the comment.
 fn make_key(folder: &Path, name: &str, kind: &str) -> String {
-    run(
-        folder,
-        &[
-            "-q",
-            "-t",
-            kind,
-            "-N",
-            "",
-            "-C",
-            "somebody@somewhere",
-            "-f",
-            name,
-        ],
-    );
+    run(folder, &["-q", "-t", kind, "-N", "", "-C", "somebody@somewhere", "-f", name]);
     let line = fs::read_to_string(folder.join(format!("{name}.pub"))).unwrap();
-    CredentialKey::parse("ssh", line.trim_end())
-        .unwrap()
-        .to_string()
+    CredentialKey::parse("ssh", line.trim_end()).unwrap().to_string()
 }
 
 /// Signs `body` as a file, the way a person does.
@@ -163,15 +142,9 @@ fn a91_another_namespace_key_or_text_is_refused() {
         let pem = sign(folder, kind, &["-n", NAMESPACE], &body);
 
         let elsewhere = sign(folder, kind, &["-n", "git"], &body);
-        assert_eq!(
-            verify(&line, &body, &elsewhere),
-            Err(SshSigError::WrongNamespace)
-        );
+        assert_eq!(verify(&line, &body, &elsewhere), Err(SshSigError::WrongNamespace));
         let near = sign(folder, kind, &["-n", "Quorate"], &body);
-        assert_eq!(
-            verify(&line, &body, &near),
-            Err(SshSigError::WrongNamespace)
-        );
+        assert_eq!(verify(&line, &body, &near), Err(SshSigError::WrongNamespace));
         assert_eq!(verify(&other, &body, &pem), Err(SshSigError::WrongKey));
         assert_eq!(verify("", &body, &pem), Err(SshSigError::WrongKey));
         for place in 0..body.len() {
@@ -179,10 +152,7 @@ fn a91_another_namespace_key_or_text_is_refused() {
             changed[place] ^= 1;
             assert_eq!(verify(&line, &changed, &pem), Err(SshSigError::Invalid));
         }
-        assert_eq!(
-            verify(&line, &body[..body.len() - 1], &pem),
-            Err(SshSigError::Invalid)
-        );
+        assert_eq!(verify(&line, &body[..body.len() - 1], &pem), Err(SshSigError::Invalid));
     }
 }
 
@@ -196,11 +166,7 @@ fn a_signature_has_one_spelling() {
     let body = statement().render();
     let line = make_key(folder, "key", "ed25519");
     let pem = sign(folder, "key", &["-n", NAMESPACE], &body);
-    let joined = pem
-        .lines()
-        .skip(1)
-        .take_while(|it| !it.starts_with('-'))
-        .collect::<String>();
+    let joined = pem.lines().skip(1).take_while(|it| !it.starts_with('-')).collect::<String>();
     for spelling in [
         String::new(),
         format!("a note\n{pem}"),
@@ -212,11 +178,7 @@ fn a_signature_has_one_spelling() {
         pem.replace('\n', " \n"),
         "\n".repeat(MAX_PEM + 1),
     ] {
-        assert_eq!(
-            verify(&line, &body, &spelling),
-            Err(SshSigError::Malformed),
-            "{spelling:?}"
-        );
+        assert_eq!(verify(&line, &body, &spelling), Err(SshSigError::Malformed), "{spelling:?}");
     }
     for place in 0..pem.len() {
         if place < pem.trim_end().len() {
@@ -247,10 +209,7 @@ fn a91_a_signature_of_the_other_kind_is_refused() {
     assert_eq!(signed.verify(&same_key), Err(SignatureError::WrongKind));
     let body = statement().render();
     let oversized = SignedStatement::new(body, Signature::Ssh("x".repeat(MAX_PEM + 1)));
-    assert_eq!(
-        oversized,
-        Err(StatementError::BadValue { key: "signature" })
-    );
+    assert_eq!(oversized, Err(StatementError::BadValue { key: "signature" }));
 }
 
 #[test]
@@ -260,20 +219,13 @@ fn a95_a_security_key_must_have_been_touched() {
     for flags in [0x01, 0x05] {
         let (line, pem) = security_key_signature(&key, "ssh:", flags, &body);
         assert_eq!(verify(&line, &body, &pem), Ok(()), "flags {flags}");
-        assert_eq!(
-            verify(&line, b"another text", &pem),
-            Err(SshSigError::Invalid)
-        );
+        assert_eq!(verify(&line, b"another text", &pem), Err(SshSigError::Invalid));
         let (elsewhere, _) = security_key_signature(&key, "ssh:other", flags, &body);
         assert_eq!(verify(&elsewhere, &body, &pem), Err(SshSigError::WrongKey));
     }
     for flags in [0x00, 0x04, 0xfe] {
         let (line, pem) = security_key_signature(&key, "ssh:", flags, &body);
-        assert_eq!(
-            verify(&line, &body, &pem),
-            Err(SshSigError::NotTouched),
-            "flags {flags}"
-        );
+        assert_eq!(verify(&line, &body, &pem), Err(SshSigError::NotTouched), "flags {flags}");
     }
     // The flags are signed: claiming a touch afterwards does not help.
     let (line, untouched) = security_key_signature(&key, "ssh:", 0x00, &body);
@@ -281,14 +233,9 @@ fn a95_a_security_key_must_have_been_touched() {
     let mut raw = parsed.signature_bytes().to_vec();
     raw[64] = 0x01;
     let claimed = ssh_key::Signature::new(Algorithm::SkEd25519, raw).unwrap();
-    let pem = SshSig::new(
-        parsed.public_key().clone(),
-        NAMESPACE,
-        HashAlg::Sha512,
-        claimed,
-    )
-    .unwrap()
-    .to_pem(LineEnding::LF)
-    .unwrap();
+    let pem = SshSig::new(parsed.public_key().clone(), NAMESPACE, HashAlg::Sha512, claimed)
+        .unwrap()
+        .to_pem(LineEnding::LF)
+        .unwrap();
     assert_eq!(verify(&line, &body, &pem), Err(SshSigError::Invalid));
 }

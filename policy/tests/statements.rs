@@ -1,9 +1,6 @@
 //! Statements, approvals and intents: one spelling, nothing left out of the signature, no panic on any bytes.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test whose fixture is broken should stop there"
-)]
+#![expect(clippy::unwrap_used, reason = "a test whose fixture is broken should stop there")]
 
 use ed25519_dalek::SigningKey;
 use proptest::prelude::*;
@@ -70,13 +67,7 @@ fn lines(intent: &Intent) -> Vec<String> {
 }
 
 fn approval() -> Approval {
-    Approval::new(
-        common(),
-        &intent(),
-        POLICY,
-        Decision::Approve,
-        lines(&intent()),
-    )
+    Approval::new(common(), &intent(), POLICY, Decision::Approve, lines(&intent()))
 }
 
 fn key_ref() -> KeyRef {
@@ -91,21 +82,13 @@ fn key_ref() -> KeyRef {
 }
 
 fn seat(index: u16, node: u16) -> Seat {
-    Seat {
-        index,
-        node,
-        id: [u8::try_from(node).unwrap(); 32],
-    }
+    Seat { index, node, id: [u8::try_from(node).unwrap(); 32] }
 }
 
 fn plan() -> Plan {
     Plan {
         request: [8; 32],
-        keys: vec![ReshareKey {
-            key: key_ref(),
-            first: 1,
-            last: 3,
-        }],
+        keys: vec![ReshareKey { key: key_ref(), first: 1, last: 3 }],
         holders: vec![seat(1, 1), seat(2, 2), seat(3, 3)],
         threshold: 2,
         dealers: vec![1, 3],
@@ -118,10 +101,7 @@ fn plan() -> Plan {
 fn one_of_each() -> Vec<Statement> {
     vec![
         Statement::Approval(approval()),
-        Statement::Cancel(Cancel {
-            common: common(),
-            request: intent().digest(),
-        }),
+        Statement::Cancel(Cancel { common: common(), request: intent().digest() }),
         Statement::Freeze(Freeze { common: common() }),
         Statement::LateBlockhash(LateBlockhash {
             common: common(),
@@ -134,10 +114,7 @@ fn one_of_each() -> Vec<Statement> {
             version: 42,
             policy: POLICY,
         }),
-        Statement::Reshare(Reshare {
-            common: common(),
-            plan: plan(),
-        }),
+        Statement::Reshare(Reshare { common: common(), plan: plan() }),
         Statement::Retire(Retire {
             common: common(),
             matter: Retirement {
@@ -230,21 +207,14 @@ fn a91_every_field_of_an_approval_is_signed() {
         let body = Statement::Approval(changed).render();
         assert_ne!(body, signed.body(), "{field}");
         let forged = SignedStatement::new(body, signed.signature().clone()).unwrap();
-        assert_eq!(
-            forged.verify(&enrolled(&key())),
-            Err(SignatureError::Ed25519),
-            "{field}"
-        );
+        assert_eq!(forged.verify(&enrolled(&key())), Err(SignatureError::Ed25519), "{field}");
     }
 }
 
 #[test]
 fn a91_an_approval_does_not_fit_another_request() {
     let approval = approval();
-    assert_eq!(
-        approval.check(&intent(), &POLICY, &lines(&intent())),
-        Ok(())
-    );
+    assert_eq!(approval.check(&intent(), &POLICY, &lines(&intent())), Ok(()));
     let changes: [(&'static str, Change<Intent>); 10] = [
         ("cluster", |it| it.cluster_id = "c-02".to_owned()),
         ("request", |it| it.key_id[0] ^= 1),
@@ -260,10 +230,7 @@ fn a91_an_approval_does_not_fit_another_request() {
     for (field, change) in changes {
         let mut other = intent();
         change(&mut other);
-        assert_eq!(
-            approval.check(&other, &POLICY, &lines(&other)),
-            Err(Mismatch { field })
-        );
+        assert_eq!(approval.check(&other, &POLICY, &lines(&other)), Err(Mismatch { field }));
     }
     assert_eq!(
         approval.check(&intent(), &[0xab; 32], &lines(&intent())),
@@ -282,13 +249,7 @@ fn a91_an_approval_does_not_fit_another_request() {
 fn a104_an_approval_of_other_lines_is_refused() {
     let mut shown = intent();
     shown.raw_tx = transaction(4);
-    let deceived = Approval::new(
-        common(),
-        &intent(),
-        POLICY,
-        Decision::Approve,
-        lines(&shown),
-    );
+    let deceived = Approval::new(common(), &intent(), POLICY, Decision::Approve, lines(&shown));
     assert_eq!(
         deceived.check(&intent(), &POLICY, &lines(&intent())),
         Err(Mismatch { field: "display" })
@@ -308,22 +269,9 @@ fn a104_an_approval_of_other_lines_is_refused() {
 
 #[test]
 fn a104_a_line_cannot_bring_its_own_lines() {
-    for line in [
-        "",
-        " a",
-        "a ",
-        "a\nline: b",
-        "a\tb",
-        "1\u{2024}5 SOL",
-        "\u{430}",
-    ] {
-        let approval = Approval::new(
-            common(),
-            &intent(),
-            POLICY,
-            Decision::Approve,
-            vec![line.to_owned()],
-        );
+    for line in ["", " a", "a ", "a\nline: b", "a\tb", "1\u{2024}5 SOL", "\u{430}"] {
+        let approval =
+            Approval::new(common(), &intent(), POLICY, Decision::Approve, vec![line.to_owned()]);
         let signed = SignedStatement::sign(&Statement::Approval(approval.clone()), &key());
         let survives = signed.is_ok_and(|it| it.statement() == &Statement::Approval(approval));
         assert!(!survives, "{line:?}");
@@ -353,10 +301,7 @@ fn a_note_is_in_its_writers_own_script_and_nothing_else_is() {
     ] {
         assert!(text.contains(from));
         let refused = Statement::parse(text.replace(from, to).as_bytes());
-        assert!(
-            matches!(refused, Err(StatementError::NotText { .. })),
-            "{to}: {refused:?}"
-        );
+        assert!(matches!(refused, Err(StatementError::NotText { .. })), "{to}: {refused:?}");
     }
     // What a note may not have is refused in the intent as in the statement.
     for hidden in ["a\u{202e}b", "שלום", "Pru\u{308}fung", "a\u{a0}b"] {
@@ -377,25 +322,13 @@ fn texts_that_are_no_statement() {
     for (text, error) in [
         (String::new(), StatementError::NoFinalNewline),
         ("\n".to_owned(), StatementError::UnknownKind),
-        (
-            good.replace("freeze/v1", "freeze/v2"),
-            StatementError::UnknownKind,
-        ),
+        (good.replace("freeze/v1", "freeze/v2"), StatementError::UnknownKind),
         (good.replace("freeze", "raise"), StatementError::UnknownKind),
         (good.trim_end().to_owned(), StatementError::NoFinalNewline),
         (format!("{good}\n"), StatementError::Unexpected { line: 8 }),
-        (
-            format!("{good}note: more\n"),
-            StatementError::Unexpected { line: 8 },
-        ),
-        (
-            good.replace('\n', "\r\n"),
-            StatementError::NotText { offset: 17 },
-        ),
-        (
-            good.replace("alice", "al\u{456}ce"),
-            StatementError::NotText { offset: 42 },
-        ),
+        (format!("{good}note: more\n"), StatementError::Unexpected { line: 8 }),
+        (good.replace('\n', "\r\n"), StatementError::NotText { offset: 17 }),
+        (good.replace("alice", "al\u{456}ce"), StatementError::NotText { offset: 42 }),
         (good.replace("alice", "Alice"), bad("person")),
         (good.replace("person: ", "person:"), expected(3, "person")),
         (good.replace("person", "Person"), expected(3, "person")),
@@ -404,39 +337,18 @@ fn texts_that_are_no_statement() {
             good.replace("person: alice\n", "person: alice\nperson: alice\n"),
             expected(4, "credential"),
         ),
-        (
-            good.replace("person: alice", "person:  alice"),
-            bad("person"),
-        ),
+        (good.replace("person: alice", "person:  alice"), bad("person")),
         (good.replace("person: alice", "person: "), bad("person")),
         (good.replace("0707", "07AF"), bad("nonce")),
         (good.replace("nonce: 0707", "nonce: 07"), bad("nonce")),
         (good.replace("T00:", "t00:"), bad("issued")),
         (good.replace("00:00:00Z", "00:00:00.000Z"), bad("issued")),
         (good.replace("T01:00:00Z", "T00:00:00Z"), bad("expires")),
-        (
-            good.replace("2026-12-01T01", "2027-12-01T01"),
-            bad("expires"),
-        ),
-        (
-            policy.replace("version: 42", "version: 042"),
-            StatementError::NotCanonical,
-        ),
-        (
-            policy.replace("version: 42", "version: +42"),
-            StatementError::NotCanonical,
-        ),
-        (
-            policy.replace("version: 42", "version: 18446744073709551616"),
-            bad("version"),
-        ),
-        (
-            "x".repeat(MAX_BODY + 1),
-            StatementError::TooLong {
-                len: MAX_BODY + 1,
-                max: MAX_BODY,
-            },
-        ),
+        (good.replace("2026-12-01T01", "2027-12-01T01"), bad("expires")),
+        (policy.replace("version: 42", "version: 042"), StatementError::NotCanonical),
+        (policy.replace("version: 42", "version: +42"), StatementError::NotCanonical),
+        (policy.replace("version: 42", "version: 18446744073709551616"), bad("version")),
+        ("x".repeat(MAX_BODY + 1), StatementError::TooLong { len: MAX_BODY + 1, max: MAX_BODY }),
     ] {
         assert_eq!(Statement::parse(text.as_bytes()), Err(error), "{text:?}");
     }
@@ -447,13 +359,7 @@ fn a_field_that_no_statement_may_have_cannot_be_signed() {
     let mut freeze = Freeze { common: common() };
     freeze.common.person = "alice\ncredential: root".to_owned();
     let refused = SignedStatement::sign(&Statement::Freeze(freeze), &key());
-    assert_eq!(
-        refused,
-        Err(StatementError::Expected {
-            line: 5,
-            key: "nonce"
-        })
-    );
+    assert_eq!(refused, Err(StatementError::Expected { line: 5, key: "nonce" }));
 }
 
 #[test]
@@ -471,9 +377,7 @@ fn the_signer_beside_the_text_must_be_the_one_in_it() {
     other[at + 9..at + 15].copy_from_slice(b"phone1");
     assert_eq!(
         SignedStatement::decode(&other),
-        Err(StatementError::SignerMismatch {
-            field: "credential"
-        })
+        Err(StatementError::SignerMismatch { field: "credential" })
     );
 }
 
@@ -485,19 +389,13 @@ fn statements_have_their_time() {
     let expires_ms = NOW + 3_600_000;
     assert_eq!(
         common.check_time(expires_ms, 0),
-        Err(TimingError::Expired {
-            expires_ms,
-            now_ms: expires_ms
-        })
+        Err(TimingError::Expired { expires_ms, now_ms: expires_ms })
     );
     assert_eq!(common.check_time(NOW - 5_000, 5_000), Ok(()));
     let now_ms = NOW - 5_001;
     assert_eq!(
         common.check_time(now_ms, 5_000),
-        Err(TimingError::FromTheFuture {
-            issued_ms: NOW,
-            now_ms
-        })
+        Err(TimingError::FromTheFuture { issued_ms: NOW, now_ms })
     );
     let mut long = Freeze { common };
     long.common.expires_ms = NOW + MAX_LIFETIME_MS;
@@ -522,11 +420,7 @@ fn a91_every_field_of_an_intent_is_in_its_digest_and_signature() {
         let mut changed = encoded.clone();
         changed[place] ^= 1;
         if let Ok(other) = SignedIntent::decode(&changed) {
-            assert_eq!(
-                other.digest() == signed.digest(),
-                place >= message_len,
-                "byte {place}"
-            );
+            assert_eq!(other.digest() == signed.digest(), place >= message_len, "byte {place}");
             assert_eq!(
                 other.verify(&key().verifying_key().to_bytes()),
                 Err(IntentError::Signature),
@@ -555,21 +449,12 @@ fn intents_out_of_bounds_are_neither_signed_nor_decoded() {
         (|it| it.wallet = "hot sol".to_owned(), text("wallet")),
         (|it| it.chain = "SOLANA".to_owned(), text("chain")),
         (|it| it.initiator = "svc\n".to_owned(), text("initiator")),
-        (
-            |it| it.idempotency_key = String::new(),
-            text("idempotency_key"),
-        ),
-        (
-            |it| it.idempotency_key = "k".repeat(129),
-            long("idempotency_key", 129, 128),
-        ),
+        (|it| it.idempotency_key = String::new(), text("idempotency_key")),
+        (|it| it.idempotency_key = "k".repeat(129), long("idempotency_key", 129, 128)),
         (|it| it.note = "a\nb".to_owned(), text("note")),
         (|it| it.note = "\u{202e}".to_owned(), text("note")),
         (|it| it.note = "n".repeat(257), long("note", 257, 256)),
-        (
-            |it| it.raw_tx = vec![0; 1_048_577],
-            long("raw_tx", 1_048_577, 1_048_576),
-        ),
+        (|it| it.raw_tx = vec![0; 1_048_577], long("raw_tx", 1_048_577, 1_048_576)),
         (|it| it.expires_ms = it.created_ms, IntentError::Lifetime),
         (|it| it.expires_ms = u64::MAX, IntentError::Lifetime),
     ];
@@ -589,9 +474,7 @@ fn intents_out_of_bounds_are_neither_signed_nor_decoded() {
 
 #[test]
 fn cut_or_extended_encodings_do_not_decode() {
-    let signed = SignedStatement::sign(&Statement::Approval(approval()), &key())
-        .unwrap()
-        .encode();
+    let signed = SignedStatement::sign(&Statement::Approval(approval()), &key()).unwrap().encode();
     let intent = SignedIntent::sign(intent(), &key()).unwrap().encode();
     for len in 0..signed.len() {
         assert!(SignedStatement::decode(&signed[..len]).is_err());
@@ -600,10 +483,7 @@ fn cut_or_extended_encodings_do_not_decode() {
         assert!(SignedIntent::decode(&intent[..len]).is_err());
     }
     let trailing = Err(StatementError::Codec(CodecError::Trailing { count: 1 }));
-    assert_eq!(
-        SignedStatement::decode(&[signed, vec![0]].concat()),
-        trailing
-    );
+    assert_eq!(SignedStatement::decode(&[signed, vec![0]].concat()), trailing);
     let trailing = Err(IntentError::Codec(CodecError::Trailing { count: 1 }));
     assert_eq!(SignedIntent::decode(&[intent, vec![0]].concat()), trailing);
 }

@@ -50,10 +50,7 @@ impl ClockLimits {
     /// These limits.
     #[must_use]
     pub const fn new(backward_ms: u64, forward_ms: u64) -> Self {
-        Self {
-            backward_ms,
-            forward_ms,
-        }
+        Self { backward_ms, forward_ms }
     }
 }
 
@@ -79,11 +76,7 @@ impl Reading {
     /// Puts a reading together; [`Reading::take`] asks the system.
     #[must_use]
     pub const fn new(wall_ms: u64, boot_ms: u64, boot: [u8; 16]) -> Self {
-        Self {
-            wall_ms,
-            boot_ms,
-            boot,
-        }
+        Self { wall_ms, boot_ms, boot }
     }
 }
 
@@ -105,12 +98,7 @@ impl Now {
     /// A moment at which the wall clock is certain.
     #[must_use]
     pub const fn new(wall_ms: u64, witnessed_ms: u64) -> Self {
-        Self {
-            wall_ms,
-            witnessed_ms,
-            certain_ms: wall_ms,
-            forgotten: Forgotten::NOTHING,
-        }
+        Self { wall_ms, witnessed_ms, certain_ms: wall_ms, forgotten: Forgotten::NOTHING }
     }
 
     /// Where a moment that was stored in witnessed time lies on today's wall clock.
@@ -128,10 +116,7 @@ impl Now {
 
 impl From<Now> for Moment {
     fn from(now: Now) -> Self {
-        Self {
-            wall_ms: now.wall_ms,
-            witnessed_ms: now.witnessed_ms,
-        }
+        Self { wall_ms: now.wall_ms, witnessed_ms: now.witnessed_ms }
     }
 }
 
@@ -269,14 +254,7 @@ impl Clock {
                 reading.boot_ms.saturating_add(SETTING_MS),
             ),
         };
-        Self {
-            limits,
-            mark,
-            lead_ms: 0,
-            setting_until_ms,
-            held_until_ms: None,
-            wait: None,
-        }
+        Self { limits, mark, lead_ms: 0, setting_until_ms, held_until_ms: None, wait: None }
     }
 
     /// Judges a reading, without the word of others.
@@ -304,11 +282,7 @@ impl Clock {
             }
             Err((fault, until_ms)) => {
                 let since_ms = self.wait.map_or(reading.wall_ms, |wait| wait.since_ms);
-                self.wait = Some(Wait {
-                    fault,
-                    since_ms,
-                    until_ms,
-                });
+                self.wait = Some(Wait { fault, since_ms, until_ms });
                 Err(fault)
             }
         }
@@ -326,19 +300,16 @@ impl Clock {
             let until_ms = certain_ms.saturating_sub(slack_ms);
             return Err((ClockFault::Backward { by_ms }, until_ms));
         }
-        let lead_ms = self
-            .lead_ms
-            .saturating_add(reading.wall_ms)
-            .saturating_sub(self.expected(reading));
+        let lead_ms =
+            self.lead_ms.saturating_add(reading.wall_ms).saturating_sub(self.expected(reading));
         if lead_ms <= self.limits.forward_ms {
             (self.lead_ms, self.held_until_ms) = (lead_ms, None);
             return Ok(());
         }
         let others_agree =
             others_ms.is_some_and(|others| reading.wall_ms <= others.saturating_add(MAX_SKEW_MS));
-        let until_ms = *self
-            .held_until_ms
-            .get_or_insert_with(|| reading.boot_ms.saturating_add(lead_ms));
+        let until_ms =
+            *self.held_until_ms.get_or_insert_with(|| reading.boot_ms.saturating_add(lead_ms));
         if !others_agree && reading.boot_ms >= self.setting_until_ms && reading.boot_ms < until_ms {
             let left_ms = until_ms.saturating_sub(reading.boot_ms);
             let fault = ClockFault::Forward { by_ms: lead_ms };
@@ -364,11 +335,7 @@ impl Clock {
         let mark = &mut self.mark;
         // A small step back is waited out; a larger one is taken, since nothing but this clock has said the later time.
         let is_small = before.wall_ms.saturating_sub(reading.wall_ms) <= slack_ms;
-        let least_ms = if is_small {
-            before.wall_ms
-        } else {
-            before.certain_ms
-        };
+        let least_ms = if is_small { before.wall_ms } else { before.certain_ms };
         mark.wall_ms = reading.wall_ms.max(least_ms);
         mark.boot_ms = reading.boot_ms.max(before.boot_ms);
         mark.witnessed_ms = before.witnessed_ms.saturating_add(passed_ms);
@@ -405,9 +372,7 @@ impl Clock {
         if said.boot_ms <= self.mark.settled_ms {
             return Err(SettleFault::Used);
         }
-        let by_ms = reading
-            .wall_ms
-            .abs_diff(said.wall_ms.saturating_add(since_ms));
+        let by_ms = reading.wall_ms.abs_diff(said.wall_ms.saturating_add(since_ms));
         if by_ms > self.limits.backward_ms {
             return Err(SettleFault::Set { by_ms });
         }

@@ -77,11 +77,7 @@ impl From<FieldError> for Status {
 /// # Errors
 /// [`FieldError::Length`] with the field's name.
 pub fn array<const N: usize>(field: &'static str, bytes: &[u8]) -> Result<[u8; N], FieldError> {
-    bytes.try_into().map_err(|_| FieldError::Length {
-        field,
-        expected: N,
-        got: bytes.len(),
-    })
+    bytes.try_into().map_err(|_| FieldError::Length { field, expected: N, got: bytes.len() })
 }
 
 /// Takes a message field that must be present.
@@ -97,11 +93,8 @@ pub fn present<T>(field: &'static str, value: Option<T>) -> Result<T, FieldError
 /// # Errors
 /// [`FieldError::TooLarge`] with the field's name.
 pub fn small(field: &'static str, number: u32) -> Result<u16, FieldError> {
-    let too_large = FieldError::TooLarge {
-        field,
-        most: u64::from(u16::MAX),
-        got: u64::from(number),
-    };
+    let too_large =
+        FieldError::TooLarge { field, most: u64::from(u16::MAX), got: u64::from(number) };
     u16::try_from(number).map_err(|_| too_large)
 }
 
@@ -116,11 +109,7 @@ pub fn at_most<'a, T>(
 ) -> Result<&'a [T], FieldError> {
     let wide = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
     if list.len() > most {
-        return Err(FieldError::TooLarge {
-            field,
-            most: wide(most),
-            got: wide(list.len()),
-        });
+        return Err(FieldError::TooLarge { field, most: wide(most), got: wide(list.len()) });
     }
     Ok(list)
 }
@@ -131,11 +120,7 @@ pub fn at_most<'a, T>(
 /// [`FieldError::Unknown`] with the field's name.
 pub fn known<E: TryFrom<i32>>(field: &'static str, number: i32) -> Result<E, FieldError> {
     let unknown = FieldError::Unknown { field, got: number };
-    if number == 0 {
-        Err(unknown)
-    } else {
-        E::try_from(number).map_err(|_| unknown)
-    }
+    if number == 0 { Err(unknown) } else { E::try_from(number).map_err(|_| unknown) }
 }
 
 /// The gRPC code that a failure travels under.
@@ -218,9 +203,7 @@ pub const KEY_TAKEN_HINT: &str = "check that request: it may have been signed wh
 /// A [`Failure`] has room for it in its message only; every released coordinator words it alike.
 #[must_use]
 pub fn holder_of_key(message: &str) -> Option<&str> {
-    let (_, rest) = message
-        .strip_prefix("idempotency key")?
-        .split_once(" request ")?;
+    let (_, rest) = message.strip_prefix("idempotency key")?.split_once(" request ")?;
     rest.get(..64)
 }
 
@@ -228,11 +211,7 @@ impl Failure {
     /// A failure with a message; add a [`hint`](Self::hint) wherever something can be done about it.
     #[must_use]
     pub fn new(code: FailureCode, message: impl Into<String>) -> Self {
-        Self {
-            code: code.into(),
-            message: message.into(),
-            ..Self::default()
-        }
+        Self { code: code.into(), message: message.into(), ..Self::default() }
     }
 
     /// Says what to do next.
@@ -251,10 +230,7 @@ impl Failure {
 
     /// Shortens the failure until it fits into a status. What is cut is visible.
     fn bounded(mut self) -> Self {
-        for text in [&mut self.message, &mut self.hint]
-            .into_iter()
-            .chain(&mut self.reasons)
-        {
+        for text in [&mut self.message, &mut self.hint].into_iter().chain(&mut self.reasons) {
             if text.len() > MAX_TEXT {
                 text.truncate(text.floor_char_boundary(MAX_TEXT));
                 text.push_str(" ...");
@@ -302,9 +278,7 @@ mod tests {
     fn every_failure_survives_the_way_through_a_status() {
         assert_eq!(all().count(), 21);
         for code in all().skip(1) {
-            let failure = Failure::new(code, "what")
-                .hint("next")
-                .reasons(["why".to_owned()]);
+            let failure = Failure::new(code, "what").hint("next").reasons(["why".to_owned()]);
             let status = Status::from(failure.clone());
             assert_eq!(status.code(), grpc_code(code));
             assert_eq!(Failure::from(&status), failure);
@@ -315,10 +289,7 @@ mod tests {
     fn only_the_unspecified_code_hides_behind_unknown_and_none_is_ok() {
         for code in all() {
             assert_ne!(grpc_code(code), Code::Ok);
-            assert_eq!(
-                grpc_code(code) == Code::Unknown,
-                code == FailureCode::Unspecified
-            );
+            assert_eq!(grpc_code(code) == Code::Unknown, code == FailureCode::Unspecified);
         }
     }
 
@@ -350,45 +321,24 @@ mod tests {
     #[test]
     fn only_three_failures_are_retried_blindly() {
         let retried: Vec<_> = all().filter(|code| may_retry(*code)).collect();
-        assert_eq!(
-            retried,
-            [
-                FailureCode::Stale,
-                FailureCode::Unavailable,
-                FailureCode::TimedOut
-            ]
-        );
+        assert_eq!(retried, [FailureCode::Stale, FailureCode::Unavailable, FailureCode::TimedOut]);
     }
 
     #[test]
     fn fields_are_named_when_they_are_wrong() {
         assert_eq!(array::<4>("key_id", &[1, 2, 3, 4]), Ok([1, 2, 3, 4]));
-        let short = FieldError::Length {
-            field: "key_id",
-            expected: 32,
-            got: 3,
-        };
+        let short = FieldError::Length { field: "key_id", expected: 32, got: 3 };
         assert_eq!(array::<32>("key_id", &[0; 3]), Err(short));
         assert_eq!(short.to_string(), "key_id has 3 bytes instead of 32");
-        let wide = FieldError::TooLarge {
-            field: "index",
-            most: 65_535,
-            got: 65_536,
-        };
+        let wide = FieldError::TooLarge { field: "index", most: 65_535, got: 65_536 };
         assert_eq!(small("index", 65_536), Err(wide));
         assert_eq!(
             known::<FailureCode>("code", 0),
-            Err(FieldError::Unknown {
-                field: "code",
-                got: 0
-            })
+            Err(FieldError::Unknown { field: "code", got: 0 })
         );
         assert_eq!(
             known::<FailureCode>("code", 99),
-            Err(FieldError::Unknown {
-                field: "code",
-                got: 99
-            })
+            Err(FieldError::Unknown { field: "code", got: 99 })
         );
         assert_eq!(known::<FailureCode>("code", 4), Ok(FailureCode::NotYet));
         assert!(at_most("list", &[1, 2, 3], 2).is_err() && at_most("list", &[1, 2, 3], 3).is_ok());

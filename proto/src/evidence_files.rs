@@ -38,10 +38,7 @@ impl EvidenceFiles {
     /// The folder `evidence` beside a store. It is made with the first file.
     #[must_use]
     pub fn beside(store: &Path) -> Self {
-        let folder = store
-            .parent()
-            .unwrap_or_else(|| Path::new(""))
-            .join("evidence");
+        let folder = store.parent().unwrap_or_else(|| Path::new("")).join("evidence");
         Self { folder }
     }
 
@@ -76,20 +73,14 @@ impl EvidenceFiles {
         if self.against(node) >= PER_NODE {
             return Ok(Kept::Enough);
         }
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&self.folder)?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
         sync_folder_of(&self.folder)?;
         let name = format!("node-{node}-{}.evidence", digest(bytes));
         let draft = self.folder.join(format!("{name}.part"));
         // A leftover draft is replaced, not written through: it may be a link.
         let _absent = fs::remove_file(&draft);
-        let mut file = fs::OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&draft)?;
+        let mut file =
+            fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
         file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(&draft, self.folder.join(name))?;
@@ -129,11 +120,7 @@ mod tests {
         assert_eq!(files.names().iter().map(read).collect::<Vec<_>>(), [b"one"]);
         for number in 0..PER_NODE + 3 {
             let kept = files.keep(3, &[9, u8::try_from(number).unwrap()]).unwrap();
-            let expected = if number + 1 < PER_NODE {
-                Kept::New
-            } else {
-                Kept::Enough
-            };
+            let expected = if number + 1 < PER_NODE { Kept::New } else { Kept::Enough };
             assert_eq!(kept, expected, "file {number}");
         }
         // The others are heard all the same, and 3 is not 30.

@@ -108,19 +108,11 @@ pub enum FrameError {
 }
 
 fn check(kind: &'static str, size: usize, limit: usize) -> Result<(), FrameError> {
-    if size <= limit {
-        Ok(())
-    } else {
-        Err(FrameError::TooLarge { kind, size, limit })
-    }
+    if size <= limit { Ok(()) } else { Err(FrameError::TooLarge { kind, size, limit }) }
 }
 
 fn count(kind: &'static str, count: usize, limit: usize) -> Result<(), FrameError> {
-    if count <= limit {
-        Ok(())
-    } else {
-        Err(FrameError::TooMany { kind, count, limit })
-    }
+    if count <= limit { Ok(()) } else { Err(FrameError::TooMany { kind, count, limit }) }
 }
 
 /// An entry of a status takes two bytes on the wire and hundreds in memory, so their numbers are bounded beside its size.
@@ -223,16 +215,9 @@ const RECORDS_PER_PAGE: usize = 1_024;
 /// fit beside them. It always fits [`RECORDS`] if the export's own messages did.
 #[must_use]
 pub fn record_pages(all: &v1::Records) -> Vec<v1::Records> {
-    let empty = v1::Records {
-        records: Vec::new(),
-        testimonies: all.testimonies.clone(),
-    };
+    let empty = v1::Records { records: Vec::new(), testimonies: all.testimonies.clone() };
     let fixed = empty.encoded_len();
-    let limit = if fixed <= REQUEST / 2 {
-        REQUEST
-    } else {
-        RECORDS
-    };
+    let limit = if fixed <= REQUEST / 2 { REQUEST } else { RECORDS };
     let (mut pages, mut page, mut size) = (Vec::new(), empty.clone(), fixed);
     for record in &all.records {
         let added = prost::encoding::message::encoded_len(1, record);
@@ -277,10 +262,8 @@ mod tests {
         assert!(refused(many(KEYS + 1)));
         assert!(refused(status(Vec::new(), PAIRS + 1)));
         assert!(refused(status(vec![key(1), key(1)], 0)));
-        let prepared = v1::KeyState {
-            prepared: vec![v1::PreparedState::default(); PREPARED + 1],
-            ..key(1)
-        };
+        let prepared =
+            v1::KeyState { prepared: vec![v1::PreparedState::default(); PREPARED + 1], ..key(1) };
         assert!(refused(status(vec![prepared], 0)));
     }
 
@@ -321,20 +304,10 @@ mod tests {
         };
         assert_eq!(node_frame(&hello(SMALL - 3)), Ok(()));
         let size = SMALL + 1;
-        let error = FrameError::TooLarge {
-            kind: "hello",
-            size,
-            limit: SMALL,
-        };
+        let error = FrameError::TooLarge { kind: "hello", size, limit: SMALL };
         assert_eq!(node_frame(&hello(SMALL - 2)), Err(error));
-        assert_eq!(
-            node_frame(&v1::NodeFrame::default()),
-            Err(FrameError::NoBody)
-        );
-        assert_eq!(
-            coordinator_frame(&v1::CoordinatorFrame::default()),
-            Err(FrameError::NoBody)
-        );
+        assert_eq!(node_frame(&v1::NodeFrame::default()), Err(FrameError::NoBody));
+        assert_eq!(coordinator_frame(&v1::CoordinatorFrame::default()), Err(FrameError::NoBody));
     }
 
     #[test]
@@ -363,11 +336,8 @@ mod tests {
             body: Some(node_frame::Body::Tunnel(tunnel(TUNNEL_DATA + 1))),
             ..Default::default()
         };
-        let error = FrameError::TooLarge {
-            kind: "tunnel data",
-            size: TUNNEL_DATA + 1,
-            limit: TUNNEL_DATA,
-        };
+        let error =
+            FrameError::TooLarge { kind: "tunnel data", size: TUNNEL_DATA + 1, limit: TUNNEL_DATA };
         assert_eq!(node_frame(&more), Err(error));
     }
 }

@@ -104,9 +104,7 @@ impl Receipt {
             TIME_VERSION => receipt.time_digest(cluster_id),
             _ => return None,
         };
-        identity
-            .verify(&digest, &receipt.signature)
-            .then_some(receipt)
+        identity.verify(&digest, &receipt.signature).then_some(receipt)
     }
 
     /// The node that a receipt of either form says it is by, and the intent that it is about.

@@ -34,10 +34,7 @@ impl Problem {
     /// A problem of the file as a whole.
     #[must_use]
     pub fn of_file(message: impl Into<String>) -> Self {
-        Self {
-            line: 0,
-            message: message.into(),
-        }
+        Self { line: 0, message: message.into() }
     }
 }
 
@@ -56,10 +53,7 @@ impl ConfigError {
     #[must_use]
     pub fn new(path: &Path, mut problems: Vec<Problem>) -> Self {
         problems.sort_by_key(|problem| problem.line);
-        Self {
-            path: path.to_path_buf(),
-            problems,
-        }
+        Self { path: path.to_path_buf(), problems }
     }
 }
 
@@ -88,9 +82,7 @@ impl core::error::Error for ConfigError {}
 pub fn read_text(path: &Path) -> Result<String, Problem> {
     let metadata = std::fs::metadata(path).map_err(|error| Problem::of_file(error.to_string()))?;
     if metadata.len() > MAX_FILE_BYTES {
-        return Err(Problem::of_file(format!(
-            "larger than {MAX_FILE_BYTES} bytes"
-        )));
+        return Err(Problem::of_file(format!("larger than {MAX_FILE_BYTES} bytes")));
     }
     std::fs::read_to_string(path).map_err(|error| Problem::of_file(error.to_string()))
 }
@@ -135,10 +127,7 @@ impl<'t> Reader<'t> {
         };
         for error in errors {
             let line = error.span().map_or(0, |span| reader.lines.of(&span));
-            reader.problems.push(Problem {
-                line,
-                message: error.message().to_owned(),
-            });
+            reader.problems.push(Problem { line, message: error.message().to_owned() });
         }
         for (key, value) in document.into_inner() {
             let line = reader.lines.of(&key.span());
@@ -206,19 +195,13 @@ impl<'t> Reader<'t> {
             if known.contains(table.as_str()) && !self.asked.contains(&(table.clone(), key.clone()))
             {
                 let message = format!("unknown key {}", full_name(table, key));
-                self.problems.push(Problem {
-                    line: *line,
-                    message,
-                });
+                self.problems.push(Problem { line: *line, message });
             }
         }
         for (table, line) in &self.tables {
             if !known.contains(table.as_str()) {
                 let message = format!("unknown table [{table}]");
-                self.problems.push(Problem {
-                    line: *line,
-                    message,
-                });
+                self.problems.push(Problem { line: *line, message });
             }
         }
         self.problems.sort_by_key(|problem| problem.line);
@@ -233,10 +216,7 @@ impl<'t> Reader<'t> {
             .map(|(_, line)| *line)
             .or_else(|| self.tables.get(table).copied())
             .unwrap_or(0);
-        self.problems.push(Problem {
-            line,
-            message: message.into(),
-        });
+        self.problems.push(Problem { line, message: message.into() });
     }
 
     fn field(&mut self, table: &str, key: &str, required: bool) -> Option<DeValue<'t>> {
@@ -275,9 +255,7 @@ impl<'t> Reader<'t> {
 
     /// `true` or `false`.
     pub fn flag(&mut self, table: &str, key: &str, default: bool) -> Option<bool> {
-        let flag = self
-            .field(table, key, false)
-            .map_or(Some(default), |value| value.as_bool());
+        let flag = self.field(table, key, false).map_or(Some(default), |value| value.as_bool());
         if flag.is_none() {
             let message = format!("{} must be true or false", full_name(table, key));
             self.complain(table, key, message);
@@ -289,10 +267,9 @@ impl<'t> Reader<'t> {
     pub fn texts(&mut self, table: &str, key: &str) -> Option<Vec<String>> {
         let texts = match self.field(table, key, false) {
             None => Some(Vec::new()),
-            Some(DeValue::Array(items)) => items
-                .iter()
-                .map(|item| item.get_ref().as_str().map(str::to_owned))
-                .collect(),
+            Some(DeValue::Array(items)) => {
+                items.iter().map(|item| item.get_ref().as_str().map(str::to_owned)).collect()
+            }
             Some(_) => None,
         };
         if texts.is_none() {
@@ -308,11 +285,7 @@ impl<'t> Reader<'t> {
         if words.contains(&text.as_str()) {
             return Some(text);
         }
-        let message = format!(
-            "{} must be one of: {}",
-            full_name(table, key),
-            words.join(", ")
-        );
+        let message = format!("{} must be one of: {}", full_name(table, key), words.join(", "));
         self.complain(table, key, message);
         None
     }
@@ -338,11 +311,7 @@ impl<'t> Reader<'t> {
         let number = number.filter(|number| (min..=max).contains(number));
         if number.is_none() {
             let name = full_name(table, key);
-            self.complain(
-                table,
-                key,
-                format!("{name} must be a whole number from {min} to {max}"),
-            );
+            self.complain(table, key, format!("{name} must be a whole number from {min} to {max}"));
         }
         number
     }
@@ -356,13 +325,8 @@ impl<'t> Reader<'t> {
         min: u64,
         max: u64,
     ) -> Option<u64> {
-        const UNITS: [(&str, u64); 5] = [
-            ("ms", 1),
-            ("s", 1_000),
-            ("m", 60_000),
-            ("h", 3_600_000),
-            ("d", 86_400_000),
-        ];
+        const UNITS: [(&str, u64); 5] =
+            [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
         let value = self.quantity(
             table,
             key,
@@ -381,12 +345,8 @@ impl<'t> Reader<'t> {
 
     /// A size with its unit (`B`, `KiB`, `MiB`, `GiB`), in bytes.
     pub fn size(&mut self, table: &str, key: &str, default: u64, max: u64) -> Option<u64> {
-        const UNITS: [(&str, u64); 4] = [
-            ("KiB", 1 << 10),
-            ("MiB", 1 << 20),
-            ("GiB", 1 << 30),
-            ("B", 1),
-        ];
+        const UNITS: [(&str, u64); 4] =
+            [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("B", 1)];
         let value = self.quantity(
             table,
             key,
@@ -397,11 +357,7 @@ impl<'t> Reader<'t> {
         if value <= max {
             return Some(value);
         }
-        self.complain(
-            table,
-            key,
-            format!("{} must be at most {max}B", full_name(table, key)),
-        );
+        self.complain(table, key, format!("{} must be at most {max}B", full_name(table, key)));
         None
     }
 
@@ -420,31 +376,19 @@ impl<'t> Reader<'t> {
             DeValue::String(text) => units.iter().find_map(|(unit, factor)| {
                 let digits = text.strip_suffix(unit)?;
                 let plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-                digits
-                    .parse::<u64>()
-                    .ok()
-                    .filter(|_| plain)?
-                    .checked_mul(*factor)
+                digits.parse::<u64>().ok().filter(|_| plain)?.checked_mul(*factor)
             }),
             _ => None,
         };
         if parsed.is_none() {
-            self.complain(
-                table,
-                key,
-                format!("{} must be {form}", full_name(table, key)),
-            );
+            self.complain(table, key, format!("{} must be {form}", full_name(table, key)));
         }
         parsed
     }
 }
 
 fn full_name(table: &str, key: &str) -> String {
-    if table.is_empty() {
-        key.to_owned()
-    } else {
-        format!("{table}.{key}")
-    }
+    if table.is_empty() { key.to_owned() } else { format!("{table}.{key}") }
 }
 
 #[cfg(test)]

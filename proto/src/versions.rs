@@ -37,20 +37,11 @@ const ADDED: &[(u32, &str)] = &[
         RECORDS,
         "records: a node that was away learns from the other nodes what people have decided meanwhile",
     ),
-    (
-        PASSKEYS,
-        "passkeys, options of groups and names of assets in policies",
-    ),
-    (
-        DEFENCE,
-        "guardians, restrictions, block lists and the risk gate",
-    ),
+    (PASSKEYS, "passkeys, options of groups and names of assets in policies"),
+    (DEFENCE, "guardians, restrictions, block lists and the risk gate"),
     (BATCHES, "certificates that many keys share"),
     (PASSKEY_OPTION, "groups that accept no passkeys"),
-    (
-        POSSESSION_PROOFS,
-        "proofs of possession in reshare certificates",
-    ),
+    (POSSESSION_PROOFS, "proofs of possession in reshare certificates"),
 ];
 
 /// What is off with somebody who speaks no higher version than this.
@@ -68,19 +59,13 @@ pub struct Versions {
 
 impl Versions {
     /// What this build speaks.
-    pub const OURS: Self = Self {
-        lowest: GREETING,
-        highest: POSSESSION_PROOFS,
-    };
+    pub const OURS: Self = Self { lowest: GREETING, highest: POSSESSION_PROOFS };
 
     /// What somebody has said. Zero stands for [`GREETING`], and a highest below the lowest for the lowest.
     #[must_use]
     pub fn said(lowest: u32, highest: u32) -> Self {
         let lowest = lowest.max(GREETING);
-        Self {
-            lowest,
-            highest: highest.max(lowest),
-        }
+        Self { lowest, highest: highest.max(lowest) }
     }
 
     /// The lowest.
@@ -139,11 +124,7 @@ impl TooFarApart {
     /// Which of the two has to be upgraded, by what they are called.
     #[must_use]
     pub const fn older<'a>(&self, us: &'a str, them: &'a str) -> &'a str {
-        if self.ours.highest < self.theirs.lowest {
-            us
-        } else {
-            them
-        }
+        if self.ours.highest < self.theirs.lowest { us } else { them }
     }
 }
 
@@ -166,10 +147,7 @@ mod tests {
             ((u32::MAX, 0), (1, 2), None),
         ];
         for (one, other, expected) in cases {
-            let (one, other) = (
-                Versions::said(one.0, one.1),
-                Versions::said(other.0, other.1),
-            );
+            let (one, other) = (Versions::said(one.0, one.1), Versions::said(other.0, other.1));
             assert_eq!(one.common(other).ok(), expected, "{one} and {other}");
             assert_eq!(other.common(one).ok(), expected, "{other} and {one}");
         }
@@ -200,10 +178,7 @@ mod tests {
         let apart = old.common(new).unwrap_err();
         assert_eq!(apart.older("the node", "the coordinator"), "the node");
         let apart = new.common(old).unwrap_err();
-        assert_eq!(
-            apart.older("the node", "the coordinator"),
-            "the coordinator"
-        );
+        assert_eq!(apart.older("the node", "the coordinator"), "the coordinator");
         assert_eq!(
             apart.to_string(),
             "the other side speaks versions 1 to 2 of the frames, this one versions 3 to 4"

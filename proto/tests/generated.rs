@@ -12,14 +12,8 @@ use std::{env, error::Error, fs, path::Path};
 use prost::Message as _;
 
 /// Released with `Eq` and `Hash`, or part of what was. The generator leaves both out once a message holds a list of messages.
-const HASHED: [&str; 6] = [
-    "Announce",
-    "CoordinatorFrame",
-    "FreezeState",
-    "KeyRecord",
-    "Records",
-    "RoomQuery",
-];
+const HASHED: [&str; 6] =
+    ["Announce", "CoordinatorFrame", "FreezeState", "KeyRecord", "Records", "RoomQuery"];
 
 /// Pure Rust from end to end: no `protoc` binary is needed.
 fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
@@ -89,18 +83,12 @@ fn no_type_is_hidden_by_a_call_of_its_name() -> Result<(), Box<dyn Error>> {
         "restrictions.proto",
     ] {
         let text = fs::read_to_string(here("proto/quorate/v1").join(file))?;
-        let lines = || {
-            text.lines()
-                .filter_map(|line| line.trim().strip_prefix("rpc "))
-        };
+        let lines = || text.lines().filter_map(|line| line.trim().strip_prefix("rpc "));
         let names: Vec<&str> = lines().filter_map(|line| line.split('(').next()).collect();
         for line in lines() {
             let words: Vec<&str> = line.split(['(', ')', ' ']).skip(1).collect();
             let hidden = names.iter().find(|name| words.contains(name));
-            assert!(
-                hidden.is_none(),
-                "{file}: {line}: write .quorate.v1. in front"
-            );
+            assert!(hidden.is_none(), "{file}: {line}: write .quorate.v1. in front");
             calls += 1;
         }
     }

@@ -73,9 +73,7 @@ pub struct Answer {
 
 impl fmt::Debug for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Answer")
-            .field("status", &self.status)
-            .finish_non_exhaustive()
+        f.debug_struct("Answer").field("status", &self.status).finish_non_exhaustive()
     }
 }
 
@@ -111,12 +109,7 @@ impl Caller {
     /// [`TargetError::Certificates`].
     pub fn new(target: Target, timeout: Duration) -> Result<Self, TargetError> {
         let dialer = Dialer::new(target.host().clone(), None)?;
-        Ok(Self(Arc::new(Shared {
-            target,
-            dialer,
-            timeout,
-            kept: Mutex::default(),
-        })))
+        Ok(Self(Arc::new(Shared { target, dialer, timeout, kept: Mutex::default() })))
     }
 
     /// Posts a body, as JSON unless the headers name another type. If a kept connection turns out to be dead the body is sent again,

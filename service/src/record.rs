@@ -136,9 +136,7 @@ impl Recorder {
     /// An entry about anything else that was refused, for [`Self::note_folded`].
     #[must_use]
     pub fn refused(&self, kind: Kind, reason: impl fmt::Display) -> Entry {
-        self.entry(kind, "refused")
-            .with("outcome", "refused")
-            .with("reason", sentence(reason))
+        self.entry(kind, "refused").with("outcome", "refused").with("reason", sentence(reason))
     }
 
     /// Appends without waiting. The log counts what it loses.
@@ -181,8 +179,7 @@ impl Recorder {
     /// Whether the last attempt to write has failed.
     #[must_use]
     pub fn is_failing(&self) -> bool {
-        self.log()
-            .is_some_and(|log| log.statistics().failing.is_some())
+        self.log().is_some_and(|log| log.statistics().failing.is_some())
     }
 
     /// Puts all entries under a checkpoint now. The wait is bounded.

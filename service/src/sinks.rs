@@ -26,15 +26,11 @@ use self::{
 };
 use crate::metrics::{Figure, Scrape};
 
-const LAG: Figure = Figure::gauge(
-    "audit_sink_lag_entries",
-    "Entries that a sink has not passed yet",
-);
+const LAG: Figure =
+    Figure::gauge("audit_sink_lag_entries", "Entries that a sink has not passed yet");
 const FAILURES: Figure = Figure::counter("audit_sink_failures", "Attempts of a sink that failed");
-const PAUSED: Figure = Figure::gauge(
-    "audit_sink_paused",
-    "1 while a sink has given up and waits for an operator",
-);
+const PAUSED: Figure =
+    Figure::gauge("audit_sink_paused", "1 while a sink has given up and waits for an operator");
 
 /// Why a sink cannot start; the configuration or a file that it names has to change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -84,11 +80,7 @@ impl Sinks {
             progress.push((sink.name.clone(), worker.progress()));
             workers.spawn(worker.run());
         }
-        Ok(Self {
-            published: log.published(),
-            progress,
-            _workers: workers,
-        })
+        Ok(Self { published: log.published(), progress, _workers: workers })
     }
 
     /// How each is doing, from memory.
@@ -130,11 +122,7 @@ struct Failure {
 
 impl Failure {
     fn new(why: impl std::fmt::Display) -> Self {
-        Self {
-            why: why.to_string(),
-            retry_after: None,
-            gone: false,
-        }
+        Self { why: why.to_string(), retry_after: None, gone: false }
     }
 }
 
@@ -157,10 +145,7 @@ impl Outlet {
                 webhook::Webhook::new(sink, target, keys).map(Self::Webhook)
             }
         };
-        opened.map_err(|problem| SinkError {
-            name: sink.name.clone(),
-            problem,
-        })
+        opened.map_err(|problem| SinkError { name: sink.name.clone(), problem })
     }
 
     /// How many entries are taken, or not taken, together.

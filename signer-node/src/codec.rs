@@ -52,17 +52,14 @@ impl Writer {
     /// Bytes behind their length. A field of 4 GiB or more does not occur; its length would saturate and fail to decode.
     #[must_use]
     pub(crate) fn bytes(self, bytes: &[u8]) -> Self {
-        self.u32(u32::try_from(bytes.len()).unwrap_or(u32::MAX))
-            .fixed(bytes)
+        self.u32(u32::try_from(bytes.len()).unwrap_or(u32::MAX)).fixed(bytes)
     }
 
     /// A list of byte strings behind its count.
     #[must_use]
     pub(crate) fn list<T: AsRef<[u8]>>(self, items: &[T]) -> Self {
         let count = self.u32(u32::try_from(items.len()).unwrap_or(u32::MAX));
-        items
-            .iter()
-            .fold(count, |writer, item| writer.bytes(item.as_ref()))
+        items.iter().fold(count, |writer, item| writer.bytes(item.as_ref()))
     }
 
     pub(crate) fn finish(mut self) -> Vec<u8> {
@@ -82,10 +79,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
-        let (head, rest) = self
-            .rest
-            .split_first_chunk::<N>()
-            .ok_or(Malformed(self.what))?;
+        let (head, rest) = self.rest.split_first_chunk::<N>().ok_or(Malformed(self.what))?;
         self.rest = rest;
         Ok(*head)
     }
@@ -108,10 +102,7 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
         let length = usize::try_from(self.u32()?).map_err(|_| Malformed(self.what))?;
-        let (head, rest) = self
-            .rest
-            .split_at_checked(length)
-            .ok_or(Malformed(self.what))?;
+        let (head, rest) = self.rest.split_at_checked(length).ok_or(Malformed(self.what))?;
         self.rest = rest;
         Ok(head)
     }
@@ -119,10 +110,7 @@ impl<'a> Reader<'a> {
     /// Bytes behind a length of one byte.
     pub(crate) fn short(&mut self) -> Result<&'a [u8], Malformed> {
         let length = usize::from(self.u8()?);
-        let (head, rest) = self
-            .rest
-            .split_at_checked(length)
-            .ok_or(Malformed(self.what))?;
+        let (head, rest) = self.rest.split_at_checked(length).ok_or(Malformed(self.what))?;
         self.rest = rest;
         Ok(head)
     }
@@ -143,11 +131,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn finish(self) -> Result<(), Malformed> {
-        if self.rest.is_empty() {
-            Ok(())
-        } else {
-            Err(Malformed(self.what))
-        }
+        if self.rest.is_empty() { Ok(()) } else { Err(Malformed(self.what)) }
     }
 }
 
@@ -173,10 +157,7 @@ mod tests {
         assert_eq!(reader.text(), Ok("five".to_owned()));
         assert_eq!(reader.list(), Ok(vec![b"six".as_slice(), b""]));
         assert_eq!(reader.finish(), Ok(()));
-        assert_eq!(
-            Reader::new("sample", &bytes).finish(),
-            Err(Malformed("sample"))
-        );
+        assert_eq!(Reader::new("sample", &bytes).finish(), Err(Malformed("sample")));
     }
 
     #[test]

@@ -151,12 +151,7 @@ pub struct Config {
 
 impl Default for Snapshots {
     fn default() -> Self {
-        Self {
-            confirmations: 0,
-            patience_ms: 300,
-            vmclock: None,
-            kernel_log: None,
-        }
+        Self { confirmations: 0, patience_ms: 300, vmclock: None, kernel_log: None }
     }
 }
 
@@ -180,11 +175,7 @@ impl Default for Limits {
 
 impl Default for LinkTimes {
     fn default() -> Self {
-        Self {
-            retry_first_ms: 200,
-            retry_max_ms: 1_000,
-            heartbeat_ms: 5_000,
-        }
+        Self { retry_first_ms: 200, retry_max_ms: 1_000, heartbeat_ms: 5_000 }
     }
 }
 
@@ -198,10 +189,8 @@ fn read_operators(text: &str) -> Option<Vec<IdentityPublic>> {
         hex::decode_to_slice(word, &mut bytes).ok()?;
         IdentityPublic::from_bytes(&bytes).ok()
     };
-    let keys: Vec<IdentityPublic> = text
-        .split_whitespace()
-        .map(read)
-        .collect::<Option<Vec<_>>>()?;
+    let keys: Vec<IdentityPublic> =
+        text.split_whitespace().map(read).collect::<Option<Vec<_>>>()?;
     let different: std::collections::BTreeSet<&[u8; 32]> =
         keys.iter().map(IdentityPublic::as_bytes).collect();
     (different.len() == keys.len() && keys.len() != 1).then_some(keys)
@@ -275,9 +264,7 @@ impl Config {
             }
             read
         });
-        let consents = reader
-            .text("", "export_consents", Some("consents"))
-            .map(path);
+        let consents = reader.text("", "export_consents", Some("consents")).map(path);
         let seals = Seals::read(reader, base, store.as_deref());
         let ca = reader.text("tls", "ca", None).map(path);
         let crl = reader.text("tls", "crl", None).map(path);
@@ -301,12 +288,7 @@ impl Config {
             export_consents: consents?,
             unlock,
             seals,
-            tls: Tls {
-                ca: ca?,
-                crl: crl?,
-                cert: cert?,
-                key: key?,
-            },
+            tls: Tls { ca: ca?, crl: crl?, cert: cert?, key: key? },
             limits: limits?,
             clock: clock?,
             link: link?,
@@ -325,27 +307,12 @@ impl Config {
         let dkg_sessions = count("dkg_sessions", default.dkg_sessions, 64);
         let reshare_sessions = count("reshare_sessions", default.reshare_sessions, 256);
         let concurrent_calls = count("concurrent_calls", default.concurrent_calls, 65_536);
-        let call = reader.duration(
-            "limits",
-            "call_deadline",
-            default.call_deadline_ms,
-            100,
-            600_000,
-        );
-        let dkg = reader.duration(
-            "limits",
-            "dkg_deadline",
-            default.dkg_deadline_ms,
-            1_000,
-            86_400_000,
-        );
-        let pool_entries = reader.integer(
-            "limits",
-            "pool_entries",
-            Some(default.pool_entries),
-            0,
-            1_024,
-        );
+        let call =
+            reader.duration("limits", "call_deadline", default.call_deadline_ms, 100, 600_000);
+        let dkg =
+            reader.duration("limits", "dkg_deadline", default.dkg_deadline_ms, 1_000, 86_400_000);
+        let pool_entries =
+            reader.integer("limits", "pool_entries", Some(default.pool_entries), 0, 1_024);
         let reshare_batches = reader.flag("limits", "reshare_batches", default.reshare_batches);
         let free_bytes = reader.size("limits", "free_space", default.free_bytes, 1 << 50);
         Some(Limits {
@@ -365,20 +332,10 @@ impl Config {
 
     fn read_clock(reader: &mut Reader<'_>) -> Option<ClockLimits> {
         let default = ClockLimits::default();
-        let backward = reader.duration(
-            "clock",
-            "backward_tolerance",
-            default.backward_ms,
-            0,
-            60_000,
-        );
-        let forward = reader.duration(
-            "clock",
-            "forward_jump",
-            default.forward_ms,
-            1_000,
-            86_400_000,
-        );
+        let backward =
+            reader.duration("clock", "backward_tolerance", default.backward_ms, 0, 60_000);
+        let forward =
+            reader.duration("clock", "forward_jump", default.forward_ms, 1_000, 86_400_000);
         Some(ClockLimits::new(backward?, forward?))
     }
 
@@ -387,11 +344,8 @@ impl Config {
         let first = reader.duration("link", "retry_first", default.retry_first_ms, 10, 60_000);
         let max = reader.duration("link", "retry_max", default.retry_max_ms, 10, 600_000);
         let heartbeat = reader.duration("link", "heartbeat", default.heartbeat_ms, 100, 600_000);
-        let times = LinkTimes {
-            retry_first_ms: first?,
-            retry_max_ms: max?,
-            heartbeat_ms: heartbeat?,
-        };
+        let times =
+            LinkTimes { retry_first_ms: first?, retry_max_ms: max?, heartbeat_ms: heartbeat? };
         if times.retry_max_ms < times.retry_first_ms {
             reader.complain(
                 "link",

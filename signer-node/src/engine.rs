@@ -172,9 +172,7 @@ pub struct Engine(Arc<Inner>);
 
 impl fmt::Debug for Engine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Engine")
-            .field("node", &self.0.who.node)
-            .finish_non_exhaustive()
+        f.debug_struct("Engine").field("node", &self.0.who.node).finish_non_exhaustive()
     }
 }
 
@@ -327,10 +325,7 @@ impl Engine {
             self.leave_note(&mut state);
             state.intents.expire(now.certain_ms);
             state.ledger.compact(now.certain_ms, now.witnessed_ms);
-            self.commit(
-                &state,
-                snapshot::outdated(now.witnessed_ms, state.policies.names_ms(now)),
-            )
+            self.commit(&state, snapshot::outdated(now.witnessed_ms, state.policies.names_ms(now)))
         };
         pending.durable().await?;
         self.write_unwritten().await;

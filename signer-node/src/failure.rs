@@ -44,19 +44,11 @@ impl Refusal {
     }
 
     pub(crate) fn denied(message: impl Into<String>) -> Self {
-        Self::new(
-            FailureCode::Denied,
-            message,
-            "this request will not be signed by this node",
-        )
+        Self::new(FailureCode::Denied, message, "this request will not be signed by this node")
     }
 
     pub(crate) fn stale(message: impl Into<String>) -> Self {
-        Self::new(
-            FailureCode::Stale,
-            message,
-            "fetch fresh commitments and try again",
-        )
+        Self::new(FailureCode::Stale, message, "fetch fresh commitments and try again")
     }
 
     pub(crate) fn unavailable(message: impl Into<String>, hint: &str) -> Self {

@@ -14,14 +14,10 @@ pub type Recode = fn(&[u8]) -> Option<Vec<u8>>;
 pub const RECORDS: [(&str, Recode); 13] = [
     ("ceremony", records::ceremony),
     ("check", records::check),
-    ("clock mark", |bytes| {
-        Mark::decode(bytes).ok().map(|mark| mark.encode())
-    }),
+    ("clock mark", |bytes| Mark::decode(bytes).ok().map(|mark| mark.encode())),
     ("head", store::recode_head),
     ("intent", records::intent),
-    ("ledger row", |bytes| {
-        Row::decode(bytes).ok().map(|row| row.encode())
-    }),
+    ("ledger row", |bytes| Row::decode(bytes).ok().map(|row| row.encode())),
     ("order", records::order),
     ("pair", records::pair),
     ("peer message", records::peer_message),

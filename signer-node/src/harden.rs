@@ -37,10 +37,7 @@ pub fn harden() -> Vec<Missing> {
     if set_dumpable_behavior(DumpableBehavior::NotDumpable).is_err() {
         missing.push(Missing::NotDumpable);
     }
-    let none = Rlimit {
-        current: Some(0),
-        maximum: Some(0),
-    };
+    let none = Rlimit { current: Some(0), maximum: Some(0) };
     if setrlimit(Resource::Core, none).is_err() {
         missing.push(Missing::CoreLimit);
     }
@@ -64,10 +61,7 @@ fn lock_memory() -> Result<(), Missing> {
 /// Whether a node that is started like this process can lock all of its memory. Lifts the limit of this process if it may.
 #[must_use]
 pub fn may_lock_all() -> bool {
-    let unlimited = Rlimit {
-        current: None,
-        maximum: None,
-    };
+    let unlimited = Rlimit { current: None, maximum: None };
     getrlimit(Resource::Memlock).current.is_none()
         || setrlimit(Resource::Memlock, unlimited).is_ok()
 }

@@ -78,10 +78,7 @@ fn create(
     let (vault, wrapped) = Vault::create(&secret, owner, Effort::default())?;
     first.extend(seal_node(&vault, &identity, &exchange)?);
     Store::create(path, &vault, &wrapped, &first)?;
-    Ok(PublicIdentity {
-        identity: *identity.public().as_bytes(),
-        exchange: exchange.public(),
-    })
+    Ok(PublicIdentity { identity: *identity.public().as_bytes(), exchange: exchange.public() })
 }
 
 /// The records of a node's own keys.

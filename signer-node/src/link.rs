@@ -114,11 +114,7 @@ pub(crate) fn hold<'a>(
         if engine.cluster().coordinator.pins.is_empty() {
             return Err(LinkError::NoPins);
         }
-        tokio::join!(
-            follow(engine, config),
-            keep_time(engine, config),
-            keep_pools(engine)
-        );
+        tokio::join!(follow(engine, config), keep_time(engine, config), keep_pools(engine));
         Ok(())
     })
 }
@@ -153,11 +149,7 @@ async fn follow(engine: &Engine, config: &Config) {
         let now = told.borrow().clone();
         for addr in now.addresses() {
             if !kept.contains_key(addr) {
-                let line = Line {
-                    addr: addr.to_owned(),
-                    number,
-                    ..line.clone()
-                };
+                let line = Line { addr: addr.to_owned(), number, ..line.clone() };
                 kept.insert(addr.to_owned(), tasks.spawn(line.keep()));
                 number = number.saturating_add(1);
             }
@@ -322,10 +314,7 @@ impl Line {
         };
         if let Err(refusal) = good {
             tracing::warn!(reason = %refusal, "a frame of the coordinator was refused");
-            return outgoing
-                .send(refuse(refusal))
-                .await
-                .map_err(|_| Ended::Closed);
+            return outgoing.send(refuse(refusal)).await.map_err(|_| Ended::Closed);
         }
         if matches!(frame.body, Some(coordinator_frame::Body::Tunnel(_))) {
             // In order, and without waiting for anything.
@@ -375,13 +364,7 @@ impl Line {
         let cluster = self.engine.cluster().cluster_id.clone();
         let pins = now.pins.iter().map(|pin| SpkiPin::from_bytes(*pin));
         let pins = pins.collect();
-        Some(Target::new(
-            files,
-            cluster,
-            &self.addr,
-            &now.server_name,
-            pins,
-        ))
+        Some(Target::new(files, cluster, &self.addr, &now.server_name, pins))
     }
 }
 
@@ -437,11 +420,7 @@ async fn post(
     version: u32,
     body: node_frame::Body,
 ) -> Result<(), Ended> {
-    let frame = NodeFrame {
-        version,
-        call_id: 0,
-        body: Some(body),
-    };
+    let frame = NodeFrame { version, call_id: 0, body: Some(body) };
     outgoing.send(frame).await.map_err(|_| Ended::Closed)
 }
 

@@ -33,10 +33,8 @@ pub(crate) fn package_digest(task: u32, package: &Package) -> [u8; 32] {
         .bytes(package.request().path().to_string().as_bytes())
         .bytes(package.request().message());
     for index in package.signers().keys() {
-        let commitment = package
-            .commitment(*index)
-            .map(|commitment| commitment.encode())
-            .unwrap_or_default();
+        let commitment =
+            package.commitment(*index).map(|commitment| commitment.encode()).unwrap_or_default();
         writer = writer.u16(index.get()).bytes(&commitment);
     }
     Sha256::digest(writer.finish()).into()
@@ -62,19 +60,11 @@ pub(crate) fn release_share(
     let asked = task_of(approved, task)?;
     let request = package.request();
     if asked.message != request.message() || asked.path != request.path().indices() {
-        return Err(Refusal::internal(
-            "the package is not for the approved message",
-        ));
+        return Err(Refusal::internal("the package is not for the approved message"));
     }
     let signed = frost::sign(nonces, share, package).map_err(Refusal::internal)?;
-    wire::seal_share(
-        identity,
-        package,
-        RequestId::from_bytes(*approved.digest()),
-        attempt,
-        &signed,
-    )
-    .map_err(Refusal::internal)
+    wire::seal_share(identity, package, RequestId::from_bytes(*approved.digest()), attempt, &signed)
+        .map_err(Refusal::internal)
 }
 
 /// The signature of a request that a call names.
@@ -139,22 +129,14 @@ pub(crate) fn spend(
     let rng = &mut UnwrapErr(getrandom::SysRng);
     let opened = ecdsa::open(entry, share, request, identity, rng);
     let (write, held) = opened.map_err(Refusal::internal)?;
-    Ok(Spend {
-        write,
-        held,
-        ledger_row,
-    })
+    Ok(Spend { write, held, ledger_row })
 }
 
 impl Spend {
     /// The row that makes the entry unusable for ever.
     pub(crate) fn burn(&self) -> Change {
         let (entry, request) = self.write.bytes().split_at_checked(32).unwrap_or_default();
-        Change::Append {
-            table: Table::Entries,
-            key: entry.to_vec(),
-            body: request.to_vec(),
-        }
+        Change::Append { table: Table::Entries, key: entry.to_vec(), body: request.to_vec() }
     }
 
     /// Gives the opening out, for the receipt of the commit that wrote both the burn and the debit.
@@ -167,8 +149,6 @@ impl Spend {
         {
             return Err(Refusal::internal("the receipt is not for this opening"));
         }
-        self.held
-            .release(self.write.stored())
-            .map_err(Refusal::internal)
+        self.held.release(self.write.stored()).map_err(Refusal::internal)
     }
 }

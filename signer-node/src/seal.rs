@@ -101,12 +101,7 @@ impl Label {
     /// Names a record.
     #[must_use]
     pub const fn new(kind: Kind, key: [u8; 32], epoch: u32, attempt: u32) -> Self {
-        Self {
-            kind,
-            key,
-            epoch,
-            attempt,
-        }
+        Self { kind, key, epoch, attempt }
     }
 
     /// The row of the store that holds the record.
@@ -136,13 +131,7 @@ impl Label {
 impl core::fmt::Display for Label {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let key = hex::encode(self.key);
-        write!(
-            f,
-            "{} {key} epoch {} attempt {}",
-            self.kind.name(),
-            self.epoch,
-            self.attempt
-        )
+        write!(f, "{} {key} epoch {} attempt {}", self.kind.name(), self.epoch, self.attempt)
     }
 }
 
@@ -160,10 +149,7 @@ impl Owner {
     /// Names a node of a cluster.
     #[must_use]
     pub fn new(cluster: impl Into<String>, node: [u8; 32]) -> Self {
-        Self {
-            cluster: cluster.into(),
-            node,
-        }
+        Self { cluster: cluster.into(), node }
     }
 }
 
@@ -236,9 +222,7 @@ pub struct Vault {
 
 impl core::fmt::Debug for Vault {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("Vault")
-            .field("owner", &self.owner)
-            .finish_non_exhaustive()
+        f.debug_struct("Vault").field("owner", &self.owner).finish_non_exhaustive()
     }
 }
 
@@ -291,19 +275,10 @@ impl Vault {
         let mut nonce = [0; 24];
         random(&mut nonce)?;
         let header = self.header(label);
-        let payload = Payload {
-            msg: secret,
-            aad: &header,
-        };
-        let sealed = self
-            .cipher(label.kind)?
-            .encrypt(&XNonce::from(nonce), payload);
+        let payload = Payload { msg: secret, aad: &header };
+        let sealed = self.cipher(label.kind)?.encrypt(&XNonce::from(nonce), payload);
         let sealed = sealed.map_err(|_| SealError::Damaged(label.to_string()))?;
-        Ok(Writer::new()
-            .bytes(&header)
-            .fixed(&nonce)
-            .bytes(&sealed)
-            .finish())
+        Ok(Writer::new().bytes(&header).fixed(&nonce).bytes(&sealed).finish())
     }
 
     /// Opens a record that must carry exactly this label.
@@ -324,16 +299,9 @@ impl Vault {
                 found: describe(header).map_err(malformed)?,
             });
         }
-        let payload = Payload {
-            msg: sealed,
-            aad: &expected,
-        };
-        let opened = self
-            .cipher(label.kind)?
-            .decrypt(&XNonce::from(nonce), payload);
-        opened
-            .map(Zeroizing::new)
-            .map_err(|_| SealError::Damaged(label.to_string()))
+        let payload = Payload { msg: sealed, aad: &expected };
+        let opened = self.cipher(label.kind)?.decrypt(&XNonce::from(nonce), payload);
+        opened.map(Zeroizing::new).map_err(|_| SealError::Damaged(label.to_string()))
     }
 
     /// Seals an active share.

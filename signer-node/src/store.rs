@@ -98,14 +98,8 @@ impl Table {
     ];
 
     /// The tables that are looked up by key.
-    pub const KEYED: [Self; 6] = [
-        Self::Entries,
-        Self::Intents,
-        Self::Ledger,
-        Self::Names,
-        Self::Replay,
-        Self::Totals,
-    ];
+    pub const KEYED: [Self; 6] =
+        [Self::Entries, Self::Intents, Self::Ledger, Self::Names, Self::Replay, Self::Totals];
 
     /// Every table, in the order of the head record: new ones come last.
     const STORED: [Self; 11] = [
@@ -321,9 +315,7 @@ impl Receipt {
     /// Whether this commit wrote that row.
     #[must_use]
     pub fn wrote(&self, table: Table, key: &[u8]) -> bool {
-        self.appended
-            .iter()
-            .any(|(written, row)| *written == table && row == key)
+        self.appended.iter().any(|(written, row)| *written == table && row == key)
     }
 
     /// Whether this commit wrote that sealed record.
@@ -333,10 +325,7 @@ impl Receipt {
     }
 
     fn of(changes: &[Change]) -> Self {
-        let mut receipt = Self {
-            appended: Vec::new(),
-            sealed: Vec::new(),
-        };
+        let mut receipt = Self { appended: Vec::new(), sealed: Vec::new() };
         for change in changes {
             match change {
                 Change::Append { table, key, .. } | Change::Put { table, key, .. } => {
@@ -368,9 +357,7 @@ pub struct Store {
 
 impl fmt::Debug for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Store")
-            .field("directory", &self.directory)
-            .finish_non_exhaustive()
+        f.debug_struct("Store").field("directory", &self.directory).finish_non_exhaustive()
     }
 }
 
@@ -385,11 +372,7 @@ impl Store {
     pub fn commit(&self, changes: Vec<Change>, mark: Mark) -> Pending {
         let (reply, answer) = oneshot::channel();
         // A failed send drops the reply, and the answer says that the writer is gone.
-        let _ = self.jobs.send(writer::Order::Write(writer::Job {
-            changes,
-            mark,
-            reply,
-        }));
+        let _ = self.jobs.send(writer::Order::Write(writer::Job { changes, mark, reply }));
         Pending(answer)
     }
 
@@ -458,9 +441,7 @@ impl Pending {
 }
 
 fn gone() -> StoreError {
-    StoreError::Unavailable {
-        reason: "the writer has stopped".to_owned(),
-    }
+    StoreError::Unavailable { reason: "the writer has stopped".to_owned() }
 }
 
 fn parent(path: &Path) -> PathBuf {

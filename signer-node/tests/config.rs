@@ -47,10 +47,7 @@ fn all_problems_are_reported_at_once_with_their_lines() {
     let text = "schema = 2\nindex = 0\nclutser = \"x\"\n[unlock]\nkind = \"magic\"\n[limits]\nfree_space = \"64\"\nkeys = -1\n[tls]\nca = 5\n[extra]\nx = 1\n";
     let (config, problems) = Config::parse(text, Path::new("."));
     assert!(config.is_none());
-    let seen: Vec<(usize, &str)> = problems
-        .iter()
-        .map(|p| (p.line, p.message.as_str()))
-        .collect();
+    let seen: Vec<(usize, &str)> = problems.iter().map(|p| (p.line, p.message.as_str())).collect();
     for expected in [
         (1, "schema must be a whole number from 1 to 1"),
         (2, "index must be a whole number from 1 to 32"),
@@ -72,8 +69,7 @@ fn all_problems_are_reported_at_once_with_their_lines() {
         );
     }
     assert!(
-        seen.iter()
-            .any(|(line, message)| *line == 7 && message.contains("a size with a unit")),
+        seen.iter().any(|(line, message)| *line == 7 && message.contains("a size with a unit")),
         "{seen:?}"
     );
 }
@@ -102,10 +98,7 @@ fn a_folder_that_was_moved_away_has_what_it_needs() {
     fs::write(&file, text).unwrap();
     let alone = Config::load(&file).unwrap();
     assert_eq!(alone.cluster, own.join("cluster.toml"));
-    assert_eq!(
-        (alone.tls.ca, alone.tls.crl),
-        (own.join("ca.pem"), own.join("crl.pem"))
-    );
+    assert_eq!((alone.tls.ca, alone.tls.crl), (own.join("ca.pem"), own.join("crl.pem")));
     // Beside the others of its cluster it reads the common files, as a folder without copies does.
     fs::create_dir(dir.path().join("ca")).unwrap();
     for name in ["cluster.toml", "ca/ca.pem", "ca/crl.pem"] {
@@ -127,14 +120,7 @@ fn a_folder_that_was_moved_away_has_what_it_needs() {
 fn secret_files_must_be_private() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
-    for name in [
-        "cluster.toml",
-        "ca.pem",
-        "crl.pem",
-        "tls.pem",
-        "tls.key",
-        "store.key",
-    ] {
+    for name in ["cluster.toml", "ca.pem", "crl.pem", "tls.pem", "tls.key", "store.key"] {
         fs::write(at(name), "x").unwrap();
         fs::set_permissions(at(name), fs::Permissions::from_mode(0o600)).unwrap();
     }

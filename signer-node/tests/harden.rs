@@ -15,10 +15,7 @@ fn a80_no_core_file_and_no_debugger() {
     assert_eq!(getrlimit(Resource::Core).maximum, Some(0));
     // Locking memory needs a permission that not every machine gives; nothing else may be missing.
     let memory = [Missing::LockedMemory, Missing::LaterMemory];
-    assert!(
-        missing.iter().all(|missing| memory.contains(missing)),
-        "{missing:?}"
-    );
+    assert!(missing.iter().all(|missing| memory.contains(missing)), "{missing:?}");
     if !missing.is_empty() {
         skip::report("locked-memory", "run `ulimit -l unlimited` first");
         return;

@@ -31,25 +31,16 @@ fn a_passphrase_opens_what_it_made_and_nothing_is_overwritten() {
         Err(InitError::Store(StoreError::Exists(path.clone())))
     );
     assert_eq!(std::fs::read(&path).unwrap(), before);
-    let node = IdentityPublic::from_bytes(&made.identity)
-        .unwrap()
-        .node_id();
+    let node = IdentityPublic::from_bytes(&made.identity).unwrap().node_id();
     let owner = Owner::new("c-01", *node.as_bytes());
     let wrong = Secret::Passphrase(b"correct horse batterz".to_vec().into());
     let error = Store::open(&path, &wrong, owner.clone()).unwrap_err();
-    assert_eq!(
-        error,
-        StoreError::Seal(SealError::WrongSecret("passphrase"))
-    );
+    assert_eq!(error, StoreError::Seal(SealError::WrongSecret("passphrase")));
     Store::open(&path, &Secret::read(&unlock).unwrap(), owner).unwrap();
     let key = dir.path().join("store.key");
     std::fs::write(&key, "07".repeat(32)).unwrap();
     std::fs::set_permissions(&key, std::fs::Permissions::from_mode(0o600)).unwrap();
-    let other = create_store(
-        &dir.path().join("other.db"),
-        &Unlock::KeyFile(key),
-        &cluster,
-    )
-    .unwrap();
+    let other =
+        create_store(&dir.path().join("other.db"), &Unlock::KeyFile(key), &cluster).unwrap();
     assert!(other.identity != made.identity && other.exchange != made.exchange);
 }

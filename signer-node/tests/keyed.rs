@@ -72,9 +72,7 @@ async fn a_row_is_bound_once_replaced_and_removed_by_its_key() {
     let store = open(&path).unwrap().0;
     assert_eq!(found(&store, b"name").as_deref(), Some(&b"other"[..]));
     let (table, key) = (Table::Names, b"name".to_vec());
-    write(&store, vec![Change::Remove { table, key }], 4)
-        .await
-        .unwrap();
+    write(&store, vec![Change::Remove { table, key }], 4).await.unwrap();
     assert_eq!(found(&store, b"name"), None);
     let log = StoreError::NotKeyed { table: "policies" };
     assert_eq!(store.lookup(Table::Policies, b"x"), Err(log.clone()));
@@ -95,9 +93,7 @@ async fn rows_leave_by_their_age_a_few_at_a_time() {
     }
     let left = |names: &[[u8; 4]]| {
         let found = names.iter().map(|name| store.lookup(Table::Names, name));
-        found
-            .filter(|found| found.as_ref().unwrap().is_some())
-            .count()
+        found.filter(|found| found.as_ref().unwrap().is_some()).count()
     };
     let (table, before_ms) = (Table::Names, 20);
     let expire = || vec![Change::Expire { table, before_ms }];
@@ -127,15 +123,12 @@ async fn no_answer_is_taken_from_a_bucket_that_somebody_else_has_changed() {
     std::fs::copy(&original, &before).unwrap();
     let store = open(&original).unwrap().0;
     for table in [Table::Names, Table::Ledger] {
-        write(&store, vec![put(table, b"one", b"c")], 2)
-            .await
-            .unwrap();
+        write(&store, vec![put(table, b"one", b"c")], 2).await.unwrap();
     }
     store.close().await;
     let attach = format!("ATTACH '{}' AS old;", before.display());
-    for (number, (name, table)) in [("names", Table::Names), ("ledger", Table::Ledger)]
-        .into_iter()
-        .enumerate()
+    for (number, (name, table)) in
+        [("names", Table::Names), ("ledger", Table::Ledger)].into_iter().enumerate()
     {
         let of_one = format!("FROM {name} WHERE key = CAST('one' AS BLOB)");
         let edits = [

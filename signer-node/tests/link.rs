@@ -58,17 +58,8 @@ impl NodeLink for Listener {
             .cloned()
             .ok_or_else(|| Status::internal("no peer"))?;
         let (send, receive) = mpsc::channel(1_024);
-        let link = Link {
-            at: self.0,
-            version: 1,
-            peer,
-            frames: request.into_inner(),
-            send,
-        };
-        self.1
-            .send(link)
-            .await
-            .map_err(|_| Status::unavailable("gone"))?;
+        let link = Link { at: self.0, version: 1, peer, frames: request.into_inner(), send };
+        self.1.send(link).await.map_err(|_| Status::unavailable("gone"))?;
         Ok(Response::new(ReceiverStream::new(receive)))
     }
 }
@@ -119,17 +110,11 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Setting {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().to_path_buf();
     let cluster = ClusterId::parse("c-01").unwrap();
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap()
-        .as_secs();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     let validity = Validity::days(now, 30);
     let authority = make_ca(&cluster, validity).unwrap();
     write(&root.join("ca.pem"), authority.cert_pem());
-    write(
-        &root.join("crl.pem"),
-        &authority.crl(&[], 1, validity).unwrap(),
-    );
+    write(&root.join("crl.pem"), &authority.crl(&[], 1, validity).unwrap());
     files(&root, "tls", &authority, Role::Node(1), &[], validity);
     let (sender, links) = mpsc::channel(16);
     let (mut pins, mut addresses) = (Vec::new(), Vec::new());
@@ -149,11 +134,7 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Setting {
             acceptor::accept(socket, Options::coordinator(server, cluster.clone())).unwrap();
         let service = NodeLinkServer::new(Listener(at, sender.clone()))
             .max_decoding_message_size(limits::NODE_FRAME);
-        tokio::spawn(
-            acceptor::server()
-                .add_service(service)
-                .serve_with_incoming(incoming),
-        );
+        tokio::spawn(acceptor::server().add_service(service).serve_with_incoming(incoming));
     }
 
     write(&root.join("store.key"), &"07".repeat(32));
@@ -162,11 +143,7 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Setting {
     for index in 1..=2 {
         let name = root.join(format!("node-{index}.db"));
         let made = create_store(&name, &unlock, &cluster).unwrap();
-        nodes.push(NodeEntry {
-            index,
-            identity: made.identity,
-            exchange: made.exchange,
-        });
+        nodes.push(NodeEntry { index, identity: made.identity, exchange: made.exchange });
     }
     let identity = IdentityPublic::from_bytes(&nodes[0].identity).unwrap();
     let governor = Governor {
@@ -184,10 +161,7 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Setting {
             pins,
         },
         nodes,
-        genesis: GenesisEntry {
-            min: 1,
-            governors: vec![governor],
-        },
+        genesis: GenesisEntry { min: 1, governors: vec![governor] },
     };
     write(&root.join("cluster.toml"), &file.render());
     let text = format!(
@@ -200,52 +174,29 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Setting {
     let node = tokio::spawn(signer_node::run(config, async {
         let _ = stopped.await;
     }));
-    Setting {
-        dir,
-        file,
-        addresses,
-        links,
-        identity,
-        stop: Some(stop),
-        node,
-    }
+    Setting { dir, file, addresses, links, identity, stop: Some(stop), node }
 }
 
 impl Setting {
     async fn next(&mut self) -> Link {
-        timeout(PATIENCE, self.links.recv())
-            .await
-            .expect("a link in time")
-            .expect("a link")
+        timeout(PATIENCE, self.links.recv()).await.expect("a link in time").expect("a link")
     }
 
     async fn end(mut self) {
         self.stop.take().unwrap().send(()).unwrap();
-        timeout(PATIENCE, self.node)
-            .await
-            .expect("it stops")
-            .unwrap()
-            .unwrap();
+        timeout(PATIENCE, self.node).await.expect("it stops").unwrap().unwrap();
         drop(self.dir);
     }
 }
 
 impl Link {
     async fn receive(&mut self) -> Option<NodeFrame> {
-        timeout(PATIENCE, self.frames.message())
-            .await
-            .expect("a frame in time")
-            .ok()
-            .flatten()
+        timeout(PATIENCE, self.frames.message()).await.expect("a frame in time").ok().flatten()
     }
 
     async fn send(&self, call_id: u64, body: Call) {
         self.send
-            .send(Ok(CoordinatorFrame {
-                version: self.version,
-                call_id,
-                body: Some(body),
-            }))
+            .send(Ok(CoordinatorFrame { version: self.version, call_id, body: Some(body) }))
             .await
             .unwrap();
     }
@@ -261,14 +212,8 @@ impl Link {
             panic!("no hello")
         };
         let nonce = [0x5c; 32];
-        self.send(
-            0,
-            Call::Challenge(v1::Challenge {
-                nonce: nonce.to_vec().into(),
-                version,
-            }),
-        )
-        .await;
+        self.send(0, Call::Challenge(v1::Challenge { nonce: nonce.to_vec().into(), version }))
+            .await;
         let Some(Answer::HelloProof(proof)) = self.receive().await.unwrap().body else {
             panic!("no proof")
         };
@@ -354,8 +299,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     let mut link = setting.next().await;
     link.receive().await.unwrap();
     let nonce = vec![1; 32].into();
-    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 7 }))
-        .await;
+    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 7 })).await;
     assert!(link.receive().await.is_none());
     setting.end().await;
 }
@@ -374,10 +318,7 @@ async fn a_lost_link_comes_back_with_the_same_boot_and_a_coordinator_that_greets
     assert_eq!(again, hello);
     // A call before the challenge, a challenge of the wrong length.
     second.send(1, Call::StatusQuery(v1::StatusQuery {})).await;
-    assert!(
-        second.receive().await.is_none(),
-        "nothing is answered before the proof"
-    );
+    assert!(second.receive().await.is_none(), "nothing is answered before the proof");
     let mut third = setting.next().await;
     third.receive().await.unwrap();
     third
@@ -389,10 +330,7 @@ async fn a_lost_link_comes_back_with_the_same_boot_and_a_coordinator_that_greets
             }),
         )
         .await;
-    assert!(
-        third.receive().await.is_none(),
-        "no proof over a short nonce"
-    );
+    assert!(third.receive().await.is_none(), "no proof over a short nonce");
     let mut fourth = setting.next().await;
     fourth.greet(&identity).await;
     setting.end().await;
@@ -405,10 +343,8 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
     let mut link = setting.next().await;
     link.greet(&identity).await;
     // Far more calls than are worked on side by side: every one is answered, some with a refusal.
-    let announce = v1::Announce {
-        signed_intent: vec![7; 60_000].into(),
-        ..v1::Announce::default()
-    };
+    let announce =
+        v1::Announce { signed_intent: vec![7; 60_000].into(), ..v1::Announce::default() };
     for call_id in 1..=500 {
         link.send(call_id, Call::Announce(announce.clone())).await;
     }
@@ -417,9 +353,7 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
         codes.push(failure(link.answer().await));
     }
     assert!(
-        codes
-            .iter()
-            .all(|code| matches!(code, FailureCode::Malformed | FailureCode::Unavailable)),
+        codes.iter().all(|code| matches!(code, FailureCode::Malformed | FailureCode::Unavailable)),
         "{codes:?}"
     );
     // Frames above the size of their kind, without a body, of another version; tunnel frames of strangers.
@@ -432,14 +366,7 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
     )
     .await;
     assert_eq!(failure(link.answer().await), FailureCode::Malformed);
-    link.send
-        .send(Ok(CoordinatorFrame {
-            version: 1,
-            call_id: 601,
-            body: None,
-        }))
-        .await
-        .unwrap();
+    link.send.send(Ok(CoordinatorFrame { version: 1, call_id: 601, body: None })).await.unwrap();
     assert_eq!(failure(link.answer().await), FailureCode::Malformed);
     link.send
         .send(Ok(CoordinatorFrame {
@@ -531,10 +458,7 @@ async fn a_node_keeps_a_link_to_each_coordinator_also_to_one_that_is_added() {
     // The third takes the place of the first in the cluster file.
     let now = format!("{},{}", setting.addresses[2], setting.addresses[1]);
     setting.file.coordinator.addr = now;
-    write(
-        &setting.dir.path().join("cluster.toml"),
-        &setting.file.render(),
-    );
+    write(&setting.dir.path().join("cluster.toml"), &setting.file.render());
     let mut third = setting.next().await;
     assert_eq!(third.at, 2);
     third.greet(&identity).await;

@@ -99,21 +99,12 @@ fn a83_a_record_in_another_ones_place_is_named() {
     // A header rewritten to match does not help: the key of the kind and the associated data differ.
     let other = Label::new(Kind::Share, [8; 32], 3, 4);
     let mut rewritten = record.clone();
-    let at = rewritten
-        .windows(32)
-        .position(|window| window == [9; 32])
-        .unwrap();
+    let at = rewritten.windows(32).position(|window| window == [9; 32]).unwrap();
     rewritten[at..at + 32].copy_from_slice(&[8; 32]);
-    assert_eq!(
-        vault.open(&other, &rewritten).unwrap_err(),
-        SealError::Damaged(other.to_string())
-    );
+    assert_eq!(vault.open(&other, &rewritten).unwrap_err(), SealError::Damaged(other.to_string()));
     // Nor do two nodes that share a key file.
     let (foreign, _) = Vault::create(&key_file(1), Owner::new("c-01", [2; 32]), CHEAP).unwrap();
-    assert!(matches!(
-        foreign.open(&label, &record).unwrap_err(),
-        SealError::Swapped { .. }
-    ));
+    assert!(matches!(foreign.open(&label, &record).unwrap_err(), SealError::Swapped { .. }));
     let same = Vault::unlock(&key_file(1), owner(), &wrapped).unwrap();
     assert_eq!(same.open(&label, &record).unwrap().as_slice(), b"secret");
 }
@@ -122,10 +113,7 @@ fn a83_a_record_in_another_ones_place_is_named() {
 fn two_seals_of_one_secret_share_nothing() {
     let (vault, _) = vault();
     let label = Label::new(Kind::Identity, [0; 32], 0, 0);
-    assert_ne!(
-        vault.seal(&label, &[5; 32]).unwrap(),
-        vault.seal(&label, &[5; 32]).unwrap()
-    );
+    assert_ne!(vault.seal(&label, &[5; 32]).unwrap(), vault.seal(&label, &[5; 32]).unwrap());
     let text = format!("{vault:?} {:?}", key_file(0xab));
     assert!(!text.contains("abab") && !text.contains("171"), "{text}");
 }

@@ -26,12 +26,7 @@ fn owner() -> Owner {
 }
 
 fn mark(wall_ms: u64) -> Mark {
-    Clock::resume(
-        ClockLimits::default(),
-        None,
-        Reading::new(wall_ms, 0, [1; 16]),
-    )
-    .mark()
+    Clock::resume(ClockLimits::default(), None, Reading::new(wall_ms, 0, [1; 16])).mark()
 }
 
 fn label() -> Label {
@@ -41,10 +36,7 @@ fn label() -> Label {
 fn new_store(path: &Path) {
     let (vault, wrapped) = Vault::create(&secret(), owner(), Effort::default()).unwrap();
     let record = vault.seal(&label(), &[7; 32]).unwrap();
-    let first = Change::Seal {
-        label: label(),
-        record,
-    };
+    let first = Change::Seal { label: label(), record };
     Store::create(path, &vault, &wrapped, &[first]).unwrap();
     lock::until_released(path);
 }
@@ -61,11 +53,7 @@ fn open(path: &Path) -> Result<(Store, Contents, Arc<Vault>), StoreError> {
 }
 
 fn append(table: Table, key: &[u8], body: &[u8]) -> Change {
-    Change::Append {
-        table,
-        key: key.to_vec(),
-        body: body.to_vec(),
-    }
+    Change::Append { table, key: key.to_vec(), body: body.to_vec() }
 }
 
 /// Tables that a start does not read.
@@ -76,14 +64,9 @@ fn filled(path: &Path) {
     new_store(path);
     let (store, _, _) = open(path).unwrap();
     for number in 0..3_u8 {
-        let changes = Table::ALL
-            .iter()
-            .map(|table| append(*table, &[number; 32], &[number; 40]))
-            .collect();
-        store
-            .commit(changes, mark(u64::from(number)))
-            .durable_blocking()
-            .unwrap();
+        let changes =
+            Table::ALL.iter().map(|table| append(*table, &[number; 32], &[number; 40])).collect();
+        store.commit(changes, mark(u64::from(number))).durable_blocking().unwrap();
     }
     drop(store);
     drop(open(path).unwrap());
@@ -98,9 +81,7 @@ fn wait_released(path: &Path) {
 fn edit(path: &Path, sql: &str) {
     let connection = Connection::open(path).unwrap();
     connection.execute_batch(sql).unwrap();
-    connection
-        .pragma_update(None, "wal_checkpoint", "TRUNCATE")
-        .ok();
+    connection.pragma_update(None, "wal_checkpoint", "TRUNCATE").ok();
 }
 
 fn damage_at(error: StoreError) -> (&'static str, u64) {
@@ -125,23 +106,14 @@ fn what_was_committed_is_there_after_a_restart() {
         let rows = contents.rows(table);
         assert_eq!(rows.len(), 3);
         assert_eq!(
-            (
-                rows[2].number,
-                rows[2].key.as_slice(),
-                rows[2].body.as_slice()
-            ),
+            (rows[2].number, rows[2].key.as_slice(), rows[2].body.as_slice()),
             (3, &[2; 32][..], &[2; 40][..])
         );
     }
     assert_eq!(contents.mark, Some(mark(2)));
-    let identity = vault
-        .open(&label(), contents.sealed(&label()).unwrap())
-        .unwrap();
+    let identity = vault.open(&label(), contents.sealed(&label()).unwrap()).unwrap();
     assert_eq!(identity.as_slice(), &[7; 32]);
-    assert_eq!(
-        std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
-        0o600
-    );
+    assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
 }
 
 #[test]
@@ -150,10 +122,7 @@ fn a_share_is_never_active_twice() {
     let path = dir.path().join("node.db");
     new_store(&path);
     let held = open(&path).unwrap();
-    assert_eq!(
-        Store::open(&path, &secret(), owner()).unwrap_err(),
-        StoreError::Busy(path.clone())
-    );
+    assert_eq!(Store::open(&path, &secret(), owner()).unwrap_err(), StoreError::Busy(path.clone()));
     let (vault, wrapped) = Vault::create(&secret(), owner(), Effort::default()).unwrap();
     assert_eq!(
         Store::create(&path, &vault, &wrapped, &[]).unwrap_err(),
@@ -172,10 +141,7 @@ fn the_wrong_secret_and_the_wrong_node_are_named() {
     assert_eq!(wrong, StoreError::Seal(SealError::WrongSecret("key file")));
     lock::until_released(&path);
     let other = Store::open(&path, &secret(), Owner::new("c-01", [2; 32])).unwrap_err();
-    assert!(
-        matches!(other, StoreError::Seal(SealError::Swapped { .. })),
-        "{other}"
-    );
+    assert!(matches!(other, StoreError::Seal(SealError::Swapped { .. })), "{other}");
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
     assert!(open(&path).unwrap_err().to_string().contains("0644"));
 }
@@ -188,18 +154,9 @@ fn every_edit_of_a_log_is_found_and_named() {
     for table in Table::ALL.into_iter().filter(|table| !table.is_keyed()) {
         let name = table.name();
         let edits = [
-            (
-                format!("UPDATE {name} SET body = zeroblob(40) WHERE number = 2"),
-                2,
-            ),
-            (
-                format!("UPDATE {name} SET key = zeroblob(31) WHERE number = 1"),
-                1,
-            ),
-            (
-                format!("UPDATE {name} SET tag = zeroblob(32) WHERE number = 3"),
-                3,
-            ),
+            (format!("UPDATE {name} SET body = zeroblob(40) WHERE number = 2"), 2),
+            (format!("UPDATE {name} SET key = zeroblob(31) WHERE number = 1"), 1),
+            (format!("UPDATE {name} SET tag = zeroblob(32) WHERE number = 3"), 3),
             (format!("DELETE FROM {name} WHERE number = 2"), 2),
             (format!("DELETE FROM {name} WHERE number = 3"), 3),
             (format!("DELETE FROM {name}"), 1),
@@ -232,11 +189,7 @@ fn a_row_moved_to_another_log_and_an_edited_head_are_found() {
             "UPDATE pairs SET tag = (SELECT tag FROM policies WHERE number = 2) WHERE number = 2",
             "pairs",
         ),
-        (
-            "b.db",
-            "UPDATE meta SET body = zeroblob(400) WHERE name = 'head'",
-            "meta",
-        ),
+        ("b.db", "UPDATE meta SET body = zeroblob(400) WHERE name = 'head'", "meta"),
         ("c.db", "DELETE FROM meta WHERE name = 'head'", "meta"),
         ("d.db", "DELETE FROM meta WHERE name = 'data_key'", "meta"),
         ("e.db", "PRAGMA user_version = 2", "meta"),
@@ -255,15 +208,7 @@ fn a_truncated_or_overwritten_file_does_not_start() {
     let path = dir.path().join("node.db");
     filled(&path);
     let whole = std::fs::read(&path).unwrap();
-    for length in [
-        0,
-        10,
-        100,
-        4_096,
-        8_192,
-        whole.len() / 2,
-        whole.len() - 4_096,
-    ] {
+    for length in [0, 10, 100, 4_096, 8_192, whole.len() / 2, whole.len() - 4_096] {
         std::fs::write(&path, &whole[..length]).unwrap();
         for side in ["node.db-wal", "node.db-shm"] {
             let _ = std::fs::remove_file(dir.path().join(side));
@@ -271,10 +216,7 @@ fn a_truncated_or_overwritten_file_does_not_start() {
         let Err(error) = open(&path) else {
             panic!("{length} of {} bytes do", whole.len());
         };
-        assert!(
-            matches!(error, StoreError::Damaged { .. }),
-            "{length}: {error}"
-        );
+        assert!(matches!(error, StoreError::Damaged { .. }), "{length}: {error}");
     }
     // Noise over any one page is found too.
     for page in 0..whole.len() / 4_096 {
@@ -333,10 +275,7 @@ fn answers_come_only_after_the_commit_and_in_groups() {
         }
     }
     // 2000 single commits would have needed 2000 writes of the head.
-    let frames = std::fs::metadata(dir.path().join("node.db-wal"))
-        .unwrap()
-        .len()
-        / 4_096;
+    let frames = std::fs::metadata(dir.path().join("node.db-wal")).unwrap().len() / 4_096;
     assert!(frames < 1_990, "{frames}");
 }
 
@@ -348,22 +287,14 @@ fn a_conflict_in_a_group_fails_alone() {
     let (store, _, _) = open(&path).unwrap();
     let pending: Vec<_> = (0..300_u32)
         .map(|number| {
-            store.commit(
-                vec![append(Table::Replay, &(number / 2).to_be_bytes(), b"x")],
-                mark(5),
-            )
+            store.commit(vec![append(Table::Replay, &(number / 2).to_be_bytes(), b"x")], mark(5))
         })
         .collect();
-    let outcomes: Vec<_> = pending
-        .into_iter()
-        .map(|job| job.durable_blocking().map(|_| ()))
-        .collect();
+    let outcomes: Vec<_> =
+        pending.into_iter().map(|job| job.durable_blocking().map(|_| ())).collect();
     for (number, outcome) in outcomes.iter().enumerate() {
-        let expected = if number % 2 == 0 {
-            Ok(())
-        } else {
-            Err(StoreError::Conflict { table: "replay" })
-        };
+        let expected =
+            if number % 2 == 0 { Ok(()) } else { Err(StoreError::Conflict { table: "replay" }) };
         assert_eq!(*outcome, expected);
     }
     drop(store);
@@ -380,26 +311,14 @@ fn pruning_keeps_the_chain_and_the_clock_never_goes_back() {
     let path = dir.path().join("node.db");
     filled(&path);
     let (store, _, _) = open(&path).unwrap();
-    let prune = |through| {
-        vec![Change::Prune {
-            table: Table::Pairs,
-            through,
-        }]
-    };
+    let prune = |through| vec![Change::Prune { table: Table::Pairs, through }];
     store.commit(prune(2), mark(1)).durable_blocking().unwrap();
     store.commit(prune(2), mark(1)).durable_blocking().unwrap();
-    store
-        .commit(vec![append(Table::Pairs, b"new", b"row")], mark(0))
-        .durable_blocking()
-        .unwrap();
+    store.commit(vec![append(Table::Pairs, b"new", b"row")], mark(0)).durable_blocking().unwrap();
     drop(store);
     let (store, contents, _) = open(&path).unwrap();
     assert_eq!(
-        contents
-            .rows(Table::Pairs)
-            .iter()
-            .map(|row| row.number)
-            .collect::<Vec<_>>(),
+        contents.rows(Table::Pairs).iter().map(|row| row.number).collect::<Vec<_>>(),
         [3, 4]
     );
     assert_eq!(contents.mark, Some(mark(2)));
@@ -418,10 +337,7 @@ fn a_killed_process_loses_nothing_it_had_answered_for() {
         let (store, _, _) = open(Path::new(&path)).unwrap();
         for number in 0..u32::MAX {
             store
-                .commit(
-                    vec![append(Table::Ledger, &number.to_be_bytes(), b"x")],
-                    mark(1),
-                )
+                .commit(vec![append(Table::Ledger, &number.to_be_bytes(), b"x")], mark(1))
                 .durable_blocking()
                 .unwrap();
             println!("done {number}");
@@ -433,11 +349,7 @@ fn a_killed_process_loses_nothing_it_had_answered_for() {
     for round in 0..4_u64 {
         use std::io::{BufRead as _, BufReader};
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args([
-                "--exact",
-                "a_killed_process_loses_nothing_it_had_answered_for",
-                "--nocapture",
-            ])
+            .args(["--exact", "a_killed_process_loses_nothing_it_had_answered_for", "--nocapture"])
             .env(ROLE, &path)
             .stdout(std::process::Stdio::piped())
             .stderr(std::process::Stdio::null())
@@ -446,10 +358,8 @@ fn a_killed_process_loses_nothing_it_had_answered_for() {
         let mut answered = None;
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         for line in lines.by_ref().map_while(Result::ok) {
-            if let Some(number) = line
-                .split("done ")
-                .nth(1)
-                .and_then(|text| text.parse::<u32>().ok())
+            if let Some(number) =
+                line.split("done ").nth(1).and_then(|text| text.parse::<u32>().ok())
             {
                 answered = Some(number);
             }
@@ -459,11 +369,8 @@ fn a_killed_process_loses_nothing_it_had_answered_for() {
         }
         child.kill().unwrap();
         for line in lines.map_while(Result::ok) {
-            answered = line
-                .split("done ")
-                .nth(1)
-                .and_then(|text| text.parse::<u32>().ok())
-                .or(answered);
+            answered =
+                line.split("done ").nth(1).and_then(|text| text.parse::<u32>().ok()).or(answered);
         }
         child.wait().unwrap();
         let (store, contents, _) = open(&path).unwrap();
@@ -478,10 +385,7 @@ fn a_killed_process_loses_nothing_it_had_answered_for() {
         }
         store
             .commit(
-                vec![Change::Prune {
-                    table: Table::Ledger,
-                    through: rows.last().unwrap().number,
-                }],
+                vec![Change::Prune { table: Table::Ledger, through: rows.last().unwrap().number }],
                 mark(1),
             )
             .durable_blocking()
@@ -502,10 +406,8 @@ fn a_full_disk_is_unavailable_and_recovers() {
     let dir = tempfile::tempdir().unwrap();
     let disk = dir.path().join("disk");
     std::fs::create_dir(&disk).unwrap();
-    let mounted = Command::new("mount")
-        .args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"])
-        .arg(&disk)
-        .output();
+    let mounted =
+        Command::new("mount").args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"]).arg(&disk).output();
     if !mounted.is_ok_and(|output| output.status.success()) {
         skip::report("root", "run the tests with the right to mount a tmpfs");
         return;
@@ -540,10 +442,6 @@ fn a_full_disk_is_unavailable_and_recovers() {
         assert_eq!(rows.last().unwrap().key, b"after");
     });
     std::thread::sleep(std::time::Duration::from_millis(200));
-    Command::new("umount")
-        .arg("-l")
-        .arg(&disk)
-        .status()
-        .unwrap();
+    Command::new("umount").arg("-l").arg(&disk).status().unwrap();
     outcome.unwrap();
 }

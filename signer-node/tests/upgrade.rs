@@ -71,21 +71,9 @@ async fn a_store_of_layout_3_is_brought_up_to_date_with_every_key_and_row() {
         }
         // The epoch and the attempt of the sharings that were active.
         for (key, epoch, attempt) in [
-            (
-                "7352d5b848a8dcabd93586cf98d3c2766e29e0b0f9486fc6055b5d23496b3a93",
-                2,
-                1,
-            ),
-            (
-                "52cb09bb4773b8bf882d77d11575cf7823053155a85e636a38287e25f5a59962",
-                0,
-                0,
-            ),
-            (
-                "1b86362e74cb7142c4c468abaca44b4ecb8516c2b3c63c6a97e8d8bc8db37069",
-                0,
-                0,
-            ),
+            ("7352d5b848a8dcabd93586cf98d3c2766e29e0b0f9486fc6055b5d23496b3a93", 2, 1),
+            ("52cb09bb4773b8bf882d77d11575cf7823053155a85e636a38287e25f5a59962", 0, 0),
+            ("1b86362e74cb7142c4c468abaca44b4ecb8516c2b3c63c6a97e8d8bc8db37069", 0, 0),
         ] {
             let label = Label::new(Kind::Share, id(key), epoch, attempt);
             let share = vault.open_share(&label, contents.sealed(&label).unwrap());
@@ -120,11 +108,7 @@ fn a_store_of_a_newer_build_is_refused_with_the_layout_that_it_has() {
     let raise = Connection::open(&path).unwrap();
     raise.pragma_update(None, "user_version", 6).unwrap();
     drop(raise);
-    let newer = StoreError::Newer {
-        path: path.clone(),
-        found: 6,
-        known: 5,
-    };
+    let newer = StoreError::Newer { path: path.clone(), found: 6, known: 5 };
     let said = newer.to_string();
     assert!(said.contains("has layout 6, and this software reads up to 5"));
     assert_eq!(Store::open(&path, &secret, owner).unwrap_err(), newer);
@@ -162,20 +146,14 @@ async fn a_clean_stop_leaves_one_file_that_can_be_copied() {
     assert_eq!(contents.mark, None);
     let time = Reading::new(LATER_MS, 1, [1; 16]);
     let clock = signer_node::clock::Clock::resume(Default::default(), None, time);
-    let row = Change::Append {
-        table: Table::Pairs,
-        key: vec![1],
-        body: vec![2],
-    };
+    let row = Change::Append { table: Table::Pairs, key: vec![1], body: vec![2] };
     // Not awaited: what is queued is written first.
     let written = store.commit(vec![row], clock.mark());
     let other_handle = store.clone();
     store.close().await;
     assert!(written.durable().await.is_ok());
-    let mut left: Vec<_> = std::fs::read_dir(dir.path())
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name())
-        .collect();
+    let mut left: Vec<_> =
+        std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     left.sort();
     assert_eq!(left, ["node.db", "node.db.lock"]);
     let late = other_handle.commit(Vec::new(), clock.mark());

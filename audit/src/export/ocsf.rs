@@ -38,27 +38,14 @@ fn classify<'a>(origin: &Origin, entry: &'a Entry, uid: &str, message: &str) -> 
         Some(_) => json!({"user": user}),
         None => json!({"app_name": party}),
     };
-    let source = entry
-        .text("source_ip")
-        .and_then(|ip| ip.parse::<IpAddr>().ok());
+    let source = entry.text("source_ip").and_then(|ip| ip.parse::<IpAddr>().ok());
     let source = source.map(|ip| json!({"ip": ip.to_string()}));
     let is = |kinds: &[Kind]| kinds.contains(kind);
     let (category, class, activity, own) = if is(&[Kind::START, Kind::STOP]) {
-        let activity = if *kind == Kind::START {
-            (3, "Start")
-        } else {
-            (4, "Stop")
-        };
-        (
-            APPLICATION,
-            (6002, "Application Lifecycle"),
-            activity,
-            json!({"app": product()}),
-        )
+        let activity = if *kind == Kind::START { (3, "Start") } else { (4, "Stop") };
+        (APPLICATION, (6002, "Application Lifecycle"), activity, json!({"app": product()}))
     } else if is(&[Kind::SIGN_IN]) {
-        let out = entry
-            .text("event")
-            .is_some_and(|event| event.ends_with("out"));
+        let out = entry.text("event").is_some_and(|event| event.ends_with("out"));
         let activity = if out { (2, "Logoff") } else { (1, "Logon") };
         let own = json!({"user": user, "service": {"name": party}, "src_endpoint": source});
         (IDENTITY, (3002, "Authentication"), activity, own)
@@ -82,12 +69,7 @@ fn classify<'a>(origin: &Origin, entry: &'a Entry, uid: &str, message: &str) -> 
             json!({"actor": actor, "api": {"operation": kind.as_str()}, "src_endpoint": source});
         (APPLICATION, (6003, "API Activity"), other, own)
     };
-    Class {
-        category,
-        class,
-        activity,
-        own,
-    }
+    Class { category, class, activity, own }
 }
 
 /// An entry as an event of OCSF 1.3.0. Its details are under `unmapped`, its cursor is `metadata.uid`.
@@ -95,18 +77,9 @@ fn classify<'a>(origin: &Origin, entry: &'a Entry, uid: &str, message: &str) -> 
 pub fn ocsf(origin: &Origin, record: &Record) -> Value {
     let entry = &record.entry;
     let uid = Cursor::after(origin, record).to_string();
-    let words = [
-        Some(entry.kind.as_str()),
-        entry.text("event"),
-        entry.text("outcome"),
-    ];
+    let words = [Some(entry.kind.as_str()), entry.text("event"), entry.text("outcome")];
     let message = words.into_iter().flatten().collect::<Vec<_>>().join(" ");
-    let Class {
-        category,
-        class,
-        activity,
-        own,
-    } = classify(origin, entry, &uid, &message);
+    let Class { category, class, activity, own } = classify(origin, entry, &uid, &message);
     let severity = if category == FINDINGS {
         (4, "High")
     } else if entry.kind == Kind::FREEZE {
@@ -155,8 +128,5 @@ fn merged<const N: usize>(objects: [Value; N]) -> Value {
         Value::Object(fields) => Some(fields),
         _ => None,
     });
-    objects
-        .flatten()
-        .filter(|(_, value)| !value.is_null())
-        .collect()
+    objects.flatten().filter(|(_, value)| !value.is_null()).collect()
 }

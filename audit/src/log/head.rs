@@ -45,10 +45,7 @@ impl Head {
                     files.push((path(Layer::Entries), std::mem::take(&mut self.bundle)));
                 }
                 hash = merkle::root(tile);
-                files.push((
-                    path(Layer::Hashes(level)),
-                    std::mem::take(tile).into_flattened(),
-                ));
+                files.push((path(Layer::Hashes(level)), std::mem::take(tile).into_flattened()));
             }
             self.size = self.size.saturating_add(1);
         }
@@ -57,10 +54,7 @@ impl Head {
         for (layer, bytes) in hashes.chain([(Layer::Entries, self.bundle.as_slice())]) {
             let count = layer.count(self.size);
             if !bytes.is_empty() && count != layer.count(before) {
-                files.push((
-                    layer.path(dir, count / WIDTH, count % WIDTH),
-                    bytes.to_vec(),
-                ));
+                files.push((layer.path(dir, count / WIDTH, count % WIDTH), bytes.to_vec()));
             }
         }
         files

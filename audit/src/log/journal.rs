@@ -37,10 +37,7 @@ pub(super) struct Journal {
 }
 
 fn mark_bytes(mark: Option<u128>) -> Vec<u8> {
-    mark.map_or_else(
-        || vec![0],
-        |mark| [[1].as_slice(), &mark.to_be_bytes()].concat(),
-    )
+    mark.map_or_else(|| vec![0], |mark| [[1].as_slice(), &mark.to_be_bytes()].concat())
 }
 
 fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
@@ -100,12 +97,7 @@ impl Journal {
             (mark, rest) = (item.mark.or(mark), behind);
             items.push(item);
         }
-        Some(Contents {
-            first,
-            items,
-            mark,
-            torn: rest.len(),
-        })
+        Some(Contents { first, items, mark, torn: rest.len() })
     }
 
     fn record<'a>(&self, index: u64, mut bytes: &'a [u8]) -> Option<(Item, &'a [u8])> {
@@ -115,15 +107,7 @@ impl Journal {
         take(&mut rest).filter(|tag| *tag == self.tag(index, mark, &leaf))?;
         let Record { entry, bytes, .. } = Record::new(index, entry);
         let row = index::row(&entry);
-        Some((
-            Item {
-                bytes,
-                leaf,
-                row,
-                mark,
-            },
-            rest,
-        ))
+        Some((Item { bytes, leaf, row, mark }, rest))
     }
 
     fn encode(&self, first: u64, items: &[Item], out: &mut Vec<u8>) {

@@ -50,9 +50,7 @@ pub(super) fn open(
         Err(Error::NoLog(_)) => begin(dir, &key)?,
         other => other?,
     };
-    let stored = disk::parse::<PublicKey>(&dir.join(disk::KEY))
-        .ok()
-        .flatten();
+    let stored = disk::parse::<PublicKey>(&dir.join(disk::KEY)).ok().flatten();
     if stored.as_ref() != Some(key.public()) {
         if stored.is_some() && checkpoint.signed_by(key.public()).is_err() {
             return Err(Error::OtherKey(dir.to_owned()));
@@ -107,10 +105,7 @@ fn begin(dir: &Path, key: &Arc<LogKey>) -> Result<Checkpoint, Error> {
     if Journal::has_entries(dir) {
         return Err(Error::missing(&path));
     }
-    let mut origin = Origin {
-        name: key.public().name.clone(),
-        id: [0; 16],
-    };
+    let mut origin = Origin { name: key.public().name.clone(), id: [0; 16] };
     let random = getrandom::fill(&mut origin.id);
     random.map_err(|error| Error::io(dir)(io::Error::other(error.to_string())))?;
     disk::sync_parent(dir)?;
@@ -129,10 +124,8 @@ fn unpublished(
     size: u64,
 ) -> Result<Vec<Item>, Error> {
     let Some(covered) = size.checked_sub(contents.first) else {
-        let problem = format!(
-            "it has {size} entries, but one of {} has been signed",
-            contents.first
-        );
+        let problem =
+            format!("it has {size} entries, but one of {} has been signed", contents.first);
         return Err(Error::damaged(&dir.join(disk::CHECKPOINT), problem));
     };
     let end = contents.first.saturating_add(contents.items.len() as u64);
@@ -160,8 +153,7 @@ fn read_kept(dir: &Path, reader: &Reader) -> Result<Kept, Error> {
         tracing::warn!(%error, "the audit log's cosignatures are dropped");
         Kept::default()
     });
-    kept.checkpoints
-        .retain(|kept| kept.checkpoint.origin() == reader.origin());
+    kept.checkpoints.retain(|kept| kept.checkpoint.origin() == reader.origin());
     if let Some(last) = kept.checkpoints.last()
         && last.checkpoint.signed_by(reader.key()).is_ok()
         && !reader.continues(&last.checkpoint)?

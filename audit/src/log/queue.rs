@@ -88,12 +88,7 @@ pub(super) struct Shared {
 impl Shared {
     pub(super) fn push(&self, entry: &Entry, mark: Option<u128>, room: Room) -> Result<u64, Error> {
         let bytes = entry.to_bytes();
-        let item = Item {
-            leaf: merkle::leaf(&bytes),
-            row: index::row(entry),
-            bytes,
-            mark,
-        };
+        let item = Item { leaf: merkle::leaf(&bytes), row: index::row(entry), bytes, mark };
         let index = self.enqueue(item, entry.at_ms, room);
         if index.is_ok() || room == Room::OrLose {
             let observers = Arc::clone(&lock(&self.observers));
@@ -107,19 +102,12 @@ impl Shared {
         let weight = queue.weight.saturating_add(item.weight());
         if room != Room::Always && (queue.closing || weight > self.options.queue_bytes) {
             if room == Room::OrLose {
-                let loss = queue.loss.get_or_insert(Loss {
-                    entries: 0,
-                    first_ms: at_ms,
-                    last_ms: at_ms,
-                });
+                let loss =
+                    queue.loss.get_or_insert(Loss { entries: 0, first_ms: at_ms, last_ms: at_ms });
                 (loss.entries, loss.last_ms) = (loss.entries.saturating_add(1), at_ms);
                 queue.figures.lost = queue.figures.lost.saturating_add(1);
             }
-            return Err(if queue.closing {
-                Error::Closed
-            } else {
-                Error::Full
-            });
+            return Err(if queue.closing { Error::Closed } else { Error::Full });
         }
         if self.is_crowded(weight) && !self.is_crowded(queue.weight) {
             self.wake.notify_one();

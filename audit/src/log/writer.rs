@@ -81,9 +81,7 @@ impl Writer {
         if self.torn > 0 {
             self.record(loss("torn-journal").with("bytes", self.torn));
         }
-        let _ = self
-            .index_file()
-            .and_then(|file| file.set_len(self.indexed.saturating_mul(ROW)));
+        let _ = self.index_file().and_then(|file| file.set_len(self.indexed.saturating_mul(ROW)));
         let _ = self.attempt(Stage::Published);
     }
 
@@ -144,9 +142,7 @@ impl Writer {
                 if let Some(lost) = lost {
                     let entry = loss("no-room").with("entries", lost.entries);
                     self.record(
-                        entry
-                            .with("first_ms", lost.first_ms)
-                            .with("last_ms", lost.last_ms),
+                        entry.with("first_ms", lost.first_ms).with("last_ms", lost.last_ms),
                     );
                 }
                 Ok(())
@@ -167,9 +163,7 @@ impl Writer {
     }
 
     fn record(&self, entry: Entry) {
-        let _ = self
-            .shared
-            .push(&entry.with("outcome", "failed"), None, Room::Always);
+        let _ = self.shared.push(&entry.with("outcome", "failed"), None, Room::Always);
     }
 
     /// Makes all that has been appended durable.
@@ -200,11 +194,7 @@ impl Writer {
     /// Between two syncs of tiles, so that nobody waits for a whole checkpoint.
     fn serve(&mut self) -> Result<(), Failure> {
         let wanted = lock(&self.shared.queue).wanted_durable;
-        if wanted > self.durable() {
-            self.commit()
-        } else {
-            Ok(())
-        }
+        if wanted > self.durable() { self.commit() } else { Ok(()) }
     }
 
     fn restart_journal(&mut self) -> Result<(), Error> {
@@ -213,8 +203,7 @@ impl Writer {
             disk::sync_folder(&self.shared.dir)?;
         }
         let _ = self.index_file().and_then(|file| file.sync_data());
-        self.journal
-            .restart(self.head.size, self.mark, &self.pending)
+        self.journal.restart(self.head.size, self.mark, &self.pending)
     }
 
     fn publish(&mut self) -> Result<(), Failure> {
@@ -242,8 +231,7 @@ impl Writer {
             tracing::debug!(%error, "the audit log's index stays behind");
         }
         if self.journal.is_long() {
-            self.restart_journal()
-                .map_err(|error| (Stage::Durable, error))?;
+            self.restart_journal().map_err(|error| (Stage::Durable, error))?;
         }
         Ok(())
     }
@@ -256,22 +244,13 @@ impl Writer {
             let mut written = Vec::new();
             for (path, bytes) in batch {
                 let (file, new_folder) = write_tile(path, bytes).map_err(unpublished)?;
-                let above = path
-                    .ancestors()
-                    .skip(1)
-                    .take_while(|dir| dir.starts_with(&shared.dir));
-                folders.extend(above.take(if new_folder || self.unsure {
-                    usize::MAX
-                } else {
-                    1
-                }));
+                let above = path.ancestors().skip(1).take_while(|dir| dir.starts_with(&shared.dir));
+                folders.extend(above.take(if new_folder || self.unsure { usize::MAX } else { 1 }));
                 written.push((path, file));
             }
             for (path, file) in written {
                 self.serve()?;
-                file.sync_data()
-                    .map_err(Error::io(path))
-                    .map_err(unpublished)?;
+                file.sync_data().map_err(Error::io(path)).map_err(unpublished)?;
             }
         }
         for folder in folders {
@@ -285,11 +264,7 @@ impl Writer {
     fn advance(&mut self, head: Head, count: usize, checkpoint: Checkpoint) {
         let covered: Vec<Item> = self.pending.drain(..count).collect();
         self.journaled = self.journaled.saturating_sub(count);
-        self.mark = covered
-            .iter()
-            .rev()
-            .find_map(|item| item.mark)
-            .or(self.mark);
+        self.mark = covered.iter().rev().find_map(|item| item.mark).or(self.mark);
         if self.indexed == self.head.size {
             let rows: Vec<Row> = covered.iter().map(|item| item.row).collect();
             let _ = self.add_rows(&rows);
@@ -308,10 +283,7 @@ impl Writer {
     }
 
     fn add_rows(&mut self, rows: &[Row]) -> io::Result<()> {
-        let (bytes, at) = (
-            rows.as_flattened().as_flattened(),
-            self.indexed.saturating_mul(ROW),
-        );
+        let (bytes, at) = (rows.as_flattened().as_flattened(), self.indexed.saturating_mul(ROW));
         self.index_file()?.write_all_at(bytes, at)?;
         self.indexed = self.indexed.saturating_add(rows.len() as u64);
         Ok(())

@@ -51,23 +51,13 @@ async fn a_proof_has_as_many_cosignatures_as_cover_its_entry() {
     drop(log);
     let log = open(dir.path(), 0);
     let (early, late) = (proven(&log, 2).unwrap(), proven(&log, 7).unwrap());
-    assert_eq!(
-        (early.size, early.cosigners.len(), early.record.entry),
-        (5, 3, entry(2))
-    );
+    assert_eq!((early.size, early.cosigners.len(), early.record.entry), (5, 3, entry(2)));
     assert_eq!((late.size, late.cosigners.len()), (11, 1));
-    let last: Vec<_> = log
-        .statistics()
-        .witnesses
-        .iter()
-        .map(|w| (w.node, w.size, w.at_s))
-        .collect();
+    let last: Vec<_> =
+        log.statistics().witnesses.iter().map(|w| (w.node, w.size, w.at_s)).collect();
     assert_eq!(last, [(1, 11, 5), (2, 5, 5), (3, 5, 5)]);
     assert_eq!(log.reader().unwrap().cosigned().unwrap().len(), 4);
-    assert_eq!(
-        log.reader().unwrap().prove(11),
-        Err(Error::Beyond { size: 11 })
-    );
+    assert_eq!(log.reader().unwrap().prove(11), Err(Error::Beyond { size: 11 }));
 }
 
 #[tokio::test]
@@ -83,11 +73,7 @@ async fn no_changed_proof_shows_anything_else() {
         let changed = String::from_utf8_lossy(&bytes).parse::<Proof>();
         if let Ok(proven) = changed.and_then(|proof| proof.verify(&trust())) {
             // Only the witness's key was spoiled, and it no longer counts.
-            assert_eq!(
-                (proven.record.entry, proven.cosigners),
-                (entry(1), vec![]),
-                "{place}"
-            );
+            assert_eq!((proven.record.entry, proven.cosigners), (entry(1), vec![]), "{place}");
         }
     }
     let strangers = Trust::new("c-01", [(1, identity(2).verifying_key().to_bytes())]);
@@ -114,21 +100,11 @@ async fn a_log_that_was_rolled_back_is_never_cosigned_again() {
         fill(&back, more).await;
         assert_eq!(ask(&back, &node), Err(Refusal::Fork { first: false }));
     }
-    assert_eq!(
-        (node.forks(), node.held()),
-        (vec![log.origin().clone()], vec![log.checkpoint()])
-    );
+    assert_eq!((node.forks(), node.held()), (vec![log.origin().clone()], vec![log.checkpoint()]));
     let evidence = &audit::Held::read_all(folder.path()).unwrap()[0].dir;
     let read = |name| fs::read_to_string(evidence.join(name)).unwrap();
     assert_eq!(read("fork-held"), log.checkpoint().to_string());
-    assert_eq!(
-        read("fork-offer")
-            .parse::<Offer>()
-            .unwrap()
-            .checkpoint()
-            .size(),
-        5
-    );
+    assert_eq!(read("fork-offer").parse::<Offer>().unwrap().checkpoint().size(), 5);
 
     let (_anew, log) = fresh(1);
     ask(&log, &node).unwrap();
@@ -142,34 +118,18 @@ async fn a_relay_cannot_frame_a_log() {
     let old = log.offer(&log.checkpoint(), None).unwrap();
     fill(&log, 3..7).await;
     let held = ask(&log, &node).unwrap();
-    assert!(matches!(
-        node.cosign(&old, &trust(), 0),
-        Err(Refusal::Stale { .. })
-    ));
-    let again = log
-        .offer(old.checkpoint(), Some(held.checkpoint()))
-        .unwrap();
-    assert_eq!(
-        node.cosign(&again, &trust(), 0)
-            .unwrap()
-            .checkpoint()
-            .size(),
-        7
-    );
+    assert!(matches!(node.cosign(&old, &trust(), 0), Err(Refusal::Stale { .. })));
+    let again = log.offer(old.checkpoint(), Some(held.checkpoint())).unwrap();
+    assert_eq!(node.cosign(&again, &trust(), 0).unwrap().checkpoint().size(), 7);
 
     fill(&log, 7..12).await;
-    let offer = log
-        .offer(&log.checkpoint(), Some(held.checkpoint()))
-        .unwrap();
+    let offer = log.offer(&log.checkpoint(), Some(held.checkpoint())).unwrap();
     let mut spoiled = serde_json::to_value(&offer).unwrap();
     spoiled["proof"].as_array_mut().unwrap().pop();
     let refusal = node.cosign(&spoiled.to_string().parse().unwrap(), &trust(), 0);
     assert!(matches!(refusal, Err(Refusal::Invalid(_))));
     let made_up = held.checkpoint().to_string().replace("\n7\n", "\n70\n");
-    assert!(
-        log.offer(&log.checkpoint(), Some(&made_up.parse().unwrap()))
-            .is_err()
-    );
+    assert!(log.offer(&log.checkpoint(), Some(&made_up.parse().unwrap())).is_err());
     assert_eq!(node.forks(), []);
 }
 
@@ -180,16 +140,10 @@ fn only_other_nodes_of_the_cluster_count() {
     for party in [0, 1, 4] {
         let (_folder, _own, node) = witness(party);
         let taken = log.cosigned(&node.cosign(&offer, &trust(), 0).unwrap(), &trust());
-        assert!(
-            matches!(taken, Err(Error::Invalid(Invalid::Untrusted(_)))),
-            "{party}"
-        );
+        assert!(matches!(taken, Err(Error::Invalid(Invalid::Untrusted(_)))), "{party}");
     }
     let ((_other, stranger), node) = (fresh(4), witness(2));
-    assert!(matches!(
-        ask(&stranger, &node.2),
-        Err(Refusal::Invalid(Invalid::Untrusted(_)))
-    ));
+    assert!(matches!(ask(&stranger, &node.2), Err(Refusal::Invalid(Invalid::Untrusted(_)))));
 }
 
 #[test]
@@ -200,10 +154,7 @@ fn a_party_cannot_make_a_witness_forget() {
         let offer = log.offer(&log.checkpoint(), None).unwrap();
         node.cosign(&offer, &trust(), 0).err()
     });
-    assert_eq!(
-        answers.flatten().collect::<Vec<_>>(),
-        [Refusal::TooManyLogs]
-    );
+    assert_eq!(answers.flatten().collect::<Vec<_>>(), [Refusal::TooManyLogs]);
     let (_dir, log) = fresh(1);
     ask(&log, &node).unwrap();
     assert_eq!(node.held().len(), 65);

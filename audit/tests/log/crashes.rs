@@ -29,9 +29,7 @@ async fn a_journal_torn_at_any_byte_gives_its_whole_entries_and_their_mark() {
     }
     assert_eq!((*log.durable().borrow(), *log.published().borrow()), (3, 1));
     // Each field of the last two records is hit.
-    let near = ends
-        .iter()
-        .flat_map(|end| [0, 1, 2, 50, end - ends[0]].map(|n| ends[0] + n));
+    let near = ends.iter().flat_map(|end| [0, 1, 2, 50, end - ends[0]].map(|n| ends[0] + n));
     let lengths = near.chain([1, 16, 17, 32, 33, 34].map(|n| ends[2] - n));
     for length in lengths.collect::<std::collections::BTreeSet<_>>() {
         let crashed = copy(dir.path());
@@ -42,10 +40,7 @@ async fn a_journal_torn_at_any_byte_gives_its_whole_entries_and_their_mark() {
         let whole = ends.iter().filter(|end| **end <= length).count() as u64;
         assert_eq!(log.mark(), Some(99 + u128::from(whole)));
         let reader = log.reader().unwrap();
-        let mut entries: Vec<_> = reader
-            .entries(0)
-            .map(|record| record.unwrap().entry)
-            .collect();
+        let mut entries: Vec<_> = reader.entries(0).map(|record| record.unwrap().entry).collect();
         if !ends.contains(&length) {
             assert_eq!(entries.pop().unwrap().text("event"), Some("torn-journal"));
         }
@@ -58,11 +53,7 @@ async fn a_crash_between_tiles_and_checkpoint_ends_in_the_same_tree() {
     let (dir, log) = fresh(1);
     fill(&log, 0..200).await;
     log.append(entry(200));
-    log.append_marked(entry(201), 7)
-        .unwrap()
-        .durable()
-        .await
-        .unwrap();
+    log.append_marked(entry(201), 7).unwrap().durable().await.unwrap();
     for n in 202..600 {
         log.append(entry(n));
     }
@@ -105,13 +96,8 @@ async fn a_head_that_was_cut_or_edited_does_not_open() {
     let journal = fs::read(dir.path().join("journal")).unwrap();
     fill(&log, 290..300).await;
     drop(log);
-    let files = [
-        "checkpoint",
-        "journal",
-        "tile/0/001.p/44",
-        "tile/1/000.p/1",
-        "tile/entries/001.p/44",
-    ];
+    let files =
+        ["checkpoint", "journal", "tile/0/001.p/44", "tile/1/000.p/1", "tile/entries/001.p/44"];
     let changes: [fn(&Path); 3] = [
         |path| fs::remove_file(path).unwrap(),
         |path| edit(path, |bytes| bytes.truncate(bytes.len() - 1)),
@@ -142,10 +128,7 @@ async fn a_folder_has_one_writer_and_one_key() {
     assert!(matches!(again(2), Err(Error::OtherKey(_))));
     assert_eq!(again(1).as_ref(), Ok(log.origin()));
     assert_ne!(fresh(1).1.origin(), log.origin());
-    assert!(matches!(
-        Reader::open(&dir.path().join("none")),
-        Err(Error::NoLog(_))
-    ));
+    assert!(matches!(Reader::open(&dir.path().join("none")), Err(Error::NoLog(_))));
 }
 
 /// A folder in the place of the next file refuses even root.
@@ -167,28 +150,21 @@ async fn a_disk_that_refuses_costs_counted_entries_and_no_restart() {
         assert!(matches!(log.flush().await, Err(Error::Io { .. })));
 
         let large = |n| entry(n).with("filler", "x".repeat(60_000));
-        let taken: Vec<_> = (1..=10)
-            .filter_map(|n| log.append(large(n)).index())
-            .collect();
+        let taken: Vec<_> = (1..=10).filter_map(|n| log.append(large(n)).index()).collect();
         assert_eq!(taken, [1, 2, 3, 4]);
         assert!(matches!(log.append_marked(large(11), 1), Err(Error::Full)));
         let figures = log.statistics();
         assert_eq!((figures.lost, figures.published, log.mark()), (6, 0, None));
         assert!(figures.failures > 0 && figures.failing.is_some());
 
-        fs::remove_dir(&path)
-            .or_else(|_| fs::remove_file(&path))
-            .unwrap();
+        fs::remove_dir(&path).or_else(|_| fs::remove_file(&path)).unwrap();
         let mut published = log.published();
         let healed = tokio::time::timeout(PATIENCE, published.wait_for(|size| *size == 6));
         drop(healed.await.unwrap().unwrap());
         let reader = Reader::open(dir.path()).unwrap();
         reader.verify().unwrap();
         let loss = reader.entries(5).next().unwrap().unwrap().entry;
-        assert_eq!(
-            (&loss.kind, &loss.details["entries"]),
-            (&Kind::LOSS, &6.into())
-        );
+        assert_eq!((&loss.kind, &loss.details["entries"]), (&Kind::LOSS, &6.into()));
         assert_eq!(log.statistics().failing, None);
     }
 }
@@ -238,10 +214,7 @@ async fn a_writer_that_is_killed_has_lost_nothing_that_it_called_durable() {
         let mut options = options();
         options.interval = Duration::from_millis(1);
         let log = Log::open(dir.as_ref(), key(1), options).unwrap();
-        for n in log
-            .mark()
-            .map_or(0, |mark| u64::try_from(mark + 1).unwrap())..u64::MAX
-        {
+        for n in log.mark().map_or(0, |mark| u64::try_from(mark + 1).unwrap())..u64::MAX {
             let ticket = log.append_marked(entry(n), n.into()).unwrap();
             if n % 40 == 0 {
                 ticket.durable().await.unwrap();
@@ -259,9 +232,7 @@ async fn a_writer_that_is_killed_has_lost_nothing_that_it_called_durable() {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let lines = BufReader::new(writer.stdout.take().unwrap())
-            .lines()
-            .map_while(Result::ok);
+        let lines = BufReader::new(writer.stdout.take().unwrap()).lines().map_while(Result::ok);
         let mut durable =
             lines.filter_map(|line| line.strip_prefix("durable ")?.parse::<u64>().ok());
         let told = durable.nth(round).unwrap();
@@ -276,11 +247,6 @@ async fn a_writer_that_is_killed_has_lost_nothing_that_it_called_durable() {
         let entries = reader.entries(0).map(|record| record.unwrap().entry);
         let entries: Vec<_> = entries.filter(|entry| entry.kind != Kind::LOSS).collect();
         assert!(mark >= told.into());
-        assert_eq!(
-            entries,
-            (0..=mark.try_into().unwrap())
-                .map(entry)
-                .collect::<Vec<_>>()
-        );
+        assert_eq!(entries, (0..=mark.try_into().unwrap()).map(entry).collect::<Vec<_>>());
     }
 }

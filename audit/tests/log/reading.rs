@@ -11,10 +11,7 @@ use super::*;
 fn found(reader: &Reader, set: impl Fn(&mut Query)) -> Vec<u64> {
     let mut query = Query::default();
     set(&mut query);
-    reader
-        .search(query)
-        .map(|record| record.unwrap().index)
-        .collect()
+    reader.search(query).map(|record| record.unwrap().index).collect()
 }
 
 #[tokio::test]
@@ -22,30 +19,19 @@ async fn searches_find_the_same_with_and_without_the_index() {
     let (dir, log) = fresh(1);
     fill(&log, 0..600).await;
     // The clock has jumped back.
-    log.append(
-        Entry::new(Kind::new("later"), 300_500)
-            .actor("ann")
-            .with("note", "Say \"Grüße\""),
-    );
+    log.append(Entry::new(Kind::new("later"), 300_500).actor("ann").with("note", "Say \"Grüße\""));
     drop(log);
     let index = dir.path().join("index");
     let whole = fs::read(&index).unwrap();
     for rows in [whole.as_slice(), &whole[..1001], &[0; 4000], &[]] {
         fs::write(&index, rows).unwrap();
         let reader = Reader::open(dir.path()).unwrap();
+        assert_eq!(found(&reader, |q| q.request = Some(request(7))), [7, 107, 207, 307, 407, 507]);
         assert_eq!(
-            found(&reader, |q| q.request = Some(request(7))),
-            [7, 107, 207, 307, 407, 507]
-        );
-        assert_eq!(
-            found(&reader, |q| (q.since_ms, q.until_ms) =
-                (Some(300_001), Some(302_000))),
+            found(&reader, |q| (q.since_ms, q.until_ms) = (Some(300_001), Some(302_000))),
             [301, 600]
         );
-        assert_eq!(
-            found(&reader, |q| q.kinds = vec![Kind::new("later")]),
-            [600]
-        );
+        assert_eq!(found(&reader, |q| q.kinds = vec![Kind::new("later")]), [600]);
         assert_eq!(found(&reader, |q| q.actor = Some("ann".into())), [600]);
         assert_eq!(found(&reader, |q| q.text = Some("say \"GRÜ".into())), [600]);
         assert_eq!(found(&reader, |q| q.from = 599), [599, 600]);
@@ -92,28 +78,18 @@ async fn a_reader_outlives_its_partial_tiles_and_a_cursor_fits_one_history() {
     assert_eq!(reader.entries(0).flatten().count(), 10);
     reader.refresh().unwrap();
     let record = reader.entries(20).next().unwrap().unwrap();
-    let cursor: Cursor = Cursor::after(reader.origin(), &record)
-        .to_string()
-        .parse()
-        .unwrap();
+    let cursor: Cursor = Cursor::after(reader.origin(), &record).to_string().parse().unwrap();
     assert_eq!(reader.resume(&cursor), Ok(21));
 
     let (rewritten, (_other, another)) = (open(before.path(), 1), fresh(1));
-    assert_eq!(
-        rewritten.reader().unwrap().resume(&cursor),
-        Err(Error::OtherLog)
-    );
+    assert_eq!(rewritten.reader().unwrap().resume(&cursor), Err(Error::OtherLog));
     let mut follower = Reader::open(before.path()).unwrap();
     fill(&rewritten, 500..600).await;
     fill(&another, 0..300).await;
     for log in [&rewritten, &another] {
         assert_eq!(log.reader().unwrap().resume(&cursor), Err(Error::OtherLog));
     }
-    fs::write(
-        before.path().join("checkpoint"),
-        another.checkpoint().to_string(),
-    )
-    .unwrap();
+    fs::write(before.path().join("checkpoint"), another.checkpoint().to_string()).unwrap();
     assert_eq!(follower.refresh(), Err(Error::OtherLog));
 }
 
@@ -123,16 +99,10 @@ fn what_is_too_large_is_cut_visibly() {
     let deep = (0..200).fold(json!(1), |inner, _| json!([inner]));
     let whole = entry(1).with("data", long.as_str()).with("deep", deep);
     let read = Entry::parse(&whole.to_bytes()).unwrap();
-    assert_eq!(
-        (&read.details["n"], read.request),
-        (&json!(1), whole.request)
-    );
+    assert_eq!((&read.details["n"], read.request), (&json!(1), whole.request));
     assert!(long.starts_with(read.text("data").unwrap()));
     let hash = hex::encode(Sha256::digest(format!("\"{long}\"")));
-    assert_eq!(
-        read.cut["details.data"],
-        json!({"bytes": 80_002, "sha256": hash})
-    );
+    assert_eq!(read.cut["details.data"], json!({"bytes": 80_002, "sha256": hash}));
     assert!(read.cut.contains_key("details.deep"));
     let later = Entry::parse(br#"{"v":2,"at_ms":1,"kind":"new","more":[]}"#);
     assert_eq!(later, Ok(Entry::new(Kind::new("new"), 1)));
@@ -158,17 +128,12 @@ proptest! {
 async fn exports_keep_what_people_write_as_text() {
     let (_dir, log) = fresh(1);
     let entry = Entry::new(Kind::SIGN_IN, 1_679_315_147_050).actor("=cmd()");
-    let entry = entry
-        .with("outcome", "refused")
-        .with("source_ip", "192.0.2.1");
+    let entry = entry.with("outcome", "refused").with("source_ip", "192.0.2.1");
     log.append(entry.with("reason", "a,\"b\"\r\n;@c"));
     log.flush().await.unwrap();
     let record = log.reader().unwrap().entries(0).next().unwrap().unwrap();
-    let text = [
-        Format::Csv.header().unwrap(),
-        Format::Csv.line(log.origin(), &record),
-    ]
-    .join("\r\n");
+    let text =
+        [Format::Csv.header().unwrap(), Format::Csv.line(log.origin(), &record)].join("\r\n");
     let mut rows = csv::Reader::from_reader(text.as_bytes());
     let row: std::collections::BTreeMap<String, String> =
         rows.deserialize().next().unwrap().unwrap();
@@ -179,14 +144,8 @@ async fn exports_keep_what_people_write_as_text() {
     assert_eq!(export::json(log.origin(), &record)["cursor"], row["cursor"]);
 
     let event = export::ocsf(log.origin(), &record);
-    assert_eq!(
-        [&event["class_uid"], &event["type_uid"], &event["status_id"]],
-        [3002, 300_201, 2]
-    );
-    assert_eq!(
-        [&event["user"]["name"], &event["src_endpoint"]["ip"]],
-        ["=cmd()", "192.0.2.1"]
-    );
+    assert_eq!([&event["class_uid"], &event["type_uid"], &event["status_id"]], [3002, 300_201, 2]);
+    assert_eq!([&event["user"]["name"], &event["src_endpoint"]["ip"]], ["=cmd()", "192.0.2.1"]);
 }
 
 #[tokio::test]

@@ -2,10 +2,7 @@
 //!
 //! It is built from this workspace's envelopes, one-time keys and identity keys, so that these cost every contestant the same. What
 //! ours does beyond is not added: the commitment before the dealing, and proofs of the higher coefficients and of the sending key.
-#![expect(
-    clippy::arithmetic_side_effects,
-    reason = "group operations wrap by definition"
-)]
+#![expect(clippy::arithmetic_side_effects, reason = "group operations wrap by definition")]
 
 use std::collections::BTreeMap;
 
@@ -61,20 +58,13 @@ fn broadcast(committee: &Committee, kind: Kind, round: u8, bodies: &[Vec<u8>]) -
 fn pad(own: &Scalar<Ristretto255>, foreign: &[u8], share: &[u8]) -> Vec<u8> {
     let shared = Point::decode("key", foreign).expect("a key") * own;
     let pad = sha512(&[shared.encode().as_slice()]);
-    share
-        .iter()
-        .zip(pad)
-        .map(|(byte, pad)| byte ^ pad)
-        .collect()
+    share.iter().zip(pad).map(|(byte, pad)| byte ^ pad).collect()
 }
 
 /// A key generation of all parties: signed, encrypted, echoed and certified.
 pub(crate) fn generate(committee: &Committee, parties: &mut [impl Party], source: &mut Source) {
     let mut draw = || -> Vec<Scalar<Ristretto255>> {
-        parties
-            .iter()
-            .map(|_| Scalar::random(&mut source.0))
-            .collect()
+        parties.iter().map(|_| Scalar::random(&mut source.0)).collect()
     };
     let (sending, receiving) = (draw(), draw());
     let public = |key| Point::mul_base(key).encode().as_slice().to_vec();
@@ -90,9 +80,7 @@ pub(crate) fn generate(committee: &Committee, parties: &mut [impl Party], source
     // echo | sending key | the encrypted shares of the others
     let mut bodies = Vec::new();
     for ((party, key), (heard, echo)) in parties.iter_mut().zip(&sending).zip(&first) {
-        let announced = heard
-            .iter()
-            .map(|(from, body)| (*from, body[32..].to_vec()));
+        let announced = heard.iter().map(|(from, body)| (*from, body[32..].to_vec()));
         let mut body = [echo.to_vec(), public(key)].concat();
         for (to, share) in party.deal(&announced.collect()) {
             body.extend(pad(key, &heard[&to][..32], &share));
@@ -108,10 +96,7 @@ pub(crate) fn generate(committee: &Committee, parties: &mut [impl Party], source
             assert_eq!(body[..32], first[at].1, "the echo of round 1");
             let mut shares = body[64..].chunks((body.len() - 64) / heard.len());
             let own = shares.nth(at - usize::from(usize::from(*from) <= at));
-            (
-                *from,
-                pad(&receiving[at], &body[32..64], own.expect("a share")),
-            )
+            (*from, pad(&receiving[at], &body[32..64], own.expect("a share")))
         };
         let record = sha256(&[&party.finish(&heard.iter().map(decrypt).collect())]);
         bodies.push([&echo[..], &record, &committee.identities[at].sign(&record)].concat());

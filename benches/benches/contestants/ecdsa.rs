@@ -50,13 +50,8 @@ impl Bench {
     fn new(threshold: u16, parties: u16) -> Self {
         let signers = Signers::deal(Purpose::Ecdsa, threshold, parties, 1);
         let indices: Vec<u16> = (1..=threshold).collect();
-        let mut bench = Self {
-            set: signers.set(&indices),
-            signers,
-            seed: 0,
-            pool: Vec::new(),
-            sent: 0,
-        };
+        let mut bench =
+            Self { set: signers.set(&indices), signers, seed: 0, pool: Vec::new(), sent: 0 };
         bench.count();
         bench
     }
@@ -117,9 +112,7 @@ impl Bench {
         let roster = &self.signers.committee.roster;
         let respond = |(node, state): (NodeId, Opened)| {
             let identity = self.signers.committee.identity_of(&node);
-            state
-                .respond(roster, identity, openings)
-                .expect("a response")
+            state.respond(roster, identity, openings).expect("a response")
         };
         states.into_iter().map(respond).collect()
     }
@@ -198,10 +191,7 @@ fn fused(signers: &Signers, set: &BTreeSet<NodeId>, seed: u64) -> (Duration, usi
     let pool_id = PoolId::from_bytes(pool_id);
     let share = |node: &NodeId| {
         let bytes = signers.share(node).dangerous_to_bytes();
-        (
-            *node,
-            Arc::new(KeyShare::dangerous_from_bytes(&bytes).expect("a share")),
-        )
+        (*node, Arc::new(KeyShare::dangerous_from_bytes(&bytes).expect("a share")))
     };
     let shares: BTreeMap<NodeId, Arc<KeyShare>> = set.iter().map(share).collect();
     let mut sent = 0;

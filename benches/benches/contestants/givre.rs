@@ -25,13 +25,9 @@ fn decode(encoded: &[[Vec<u8>; 2]], own: Option<(u16, PublicCommitments<Curve>)>
     let point = |bytes: &Vec<u8>| Point::from_bytes(bytes).expect("a point");
     let decode = |(index, [hiding, binding]): (u16, &[Vec<u8>; 2])| match own {
         Some((own, commitment)) if own == index => (own, commitment),
-        _ => (
-            index,
-            PublicCommitments {
-                hiding_comm: point(hiding),
-                binding_comm: point(binding),
-            },
-        ),
+        _ => {
+            (index, PublicCommitments { hiding_comm: point(hiding), binding_comm: point(binding) })
+        }
     };
     (0..).zip(encoded).map(decode).collect()
 }

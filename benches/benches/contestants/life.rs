@@ -46,10 +46,8 @@ impl Life {
         for (node, output) in core::mem::take(&mut simulator.results) {
             let output = output.expect("a key");
             let live = output.pairs.into_iter().map(|pair| {
-                let status = PairStatus {
-                    last_generation: pair.generation(),
-                    live: Some(Arc::new(pair)),
-                };
+                let status =
+                    PairStatus { last_generation: pair.generation(), live: Some(Arc::new(pair)) };
                 (status.live.as_ref().expect("just made").peer(), status)
             });
             pairs.insert(node, live.collect());
@@ -63,15 +61,7 @@ impl Life {
                 nodes.push((Arc::clone(identity), member));
             }
         }
-        Self {
-            threshold,
-            parties,
-            nodes,
-            active,
-            shares,
-            pairs,
-            runs: 0,
-        }
+        Self { threshold, parties, nodes, active, shares, pairs, runs: 0 }
     }
 
     /// New shares for the same nodes; says how many bytes were sent.
@@ -98,11 +88,7 @@ impl Life {
             let setup = Setup {
                 request: request.clone(),
                 me,
-                share: self
-                    .shares
-                    .get(&me)
-                    .cloned()
-                    .filter(|_| request.is_dealer(&me)),
+                share: self.shares.get(&me).cloned().filter(|_| request.is_dealer(&me)),
                 pairs: known,
             };
             let identity = Arc::clone(identity);
@@ -124,12 +110,10 @@ impl Life {
         self.runs += 1;
         let mut request_id = [0; 32];
         request_id[..8].copy_from_slice(&self.runs.to_be_bytes());
-        let members = (1..=parties)
-            .zip(&self.nodes)
-            .map(|(number, (_, member))| Member {
-                index: PartyIndex::new(number).expect("an index"),
-                ..*member
-            });
+        let members = (1..=parties).zip(&self.nodes).map(|(number, (_, member))| Member {
+            index: PartyIndex::new(number).expect("an index"),
+            ..*member
+        });
         let dealers = self.nodes.iter().take(self.threshold.into());
         let proposal = Proposal {
             active: self.active.clone(),

@@ -33,12 +33,7 @@ impl Ours {
     }
 
     pub(crate) fn taproot(threshold: u16, parties: u16) -> Self {
-        Self::new(
-            Purpose::Bip340,
-            Tweak::TaprootKeyPath { merkle_root: None },
-            threshold,
-            parties,
-        )
+        Self::new(Purpose::Bip340, Tweak::TaprootKeyPath { merkle_root: None }, threshold, parties)
     }
 
     fn new(purpose: Purpose, tweak: Tweak, threshold: u16, parties: u16) -> Self {
@@ -85,10 +80,7 @@ impl Ours {
         commitments: &Commitments,
     ) -> BTreeMap<PartyIndex, SignatureShare> {
         let answer = |(number, nonces)| {
-            (
-                self.share(number).index(),
-                self.answer(number, nonces, commitments),
-            )
+            (self.share(number).index(), self.answer(number, nonces, commitments))
         };
         (1..).zip(nonces).map(answer).collect()
     }
@@ -108,10 +100,7 @@ impl Ours {
     ) -> Commitments {
         let decode = |(index, bytes): (&PartyIndex, &Vec<u8>)| match own {
             Some((own, commitment)) if own == *index => (own, commitment),
-            _ => (
-                *index,
-                Commitment::decode(self.purpose, bytes).expect("a commitment"),
-            ),
+            _ => (*index, Commitment::decode(self.purpose, bytes).expect("a commitment")),
         };
         encoded.iter().map(decode).collect()
     }
@@ -163,10 +152,7 @@ impl Peer for Ours {
             }
             let received = self.decode(&encoded, None);
             let share = |(index, bytes): (&PartyIndex, &[u8; 32])| {
-                (
-                    *index,
-                    SignatureShare::decode(self.purpose, bytes).expect("a share"),
-                )
+                (*index, SignatureShare::decode(self.purpose, bytes).expect("a share"))
             };
             self.finish(received, &sent.iter().map(share).collect())
         })

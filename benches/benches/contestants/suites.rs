@@ -88,14 +88,12 @@ pub(crate) fn for_each_row(
             }
             let mut peers = make(threshold, parties);
             for (name, run) in rows {
-                let able = peers
-                    .iter_mut()
-                    .filter_map(|peer| -> Option<Contestant<'_>> {
-                        run(peer.as_mut())?;
-                        let name = peer.name();
-                        let again = move || run(peer.as_mut()).unwrap_or_default();
-                        Some((name, Box::new(again)))
-                    });
+                let able = peers.iter_mut().filter_map(|peer| -> Option<Contestant<'_>> {
+                    run(peer.as_mut())?;
+                    let name = peer.name();
+                    let again = move || run(peer.as_mut()).unwrap_or_default();
+                    Some((name, Box::new(again)))
+                });
                 measure(name, able.collect());
             }
         }

@@ -54,8 +54,7 @@ macro_rules! zcash {
                 fn deal(&mut self, announced: &Letters) -> Letters {
                     for (from, bytes) in announced {
                         let package = keys::dkg::round1::Package::deserialize(bytes);
-                        self.announced
-                            .insert(identifier(*from), package.expect("a package"));
+                        self.announced.insert(identifier(*from), package.expect("a package"));
                     }
                     let secret = self.first.take().expect("part 1");
                     let (secret, shares) =
@@ -91,14 +90,7 @@ macro_rules! zcash {
                     };
                     let all: Vec<_> = (1..=parties).map(share).collect();
                     let shares = all.iter().take(threshold.into()).cloned().collect();
-                    Self {
-                        threshold,
-                        parties,
-                        shares,
-                        all,
-                        public,
-                        source,
-                    }
+                    Self { threshold, parties, shares, all, public, source }
                 }
 
                 fn commit(&mut self) -> (Vec<SigningNonces>, Commitments) {
@@ -129,10 +121,7 @@ macro_rules! zcash {
                     commitments: &Commitments,
                 ) -> BTreeMap<Identifier, SignatureShare> {
                     let answer = |(share, nonces): (&KeyPackage, &SigningNonces)| {
-                        (
-                            *share.identifier(),
-                            self.answer(share, nonces, commitments.clone()),
-                        )
+                        (*share.identifier(), self.answer(share, nonces, commitments.clone()))
                     };
                     self.shares.iter().zip(nonces).map(answer).collect()
                 }
@@ -157,10 +146,7 @@ macro_rules! zcash {
                             _ => {
                                 let point =
                                     |bytes| NonceCommitment::deserialize(bytes).expect("a point");
-                                (
-                                    *index,
-                                    SigningCommitments::new(point(hiding), point(binding)),
-                                )
+                                (*index, SigningCommitments::new(point(hiding), point(binding)))
                             }
                         };
                     encoded.iter().map(decode).collect()
@@ -201,10 +187,7 @@ macro_rules! zcash {
                         let (nonces, commitments) = self.commit();
                         let encode = |(index, commitment): (&Identifier, &SigningCommitments)| {
                             let points = [commitment.hiding(), commitment.binding()];
-                            (
-                                *index,
-                                points.map(|point| point.serialize().expect("a point")),
-                            )
+                            (*index, points.map(|point| point.serialize().expect("a point")))
                         };
                         let encoded: BTreeMap<_, _> = commitments.iter().map(encode).collect();
                         let mut sent = BTreeMap::new();
@@ -216,10 +199,7 @@ macro_rules! zcash {
                         let share = |(index, bytes): (&Identifier, &Vec<u8>)| {
                             (*index, SignatureShare::deserialize(bytes).expect("a share"))
                         };
-                        self.finish(
-                            Self::decode(&encoded, None),
-                            &sent.iter().map(share).collect(),
-                        )
+                        self.finish(Self::decode(&encoded, None), &sent.iter().map(share).collect())
                     })
                     .1
                 }

@@ -22,11 +22,7 @@ pub(crate) fn run(effort: Effort, filter: &Filter, base: &str) {
         ("one address added", &shorter, text.clone()),
         ("one address removed", &text, shorter.clone()),
         ("every rule changed", &text, text.replace("24h", "48h")),
-        (
-            "every address changed",
-            &text,
-            text.replace("11-22", "11-23"),
-        ),
+        ("every address changed", &text, text.replace("11-22", "11-23")),
     ];
     let parse = |text: &str| Document::parse(text.as_bytes()).expect("a policy");
     for (change, original, changed) in changes {

@@ -57,14 +57,8 @@ impl<S: StateMachine<Msg: Serialize>> StateMachine for Counted<S> {
     fn proceed(&mut self) -> ProceedResult<S::Output, S::Msg> {
         let result = self.inner.proceed();
         if let ProceedResult::SendMsg(message) = &result {
-            let size = postcard::to_allocvec(&message.msg)
-                .expect("a message")
-                .len();
-            let times = if message.recipient.is_p2p() {
-                1
-            } else {
-                self.receivers
-            };
+            let size = postcard::to_allocvec(&message.msg).expect("a message").len();
+            let times = if message.recipient.is_p2p() { 1 } else { self.receivers };
             self.sent.set(self.sent.get() + size * times);
         }
         result
@@ -113,12 +107,7 @@ impl Cggmp {
             .set_pregenerated_primes(primes.iter().map(given).collect())
             .generate_shares(&mut OsRng)
             .expect("a dealt key");
-        Self {
-            threshold,
-            parties,
-            primes,
-            keys,
-        }
+        Self { threshold, parties, primes, keys }
     }
 
     fn keygen(&self) -> usize {
@@ -187,10 +176,7 @@ impl Peer for Cggmp {
             }
             for commitment in &commitments {
                 let signature = cggmp24::PartialSignature::combine(&partial, commitment, data);
-                signature
-                    .expect("a signature")
-                    .verify(&public, &data)
-                    .expect("a valid one");
+                signature.expect("a signature").verify(&public, &data).expect("a valid one");
             }
             let sent: usize = partial
                 .iter()

@@ -38,11 +38,7 @@ impl Dkls {
         let [threshold, parties] =
             [threshold, parties].map(|number| number.try_into().expect("small"));
         let (keys, _) = generate(threshold, parties);
-        Self {
-            threshold,
-            parties,
-            keys,
-        }
+        Self { threshold, parties, keys }
     }
 
     fn sign(&self) -> usize {
@@ -53,16 +49,8 @@ impl Dkls {
         let mut bytes = 0;
         let (mut sessions, mut first) = (Vec::new(), Vec::new());
         for (key, me) in self.keys.iter().zip(&signers) {
-            let counterparties = signers
-                .iter()
-                .copied()
-                .filter(|other| other != me)
-                .collect();
-            let data = SignData {
-                sign_id: sign_id.clone(),
-                counterparties,
-                message_hash,
-            };
+            let counterparties = signers.iter().copied().filter(|other| other != me).collect();
+            let data = SignData { sign_id: sign_id.clone(), counterparties, message_hash };
             let (session, sent) = SignSession::new(key, data).expect("phase 1");
             sessions.push(session);
             first.extend(sent);
@@ -70,21 +58,15 @@ impl Dkls {
         bytes += first.iter().map(size).sum::<usize>();
         let mut second = Vec::new();
         for (session, me) in sessions.iter_mut().zip(&signers) {
-            let mine: Vec<_> = first
-                .iter()
-                .filter(|sent| sent.parties.receiver == *me)
-                .cloned()
-                .collect();
+            let mine: Vec<_> =
+                first.iter().filter(|sent| sent.parties.receiver == *me).cloned().collect();
             second.extend(session.phase2(&mine).expect("phase 2"));
         }
         bytes += second.iter().map(size).sum::<usize>();
         let mut third = Vec::new();
         for (session, me) in sessions.iter_mut().zip(&signers) {
-            let mine: Vec<_> = second
-                .iter()
-                .filter(|sent| sent.parties.receiver == *me)
-                .cloned()
-                .collect();
+            let mine: Vec<_> =
+                second.iter().filter(|sent| sent.parties.receiver == *me).cloned().collect();
             third.push(session.phase3(&mine).expect("phase 3"));
         }
         bytes += third.iter().map(size).sum::<usize>() * others;
@@ -102,10 +84,8 @@ fn generate(threshold: u8, parties: u8) -> (Vec<Party>, usize) {
     let indices: Vec<_> = (1..=parties).map(index).collect();
     let others = usize::from(parties) - 1;
     let mut bytes = 0;
-    let mut sessions: Vec<DkgSession<_>> = indices
-        .iter()
-        .map(|me| DkgSession::new(parameters.clone(), *me, name.clone()))
-        .collect();
+    let mut sessions: Vec<DkgSession<_>> =
+        indices.iter().map(|me| DkgSession::new(parameters.clone(), *me, name.clone())).collect();
     let first: Vec<_> = sessions.iter().map(DkgSession::phase1).collect();
     bytes += 32 * usize::from(parties) * others;
     let (mut proofs, mut zeros2, mut derivation2) = (Vec::new(), Vec::new(), BTreeMap::new());
@@ -130,30 +110,16 @@ fn generate(threshold: u8, parties: u8) -> (Vec<Party>, usize) {
         derivation3.insert(*me, derivation);
     }
     let keys = sessions.into_iter().zip(&indices).map(|(session, me)| {
-        let zeros2: Vec<_> = zeros2
-            .iter()
-            .filter(|sent| sent.parties.receiver == *me)
-            .cloned()
-            .collect();
-        let zeros3: Vec<_> = zeros3
-            .iter()
-            .filter(|sent| sent.parties.receiver == *me)
-            .cloned()
-            .collect();
-        let mine: Vec<_> = multiplications
-            .iter()
-            .filter(|sent| sent.parties.receiver == *me)
-            .cloned()
-            .collect();
-        let made = session.phase4(
-            &proofs,
-            &zeros2,
-            &zeros3,
-            &mine,
-            &derivation2,
-            &derivation3,
-            |_| String::new(),
-        );
+        let zeros2: Vec<_> =
+            zeros2.iter().filter(|sent| sent.parties.receiver == *me).cloned().collect();
+        let zeros3: Vec<_> =
+            zeros3.iter().filter(|sent| sent.parties.receiver == *me).cloned().collect();
+        let mine: Vec<_> =
+            multiplications.iter().filter(|sent| sent.parties.receiver == *me).cloned().collect();
+        let made =
+            session.phase4(&proofs, &zeros2, &zeros3, &mine, &derivation2, &derivation3, |_| {
+                String::new()
+            });
         made.expect("a key").0
     });
     (keys.collect(), bytes)
@@ -162,11 +128,7 @@ fn generate(threshold: u8, parties: u8) -> (Vec<Party>, usize) {
 /// What is for this party.
 macro_rules! for_one {
     ($sent:expr, $me:expr) => {
-        $sent
-            .iter()
-            .filter(|sent| sent.parties.receiver == *$me)
-            .cloned()
-            .collect::<Vec<_>>()
+        $sent.iter().filter(|sent| sent.parties.receiver == *$me).cloned().collect::<Vec<_>>()
     };
 }
 
@@ -208,11 +170,8 @@ impl Dkls {
         }
         let sent: Vec<_> = third.iter().flat_map(|(_, sent)| sent.clone()).collect();
         bytes += sent.iter().map(size).sum::<usize>();
-        for ((key, me), (correction, (kept, _))) in self
-            .keys
-            .iter()
-            .zip(&indices)
-            .zip(corrections.iter().zip(&third))
+        for ((key, me), (correction, (kept, _))) in
+            self.keys.iter().zip(&indices).zip(corrections.iter().zip(&third))
         {
             let (second, third) = (for_one!(second, me), for_one!(sent, me));
             key.refresh_phase4(&name, correction, &proofs, kept, &second, &third)
@@ -245,11 +204,8 @@ impl Dkls {
         }
         bytes += third.iter().map(size).sum::<usize>();
         bytes += multiplications.iter().map(size).sum::<usize>();
-        for ((key, me), (correction, (zero, multiplication))) in self
-            .keys
-            .iter()
-            .zip(&indices)
-            .zip(corrections.iter().zip(&keeps))
+        for ((key, me), (correction, (zero, multiplication))) in
+            self.keys.iter().zip(&indices).zip(corrections.iter().zip(&keeps))
         {
             key.refresh_complete_phase4(
                 &name,
@@ -281,9 +237,7 @@ impl Peer for Dkls {
     }
 
     fn fresh_dkg(&mut self) -> Option<Cost> {
-        Some(measure(self.parties.into(), || {
-            generate(self.threshold, self.parties).1
-        }))
+        Some(measure(self.parties.into(), || generate(self.threshold, self.parties).1))
     }
 
     fn reusing_dkg(&mut self) -> Option<Cost> {

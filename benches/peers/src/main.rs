@@ -41,11 +41,7 @@ struct Cost {
 /// Runs `call` and takes its time; it says how many bytes were sent.
 fn measure(parties: u16, call: impl FnOnce() -> usize) -> Cost {
     let (bytes, time) = timed(call);
-    Cost {
-        time,
-        bytes,
-        parties: parties.into(),
-    }
+    Cost { time, bytes, parties: parties.into() }
 }
 
 /// One implementation with a key, ready to do things once.
@@ -77,10 +73,7 @@ fn summarise(samples: &mut [Cost]) -> (f64, usize) {
     samples.sort_unstable_by_key(|cost| cost.time);
     let median = samples[samples.len() / 2];
     let parties = median.parties.max(1);
-    (
-        median.time.as_secs_f64() * 1e6 / f64::from(parties),
-        median.bytes / parties as usize,
-    )
+    (median.time.as_secs_f64() * 1e6 / f64::from(parties), median.bytes / parties as usize)
 }
 
 fn row(name: &str, smoke: bool, peers: &mut [Box<dyn Peer>], step: Step) {
@@ -118,10 +111,7 @@ fn main() {
     println!("per party: median processor time, how many times ours, bytes sent");
     for (threshold, parties) in [(2, 3), (3, 5), (5, 9), (10, 20)] {
         let names = STEPS.map(|(step, run)| (format!("{threshold} of {parties}: {step}"), run));
-        let wanted: Vec<_> = names
-            .iter()
-            .filter(|(name, _)| filter.admits(name))
-            .collect();
+        let wanted: Vec<_> = names.iter().filter(|(name, _)| filter.admits(name)).collect();
         if wanted.is_empty() {
             continue;
         }

@@ -68,10 +68,8 @@ impl Ours {
         let results = core::mem::take(&mut simulator.results);
         let statuses = results.into_iter().map(|(node, output)| {
             let made = output.expect("a key").pairs.into_iter().map(|pair| {
-                let status = PairStatus {
-                    last_generation: pair.generation(),
-                    live: Some(Arc::new(pair)),
-                };
+                let status =
+                    PairStatus { last_generation: pair.generation(), live: Some(Arc::new(pair)) };
                 (status.live.as_ref().expect("just made").peer(), status)
             });
             (node, made.collect())
@@ -83,12 +81,10 @@ impl Ours {
     fn preprocess(&mut self) -> (BTreeMap<NodeId, PoolEntry>, usize) {
         self.seed += 1;
         let mut bytes = 0;
-        let results = self
-            .signers
-            .preprocess_with(&self.set, self.seed, |letter| {
-                bytes += letter.bytes.len();
-                vec![letter]
-            });
+        let results = self.signers.preprocess_with(&self.set, self.seed, |letter| {
+            bytes += letter.bytes.len();
+            vec![letter]
+        });
         let entries = results.into_iter();
         let entries =
             entries.map(|(node, result)| (node, result.expect("an end").expect("an entry")));
@@ -101,27 +97,17 @@ impl Ours {
         let roster = &self.signers.committee.roster;
         let (mut states, mut openings, mut responses) = (Vec::new(), Vec::new(), Vec::new());
         for (node, entry) in entries {
-            let opened = self
-                .signers
-                .open(&node, entry, &self.request, &mut rng(self.seed));
+            let opened = self.signers.open(&node, entry, &self.request, &mut rng(self.seed));
             let (state, opening) = opened.expect("an opening");
             states.push((node, state));
             openings.push(opening);
         }
         for (node, state) in states {
             let identity = self.signers.committee.identity_of(&node);
-            responses.push(
-                state
-                    .respond(roster, identity, &openings)
-                    .expect("a response"),
-            );
+            responses.push(state.respond(roster, identity, &openings).expect("a response"));
         }
         ecdsa::combine(roster, &self.request, &name, &openings, &responses).expect("a signature");
-        let sent = openings
-            .iter()
-            .chain(&responses)
-            .map(Vec::len)
-            .sum::<usize>();
+        let sent = openings.iter().chain(&responses).map(Vec::len).sum::<usize>();
         sent * usize::from(self.threshold - 1)
     }
 }

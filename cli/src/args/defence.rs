@@ -22,11 +22,7 @@ pub(crate) enum DefenceVerbs {
     )]
     Tighten(TightenVerbs),
     /// Lists of addresses for which no node signs
-    #[command(
-        subcommand,
-        display_order = 14,
-        after_help = "Examples:\n  quorate blocklist list"
-    )]
+    #[command(subcommand, display_order = 14, after_help = "Examples:\n  quorate blocklist list")]
     Blocklist(BlocklistVerbs),
 }
 

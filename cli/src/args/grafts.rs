@@ -202,11 +202,7 @@ impl Line {
             ["report", _] => Verb::Report(read(noun)?),
             _ => Verb::Plain(read(&all)?),
         };
-        Ok(Self {
-            common: read(&all)?,
-            verb,
-            source: offline::source(&words, last),
-        })
+        Ok(Self { common: read(&all)?, verb, source: offline::source(&words, last) })
     }
 }
 

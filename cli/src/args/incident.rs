@@ -22,11 +22,7 @@ pub(super) enum IncidentVerbs {
     )]
     Incident(IncidentCommand),
     /// Evidence for auditors
-    #[command(
-        subcommand,
-        display_order = 9,
-        after_help = "Examples:\n  quorate report ccss"
-    )]
+    #[command(subcommand, display_order = 9, after_help = "Examples:\n  quorate report ccss")]
     Report(ReportCommand),
 }
 

@@ -14,10 +14,7 @@ pub(super) enum HostVerbs {
     )]
     Install(InstallArgs),
     /// Write a manual page for every verb
-    #[command(
-        display_order = 28,
-        after_help = "Examples:\n  quorate manual --out man/man1"
-    )]
+    #[command(display_order = 28, after_help = "Examples:\n  quorate manual --out man/man1")]
     Manual(ManualArgs),
 }
 

@@ -39,10 +39,7 @@ pub(crate) struct UnfreezeFlags {
 #[derive(Debug)]
 pub(crate) enum Expected {
     Freeze,
-    Suspend {
-        holder: Option<String>,
-        credential: Option<String>,
-    },
+    Suspend { holder: Option<String>, credential: Option<String> },
     Approve(Option<String>),
     Reject(Option<String>),
     Cancel(Option<String>),
@@ -80,27 +77,15 @@ pub(super) fn with_out(verb: clap::Command) -> clap::Command {
 
 /// Adds `--out` to `request submit`.
 pub(super) fn with_intent_out(verb: clap::Command) -> clap::Command {
-    let out = file(
-        "out",
-        "Write the signed intent here instead of sending it; --intent sends it",
-    );
+    let out = file("out", "Write the signed intent here instead of sending it; --intent sends it");
     verb.arg(out.conflicts_with_all(["intent", "save", "replace", "wait"]))
 }
 
 /// Adds `--statement`, which sends what `--out` wrote.
 pub(super) fn with_statement(verb: clap::Command) -> clap::Command {
-    let signing = [
-        "person",
-        "credential",
-        "key",
-        "ssh_body",
-        "ssh_signature",
-        "out",
-    ];
-    let statement = file(
-        "statement",
-        "Send this statement, which --out wrote, instead of signing one",
-    );
+    let signing = ["person", "credential", "key", "ssh_body", "ssh_signature", "out"];
+    let statement =
+        file("statement", "Send this statement, which --out wrote, instead of signing one");
     optional_with_statement(verb).arg(statement.conflicts_with_all(signing))
 }
 

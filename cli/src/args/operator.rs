@@ -74,19 +74,14 @@ pub struct CoordinatorsArgs {
 
 impl Default for CoordinatorsArgs {
     fn default() -> Self {
-        Self {
-            count: 1,
-            postgres: None,
-        }
+        Self { count: 1, postgres: None }
     }
 }
 
 /// Without the URL, which holds a password.
 impl fmt::Debug for CoordinatorsArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CoordinatorsArgs")
-            .field("count", &self.count)
-            .finish_non_exhaustive()
+        f.debug_struct("CoordinatorsArgs").field("count", &self.count).finish_non_exhaustive()
     }
 }
 

@@ -10,12 +10,7 @@ use super::{PersonArgs, Place, ServiceRunArgs};
 #[derive(Clone, Debug, Args)]
 pub struct OrderArgs {
     /// The person's id in the policy
-    #[arg(
-        long,
-        value_name = "ID",
-        requires = "credential",
-        required_unless_present = "dry_run"
-    )]
+    #[arg(long, value_name = "ID", requires = "credential", required_unless_present = "dry_run")]
     pub person: Option<String>,
     /// Which of the person's credentials signs
     #[arg(long, value_name = "ID", requires = "person")]

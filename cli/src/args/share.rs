@@ -8,10 +8,7 @@ use super::seal::NodeConfig;
 #[derive(Debug, Subcommand)]
 pub(super) enum NodeShareCommands {
     /// The shares in this node's store; recover from a forged reshare certificate
-    #[command(
-        subcommand,
-        after_help = "Examples:\n  quorate node share list --config node.toml"
-    )]
+    #[command(subcommand, after_help = "Examples:\n  quorate node share list --config node.toml")]
     Share(ShareCommand),
 }
 

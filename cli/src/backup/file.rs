@@ -98,10 +98,7 @@ impl BackupFile {
         let recipient = recipients
             .iter()
             .map(|recovery| {
-                let failed = |why| Problem::Unproven {
-                    recovery: hex::encode(recovery),
-                    why,
-                };
+                let failed = |why| Problem::Unproven { recovery: hex::encode(recovery), why };
                 let keys = seal_node_keys(&secrets.identity, &secrets.exchange, recovery, &mut rng)
                     .map_err(failed)?;
                 let share = mpc_core::backup::create(&held.share, recovery, &mut rng)
@@ -134,9 +131,7 @@ impl BackupFile {
             package: wrap(&package.encode()),
             history: wrap(&held.history),
             recipient,
-            signature: Signature {
-                by_node: String::new(),
-            },
+            signature: Signature { by_node: String::new() },
         };
         let signature = secrets.identity.sign(&digest(&file.body()));
         file.signature.by_node = hex::encode(signature);
@@ -173,11 +168,7 @@ impl BackupFile {
     /// The text of the file.
     #[must_use]
     pub fn render(&self) -> String {
-        format!(
-            "{}\n[signature]\nby_node = \"{}\"\n",
-            self.body(),
-            self.signature.by_node
-        )
+        format!("{}\n[signature]\nby_node = \"{}\"\n", self.body(), self.signature.by_node)
     }
 
     /// Everything that is signed: the text before the signature.
@@ -310,16 +301,10 @@ impl BackupFile {
         let lines = [
             ("key_id", self.key_id == package.key_id().to_string()),
             ("scheme", self.scheme == package.purpose().as_str()),
-            (
-                "public_key",
-                self.public_key == hex::encode(package.public_key()),
-            ),
+            ("public_key", self.public_key == hex::encode(package.public_key())),
             ("epoch", self.epoch == package.epoch().0),
             ("attempt", self.attempt == package.attempt().0),
-            (
-                "sharing",
-                self.sharing == hex::encode(package.sharing().as_bytes()),
-            ),
+            ("sharing", self.sharing == hex::encode(package.sharing().as_bytes())),
             ("index", package.node(index) == Some(identity.node_id())),
             ("threshold", self.threshold == package.params().threshold()),
             ("members", self.members == package.members().len()),
@@ -337,10 +322,7 @@ impl Recipient {
         package: &PublicKeyPackage,
         index: PartyIndex,
     ) -> Result<([u8; 32], Vec<u8>, Backup), Problem> {
-        let unproven = |why| Problem::Unproven {
-            recovery: self.recovery_key.clone(),
-            why,
-        };
+        let unproven = |why| Problem::Unproven { recovery: self.recovery_key.clone(), why };
         let malformed = |what: &str| Problem::Malformed(format!("{what} does not read"));
         let recovery = fixed(&self.recovery_key).ok_or_else(|| malformed("recovery_key"))?;
         let keys = unwrap(&self.node_keys).ok_or_else(|| malformed("node_keys"))?;
@@ -368,16 +350,11 @@ impl Verified<'_> {
         let (_, node_keys, backup) = mine.ok_or_else(|| Problem::NotFor(hex::encode(public)))?;
         let (identity, exchange) =
             open_node_keys(node_keys, &self.node_keys, key).map_err(Problem::Unopened)?;
-        let share: KeyShare = backup
-            .restore(&self.package, self.index, key)
-            .map_err(Problem::Unopened)?;
+        let share: KeyShare =
+            backup.restore(&self.package, self.index, key).map_err(Problem::Unopened)?;
         let history = unwrap(&self.file.history)
             .ok_or_else(|| Problem::Malformed("history does not read".to_owned()))?;
-        let held = Held {
-            name: self.file.key.clone(),
-            history,
-            share,
-        };
+        let held = Held { name: self.file.key.clone(), history, share };
         Ok((identity, exchange, held))
     }
 }

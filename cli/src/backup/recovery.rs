@@ -40,18 +40,13 @@ pub fn write(path: &Path, key: &ExchangeKey, passphrase: Option<&Path>) -> Resul
     let public = key.public();
     let bytes = key.dangerous_to_bytes();
     let secret = match passphrase {
-        None => Zeroizing::new(format!(
-            "secret = \"{}\"\n",
-            *Zeroizing::new(hex::encode(&bytes[..]))
-        )),
+        None => {
+            Zeroizing::new(format!("secret = \"{}\"\n", *Zeroizing::new(hex::encode(&bytes[..]))))
+        }
         Some(file) => {
-            let wrapped = wrap_key(
-                &secret_of(file)?,
-                &Owner::new(OWNER, public),
-                Effort::default(),
-                &bytes,
-            )
-            .map_err(Fail::failed)?;
+            let wrapped =
+                wrap_key(&secret_of(file)?, &Owner::new(OWNER, public), Effort::default(), &bytes)
+                    .map_err(Fail::failed)?;
             Zeroizing::new(format!("wrapped = \"{}\"\n", STANDARD.encode(wrapped)))
         }
     };
@@ -88,18 +83,12 @@ pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail>
             .map_err(|_| bad("secret does not read"))?,
         (None, Some(wrapped)) => {
             let passphrase = passphrase.ok_or(Problem::PassphraseMissing)?;
-            let wrapped = STANDARD
-                .decode(wrapped)
-                .map_err(|_| bad("wrapped does not read"))?;
-            let opened = unwrap_key(
-                &secret_of(passphrase)?,
-                &Owner::new(OWNER, public),
-                &wrapped,
-            )
-            .map_err(|error| match error {
-                SealError::WrongSecret(_) => Problem::WrongPassphrase,
-                other => bad(&other.to_string()),
-            })?;
+            let wrapped = STANDARD.decode(wrapped).map_err(|_| bad("wrapped does not read"))?;
+            let opened = unwrap_key(&secret_of(passphrase)?, &Owner::new(OWNER, public), &wrapped)
+                .map_err(|error| match error {
+                    SealError::WrongSecret(_) => Problem::WrongPassphrase,
+                    other => bad(&other.to_string()),
+                })?;
             secret.copy_from_slice(opened.as_slice());
         }
         _ => return Err(bad("it holds no key, or two").into()),

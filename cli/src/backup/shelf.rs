@@ -136,15 +136,12 @@ impl Taken {
     }
 
     fn pass_over(&mut self, path: &Path, problem: &Problem) {
-        self.notes
-            .push(format!("passed over {}: {problem}", path.display()));
+        self.notes.push(format!("passed over {}: {problem}", path.display()));
     }
 }
 
 fn is_backup(path: &Path) -> bool {
-    path.file_name()
-        .and_then(|name| name.to_str())
-        .is_some_and(|name| name.ends_with(END))
+    path.file_name().and_then(|name| name.to_str()).is_some_and(|name| name.ends_with(END))
 }
 
 /// The files whose names are this one and a date.

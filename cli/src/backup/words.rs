@@ -108,9 +108,8 @@ fn check(bytes: &[u8]) -> [u8; CHECK_BYTES] {
 
 /// The bytes of the numbers, if their check holds.
 fn bytes_of(numbers: &[u16]) -> Option<Zeroizing<Vec<u8>>> {
-    let bits = numbers
-        .iter()
-        .flat_map(|number| (0..BITS).rev().map(move |bit| (number >> bit & 1) as u8));
+    let bits =
+        numbers.iter().flat_map(|number| (0..BITS).rev().map(move |bit| (number >> bit & 1) as u8));
     let mut bytes = Zeroizing::new(Vec::with_capacity(PART_BYTES.saturating_add(CHECK_BYTES)));
     let (mut byte, mut filled) = (0_u8, 0_u8);
     for bit in bits {
@@ -188,10 +187,7 @@ fn diagnose(numbers: &[u16]) -> PartProblem {
                 *slot = number;
             }
             if bytes_of(&tried).is_some() {
-                return PartProblem::OneWrong {
-                    at: at.saturating_add(1),
-                    right: word,
-                };
+                return PartProblem::OneWrong { at: at.saturating_add(1), right: word };
             }
         }
         if let Some(slot) = tried.get_mut(at) {
@@ -204,10 +200,7 @@ fn diagnose(numbers: &[u16]) -> PartProblem {
 /// The word of the list with the smallest edit distance.
 fn nearest(word: &str) -> &'static str {
     let list = Language::English.word_list();
-    list.iter()
-        .min_by_key(|known| distance(word, known))
-        .copied()
-        .unwrap_or("")
+    list.iter().min_by_key(|known| distance(word, known)).copied().unwrap_or("")
 }
 
 /// How many letters must be changed, added or left out.
@@ -220,9 +213,7 @@ fn distance(a: &str, b: &str) -> usize {
         for (y, pair) in b.chars().zip(above.windows(2)) {
             let [diagonal, up] = pair else { continue };
             let changed = diagonal.saturating_add(usize::from(x != y));
-            left = changed
-                .min(up.saturating_add(1))
-                .min(left.saturating_add(1));
+            left = changed.min(up.saturating_add(1)).min(left.saturating_add(1));
             line.push(left);
         }
         above = line;
@@ -301,9 +292,8 @@ mod tests {
         };
         assert_eq!((at, right), (21, good[20].as_str()));
 
-        let at = (1..WORDS)
-            .find(|at| good[*at] != good[*at - 1])
-            .expect("not all words are the same");
+        let at =
+            (1..WORDS).find(|at| good[*at] != good[*at - 1]).expect("not all words are the same");
         let mut exchanged = good.to_vec();
         exchanged.swap(at, at - 1);
         assert_eq!(refused(&exchanged), PartProblem::Exchanged(at));
@@ -318,14 +308,8 @@ mod tests {
         let ((_, mine), (_, others)) = (parts(3, 5), parts(3, 5));
         let again = |part: &RecoveryPart| read(&print(part).join(" ")).expect("as printed");
         let mixed = [again(&mine[0]), again(&others[1]), again(&mine[2])];
-        assert_eq!(
-            join(&mixed).map(|_| ()),
-            Err(PartsError::Mixed { index: 2 })
-        );
+        assert_eq!(join(&mixed).map(|_| ()), Err(PartsError::Mixed { index: 2 }));
         let few = [again(&mine[0]), again(&mine[0]), again(&mine[4])];
-        assert_eq!(
-            join(&few).map(|_| ()),
-            Err(PartsError::TooFew { have: 2, need: 3 })
-        );
+        assert_eq!(join(&few).map(|_| ()), Err(PartsError::TooFew { have: 2, need: 3 }));
     }
 }

@@ -70,26 +70,11 @@ impl Http {
         let files = Options::beside(&cluster.layout().cluster(), "client").tls;
         let files = Reloader::load(files, file.cluster_id.clone(), &[RoleKind::Client], now())
             .map_err(failed)?;
-        let pins: Vec<_> = file
-            .coordinator
-            .pins
-            .iter()
-            .copied()
-            .map(SpkiPin::from_bytes)
-            .collect();
-        let verifier = files
-            .trust()
-            .server_verifier(&file.cluster_id, &pins)
-            .map_err(failed)?;
+        let pins: Vec<_> = file.coordinator.pins.iter().copied().map(SpkiPin::from_bytes).collect();
+        let verifier = files.trust().server_verifier(&file.cluster_id, &pins).map_err(failed)?;
         let mut tls = client_config(files.credential(), verifier).map_err(failed)?;
         Arc::make_mut(&mut tls).alpn_protocols.clear();
-        Ok(Self {
-            address,
-            host,
-            tls,
-            tokens,
-            idle: Mutex::default(),
-        })
+        Ok(Self { address, host, tls, tokens, idle: Mutex::default() })
     }
 
     /// For the report.
@@ -114,10 +99,8 @@ impl Http {
         let tcp = TcpStream::connect(self.address).await.map_err(failed)?;
         tcp.set_nodelay(true).map_err(failed)?;
         let name = ServerName::try_from(self.host.clone()).map_err(failed)?;
-        let tls = TlsConnector::from(Arc::clone(&self.tls))
-            .connect(name, tcp)
-            .await
-            .map_err(failed)?;
+        let tls =
+            TlsConnector::from(Arc::clone(&self.tls)).connect(name, tcp).await.map_err(failed)?;
         let (sender, connection) = http1::handshake(TokioIo::new(tls)).await.map_err(failed)?;
         tokio::spawn(connection);
         Ok(sender)
@@ -127,20 +110,13 @@ impl Http {
     pub(super) async fn pay(&self, prepared: &Prepared, key: &SigningKey) -> Result<Status, Fail> {
         let signed = SignedIntent::decode(prepared.as_bytes()).map_err(failed)?;
         let (intent, id) = (signed.intent(), prepared.id());
-        let call = |method, target| Call {
-            cluster_id: &intent.cluster_id,
-            method,
-            target,
-        };
+        let call = |method, target| Call { cluster_id: &intent.cluster_id, method, target };
         let signer = (intent.initiator.as_str(), key);
-        let mut answer = self
-            .send(call("POST", "/v1/requests"), submission(&signed), signer)
-            .await?;
+        let mut answer =
+            self.send(call("POST", "/v1/requests"), submission(&signed), signer).await?;
         let target = format!("/v1/requests/{id}?wait_ms=25000");
         if answer.signed_tx.is_none() {
-            answer = self
-                .send(call("GET", &target), String::new(), signer)
-                .await?;
+            answer = self.send(call("GET", &target), String::new(), signer).await?;
         }
         let status = Status::try_from(answer.released()?)?;
         if status.id != id {
@@ -176,10 +152,7 @@ impl Http {
             let answer = connection.send_request(request).await?;
             hyper::Result::Ok((answer.status(), answer.collect().await?.to_bytes()))
         };
-        let (status, bytes) = timeout(PATIENCE, exchange)
-            .await
-            .map_err(failed)?
-            .map_err(failed)?;
+        let (status, bytes) = timeout(PATIENCE, exchange).await.map_err(failed)?.map_err(failed)?;
         self.idle().push(connection);
         if !status.is_success() {
             return Err(failed(String::from_utf8_lossy(&bytes)));
@@ -224,11 +197,7 @@ impl Answer {
             request_id: bytes(&self.id)?,
             state: v1::RequestState::Released.into(),
             signed_intent: bytes(&self.signed_intent)?,
-            signatures: self
-                .signatures
-                .iter()
-                .map(bytes)
-                .collect::<Result<_, _>>()?,
+            signatures: self.signatures.iter().map(bytes).collect::<Result<_, _>>()?,
             signed_tx: bytes(signed_tx)?,
             wallet: self.wallet,
             timings_us: self.timings_us.into_iter().collect(),

@@ -47,9 +47,7 @@ fn number(process: u32, file: &str, word: &str) -> u64 {
     let text = std::fs::read_to_string(format!("/proc/{process}/{file}")).unwrap_or_default();
     let line = text.lines().find_map(|line| line.strip_prefix(word));
     let digits = line.and_then(|line| line.split_whitespace().next());
-    digits
-        .and_then(|digits| digits.parse().ok())
-        .unwrap_or_default()
+    digits.and_then(|digits| digits.parse().ok()).unwrap_or_default()
 }
 
 fn used(process: Option<u32>) -> Used {
@@ -91,10 +89,7 @@ pub(super) async fn measure(
         let mut keys = operator.keys().await?;
         keys.sort_by(|left, right| left.name.cmp(&right.name));
         for (at, batch) in keys.chunks(MAX_KEYS).enumerate() {
-            let change = Change {
-                fresh_pairs: fresh_pairs && at == 0,
-                ..Change::default()
-            };
+            let change = Change { fresh_pairs: fresh_pairs && at == 0, ..Change::default() };
             order(cluster, &operator, batch, &change).await?;
             batch.iter().for_each(|_| bar.step());
         }
@@ -126,18 +121,14 @@ async fn make(context: &Context, operator: &Client, args: &BenchArgs) -> Result<
                         return Ok::<(), Fail>(());
                     }
                     let name = format!("bench-{number:04}");
-                    operator
-                        .create_key(&name, &scheme, threshold, |_| ())
-                        .await?;
+                    operator.create_key(&name, &scheme, threshold, |_| ()).await?;
                     bar.step();
                 }
             })
         })
         .collect();
     for worker in workers {
-        worker
-            .await
-            .map_err(|error| Fail::failed(format_args!("a worker stopped: {error}")))??;
+        worker.await.map_err(|error| Fail::failed(format_args!("a worker stopped: {error}")))??;
     }
     Ok(())
 }
@@ -151,9 +142,7 @@ async fn order(
 ) -> Result<(), Fail> {
     let matter = Matter::Reshare(ceremony::draft(&cluster.read()?, keys, change)?);
     let people = &cluster.made().sample.people;
-    let person = people
-        .first()
-        .ok_or_else(|| Fail::failed("the sample policy has nobody"))?;
+    let person = people.first().ok_or_else(|| Fail::failed("the sample policy has nobody"))?;
     let common = people::common(cluster.id(), &person.id, sample::CREDENTIAL)?;
     let statement = cluster.sign(&person.id, &matter.clone().statement(common))?;
     let mut status = operator.submit_order(&[statement], false).await?;
@@ -163,9 +152,7 @@ async fn order(
     if status.state == "done" {
         return Ok(());
     }
-    let why = status
-        .failure
-        .map_or(status.state, |failure| failure.message);
+    let why = status.failure.map_or(status.state, |failure| failure.message);
     Err(Fail::new(Exit::Ended, why))
 }
 

@@ -32,12 +32,7 @@ pub(super) struct Found {
 
 impl Found {
     fn note(&mut self, is_fine: bool, text: String) {
-        if is_fine {
-            &mut self.seen
-        } else {
-            &mut self.concerns
-        }
-        .push(text);
+        if is_fine { &mut self.seen } else { &mut self.concerns }.push(text);
     }
 }
 
@@ -47,9 +42,7 @@ fn members(key: &v1::KeyInfo) -> Vec<u32> {
 }
 
 fn quorum(groups: &[Requirement]) -> String {
-    let each = groups
-        .iter()
-        .map(|one| format!("{} of {}", one.min, one.group));
+    let each = groups.iter().map(|one| format!("{} of {}", one.min, one.group));
     Vec::from_iter(each).join(" and ")
 }
 
@@ -85,20 +78,14 @@ impl Facts {
             "1.02.1.1" | "1.02.5.1" => to.seen.extend(policy.wallets().values().map(|wallet| {
                 let key = self.keys.iter().find(|key| key.key_id[..] == wallet.key_id);
                 let signers = key.map_or_else(String::new, |key| {
-                    format!(
-                        ", signed for by {} of {} nodes",
-                        key.threshold,
-                        members(key).len()
-                    )
+                    format!(", signed for by {} of {} nodes", key.threshold, members(key).len())
                 });
                 format!("wallet {} on {}{signers}", wallet.id, wallet.chain)
             })),
             "1.04.1.1" | "1.04.3.1" => {
                 let loosen = &authority.loosen;
-                let people: u32 = loosen
-                    .quorum
-                    .iter()
-                    .fold(0, |sum, one| sum.saturating_add(one.min));
+                let people: u32 =
+                    loosen.quorum.iter().fold(0, |sum, one| sum.saturating_add(one.min));
                 let text = format!(
                     "under policy version {}, giving a role takes {} and waits {}",
                     policy.version(),
@@ -136,32 +123,20 @@ impl Facts {
             "1.05.2.1" => to.note(
                 authority.export.is_none(),
                 match &authority.export {
-                    Some(groups) => format!(
-                        "the policy lets {} order the export of a key",
-                        quorum(groups)
-                    ),
+                    Some(groups) => {
+                        format!("the policy lets {} order the export of a key", quorum(groups))
+                    }
                     None => "the policy lets nobody order the export of a key".to_owned(),
                 },
             ),
             "1.05.3.1" => {
                 let people = Vec::from_iter(policy.people().keys().map(ToString::to_string));
-                to.seen.push(format!(
-                    "the people of the policy are {}",
-                    people.join(", ")
-                ));
+                to.seen.push(format!("the people of the policy are {}", people.join(", ")));
             }
             "1.05.8.1" => {
-                for rule in policy
-                    .rules()
-                    .iter()
-                    .filter(|rule| rule.effect == Effect::Allow)
-                {
+                for rule in policy.rules().iter().filter(|rule| rule.effect == Effect::Allow) {
                     let is_open = rule.matches.to == Destinations::Any;
-                    let whom = if is_open {
-                        "any destination"
-                    } else {
-                        "listed destinations"
-                    };
+                    let whom = if is_open { "any destination" } else { "listed destinations" };
                     let approvals = if rule.require.is_empty() {
                         "no approval".to_owned()
                     } else {
@@ -169,10 +144,7 @@ impl Facts {
                     };
                     to.note(
                         !is_open || !rule.require.is_empty(),
-                        format!(
-                            "rule {} allows {whom} and itself asks for {approvals}",
-                            rule.id
-                        ),
+                        format!("rule {} allows {whom} and itself asks for {approvals}", rule.id),
                     );
                 }
             }
@@ -189,11 +161,7 @@ impl Facts {
     }
 
     fn origins(&self, to: &mut Found, with_generated: bool) {
-        for key in self
-            .keys
-            .iter()
-            .filter(|key| key.imported || with_generated)
-        {
+        for key in self.keys.iter().filter(|key| key.imported || with_generated) {
             let how = if key.imported {
                 "was imported: whoever kept a copy can sign alone"
             } else {
@@ -242,10 +210,7 @@ impl Facts {
     fn inventory(&self, to: &mut Found, whole: bool) {
         for key in &self.keys {
             let name = printable(&key.name);
-            to.seen.push(format!(
-                "key {name} has its shares at nodes {:?}",
-                members(key)
-            ));
+            to.seen.push(format!("key {name} has its shares at nodes {:?}", members(key)));
             if whole {
                 let (scheme, public) = (printable(&key.scheme), hex::encode(&key.public_key));
                 to.seen.push(format!(
@@ -254,8 +219,7 @@ impl Facts {
                     format_utc(key.since_ms)
                 ));
                 if key.refresh_overdue {
-                    to.concerns
-                        .push(format!("the refresh of key {name} is overdue"));
+                    to.concerns.push(format!("the refresh of key {name} is overdue"));
                 }
             }
         }
@@ -271,13 +235,9 @@ impl Facts {
 
     fn seals(&self, to: &mut Found) {
         for config in &self.configurations {
-            let unlock = config
-                .get(&["unlock", "kind"])
-                .and_then(toml::Value::as_str);
-            for (name, kind) in unlock
-                .map(|kind| ("unlock", kind))
-                .into_iter()
-                .chain(config.kinds("seal"))
+            let unlock = config.get(&["unlock", "kind"]).and_then(toml::Value::as_str);
+            for (name, kind) in
+                unlock.map(|kind| ("unlock", kind)).into_iter().chain(config.kinds("seal"))
             {
                 let is_file = matches!(kind, "key-file" | "passphrase");
                 let risk = if is_file {
@@ -305,17 +265,13 @@ impl Facts {
             };
             let mut query = Query::default();
             query.kinds = vec![Kind::BACKUP];
-            let entries = log
-                .search(query)
-                .map_while(Result::ok)
-                .map(|record| record.entry);
+            let entries = log.search(query).map_while(Result::ok).map(|record| record.entry);
             let last_ms = entries
                 .filter(|entry| entry.text("event") == Some("read"))
                 .map(|entry| entry.at_ms)
                 .max();
             let Some(last_ms) = last_ms else {
-                to.concerns
-                    .push(format!("the log of node {node} tells of no backup"));
+                to.concerns.push(format!("the log of node {node} tells of no backup"));
                 continue;
             };
             to.seen.push(format!(
@@ -337,11 +293,7 @@ impl Facts {
 
     fn cosigned(&self, to: &mut Found) {
         for log in &self.listed_logs {
-            let witnesses = log
-                .witnesses
-                .iter()
-                .filter(|one| !one.cosignature.is_empty())
-                .count();
+            let witnesses = log.witnesses.iter().filter(|one| !one.cosignature.is_empty()).count();
             let origin = printable(&log.origin);
             to.note(
                 witnesses > 0,
@@ -351,14 +303,9 @@ impl Facts {
                 ),
             );
             for one in &log.witnesses {
-                if matches!(
-                    one.refusal(),
-                    v1::WitnessRefusal::Fork | v1::WitnessRefusal::Shrunk
-                ) {
-                    to.concerns.push(format!(
-                        "node {} has seen log {origin} rewritten or cut",
-                        one.node
-                    ));
+                if matches!(one.refusal(), v1::WitnessRefusal::Fork | v1::WitnessRefusal::Shrunk) {
+                    to.concerns
+                        .push(format!("node {} has seen log {origin} rewritten or cut", one.node));
                 }
             }
         }
@@ -378,10 +325,7 @@ impl Facts {
                 let days = self.now_ms.saturating_sub(first.entry.at_ms) / DAY_MS;
                 to.note(
                     days >= 365,
-                    format!(
-                        "the log of {} reaches back {days} days",
-                        log.origin().party()
-                    ),
+                    format!("the log of {} reaches back {days} days", log.origin().party()),
                 );
             }
         }
@@ -407,14 +351,10 @@ impl Facts {
 
     fn metrics(&self, to: &mut Found) {
         for config in &self.configurations {
-            let offers = ["listen", "otlp_url"]
-                .iter()
-                .any(|key| config.get(&["metrics", key]).is_some());
+            let offers =
+                ["listen", "otlp_url"].iter().any(|key| config.get(&["metrics", key]).is_some());
             let what = if offers { "offers" } else { "offers no" };
-            to.note(
-                offers,
-                format!("{} {what} metrics for alerts", config.party),
-            );
+            to.note(offers, format!("{} {what} metrics for alerts", config.party));
         }
     }
 }

@@ -38,12 +38,7 @@ pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> 
     ];
     report.check("dkg", true, "keys for Solana, Ethereum and Bitcoin");
     let mut colleagues = [Colleague::new("alice", &web)?, Colleague::new("bob", &web)?];
-    install(
-        &cluster,
-        &keys,
-        if args.keep_running { &[] } else { &colleagues },
-    )
-    .await?;
+    install(&cluster, &keys, if args.keep_running { &[] } else { &colleagues }).await?;
     let waiting = payments::make(&cluster, &keys).await?;
     report.check(
         "payments",
@@ -86,26 +81,14 @@ async fn install(
 ) -> Result<(), Fail> {
     let mut sample = story::policy(cluster, keys.each_ref(), None);
     for colleague in colleagues {
-        for person in sample
-            .people
-            .iter_mut()
-            .filter(|person| person.id == colleague.name)
-        {
-            person.credentials.push((
-                "laptop".to_owned(),
-                CredentialKey::from(colleague.passkey()),
-            ));
+        for person in sample.people.iter_mut().filter(|person| person.id == colleague.name) {
+            person
+                .credentials
+                .push(("laptop".to_owned(), CredentialKey::from(colleague.passkey())));
         }
     }
-    for wallet in sample
-        .wallets
-        .iter_mut()
-        .filter(|wallet| wallet.id == story::chains::ETHEREUM)
-    {
-        wallet
-            .addresses
-            .iter_mut()
-            .for_each(|(label, _)| label.push_str("-eth"));
+    for wallet in sample.wallets.iter_mut().filter(|wallet| wallet.id == story::chains::ETHEREUM) {
+        wallet.addresses.iter_mut().for_each(|(label, _)| label.push_str("-eth"));
     }
     story::install(cluster, &sample).await.map(drop)
 }
@@ -142,11 +125,7 @@ async fn play(
             Ok::<_, Fail>(())
         };
         // Whoever tries things out may stop a node or take somebody out of the policy.
-        let trouble = round
-            .await
-            .and_then(|()| cluster.check())
-            .err()
-            .map(|fail| fail.message);
+        let trouble = round.await.and_then(|()| cluster.check()).err().map(|fail| fail.message);
         if let Some(new) = trouble.as_ref().filter(|_| trouble != last_trouble) {
             output.note(new);
         }

@@ -163,10 +163,7 @@ async fn pay_all(
     let nodes = cluster.made().cluster.nodes.len();
     for number in 1..=cluster.coordinators() {
         let count = part.saturating_mul(number.into());
-        if tokio::time::timeout(PATIENCE.saturating_mul(5), reached(count))
-            .await
-            .is_err()
-        {
+        if tokio::time::timeout(PATIENCE.saturating_mul(5), reached(count)).await.is_err() {
             break;
         }
         cluster.crash_coordinator_at(number)?;
@@ -201,11 +198,7 @@ async fn compare(
             same &= there.signed_tx() == released.signed_tx();
         }
     }
-    report.check(
-        "same-everywhere",
-        same,
-        "every coordinator has the same signed transactions",
-    );
+    report.check("same-everywhere", same, "every coordinator has the same signed transactions");
     Ok(())
 }
 

@@ -78,19 +78,11 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
         cluster.start_node(index)?;
     }
     cluster.connected(FIRST.len()).await?;
-    report.check(
-        "cluster-up",
-        true,
-        "6 of 7 nodes are up; the keys will live on nodes 1, 2 and 3",
-    );
+    report.check("cluster-up", true, "6 of 7 nodes are up; the keys will live on nodes 1, 2 and 3");
 
     report.title("Three keys of nodes 1, 2 and 3, of which any two sign");
     let mut keys = Vec::new();
-    for (name, scheme) in [
-        ("ecdsa", "ecdsa"),
-        (WALLET, "ed25519"),
-        ("taproot", "bip340"),
-    ] {
+    for (name, scheme) in [("ecdsa", "ecdsa"), (WALLET, "ed25519"), ("taproot", "bip340")] {
         keys.push(cluster.create_key_on(&[1, 2, 3], name, scheme, 2).await?);
     }
     report.check("dkg", true, "ECDSA, Ed25519 and BIP 340");
@@ -121,15 +113,7 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
     }
     let initiator = people::read_key(&cluster.layout().initiator_key())?;
     let operator = cluster.client("operator").await?;
-    let mut life = Life {
-        cluster,
-        report,
-        client,
-        operator,
-        initiator,
-        keys,
-        payments: 0,
-    };
+    let mut life = Life { cluster, report, client, operator, initiator, keys, payments: 0 };
     life.works("begin", 0, 2, &[1, 2, 3]).await?;
     life.refresh().await?;
     life.reshare().await?;
@@ -188,17 +172,9 @@ impl Life<'_> {
             return Err(Fail::failed("three keys were made"));
         };
         let payments = [
-            (
-                "solana",
-                WALLET,
-                transfer(hot.solana()?, EXCHANGE, SOL / 100, [number; 32])?,
-            ),
+            ("solana", WALLET, transfer(hot.solana()?, EXCHANGE, SOL / 100, [number; 32])?),
             ("ethereum", ETHEREUM, chains::small_ether(u64::from(number))),
-            (
-                "bitcoin",
-                BITCOIN,
-                chains::small_withdrawal(taproot, number, 2_000)?,
-            ),
+            ("bitcoin", BITCOIN, chains::small_withdrawal(taproot, number, 2_000)?),
         ];
         for (chain, wallet, raw) in payments {
             let started = Instant::now();
@@ -251,8 +227,7 @@ impl Life<'_> {
     }
 
     async fn refresh(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("Refresh: new shares at the same nodes; one person may order that");
+        self.report.title("Refresh: new shares at the same nodes; one person may order that");
         let stolen = Sight::of(self.cluster, 1)?;
         let other = Sight::of(self.cluster, 2)?;
         self.report.check(
@@ -260,10 +235,7 @@ impl Life<'_> {
             stolen.with(&[&other], &self.keys)? == self.keys.len(),
             "a thief who copies the stores of nodes 1 and 2 in one epoch has every key",
         );
-        let change = Change {
-            fresh_pairs: true,
-            ..Change::default()
-        };
+        let change = Change { fresh_pairs: true, ..Change::default() };
         self.order("refresh", &change, &["alice"]).await?;
         self.works("refresh", 1, 2, &[1, 2, 3]).await?;
         let other = Sight::of(self.cluster, 2)?;
@@ -276,8 +248,7 @@ impl Life<'_> {
     }
 
     async fn reshare(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("Reshare from 2 of 3 to 3 of 5, while node 1 is gone for good");
+        self.report.title("Reshare from 2 of 3 to 3 of 5, while node 1 is gone for good");
         let removed = Sight::of(self.cluster, 1)?;
         self.cluster.crash_node(1)?;
         let change = Change {
@@ -323,8 +294,7 @@ impl Life<'_> {
     }
 
     async fn disk_lost(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("Node 4's disk is lost; node 7, a new machine, takes its place");
+        self.report.title("Node 4's disk is lost; node 7, a new machine, takes its place");
         self.cluster.crash_node(4)?;
         self.cluster.lose_store(4)?;
         self.cluster.start_node(7)?;
@@ -343,10 +313,7 @@ impl Life<'_> {
     /// No node knows what was spent before the loss: none lets anything through until every limit's window has passed since `restored`.
     async fn limits_are_blind(&mut self, restored: Instant) -> Result<(), Fail> {
         let started = Instant::now();
-        let hot = self
-            .keys
-            .get(1)
-            .ok_or_else(|| Fail::failed("three keys were made"))?;
+        let hot = self.keys.get(1).ok_or_else(|| Fail::failed("three keys were made"))?;
         let (mut refused, mut signed) = (0_u8, false);
         while started.elapsed() < PATIENCE {
             let blockhash = [200_u8.saturating_add(refused); 32];
@@ -428,11 +395,8 @@ impl Life<'_> {
         let recovery = mpc_core::backup::join(&typed).map_err(Fail::failed)?;
         let started = Instant::now();
         for node in NODES {
-            let mine: Vec<String> = files
-                .iter()
-                .filter(|(of, _)| *of == node)
-                .map(|(_, text)| text.clone())
-                .collect();
+            let mine: Vec<String> =
+                files.iter().filter(|(of, _)| *of == node).map(|(_, text)| text.clone()).collect();
             self.cluster.restore(node, &mine, &recovery)?;
             self.cluster.start_node(node)?;
         }
@@ -449,10 +413,7 @@ impl Life<'_> {
         self.report.title(
             "After a restore: no pair set-ups, no nonces, and copies of the shares are about; refresh",
         );
-        let change = Change {
-            fresh_pairs: true,
-            ..Change::default()
-        };
+        let change = Change { fresh_pairs: true, ..Change::default() };
         self.order("restore", &change, &["alice"]).await?;
         self.limits_are_blind(started).await?;
         self.works("restore", 4, 3, &NODES).await?;

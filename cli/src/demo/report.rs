@@ -82,11 +82,7 @@ impl Report {
         let took = self.step.elapsed().as_secs_f64();
         self.step = Instant::now();
         self.output.say(&format!("{took:>7.2} s  {word}  {detail}"));
-        self.checks.push(Check {
-            name: name.into(),
-            ok,
-            detail,
-        });
+        self.checks.push(Check { name: name.into(), ok, detail });
     }
 
     /// A wallet that requests are signed with.
@@ -120,10 +116,7 @@ impl Report {
             .iter()
             .map(|(part, us)| (part.clone(), milliseconds(*us)))
             .collect();
-        timings_ms.insert(
-            "client".to_owned(),
-            started.elapsed().as_secs_f64() * 1000.0,
-        );
+        timings_ms.insert("client".to_owned(), started.elapsed().as_secs_f64() * 1000.0);
         self.requests.push(Request {
             name: name.to_owned(),
             chain: chain.to_owned(),
@@ -156,10 +149,8 @@ impl Report {
         why: &str,
         started: Instant,
     ) {
-        let timings_ms = BTreeMap::from([(
-            "client".to_owned(),
-            started.elapsed().as_secs_f64() * 1000.0,
-        )]);
+        let timings_ms =
+            BTreeMap::from([("client".to_owned(), started.elapsed().as_secs_f64() * 1000.0)]);
         self.requests.push(Request {
             name: name.to_owned(),
             chain: chain.to_owned(),
@@ -194,11 +185,7 @@ impl Report {
             self.checks.len(),
             self.started.elapsed().as_secs_f64(),
         );
-        let exit = if failed == 0 {
-            Exit::Done
-        } else {
-            Exit::CheckFailed
-        };
+        let exit = if failed == 0 { Exit::Done } else { Exit::CheckFailed };
         Reply::new(human, json).exit(exit)
     }
 }

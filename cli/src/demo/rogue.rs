@@ -104,9 +104,7 @@ impl Rogue {
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
                 Err(e) => {
-                    return Err(Fail::failed(format_args!(
-                        "cannot listen on {address}: {e}"
-                    )));
+                    return Err(Fail::failed(format_args!("cannot listen on {address}: {e}")));
                 }
             }
         };
@@ -120,9 +118,7 @@ impl Rogue {
             acceptor::accept(listener, Options::coordinator(files, cluster.clone()))
                 .map_err(Fail::failed)?;
         let links = Links::default();
-        let service = Service {
-            links: links.clone(),
-        };
+        let service = Service { links: links.clone() };
         let (stop, stopped) = oneshot::channel::<()>();
         let server = tokio::spawn(async move {
             let stopped = async {
@@ -135,12 +131,7 @@ impl Rogue {
             // A transport error ends the server; the calls that wait on it then time out and say so.
             let _ended = served.await;
         });
-        Ok(Self {
-            links,
-            call: AtomicU64::new(1),
-            stop: Some(stop),
-            server,
-        })
+        Ok(Self { links, call: AtomicU64::new(1), stop: Some(stop), server })
     }
 
     /// Waits until these nodes have connected.
@@ -150,10 +141,7 @@ impl Rogue {
     pub async fn connected(&self, nodes: &[u32], patience: Duration) -> Result<(), Fail> {
         let until = Instant::now().checked_add(patience);
         while until.is_some_and(|until| Instant::now() < until) {
-            let here = self
-                .links
-                .lock()
-                .is_ok_and(|l| nodes.iter().all(|n| l.contains_key(n)));
+            let here = self.links.lock().is_ok_and(|l| nodes.iter().all(|n| l.contains_key(n)));
             if here {
                 return Ok(());
             }
@@ -181,15 +169,8 @@ impl Rogue {
         if let Ok(mut waiting) = link.waiting.lock() {
             waiting.insert(call_id, answer);
         }
-        let frame = CoordinatorFrame {
-            version: FRAME_VERSION,
-            call_id,
-            body: Some(body),
-        };
-        link.frames
-            .send(Ok(frame))
-            .await
-            .map_err(|_| gone("the link is closed"))?;
+        let frame = CoordinatorFrame { version: FRAME_VERSION, call_id, body: Some(body) };
+        link.frames.send(Ok(frame)).await.map_err(|_| gone("the link is closed"))?;
         match tokio::time::timeout(ANSWER, answered).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(_)) => Err(gone("the link was closed before an answer")),
@@ -209,10 +190,8 @@ impl Rogue {
         let mut receipts = Vec::new();
         let mut refusals = BTreeMap::new();
         for node in nodes {
-            let announce = Announce {
-                signed_intent: intent.to_vec().into(),
-                ..Announce::default()
-            };
+            let announce =
+                Announce { signed_intent: intent.to_vec().into(), ..Announce::default() };
             match self.ask(*node, Ask::Announce(announce)).await? {
                 Answer::Receipt(receipt) => receipts.push(receipt.signed_receipt.to_vec()),
                 Answer::Failure(failure) => {
@@ -239,12 +218,8 @@ impl Rogue {
         let (key_id, epoch) = key;
         let mut commitments = Vec::new();
         for node in nodes {
-            let prepare = Prepare {
-                key_id: key_id.to_vec().into(),
-                epoch,
-                count: 1,
-                sharing: None,
-            };
+            let prepare =
+                Prepare { key_id: key_id.to_vec().into(), epoch, count: 1, sharing: None };
             match self.ask(*node, Ask::Prepare(prepare)).await? {
                 Answer::Commitments(found) => {
                     let first = found.envelopes.into_iter().next();
@@ -301,9 +276,7 @@ impl Drop for Rogue {
 fn unexpected(node: u32, answer: &Answer) -> Fail {
     match answer {
         Answer::Failure(failure) => Fail::failed(format_args!("node {node}: {}", failure.message)),
-        _ => Fail::failed(format_args!(
-            "node {node} answered something else than it was asked"
-        )),
+        _ => Fail::failed(format_args!("node {node} answered something else than it was asked")),
     }
 }
 
@@ -345,31 +318,19 @@ async fn serve(
     let challenge = CoordinatorFrame {
         version: FRAME_VERSION,
         call_id: 0,
-        body: Some(Ask::Challenge(Challenge {
-            nonce: vec![7; 32].into(),
-            ..Challenge::default()
-        })),
+        body: Some(Ask::Challenge(Challenge { nonce: vec![7; 32].into(), ..Challenge::default() })),
     };
-    frames
-        .send(Ok(challenge))
-        .await
-        .map_err(|_| Status::cancelled("gone"))?;
+    frames.send(Ok(challenge)).await.map_err(|_| Status::cancelled("gone"))?;
     let Some(Answer::HelloProof(_)) = from_node.message().await?.and_then(|f| f.body) else {
         return Err(Status::invalid_argument("the second frame is not a proof"));
     };
-    let link = Link {
-        frames,
-        waiting: Arc::default(),
-    };
+    let link = Link { frames, waiting: Arc::default() };
     let waiting = link.waiting.clone();
     if let Ok(mut links) = links.lock() {
         links.insert(hello.index, link);
     }
     while let Some(frame) = from_node.message().await? {
-        let asker = waiting
-            .lock()
-            .ok()
-            .and_then(|mut w| w.remove(&frame.call_id));
+        let asker = waiting.lock().ok().and_then(|mut w| w.remove(&frame.call_id));
         if let (Some(asker), Some(body)) = (asker, frame.body) {
             // Whoever asked may have given up.
             let _late = asker.send(body);

@@ -66,31 +66,16 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
     report.check(
         "dkg",
         true,
-        format!(
-            "distributed key generation by all 3 nodes, 2 of 3 sign: {:?}",
-            key.public
-        ),
+        format!("distributed key generation by all 3 nodes, 2 of 3 sign: {:?}", key.public),
     );
     let ecdsa = cluster.create_key_of("ecdsa", "ecdsa").await?;
-    report.check(
-        "dkg-ecdsa",
-        true,
-        format!("for Ethereum, with pair set-ups: {:?}", ecdsa.public),
-    );
+    report.check("dkg-ecdsa", true, format!("for Ethereum, with pair set-ups: {:?}", ecdsa.public));
     let taproot = cluster.create_key_of("taproot", "bip340").await?;
-    report.check(
-        "dkg-taproot",
-        true,
-        format!("for Bitcoin: {:?}", taproot.public),
-    );
+    report.check("dkg-taproot", true, format!("for Bitcoin: {:?}", taproot.public));
 
     report.title("A policy that two people signed");
     let ssh = SshKey::generate(&cluster.layout().people().join("carol-ssh"))?;
-    let hash = install(
-        cluster,
-        &policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref()),
-    )
-    .await?;
+    let hash = install(cluster, &policy(cluster, [&key, &ecdsa, &taproot], ssh.as_ref())).await?;
     report.check(
         "policy-installed",
         true,
@@ -98,13 +83,7 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
     );
 
     let client = cluster.client("client").await?;
-    for wallet in [
-        WALLET,
-        chains::ETHEREUM,
-        chains::BITCOIN,
-        limits::VAULT,
-        settlement::WALLET,
-    ] {
+    for wallet in [WALLET, chains::ETHEREUM, chains::BITCOIN, limits::VAULT, settlement::WALLET] {
         let wallet = client.wallet(wallet).await?;
         report.say(&format!(
             "wallet {} at {} of its key: {} on {}",
@@ -113,23 +92,8 @@ pub(super) async fn tell(cluster: &mut LocalCluster, report: &mut Report) -> Res
         report.wallet(&wallet);
     }
     let initiator = people::read_key(&cluster.layout().initiator_key())?;
-    let mut story = Story {
-        cluster,
-        report,
-        client,
-        initiator,
-        key,
-        taproot,
-        ssh,
-        payments: 0,
-    };
-    story
-        .small(
-            "small",
-            "0.4 SOL to the exchange needs nobody",
-            SOL * 4 / 10,
-        )
-        .await?;
+    let mut story = Story { cluster, report, client, initiator, key, taproot, ssh, payments: 0 };
+    story.small("small", "0.4 SOL to the exchange needs nobody", SOL * 4 / 10).await?;
     story.large().await?;
     story.over_limit().await?;
     story.nearly_all().await?;
@@ -154,9 +118,7 @@ pub(super) fn policy(
     sample.loosen_delay = "0s".to_owned();
     sample.unfreeze_delay = "0s".to_owned();
     if let (Some(ssh), Some(carol)) = (ssh, sample.people.last_mut()) {
-        carol
-            .credentials
-            .push(("ssh".to_owned(), ssh.public.clone()));
+        carol.credentials.push(("ssh".to_owned(), ssh.public.clone()));
     }
     sample.wallets.push(SampleWallet::solana(
         WALLET,
@@ -180,12 +142,7 @@ pub(super) async fn install(
     let ethereum = format!("ethereum:{}", chains::CHAIN_ID);
     let assets = [
         (ethereum.as_str(), Asset::Native.to_string(), "ETH", 18),
-        (
-            &ethereum,
-            Asset::Erc20(chains::TOKEN).to_string(),
-            "USDC",
-            6,
-        ),
+        (&ethereum, Asset::Erc20(chains::TOKEN).to_string(), "USDC", 6),
         (CHAIN, format!("spl:{}", settlement::USDC), "USDC", 6),
     ];
     let table = |(chain, asset, name, decimals)| {
@@ -240,17 +197,13 @@ impl Story<'_> {
         self.report.check(
             name,
             true,
-            format!(
-                "released by nodes {:?}, signature verified here",
-                end.status().signers
-            ),
+            format!("released by nodes {:?}, signature verified here", end.status().signers),
         );
         Ok(end)
     }
 
     async fn large(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("5 SOL need 2 of 3 people, and 3 seconds in which anybody can object");
+        self.report.title("5 SOL need 2 of 3 people, and 3 seconds in which anybody can object");
         let started = Instant::now();
         let (raw, prepared) = self.order("large", EXCHANGE, 5 * SOL).await?;
         let status = self.client.submit(&prepared).await?;
@@ -261,10 +214,8 @@ impl Story<'_> {
         );
         let review = self.review(&prepared).await?;
         let alice = self.approval("alice", sample::CREDENTIAL, &review)?;
-        let status = self
-            .client
-            .decide(prepared.id(), &self.cluster.sign("alice", &alice)?)
-            .await?;
+        let status =
+            self.client.decide(prepared.id(), &self.cluster.sign("alice", &alice)?).await?;
         self.report.check(
             "large-one-approval",
             status.state == State::Announced,
@@ -290,10 +241,7 @@ impl Story<'_> {
         self.report.check(
             "large-released",
             waited >= LOCK,
-            format!(
-                "released {:.2} s after it was announced",
-                waited.as_secs_f64()
-            ),
+            format!("released {:.2} s after it was announced", waited.as_secs_f64()),
         );
         Ok(())
     }
@@ -317,17 +265,11 @@ impl Story<'_> {
             Some(ssh) => {
                 let statement = self.approval("carol", "ssh", review)?;
                 let body = self.cluster.layout().people().join("carol-approval.txt");
-                Ok((
-                    ssh.sign(&statement, &body)?,
-                    "carol approved with ssh-keygen",
-                ))
+                Ok((ssh.sign(&statement, &body)?, "carol approved with ssh-keygen"))
             }
             None => {
                 let statement = self.approval("carol", sample::CREDENTIAL, review)?;
-                Ok((
-                    self.cluster.sign("carol", &statement)?,
-                    "carol approved (no ssh-keygen here)",
-                ))
+                Ok((self.cluster.sign("carol", &statement)?, "carol approved (no ssh-keygen here)"))
             }
         }
     }
@@ -354,10 +296,9 @@ impl Story<'_> {
         started: Instant,
     ) -> Result<(), Fail> {
         let end = match self.client.submit(prepared).await {
-            Ok(status) if status.state == State::Announced => Err(Ask::Approvals {
-                needs: status.needs.unwrap_or_default(),
+            Ok(status) if status.state == State::Announced => {
+                Err(Ask::Approvals { needs: status.needs.unwrap_or_default() }.into())
             }
-            .into()),
             Ok(_) => self.client.fetch(prepared.id()).await,
             Err(error) => Err(error),
         };
@@ -365,8 +306,7 @@ impl Story<'_> {
             Ok(_) => self.report.check(name, false, "it was released"),
             Err(error) => {
                 let why = denial(&error).ok_or_else(|| Fail::from(error))?;
-                self.report
-                    .refused(name, chain, &raw, prepared, &why, started);
+                self.report.refused(name, chain, &raw, prepared, &why, started);
                 self.report.check(name, true, why);
             }
         }
@@ -374,68 +314,45 @@ impl Story<'_> {
     }
 
     async fn over_limit(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("7 SOL more would pass the limit of 12 SOL in 24 hours");
+        self.report.title("7 SOL more would pass the limit of 12 SOL in 24 hours");
         self.denied("over-limit", EXCHANGE, 7 * SOL).await
     }
 
     async fn not_listed(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("0.1 SOL to an address that is not on the allow-list");
+        self.report.title("0.1 SOL to an address that is not on the allow-list");
         self.denied("not-on-allow-list", STRANGER, SOL / 10).await
     }
 
     async fn freeze(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("One person freezes everything; two allow it again");
+        self.report.title("One person freezes everything; two allow it again");
         let common = people::common(self.cluster.id(), "bob", sample::CREDENTIAL)?;
-        let freeze = self
-            .cluster
-            .sign("bob", &Statement::Freeze(Freeze { common }))?;
+        let freeze = self.cluster.sign("bob", &Statement::Freeze(Freeze { common }))?;
         let state = self.client.freeze(&freeze).await?;
-        self.report
-            .check("freeze", state.frozen, "bob alone froze the cluster");
+        self.report.check("freeze", state.frozen, "bob alone froze the cluster");
         self.denied("frozen", EXCHANGE, SOL / 10).await?;
 
         let mut statements = Vec::new();
         for person in ["alice", "carol"] {
             let common = people::common(self.cluster.id(), person, sample::CREDENTIAL)?;
-            statements.push(
-                self.cluster
-                    .sign(person, &Statement::Unfreeze(Unfreeze { common }))?,
-            );
+            statements.push(self.cluster.sign(person, &Statement::Unfreeze(Unfreeze { common }))?);
         }
-        let alone = self
-            .client
-            .unfreeze(statements.get(..1).unwrap_or_default())
-            .await;
+        let alone = self.client.unfreeze(statements.get(..1).unwrap_or_default()).await;
         let still = match &alone {
             Ok(state) => state.frozen,
             Err(_) => true,
         };
-        self.report
-            .check("unfreeze-needs-quorum", still, "alice alone cannot lift it");
+        self.report.check("unfreeze-needs-quorum", still, "alice alone cannot lift it");
         let state = self.client.unfreeze(&statements).await?;
-        self.report.check(
-            "unfreeze",
-            !state.frozen,
-            "alice and carol together lifted it",
-        );
-        self.small("after-unfreeze", "0.1 SOL after that", SOL / 10)
-            .await?;
+        self.report.check("unfreeze", !state.frozen, "alice and carol together lifted it");
+        self.small("after-unfreeze", "0.1 SOL after that", SOL / 10).await?;
         Ok(())
     }
 
     async fn node_killed(&mut self) -> Result<(), Fail> {
         self.report.title("Node 3 dies (SIGKILL)");
         self.cluster.crash_node(3)?;
-        let end = self
-            .small(
-                "node-killed",
-                "0.1 SOL with the nodes that are left",
-                SOL / 10,
-            )
-            .await?;
+        let end =
+            self.small("node-killed", "0.1 SOL with the nodes that are left", SOL / 10).await?;
         self.report.check(
             "signed-without-node-3",
             end.status().signers == [1, 2],

@@ -85,11 +85,8 @@ impl About {
         let path = bundle.join(ABOUT);
         let about = serde_json::from_slice::<Self>(&bounded::read(&path, MAX_ABOUT)?).ok();
         about.filter(|about| about.format == FORMAT).ok_or_else(|| {
-            Fail::invalid(format_args!(
-                "{} is not of the format {FORMAT}",
-                path.display()
-            ))
-            .hint("check the bundle with the build that made it, or a later one")
+            Fail::invalid(format_args!("{} is not of the format {FORMAT}", path.display()))
+                .hint("check the bundle with the build that made it, or a later one")
         })
     }
 }
@@ -116,9 +113,7 @@ impl Bundle {
         roster: Roster,
         about: About,
     ) -> Result<Self, Fail> {
-        let dir = tempfile::Builder::new()
-            .prefix(".bundle")
-            .tempdir_in(incident);
+        let dir = tempfile::Builder::new().prefix(".bundle").tempdir_in(incident);
         let dir = dir.map_err(|e| Fail::write(incident, &e))?;
         let mut bundle = Self {
             incident: incident.to_owned(),
@@ -176,10 +171,7 @@ impl Bundle {
         };
         let Configuration { party, table, log } = configuration;
         let text = format!("# Without comments, and without values that may be secret.\n{table}");
-        self.put(
-            &format!("configuration/{number}-{party}.toml"),
-            text.as_bytes(),
-        )?;
+        self.put(&format!("configuration/{number}-{party}.toml"), text.as_bytes())?;
         self.configured.insert(party);
         log.map_or(Ok(()), |dir| self.add_log(&dir))
     }
@@ -200,11 +192,7 @@ impl Bundle {
         }
         // Copies that differ are all taken: one of them may have been rewritten.
         let root = log.checkpoint().root();
-        if self
-            .logs
-            .iter()
-            .any(|known| known.checkpoint().root() == root)
-        {
+        if self.logs.iter().any(|known| known.checkpoint().root() == root) {
             return Ok(());
         }
         let name = format!("checkpoints/{}-{}.txt", origin.party(), hex::encode(root));
@@ -296,10 +284,7 @@ impl Bundle {
     ) -> Result<(), Fail> {
         let begun = Instant::now();
         let requests = self.requests(client, most, shown).await;
-        let lines: String = requests
-            .iter()
-            .map(|(_, line)| format!("{line}\n"))
-            .collect();
+        let lines: String = requests.iter().map(|(_, line)| format!("{line}\n")).collect();
         self.put("requests.jsonl", lines.as_bytes())?;
         let (trust, mut silent) = (self.roster.trust(), BTreeSet::new());
         for ((id, state), _) in requests {
@@ -324,11 +309,7 @@ impl Bundle {
                 self.add_proofs(id, log, &trust)?;
             }
             if state == State::Released {
-                let sources = Sources {
-                    client,
-                    logs: &self.logs,
-                    archives: &[],
-                };
+                let sources = Sources { client, logs: &self.logs, archives: &[] };
                 match sources.receipt(id, &answer).await {
                     Ok((receipt, _)) => {
                         self.put(&format!("{RECEIPTS}{id}.json"), &receipt.to_bytes()?)?;
@@ -442,10 +423,7 @@ impl Bundle {
                 );
             }
             if !self.configured.contains(&party.to_string()) {
-                self.miss(
-                    format_args!("the configuration of {party}"),
-                    "name it with --config",
-                );
+                self.miss(format_args!("the configuration of {party}"), "name it with --config");
             }
         }
         self.about.entries = self.entries.count();
@@ -456,10 +434,7 @@ impl Bundle {
         let mut names = (1..=u16::MAX).map(|number| self.incident.join(format!("bundle-{number}")));
         let free = names.find(|path| path.symlink_metadata().is_err());
         let path = free.ok_or_else(|| {
-            Fail::new(
-                Exit::Conflict,
-                "the incident has no number left for a bundle",
-            )
+            Fail::new(Exit::Conflict, "the incident has no number left for a bundle")
         })?;
         // A bundle that another command has put there meanwhile is not empty, and so is not replaced.
         let _whole = interrupt::defer()?;
@@ -476,10 +451,8 @@ mod tests {
     use super::*;
 
     fn begin(dir: &Path) -> Bundle {
-        let cluster = Path::new(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../vectors/receipts/cluster.toml"
-        ));
+        let cluster =
+            Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../vectors/receipts/cluster.toml"));
         let roster = Roster::read(cluster).expect("a cluster file");
         let about = About::new(&roster, Default::default(), 0, (0, None));
         let mut bundle = Bundle::begin(dir, cluster, roster, about).expect("begun");
@@ -505,9 +478,7 @@ mod tests {
         let mut bundle = begin(dir.path());
         bundle.entries.room = 10;
         for at_ms in (0..).take(MAX_LOGS + 1) {
-            bundle
-                .add_log(&log(&bundle, 1, at_ms..at_ms + 1))
-                .expect("taken");
+            bundle.add_log(&log(&bundle, 1, at_ms..at_ms + 1)).expect("taken");
         }
         bundle.add_log(&log(&bundle, 2, 100..112)).expect("taken");
         bundle.add_log(&log(&bundle, 3, 200..203)).expect("taken");

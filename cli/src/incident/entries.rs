@@ -86,11 +86,7 @@ impl Writer {
             _ if *taken >= self.room => return Ok(false),
             _ => {}
         }
-        let path = self.dir.join(format!(
-            "{}-{}.jsonl",
-            origin.party(),
-            hex::encode(origin.id())
-        ));
+        let path = self.dir.join(format!("{}-{}.jsonl", origin.party(), hex::encode(origin.id())));
         let failed = |e: std::io::Error| Fail::write(&path, &e);
         let (file, places) = match self.logs.entry(origin.clone()) {
             btree_map::Entry::Occupied(known) => known.into_mut(),

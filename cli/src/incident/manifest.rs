@@ -87,19 +87,14 @@ impl Manifest {
                 let both = VerifyingKey::from_bytes(key).ok().zip(signature);
                 let message = [DOMAIN, &self.text].concat();
                 both.is_some_and(|(key, bytes)| {
-                    key.verify_strict(&message, &Signature::from_bytes(&bytes))
-                        .is_ok()
+                    key.verify_strict(&message, &Signature::from_bytes(&bytes)).is_ok()
                 })
             }
         };
         if is_signed {
             Ok(())
         } else {
-            Err(changed(
-                dir,
-                SIGNATURE,
-                "is not the signer's signature over this manifest",
-            ))
+            Err(changed(dir, SIGNATURE, "is not the signer's signature over this manifest"))
         }
     }
 }
@@ -117,10 +112,7 @@ fn hashes(dir: &Path) -> Result<Hashes, Fail> {
         let folder = dir.join(&prefix);
         for entry in folder.read_dir().map_err(|e| Fail::read(&folder, &e))? {
             let entry = entry.map_err(|e| Fail::read(&folder, &e))?;
-            let (path, name) = (
-                entry.path(),
-                format!("{prefix}{}", entry.file_name().display()),
-            );
+            let (path, name) = (entry.path(), format!("{prefix}{}", entry.file_name().display()));
             let kind = entry.file_type().map_err(|e| Fail::read(&path, &e))?;
             if found.len().saturating_add(folders.len()) >= MAX_FILES {
                 return Err(Fail::invalid(format_args!(

@@ -24,17 +24,13 @@ pub(crate) fn merge(sources: &[PathBuf], query: &Query, trust: &Trust) -> Result
         let at_ms = found.entry.at_ms;
         if query.since_ms.is_some_and(|since| at_ms < since)
             || query.until_ms.is_some_and(|until| at_ms >= until)
-            || query
-                .request
-                .is_some_and(|id| found.entry.request != Some(id))
+            || query.request.is_some_and(|id| found.entry.request != Some(id))
         {
             return Ok(());
         }
         if all.len() >= MAX_ENTRIES {
-            return Err(
-                Fail::invalid(format_args!("there are more than {MAX_ENTRIES} entries"))
-                    .hint("narrow it with --since, --until or --request"),
-            );
+            return Err(Fail::invalid(format_args!("there are more than {MAX_ENTRIES} entries"))
+                .hint("narrow it with --since, --until or --request"));
         }
         let hash = Sha256::digest(found.entry.to_bytes()).into();
         let is_proven = found.is_proven;
@@ -69,9 +65,7 @@ fn read_log(
         let record = record.map_err(damaged)?;
         if record.index >= proven_size {
             let proof = log.prove(record.index).map_err(damaged)?;
-            proven_size = proof
-                .verify(trust)
-                .map_or(proven_size, |proven| proven.size);
+            proven_size = proof.verify(trust).map_or(proven_size, |proven| proven.size);
         }
         take(Found {
             origin: log.origin().clone(),

@@ -41,11 +41,7 @@ pub(super) fn addresses(
     all.ok_or_else(|| {
         Fail::new(
             Exit::Usage,
-            format_args!(
-                "there are no {} ports in a row from {} on",
-                args.count,
-                first.port()
-            ),
+            format_args!("there are no {} ports in a row from {} on", args.count, first.port()),
         )
         .hint("choose a lower port with --listen")
     })
@@ -54,9 +50,7 @@ pub(super) fn addresses(
 /// Nothing of the URL is repeated in an error: it may hold a password.
 fn check_url(url: &str) -> Result<(), Fail> {
     let wrong = |message: &str| Err(Fail::new(Exit::Usage, format_args!("--postgres {message}")));
-    let is_postgres = ["postgres://", "postgresql://"]
-        .iter()
-        .any(|scheme| url.starts_with(scheme));
+    let is_postgres = ["postgres://", "postgresql://"].iter().any(|scheme| url.starts_with(scheme));
     if !is_postgres {
         return wrong("does not begin with postgres://")
             .map_err(|fail: Fail| fail.hint("say postgres://USER:PASSWORD@HOST/NAME"));

@@ -67,21 +67,16 @@ pub(crate) fn read(path: &Path, cluster: &ClusterFile, index: u16) -> Result<Nod
         bytes
     });
     let entry = match (identity, exchange, reader.finish()) {
-        (Some(identity), Some(exchange), problems) if problems.is_empty() => NodeEntry {
-            index,
-            identity,
-            exchange,
-        },
+        (Some(identity), Some(exchange), problems) if problems.is_empty() => {
+            NodeEntry { index, identity, exchange }
+        }
         (_, _, problems) => return Err(wrong(problems)),
     };
     let refused = |why: String| Fail::invalid(format_args!("{}: {why}", path.display()));
     let same =
         |node: &&NodeEntry| node.identity == entry.identity || node.exchange == entry.exchange;
     if let Some(node) = cluster.nodes.iter().find(same) {
-        return Err(refused(format!(
-            "node {} has these keys already",
-            node.index
-        )));
+        return Err(refused(format!("node {} has these keys already", node.index)));
     }
     let mut larger = cluster.clone();
     larger.nodes.push(entry);

@@ -53,10 +53,9 @@ impl LocalCluster {
     pub fn crash_coordinator_at(&mut self, number: u16) -> Result<(), Fail> {
         match self.coordinators.remove(&number) {
             Some(process) => process.crash(),
-            None => Err(Fail::failed(format_args!(
-                "the {} does not run",
-                coordinator_name(number)
-            ))),
+            None => {
+                Err(Fail::failed(format_args!("the {} does not run", coordinator_name(number))))
+            }
         }
     }
 

@@ -29,18 +29,9 @@ impl Ended {
     #[must_use]
     pub fn why(&self) -> String {
         let whole = self.status.failure.iter();
-        let keys = self
-            .status
-            .keys
-            .iter()
-            .filter_map(|key| key.failure.as_ref());
+        let keys = self.status.keys.iter().filter_map(|key| key.failure.as_ref());
         let said: Vec<&str> = whole.chain(keys).map(|f| f.message.as_str()).collect();
-        format!(
-            "{} {}{}",
-            self.status.state,
-            said.join("; "),
-            self.status.missing.join(", ")
-        )
+        format!("{} {}{}", self.status.state, said.join("; "), self.status.missing.join(", "))
     }
 }
 
@@ -103,10 +94,7 @@ impl LocalCluster {
         if status.state == "running" {
             status = operator.watch_order(matter.request(), |_| ()).await?;
         }
-        Ok(Ended {
-            lines: matter.lines(),
-            status,
-        })
+        Ok(Ended { lines: matter.lines(), status })
     }
 
     /// Backs every share of a node up for one recovery key.
@@ -140,11 +128,7 @@ impl LocalCluster {
             match &mut secrets {
                 Some(secrets) => secrets.keys.push(held),
                 None => {
-                    secrets = Some(Secrets {
-                        identity,
-                        exchange,
-                        keys: vec![held],
-                    });
+                    secrets = Some(Secrets { identity, exchange, keys: vec![held] });
                 }
             }
         }

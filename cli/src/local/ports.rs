@@ -46,9 +46,7 @@ pub fn free_addresses(count: u16) -> Result<SocketAddr, Fail> {
             Err(error) => last = error,
         }
     }
-    Err(Fail::failed(format_args!(
-        "no free loopback ports, {count} in a row: {last}"
-    )))
+    Err(Fail::failed(format_args!("no free loopback ports, {count} in a row: {last}")))
 }
 
 fn claim(port: u16) -> io::Result<UdpSocket> {

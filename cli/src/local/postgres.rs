@@ -92,9 +92,7 @@ impl Server {
             };
             let stopped = !matches!(self.child.try_wait(), Ok(None));
             if stopped || begun.elapsed() > PATIENCE {
-                return Err(Fail::failed(format_args!(
-                    "PostgreSQL does not come up: {error}"
-                )));
+                return Err(Fail::failed(format_args!("PostgreSQL does not come up: {error}")));
             }
             std::thread::sleep(Duration::from_millis(100));
         }

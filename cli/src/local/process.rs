@@ -46,11 +46,7 @@ impl Process {
             .open(log)
             .map_err(|e| Fail::write(log, &e))?;
         let mut command = Command::new(executable);
-        command
-            .args([role, "run", "--config"])
-            .arg(config)
-            .stdout(Stdio::null())
-            .stderr(file);
+        command.args([role, "run", "--config"]).arg(config).stdout(Stdio::null()).stderr(file);
         if may_outlive {
             command.stdin(Stdio::null());
         } else {
@@ -110,8 +106,7 @@ impl Process {
     /// # Errors
     /// The process cannot be signalled or waited for.
     pub fn crash(mut self) -> Result<(), Fail> {
-        self.end()
-            .map_err(|e| Fail::failed(format_args!("cannot kill {}: {e}", self.name)))
+        self.end().map_err(|e| Fail::failed(format_args!("cannot kill {}: {e}", self.name)))
     }
 
     /// Asks the service to stop, and kills it when it does not.

@@ -31,12 +31,7 @@ impl Logged {
         }
         let mut cosigners = Vec::from_iter(proven.cosigners.iter().map(|one| one.node));
         cosigners.sort_unstable();
-        Ok(Self {
-            origin: proven.origin,
-            index: proven.record.index,
-            cosigners,
-            entry,
-        })
+        Ok(Self { origin: proven.origin, index: proven.record.index, cosigners, entry })
     }
 
     /// The coordinator's entry about the release of these signatures.

@@ -93,10 +93,7 @@ impl Sources<'_> {
         let (signatures, signed_tx) = match outcome {
             Outcome::Stored(status) => {
                 let released = Released::check(id, *status, &wallet)?;
-                (
-                    released.signatures().to_vec(),
-                    released.signed_tx().to_vec(),
-                )
+                (released.signatures().to_vec(), released.signed_tx().to_vec())
             }
             Outcome::Archived(signatures, signed_tx) => (signatures, signed_tx),
         };
@@ -118,18 +115,13 @@ impl Sources<'_> {
     ) -> Result<(Hex, Outcome), Fail> {
         if let Some(line) = archive::find(self.archives, id)? {
             if line.state != "released" {
-                let message = format!(
-                    "the request has ended as {}, without a signature",
-                    line.state
-                );
+                let message =
+                    format!("the request has ended as {}, without a signature", line.state);
                 return Err(Fail::new(Exit::Ended, message));
             }
             said.extend(line.approvals.into_iter().map(|one| one.statement.0));
             let signatures = line.signatures.into_iter().map(|one| one.0).collect();
-            return Ok((
-                line.signed_intent,
-                Outcome::Archived(signatures, line.signed_tx.0),
-            ));
+            return Ok((line.signed_intent, Outcome::Archived(signatures, line.signed_tx.0)));
         }
         let status = self.client.status(id).await.map_err(|error| match error {
             Error::Fix(Fix::Unknown { .. }) => Fail::from(error).hint(
@@ -140,10 +132,7 @@ impl Sources<'_> {
         if let Some(obstacle) = status.obstacle() {
             return Err(obstacle.into());
         }
-        Ok((
-            Hex(status.signed_intent.clone()),
-            Outcome::Stored(Box::new(status)),
-        ))
+        Ok((Hex(status.signed_intent.clone()), Outcome::Stored(Box::new(status))))
     }
 
     /// The intent of the request whose approvals the nodes have counted, if it is still to be had; its statements are added to `said`.
@@ -216,8 +205,7 @@ impl Receipt {
     fn add_statements(&mut self, ballot: &Ballot, said: Vec<Vec<u8>>, attested: &Attested) {
         let is_counted = |name: &str| {
             let all = attested.values();
-            self.cluster
-                .is_quorum(all.filter(|(one, _)| one.approvers.contains(name)))
+            self.cluster.is_quorum(all.filter(|(one, _)| one.approvers.contains(name)))
         };
         let (mut bodies, mut is_carried_over) = (BTreeSet::new(), false);
         for bytes in said.into_iter().take(MAX_STATEMENTS) {
@@ -254,21 +242,12 @@ fn agreeing(roster: &Roster, all: &[(Attestation, String)]) -> Attested {
         let mut groups = BTreeMap::<_, Attested>::new();
         for (one, proof) in all {
             let counted = in_all.then(|| (&one.approvers, one.replaces()));
-            let nodes = groups
-                .entry((&one.policy, one.reading(), counted))
-                .or_default();
-            nodes
-                .entry(one.node)
-                .or_insert_with(|| (one.clone(), proof.clone()));
+            let nodes = groups.entry((&one.policy, one.reading(), counted)).or_default();
+            nodes.entry(one.node).or_insert_with(|| (one.clone(), proof.clone()));
         }
-        groups
-            .into_values()
-            .max_by_key(BTreeMap::len)
-            .unwrap_or_default()
+        groups.into_values().max_by_key(BTreeMap::len).unwrap_or_default()
     };
-    Some(most(true))
-        .filter(|nodes| roster.is_quorum(nodes.keys()))
-        .unwrap_or_else(|| most(false))
+    Some(most(true)).filter(|nodes| roster.is_quorum(nodes.keys())).unwrap_or_else(|| most(false))
 }
 
 /// The earlier request whose approvals a threshold of nodes has counted.

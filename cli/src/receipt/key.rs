@@ -41,11 +41,8 @@ impl Key {
             let info = nodes.iter().find(|info| info.index == u32::from(node))?;
             let mut states = info.status.as_ref()?.keys.iter();
             let state = states.find(|state| state.key_id[..] == key.id())?;
-            let record = KeyRecord {
-                cluster_id: &roster.id,
-                name: &state.name,
-                package: key.package(),
-            };
+            let record =
+                KeyRecord { cluster_id: &roster.id, name: &state.name, package: key.package() };
             let is_signed = record.is_signed(&identity, &state.confirmation);
             is_signed.then_some((node, state))
         });
@@ -82,11 +79,7 @@ impl Key {
         });
         let package = package.ok_or_else(|| Flaw::new("key", "it is no key of a known scheme"))?;
         roster.check_quorum("key", &self.confirmed_by())?;
-        let record = KeyRecord {
-            cluster_id: &roster.id,
-            name: &self.name,
-            package: &package,
-        };
+        let record = KeyRecord { cluster_id: &roster.id, name: &self.name, package: &package };
         for Confirmation { node, signature } in &self.confirmations {
             let signed =
                 |(number, identity)| number == *node && record.is_signed(&identity, &signature.0);

@@ -63,14 +63,8 @@ impl Ballot {
         let assurance = signed.authenticate(&key).map_err(|e| e.to_string())?;
         let replaced = self.replaced.as_ref();
         let replaced = replaced.filter(|asked| asked.signed.digest() == approval.request);
-        let Asked {
-            signed: about,
-            lines,
-            ..
-        } = replaced.unwrap_or(&self.request);
-        lines
-            .check(approval, about.intent(), self.hash.as_bytes())
-            .map_err(|e| e.to_string())?;
+        let Asked { signed: about, lines, .. } = replaced.unwrap_or(&self.request);
+        lines.check(approval, about.intent(), self.hash.as_bytes()).map_err(|e| e.to_string())?;
         Ok(Some(Vote {
             person: signed.person().to_owned(),
             credential: signed.credential().to_owned(),

@@ -16,9 +16,7 @@ fn files() -> Vec<PathBuf> {
 }
 
 fn vector(name: &str) -> Value {
-    let path = files()
-        .into_iter()
-        .find(|path| path.file_stem().is_some_and(|stem| stem == name));
+    let path = files().into_iter().find(|path| path.file_stem().is_some_and(|stem| stem == name));
     serde_json::from_slice(&std::fs::read(path.expect("a vector")).expect("a file")).expect("JSON")
 }
 
@@ -47,9 +45,7 @@ fn fingerprint(good: &Value) -> [u8; 32] {
 fn leaves(at: &str, value: &Value) -> Vec<(String, Value)> {
     match value {
         Value::Object(fields) => Vec::from_iter(
-            fields
-                .iter()
-                .flat_map(|(name, value)| leaves(&format!("{at}/{name}"), value)),
+            fields.iter().flat_map(|(name, value)| leaves(&format!("{at}/{name}"), value)),
         ),
         Value::Array(items) => Vec::from_iter(
             items
@@ -70,25 +66,15 @@ fn misspelt(text: &str, places: usize) -> Vec<Value> {
         changed[at] = if changed[at] == '0' { '1' } else { '0' };
         Value::from(String::from_iter(changed))
     };
-    spread
-        .chain(letters.len().checked_sub(1))
-        .map(change)
-        .collect()
+    spread.chain(letters.len().checked_sub(1)).map(change).collect()
 }
 
 #[test]
 fn receipts_of_earlier_builds_verify_and_no_field_can_be_changed() {
     for path in files() {
-        Receipt::read(&path)
-            .expect("a receipt")
-            .check()
-            .expect("it holds");
+        Receipt::read(&path).expect("a receipt").check().expect("it holds");
     }
-    for (name, places) in [
-        ("solana-late", 12),
-        ("bitcoin-replacement", 3),
-        ("ethereum-typed", 1),
-    ] {
+    for (name, places) in [("solana-late", 12), ("bitcoin-replacement", 3), ("ethereum-typed", 1)] {
         let good = vector(name);
         let own = fingerprint(&good);
         assert_eq!(refusal(&good, own), None);
@@ -123,59 +109,24 @@ fn genuine_parts_do_not_fit_where_they_do_not_belong() {
         let said = refusal(&changed, own).unwrap_or_default();
         assert!(said.contains(why), "{pointer}: {said:?}");
     };
-    let (proofs, votes, words) = (
-        &good["attestations"],
-        &good["statements"],
-        &good["key"]["confirmations"],
-    );
+    let (proofs, votes, words) =
+        (&good["attestations"], &good["statements"], &good["key"]["confirmations"]);
     refused("/attestations", json!([proofs[0]]), "the word of 1 nodes");
     refused("/attestations", json!([proofs[0], proofs[0]]), "stand once");
-    refused(
-        "/attestations",
-        json!([proofs[0], good["release"]]),
-        "no share entry",
-    );
-    refused(
-        "/attestations",
-        other["attestations"].clone(),
-        "of this request",
-    );
+    refused("/attestations", json!([proofs[0], good["release"]]), "no share entry");
+    refused("/attestations", other["attestations"].clone(), "of this request");
     refused("/release", other["release"].clone(), "of this request");
-    refused(
-        "/key/confirmations",
-        json!([words[0]]),
-        "the word of 1 nodes",
-    );
-    refused(
-        "/key/confirmations",
-        json!([words[0], words[0]]),
-        "stand once",
-    );
+    refused("/key/confirmations", json!([words[0]]), "the word of 1 nodes");
+    refused("/key/confirmations", json!([words[0], words[0]]), "stand once");
     refused("/key", vector("solana")["key"].clone(), "names another one");
     refused("/statements", json!([votes[0]]), "which is not there");
-    refused(
-        "/statements",
-        json!([votes[0], votes[1], votes[0]]),
-        "twice",
-    );
-    refused(
-        "/statements",
-        vector("ethereum-replacement")["statements"].clone(),
-        "another request",
-    );
-    refused(
-        "/signatures",
-        other["signatures"].clone(),
-        "does not verify",
-    );
+    refused("/statements", json!([votes[0], votes[1], votes[0]]), "twice");
+    refused("/statements", vector("ethereum-replacement")["statements"].clone(), "another request");
+    refused("/signatures", other["signatures"].clone(), "does not verify");
     refused("/signatures", json!([]), "signatures");
     refused("/lines", other["lines"].clone(), "not what the intent says");
     let policy = good["policy"].as_str().expect("a text");
-    refused(
-        "/policy",
-        json!(format!("{policy}# more\n")),
-        "under another one",
-    );
+    refused("/policy", json!(format!("{policy}# more\n")), "under another one");
 }
 
 #[test]
@@ -195,10 +146,7 @@ fn a_file_reads_the_same_however_it_was_saved() {
         (text.replace("receipt/v1", "receipt/v2"), "another format"),
         (text.replacen('{', "{\"paid\": 1,", 1), "unknown field"),
         (text.replacen('{', "{\"lines\": [],", 1), "duplicate field"),
-        (
-            text.replacen('{', r#"{"\nVERIFIED": 1,"#, 1),
-            r"`\nVERIFIED`",
-        ),
+        (text.replacen('{', r#"{"\nVERIFIED": 1,"#, 1), r"`\nVERIFIED`"),
         (String::new(), "is no receipt"),
     ] {
         let refused = read(wrong.as_bytes()).expect_err(why);
@@ -215,9 +163,7 @@ fn the_word_of_a_distrusted_node_counts_for_nothing() {
         match receipt.check_without(&[node]) {
             Ok(checked) => {
                 let logs = checked.attestations.iter().chain(&checked.release);
-                let mut named = logs
-                    .flat_map(|one| &one.cosigners)
-                    .chain(&checked.confirmed_by);
+                let mut named = logs.flat_map(|one| &one.cosigners).chain(&checked.confirmed_by);
                 assert!(named.all(|one| *one != node));
             }
             Err(flaw) => {

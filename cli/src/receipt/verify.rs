@@ -62,10 +62,7 @@ impl Receipt {
         let counts = |node: &u16| !distrusted.contains(node);
         let confirmed_by = Vec::from_iter(self.key.confirmed_by().into_iter().filter(counts));
         attestations.retain(|one| counts(&one.node));
-        for (part, count) in [
-            ("attestations", attestations.len()),
-            ("key", confirmed_by.len()),
-        ] {
+        for (part, count) in [("attestations", attestations.len()), ("key", confirmed_by.len())] {
             Flaw::unless(
                 self.cluster.is_quorum(0..count),
                 part,
@@ -74,11 +71,7 @@ impl Receipt {
         }
         let (ballot, wallet) = self.ballot(&key)?;
         let Asked { signed, lines, .. } = &ballot.request;
-        Flaw::unless(
-            self.lines == lines.details(),
-            "lines",
-            "they are not what the intent says",
-        )?;
+        Flaw::unless(self.lines == lines.details(), "lines", "they are not what the intent says")?;
         let policy = (ballot.hash.to_string(), ballot.document.version());
         for one in &attestations {
             let node = one.node;
@@ -126,10 +119,7 @@ impl Receipt {
             key_name: self.key.name.clone(),
             confirmed_by,
             wallet,
-            attestations: attestations
-                .into_iter()
-                .map(|one| trusted(one.logged))
-                .collect(),
+            attestations: attestations.into_iter().map(|one| trusted(one.logged)).collect(),
             release: release.map(trusted).filter(|one| !one.cosigners.is_empty()),
             released,
         })
@@ -162,11 +152,7 @@ impl Receipt {
             "intent",
             "it is not the one of this request in this cluster",
         )?;
-        Flaw::unless(
-            intent.key_id == key.id(),
-            "key",
-            "the intent names another one",
-        )?;
+        Flaw::unless(intent.key_id == key.id(), "key", "the intent names another one")?;
         let text = self.policy.as_bytes();
         let document = Document::parse(text).map_err(|e| Flaw::new("policy", e))?;
         let wallet = wallet_of(&document, intent, key)?;
@@ -175,23 +161,14 @@ impl Receipt {
             let decoded = decoded.map_err(|e| Flaw::new(part, e))?;
             let lines = Lines::new(&document, signed.intent(), &decoded);
             let question = question(signed.intent(), &decoded);
-            Ok::<_, Flaw>(Asked {
-                signed,
-                lines,
-                question,
-            })
+            Ok::<_, Flaw>(Asked { signed, lines, question })
         };
         let replaced = self.replaced.as_ref().map(|bytes| {
             let signed = SignedIntent::decode(&bytes.0).map_err(|e| Flaw::new("replaced", e))?;
             ask("replaced", signed)
         });
         let (request, replaced) = (ask("intent", signed)?, replaced.transpose()?);
-        let ballot = Ballot {
-            document,
-            hash: PolicyHash::of(text),
-            request,
-            replaced,
-        };
+        let ballot = Ballot { document, hash: PolicyHash::of(text), request, replaced };
         Ok((ballot, wallet))
     }
 
@@ -218,9 +195,7 @@ impl Receipt {
             statements.push(signed);
         }
         let counted = |name: &String| {
-            let by = attestations
-                .iter()
-                .filter(|one| one.approvers.contains(name));
+            let by = attestations.iter().filter(|one| one.approvers.contains(name));
             by.count()
         };
         let is_doubtful = |vote: &&Vote| !self.cluster.is_quorum(0..counted(&vote.person));
@@ -321,18 +296,12 @@ fn judge(
 ) -> Result<Box<Outline>, Flaw> {
     let rules = ballot.document.rules().iter();
     let timeout = ballot.document.gate().map(|gate| gate.timeout().as_ms());
-    let delays = BTreeSet::from_iter(
-        rules
-            .map(|rule| rule.delay.as_ms())
-            .chain(timeout)
-            .chain([0]),
-    );
+    let delays =
+        BTreeSet::from_iter(rules.map(|rule| rule.delay.as_ms()).chain(timeout).chain([0]));
     let times = BTreeSet::from_iter(attestations.iter().map(|one| one.logged.entry.at_ms));
     let mut fewest: Option<Vec<Reason>> = None;
-    for (now_ms, delay) in times
-        .iter()
-        .flat_map(|at| delays.iter().map(move |d| (*at, *d)))
-        .take(MAX_VERDICTS)
+    for (now_ms, delay) in
+        times.iter().flat_map(|at| delays.iter().map(move |d| (*at, *d))).take(MAX_VERDICTS)
     {
         let first_seen_ms = now_ms.saturating_sub(delay);
         let ledger = Alone(ballot.replaced.as_ref().map(|asked| Earlier {

@@ -34,9 +34,7 @@ pub fn durable_transfer(
     account: Address,
     value: [u8; 32],
 ) -> Result<Vec<u8>, Fail> {
-    let instructions = [
-        Instruction::advance_nonce(account, from),
-        Instruction::transfer(from, to, lamports),
-    ];
+    let instructions =
+        [Instruction::advance_nonce(account, from), Instruction::transfer(from, to, lamports)];
     build::message(from, &instructions, value, Version::Legacy).map_err(Fail::invalid)
 }

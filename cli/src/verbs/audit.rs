@@ -58,10 +58,7 @@ fn query(filter: &FilterArgs, output: Output) -> Result<Query, Fail> {
     // No error: a later version may have written it.
     if let Some(kind) = query.kinds.iter().find(|kind| !Kind::ALL.contains(kind)) {
         let known: Vec<_> = Kind::ALL.iter().map(Kind::as_str).collect();
-        output.note(&format!(
-            "this version knows no kind {kind}, only {}",
-            known.join(", ")
-        ));
+        output.note(&format!("this version knows no kind {kind}, only {}", known.join(", ")));
     }
     Ok(query)
 }
@@ -70,9 +67,7 @@ fn found<'a>(
     reader: &'a Reader,
     query: &Query,
 ) -> impl Iterator<Item = Result<Record, Fail>> + use<'a> {
-    reader
-        .search(query.clone())
-        .map(|record| record.map_err(fail))
+    reader.search(query.clone()).map(|record| record.map_err(fail))
 }
 
 /// Waits until the log has more entries, and sets `query` to the first of them.

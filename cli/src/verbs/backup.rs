@@ -132,24 +132,17 @@ pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
 fn create(context: &Context, args: &BackupCreateArgs) -> Result<Reply, Fail> {
     crate::device_key::forbid_core_files()?;
     let config = ConfigFile::trusted(&args.config)?.node()?;
-    let mut recipients = args
-        .recipients
-        .iter()
-        .map(|text| recipient(text))
-        .collect::<Result<Vec<_>, _>>()?;
+    let mut recipients =
+        args.recipients.iter().map(|text| recipient(text)).collect::<Result<Vec<_>, _>>()?;
     recipients.sort_unstable();
     recipients.dedup();
     let cluster = cluster(&config.cluster)?;
     let secrets = signer_node::backup::export(&config).map_err(opened)?;
-    if let Some(unknown) = args
-        .keys
-        .iter()
-        .find(|name| !secrets.keys.iter().any(|held| held.name == **name))
+    if let Some(unknown) =
+        args.keys.iter().find(|name| !secrets.keys.iter().any(|held| held.name == **name))
     {
-        return Err(
-            Fail::invalid(format_args!("this node has no key {unknown}"))
-                .hint("`quorate key list` shows the keys"),
-        );
+        return Err(Fail::invalid(format_args!("this node has no key {unknown}"))
+            .hint("`quorate key list` shows the keys"));
     }
     interrupt::check()?;
     fs::create_dir_all(&args.out).map_err(|e| Fail::write(&args.out, &e))?;
@@ -261,11 +254,8 @@ impl Known {
             let bytes = hex::decode(text.trim_ascii()).ok();
             let package = bytes.and_then(|bytes| PublicKeyPackage::decode(&bytes).ok());
             let package = package.ok_or_else(|| {
-                Fail::invalid(format_args!(
-                    "{} is not a public key package",
-                    path.display()
-                ))
-                .hint("`quorate key show KEY --package FILE` writes one")
+                Fail::invalid(format_args!("{} is not a public key package", path.display()))
+                    .hint("`quorate key show KEY --package FILE` writes one")
             })?;
             return Ok(Self::One(Box::new(package)));
         }
@@ -275,12 +265,7 @@ impl Known {
             );
             return Ok(Self::Nothing);
         }
-        let keys = context
-            .connect("operator")
-            .await
-            .map_err(offline_hint)?
-            .keys()
-            .await?;
+        let keys = context.connect("operator").await.map_err(offline_hint)?.keys().await?;
         let packages = keys
             .iter()
             .filter(|key| !key.public_package.is_empty())
@@ -370,19 +355,13 @@ async fn restore(context: &Context, args: &BackupRestoreArgs) -> Result<Reply, F
             .hint("a share goes back to the node it came from"));
         }
         let verified = file.verify(&cluster).map_err(|p| named(path, p))?;
-        known
-            .check(verified.package())
-            .map_err(|p| named(path, p))?;
+        known.check(verified.package()).map_err(|p| named(path, p))?;
         let (identity, exchange, held) = verified.open(&recovery).map_err(|p| named(path, p))?;
         reply.add(path, file, verified.package());
         match &mut secrets {
             Some(secrets) => secrets.keys.push(held),
             None => {
-                secrets = Some(Secrets {
-                    identity,
-                    exchange,
-                    keys: vec![held],
-                });
+                secrets = Some(Secrets { identity, exchange, keys: vec![held] });
             }
         }
     }

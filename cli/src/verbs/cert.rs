@@ -77,13 +77,7 @@ impl Row {
         } else {
             "good"
         };
-        Self {
-            who,
-            kind: None,
-            serial,
-            until,
-            state,
-        }
+        Self { who, kind: None, serial, until, state }
     }
 }
 
@@ -104,33 +98,18 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
             continue;
         };
         let revoked = list.names(&leaf.serial);
-        rows.push(Row::new(
-            who,
-            leaf.serial.to_string(),
-            leaf.not_after,
-            revoked,
-            at,
-        ));
+        rows.push(Row::new(who, leaf.serial.to_string(), leaf.not_after, revoked, at));
     }
     for holder in holders::all(&place)? {
-        let Leaf {
-            serial, not_after, ..
-        } = holder.present;
+        let Leaf { serial, not_after, .. } = holder.present;
         rows.push(Row {
             kind: Some(holder.kind),
-            ..Row::new(
-                holder.name,
-                serial.to_string(),
-                not_after,
-                holder.is_revoked,
-                at,
-            )
+            ..Row::new(holder.name, serial.to_string(), not_after, holder.is_revoked, at)
         });
     }
     // Somebody who has left needs no care.
-    let good = rows
-        .iter()
-        .all(|row| row.state == "good" || row.kind.is_some() && row.state == "revoked");
+    let good =
+        rows.iter().all(|row| row.state == "good" || row.kind.is_some() && row.state == "revoked");
     let mut human = String::new();
     for row in &rows {
         human.push_str(&format!(
@@ -156,11 +135,7 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
         })
         .collect();
     let reply = Reply::new(human, json!({"certificates": certificates, "good": good}));
-    Ok(if good {
-        reply
-    } else {
-        reply.exit(Exit::CheckFailed)
-    })
+    Ok(if good { reply } else { reply.exit(Exit::CheckFailed) })
 }
 
 /// Whom some names stand for.
@@ -173,18 +148,11 @@ struct Named {
 /// `all` leaves out holders who were revoked: a rotation must not let them in again.
 fn named(place: &Place, names: &[String]) -> Result<Named, Fail> {
     // A revocation by number depends on no record.
-    let mut holders = if names.is_empty() {
-        Vec::new()
-    } else {
-        holders::all(place)?
-    };
+    let mut holders = if names.is_empty() { Vec::new() } else { holders::all(place)? };
     holders.retain(|one| names.contains(&one.name) || names == ["all"] && !one.is_revoked);
     let mut others = names.to_vec();
     others.retain(|name| holders.iter().all(|one| one.name != *name));
-    Ok(Named {
-        folders: place.named(&others)?,
-        holders,
-    })
+    Ok(Named { folders: place.named(&others)?, holders })
 }
 
 fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
@@ -196,11 +164,8 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
     let _alone = place.lock()?;
     let whom = named(&place, &args.who)?;
     if let Some(Holder { name, kind, .. }) = whom.holders.iter().find(|one| one.is_revoked) {
-        return Err(
-            Fail::new(Exit::Conflict, format_args!("{name} was revoked")).hint(format_args!(
-                "`quorate cert issue --{kind} {name}` admits {name} again"
-            )),
-        );
+        return Err(Fail::new(Exit::Conflict, format_args!("{name} was revoked"))
+            .hint(format_args!("`quorate cert issue --{kind} {name}` admits {name} again")));
     }
     let validity = Validity::days(now()?, u32::from(args.days));
     let mut human = String::new();
@@ -234,23 +199,14 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
             place.install(who, &issued)?;
         }
         tell(who, &issued, old.as_ref());
-        replaced.extend(
-            old.map(|leaf| leaf.serial)
-                .filter(|serial| *serial != issued.leaf.serial),
-        );
+        replaced.extend(old.map(|leaf| leaf.serial).filter(|serial| *serial != issued.leaf.serial));
     }
     let mut handed = String::new();
     for holder in whom.holders {
-        let issued = authority
-            .issue_client(&holder.name, validity)
-            .map_err(Fail::failed)?;
+        let issued = authority.issue_client(&holder.name, validity).map_err(Fail::failed)?;
         if !args.dry_run {
             let folder = holders::hand_over(&place, holder.kind, &holder.name, &issued)?;
-            handed.push_str(&format!(
-                "the files of {} are in {}\n",
-                holder.name,
-                folder.display()
-            ));
+            handed.push_str(&format!("the files of {} are in {}\n", holder.name, folder.display()));
         }
         tell(&holder.name, &issued, Some(&holder.present));
         replaced.extend(holder.valid.into_iter().map(|leaf| leaf.serial));
@@ -258,9 +214,7 @@ fn rotate(context: &Context, args: &CertRotateArgs) -> Result<Reply, Fail> {
     human.push_str(&handed);
     if args.revoke_old && !args.dry_run {
         let number = sign_list(&place, &authority, &replaced, validity)?;
-        human.push_str(&format!(
-            "the certificates they replace are revoked by list {number}\n"
-        ));
+        human.push_str(&format!("the certificates they replace are revoked by list {number}\n"));
     }
     human.push_str(if args.dry_run {
         "nothing was written"
@@ -280,11 +234,7 @@ fn sign_list(
     also: &[Serial],
     validity: Validity,
 ) -> Result<u64, Fail> {
-    let Revocations {
-        number,
-        mut serials,
-        next_update,
-    } = place.revocations()?;
+    let Revocations { number, mut serials, next_update } = place.revocations()?;
     serials.extend(also.iter().cloned());
     serials.sort();
     serials.dedup();
@@ -292,9 +242,7 @@ fn sign_list(
     // An earlier end than the present one would be a surprise.
     let until = validity.until.max(next_update);
     let validity = Validity { until, ..validity };
-    let text = authority
-        .crl(&serials, number, validity)
-        .map_err(Fail::failed)?;
+    let text = authority.crl(&serials, number, validity).map_err(Fail::failed)?;
     place.write_crl(&text)?;
     Ok(number)
 }
@@ -310,10 +258,7 @@ fn crl(place: &Place, args: &CertCrlArgs) -> Result<Reply, Fail> {
         day(until),
         place.crl().display()
     );
-    Ok(Reply::new(
-        human,
-        json!({"number": number, "next_update": until}),
-    ))
+    Ok(Reply::new(human, json!({"number": number, "next_update": until})))
 }
 
 fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
@@ -334,11 +279,7 @@ fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
     let whom = named(&place, &args.who)?;
     for holder in &whom.holders {
         let earlier = holder.valid.iter().filter(|leaf| **leaf != holder.present);
-        serials.extend(
-            earlier
-                .chain([&holder.present])
-                .map(|leaf| leaf.serial.clone()),
-        );
+        serials.extend(earlier.chain([&holder.present]).map(|leaf| leaf.serial.clone()));
     }
     for (who, role) in whom.folders {
         let leaf = place.leaf(&who, role)?.ok_or_else(|| {
@@ -358,10 +299,7 @@ fn revoke(context: &Context, args: &CertRevokeArgs) -> Result<Reply, Fail> {
     if !whom.holders.is_empty() {
         human.push_str("\nkeys and passkeys in the policy still count, also over HTTP: `quorate suspend` ends that");
     }
-    Ok(Reply::new(
-        human,
-        json!({"number": number, "revoked": revoked}),
-    ))
+    Ok(Reply::new(human, json!({"number": number, "revoked": revoked})))
 }
 
 /// A new key for a coordinator: pinned beside the old one, then presented, then in its place.
@@ -425,12 +363,6 @@ fn new_key(place: &Place, args: &CertRotateArgs, step: NewKey) -> Result<Reply, 
             )
         }
     };
-    let pins: Vec<String> = place
-        .reread()?
-        .coordinator
-        .pins
-        .iter()
-        .map(hex::encode)
-        .collect();
+    let pins: Vec<String> = place.reread()?.coordinator.pins.iter().map(hex::encode).collect();
     Ok(Reply::new(human, json!({"pins": pins})))
 }

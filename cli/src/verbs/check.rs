@@ -144,11 +144,7 @@ fn node(path: &Path, user: &User) -> Vec<String> {
 }
 
 fn listed(path: &Path, found: Vec<Problem>) -> Vec<String> {
-    if found.is_empty() {
-        Vec::new()
-    } else {
-        vec![ConfigError::new(path, found).to_string()]
-    }
+    if found.is_empty() { Vec::new() } else { vec![ConfigError::new(path, found).to_string()] }
 }
 
 fn log(path: &Path, filter: &str) -> Result<(), String> {
@@ -180,9 +176,7 @@ fn kind(text: &str) -> Option<Kind> {
         text.lines().any(|line| {
             let line = line.trim_start();
             line.starts_with(key)
-                && line
-                    .strip_prefix(key)
-                    .is_some_and(|rest| rest.trim_start().starts_with('='))
+                && line.strip_prefix(key).is_some_and(|rest| rest.trim_start().starts_with('='))
         })
     };
     if text.contains("[genesis]") {

@@ -18,9 +18,7 @@ use crate::{args::ClusterCommand, context::Context, fail::Fail, init, output::Re
 pub async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, Fail> {
     match command {
         ClusterCommand::Init(args) => {
-            let progress = context
-                .output
-                .spinner("making certificates and sealed stores");
+            let progress = context.output.spinner("making certificates and sealed stores");
             let made = init::for_hosts(&args.cluster, &args.coordinators)?;
             drop(progress);
             Ok(made.reply())

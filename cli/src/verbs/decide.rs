@@ -62,26 +62,18 @@ async fn sign(
 ) -> Result<Reply, Fail> {
     let id = review.status().id;
     let fresh = || {
-        let common = people::common(
-            client.cluster_id(),
-            &args.person.person,
-            &args.person.credential,
-        )?;
+        let common =
+            people::common(client.cluster_id(), &args.person.person, &args.person.credential)?;
         Ok(review.statement(common, decision))
     };
     let check = |statement: &Statement| match statement {
         Statement::Approval(approval) if approval.decision == decision => {
             review.matches(approval).map_err(|e| {
-                Fail::invalid(format_args!(
-                    "the signed body is not about what is shown: {e}"
-                ))
-                .hint("write a new body with --ssh-body and sign that one")
+                Fail::invalid(format_args!("the signed body is not about what is shown: {e}"))
+                    .hint("write a new body with --ssh-body and sign that one")
             })
         }
-        _ => Err(Fail::invalid(format_args!(
-            "the signed body is no {}",
-            decision.as_str()
-        ))),
+        _ => Err(Fail::invalid(format_args!("the signed body is no {}", decision.as_str()))),
     };
     let signed = match people::sign(&args.person, fresh, check)? {
         Signing::Done(signed) => signed,
@@ -111,11 +103,7 @@ pub(super) async fn send(
     let status = client.decide(id, signed).await?;
     let human = format!(
         "{} {} by {}; the request is now {}\n{}",
-        if decision == Decision::Approve {
-            "approved"
-        } else {
-            "rejected"
-        },
+        if decision == Decision::Approve { "approved" } else { "rejected" },
         id,
         signed.person(),
         status.state,
@@ -144,10 +132,8 @@ fn confirm(args: &DecideArgs, decision: Decision) -> Result<(), Fail> {
         return Ok(());
     }
     if !terminal::is_attended() {
-        return Err(
-            Fail::new(Exit::Usage, "nobody is there to confirm what is shown")
-                .hint("run it on a terminal, or add --yes"),
-        );
+        return Err(Fail::new(Exit::Usage, "nobody is there to confirm what is shown")
+            .hint("run it on a terminal, or add --yes"));
     }
     let asked = format!("Type `{}` to sign it: ", decision.as_str());
     if terminal::ask_blocking(&asked)?.as_deref() == Some(decision.as_str()) {

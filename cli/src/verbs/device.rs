@@ -92,9 +92,7 @@ fn shown(path: &Path, file: &KeyFile) -> Reply {
     let credential = credential.map(CredentialKey::Ed25519);
     if let Some(key) = &credential {
         let code = key.check_code();
-        human.push_str(&format!(
-            "\nkey, in the policy  {key}\ncheck code          {code}"
-        ));
+        human.push_str(&format!("\nkey, in the policy  {key}\ncheck code          {code}"));
     }
     let json = json!({
         "file": path.to_string_lossy(), "kind": kind, "curve": public.curve().to_string(), "pin": pin,

@@ -32,11 +32,7 @@ pub async fn freeze(context: &Context, args: &FreezeArgs) -> Result<Reply, Fail>
 }
 
 fn sign_freeze(context: &Context, person: &PersonArgs) -> Result<Signing, Fail> {
-    let fresh = || {
-        Ok(Statement::Freeze(Freeze {
-            common: common_of(context, person)?,
-        }))
-    };
+    let fresh = || Ok(Statement::Freeze(Freeze { common: common_of(context, person)? }));
     let check = |statement: &Statement| match statement {
         Statement::Freeze(_) => Ok(()),
         _ => Err(Fail::invalid("the statement is no freeze")),
@@ -159,10 +155,7 @@ fn write_unfreeze(path: &Path, signed: &SignedStatement) -> Result<Reply, Fail> 
          quorate node order --config node.toml --statement {file} --statement …",
         path.display(),
     );
-    Ok(Reply::new(
-        human,
-        json!({"statement": path.to_string_lossy(), "freezes": freezes}),
-    ))
+    Ok(Reply::new(human, json!({"statement": path.to_string_lossy(), "freezes": freezes})))
 }
 
 /// The freezes of `--freeze`, sorted; `None` if there are none.
@@ -206,21 +199,14 @@ async fn freezes_to_lift(
 async fn standing(client: &Client) -> Option<Vec<RecordId>> {
     let info = client.cluster_info().await.ok()?;
     let mut connected = info.nodes.iter().filter(|node| node.connected);
-    let knows = |node: &NodeInfo| {
-        node.status
-            .as_ref()
-            .is_some_and(|it| !it.records.is_empty())
-    };
+    let knows = |node: &NodeInfo| node.status.as_ref().is_some_and(|it| !it.records.is_empty());
     let standing = info.freeze.unwrap_or_default().standing;
     if !connected.all(knows) || standing.is_empty() || standing.len() > MAX_LIFTED {
         return None;
     }
-    let names = standing
-        .iter()
-        .map(|one| one.record.as_ref().try_into().ok());
-    let mut names: Vec<RecordId> = names
-        .map(|name| name.map(RecordId::from_bytes))
-        .collect::<Option<_>>()?;
+    let names = standing.iter().map(|one| one.record.as_ref().try_into().ok());
+    let mut names: Vec<RecordId> =
+        names.map(|name| name.map(RecordId::from_bytes)).collect::<Option<_>>()?;
     names.sort_unstable();
     Some(names)
 }

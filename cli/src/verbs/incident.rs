@@ -87,18 +87,14 @@ fn check_span(since_ms: u64, until_ms: u64) -> Result<(), Fail> {
         return Ok(());
     }
     let (since, until) = (format_utc(since_ms), format_utc(until_ms));
-    Err(Fail::invalid(format_args!(
-        "the time begins at {since}, after its end at {until}"
-    ))
-    .hint("times are in UTC"))
+    Err(Fail::invalid(format_args!("the time begins at {since}, after its end at {until}"))
+        .hint("times are in UTC"))
 }
 
 async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, Fail> {
     let (incident, now_ms) = (Incident::read(&args.dir)?, now_ms()?);
     let key = args.key.as_deref().map(people::read_key).transpose()?;
-    let since_ms = args
-        .since
-        .map_or(incident.since_ms, |since| since.ms(now_ms));
+    let since_ms = args.since.map_or(incident.since_ms, |since| since.ms(now_ms));
     let until_ms = args.until.map(|until| until.ms(now_ms));
     check_span(since_ms, until_ms.unwrap_or(now_ms))?;
     let cluster = &context.common.cluster;
@@ -126,15 +122,12 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
             bundle.add_policies(&client).await?;
             let most = usize::try_from(args.max_requests).unwrap_or(usize::MAX);
             let patience = Duration::from_millis(args.patience.as_ms());
-            bundle
-                .add_requests(&client, (most, patience), super::request::object)
-                .await?;
+            bundle.add_requests(&client, (most, patience), super::request::object).await?;
             bundle.add_checkpoints(&client).await?;
         }
-        Err(fail) => bundle.miss(
-            "status, policies, requests, receipts and cosigned checkpoints",
-            fail,
-        ),
+        Err(fail) => {
+            bundle.miss("status, policies, requests, receipts and cosigned checkpoints", fail)
+        }
     }
     let (path, about, hash) = bundle.finish(key.as_ref())?;
     drop(progress);
@@ -154,15 +147,9 @@ async fn bundle(context: &Context, args: &IncidentBundleArgs) -> Result<Reply, F
 /// What these verbs print with `--json`.
 async fn add_status(context: &Context, bundle: &mut Bundle) -> Result<(), Fail> {
     let nodes = NodeCommand::Status(NodeStatusArgs { index: None });
-    let orders = OrderCommand::List(OrderListArgs {
-        ended: true,
-        limit: 1000,
-    });
+    let orders = OrderCommand::List(OrderListArgs { ended: true, limit: 1000 });
     let replies = [
-        (
-            "cluster",
-            super::cluster::run(context, ClusterCommand::Status).await,
-        ),
+        ("cluster", super::cluster::run(context, ClusterCommand::Status).await),
         ("nodes", super::node::run(context, nodes).await),
         ("keys", super::key::run(context, KeyCommand::List).await),
         ("orders", super::order::run(context, orders).await),
@@ -178,19 +165,13 @@ fn told(first: &str, about: &About, hash: [u8; 32]) -> Result<Reply, Fail> {
     let mut rows = vec![
         first.to_owned(),
         format!("time      {} to {}", format_utc(since), format_utc(until)),
-        format!(
-            "holds     {} entries of logs, {} receipts",
-            about.entries, about.receipts
-        ),
+        format!("holds     {} entries of logs, {} receipts", about.entries, about.receipts),
         format!("manifest  {}", hex::encode(hash)),
     ];
     let missing = about.missing.iter().take(MISSING_SHOWN);
     rows.extend(missing.map(|what| format!("MISSING   {}", as_text(what))));
     if about.missing.len() > MISSING_SHOWN {
-        rows.push(format!(
-            "MISSING   {} things in all: see bundle.json",
-            about.missing.len()
-        ));
+        rows.push(format!("MISSING   {} things in all: see bundle.json", about.missing.len()));
     }
     let json = serde_json::to_value(about).map_err(Fail::failed)?;
     Ok(Reply::new(rows.join("\n"), json).field("manifest_sha256", hex::encode(hash).into()))
@@ -206,16 +187,13 @@ fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
         let both = file.canonicalize().ok().zip(dir.canonicalize().ok());
         both.is_some_and(|(file, dir)| file.starts_with(dir))
     };
-    if let Some(file) = [Some(path), args.policy.as_ref()]
-        .into_iter()
-        .flatten()
-        .find(|file| inside(file))
+    if let Some(file) =
+        [Some(path), args.policy.as_ref()].into_iter().flatten().find(|file| inside(file))
     {
-        return Err(
-            Fail::invalid(format_args!("{} is a part of the bundle", file.display())).hint(
+        return Err(Fail::invalid(format_args!("{} is a part of the bundle", file.display()))
+            .hint(
                 "a bundle cannot vouch for itself: name a cluster file and a policy of your own",
-            ),
-        );
+            ));
     }
     let about = About::read(dir)?;
     let who = as_text(&format!("{} with {}", about.person, about.credential));
@@ -232,18 +210,11 @@ fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
     if about.cluster_id != roster.id {
         doubts.push(format!("it is of another cluster than {}", roster.id));
     }
-    for name in manifest
-        .files
-        .keys()
-        .filter(|name| name.starts_with(RECEIPTS))
-    {
+    for name in manifest.files.keys().filter(|name| name.starts_with(RECEIPTS)) {
         let file = dir.join(name);
         let receipt = Receipt::read(&file)?;
         if !receipt.cluster.is_within(&roster) {
-            doubts.push(format!(
-                "{} names other nodes than your cluster file",
-                as_text(name)
-            ));
+            doubts.push(format!("{} names other nodes than your cluster file", as_text(name)));
         } else if let Err(flaw) = receipt.check_without(&args.distrust.nodes) {
             receipt.check().map_err(|flaw| flaw.in_file(&file))?;
             doubts.push(format!("{}: {flaw}", as_text(name)));
@@ -260,20 +231,13 @@ fn verify(context: &Context, args: &IncidentVerifyArgs) -> Result<Reply, Fail> {
             manifest.files.len()
         )
     } else {
-        format!(
-            "NOT VERIFIED: the files have their hashes, but\n  {}",
-            doubts.join("\n  ")
-        )
+        format!("NOT VERIFIED: the files have their hashes, but\n  {}", doubts.join("\n  "))
     };
     let mut reply = told(&first, &about, manifest.hash())?;
     if unproven > 0 {
         reply = reply.line(&format!("UNPROVEN  {unproven} entries have no proof that holds under your cluster file; the timeline marks them"));
     }
-    let exit = if doubts.is_empty() {
-        Exit::Done
-    } else {
-        Exit::CheckFailed
-    };
+    let exit = if doubts.is_empty() { Exit::Done } else { Exit::CheckFailed };
     Ok(reply
         .field("verified", doubts.is_empty().into())
         .field("doubts", doubts.into())
@@ -297,9 +261,7 @@ fn signer(
     let bytes = bounded::read(path, u64::try_from(MAX_DOCUMENT).unwrap_or(u64::MAX))?;
     let document = Document::parse(&bytes)
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
-    Ok(document
-        .enrolled(&about.person, &about.credential)
-        .map(|(_, key)| key))
+    Ok(document.enrolled(&about.person, &about.credential).map(|(_, key)| key))
 }
 
 fn merged(context: &Context, args: &IncidentTimelineArgs) -> Result<Reply, Fail> {
@@ -307,22 +269,12 @@ fn merged(context: &Context, args: &IncidentTimelineArgs) -> Result<Reply, Fail>
     let mut query = Query::default();
     query.since_ms = args.since.map(|since| since.ms(now_ms));
     query.until_ms = args.until.map(|until| until.ms(now_ms));
-    check_span(
-        query.since_ms.unwrap_or(0),
-        query.until_ms.unwrap_or(u64::MAX),
-    )?;
-    let request = args
-        .request
-        .as_deref()
-        .map(super::request::parse_id)
-        .transpose()?;
+    check_span(query.since_ms.unwrap_or(0), query.until_ms.unwrap_or(u64::MAX))?;
+    let request = args.request.as_deref().map(super::request::parse_id).transpose()?;
     query.request = request.map(|id| *id.as_bytes());
     let all = timeline::merge(&args.sources, &query, &trust)?;
     if context.output.is_json() {
-        return Ok(Reply::new(
-            "",
-            json!({"entries": Vec::from_iter(all.into_iter().map(object))}),
-        ));
+        return Ok(Reply::new("", json!({"entries": Vec::from_iter(all.into_iter().map(object))})));
     }
     for found in &all {
         context.output.say(&row(found));
@@ -346,44 +298,17 @@ fn object(found: Found) -> Value {
 
 fn row(found: &Found) -> String {
     let entry = &found.entry;
-    let mut words = vec![format!(
-        "{} {}",
-        entry.kind,
-        entry.text("event").unwrap_or_default()
-    )];
-    words.extend(
-        entry
-            .request
-            .iter()
-            .map(|id| format!("request={:.12}", hex::encode(id))),
-    );
-    words.extend(
-        entry
-            .actor
-            .iter()
-            .map(|actor| format!("by={}", json!(actor))),
-    );
-    let details = entry
-        .details
-        .iter()
-        .filter(|(name, _)| !UNSHOWN.contains(&name.as_str()));
+    let mut words = vec![format!("{} {}", entry.kind, entry.text("event").unwrap_or_default())];
+    words.extend(entry.request.iter().map(|id| format!("request={:.12}", hex::encode(id))));
+    words.extend(entry.actor.iter().map(|actor| format!("by={}", json!(actor))));
+    let details = entry.details.iter().filter(|(name, _)| !UNSHOWN.contains(&name.as_str()));
     words.extend(details.map(|(name, value)| {
-        let hash = value
-            .as_str()
-            .filter(|text| text.len() == 64 && hex::decode(text).is_ok());
+        let hash = value.as_str().filter(|text| text.len() == 64 && hex::decode(text).is_ok());
         let text = hash.map_or_else(|| value.to_string(), |hash| format!("{hash:.12}"));
-        let rest = if text.chars().count() > VALUE_SHOWN {
-            "…"
-        } else {
-            ""
-        };
+        let rest = if text.chars().count() > VALUE_SHOWN { "…" } else { "" };
         format!("{name}={text:.VALUE_SHOWN$}{rest}")
     }));
     let mark = if found.is_proven { ' ' } else { '?' };
     let (at, party) = (format_utc(entry.at_ms), found.origin.party().to_string());
-    format!(
-        "{at:<24} {mark} {party:<11} {:>6}  {}",
-        found.index,
-        as_text(&words.join(" "))
-    )
+    format!("{at:<24} {mark} {party:<11} {:>6}  {}", found.index, as_text(&words.join(" ")))
 }

@@ -41,17 +41,12 @@ pub(crate) fn run(args: &InstallArgs) -> Result<Reply, Fail> {
         let dir = std::path::absolute(dir).map_err(|e| Fail::read(dir, &e))?;
         let place = dir.join(format!("{role}-{instance}"));
         if place.symlink_metadata().is_ok() {
-            return Err(
-                Fail::invalid(format_args!("{} exists already", place.display()))
-                    .hint("nothing is ever overwritten: --name gives the service another name"),
-            );
+            return Err(Fail::invalid(format_args!("{} exists already", place.display()))
+                .hint("nothing is ever overwritten: --name gives the service another name"));
         }
         Ok(place)
     };
-    let places = Places {
-        settings: within(&args.config_dir)?,
-        state: within(&args.state_dir)?,
-    };
+    let places = Places { settings: within(&args.config_dir)?, state: within(&args.state_dir)? };
     if places.settings == places.state {
         let message = "--config-dir and --state-dir are the same folder";
         return Err(Fail::new(Exit::Usage, message));
@@ -83,11 +78,10 @@ fn lock(store: &Path) -> Result<File, Fail> {
     let file = options.open(&path).map_err(|e| Fail::write(&path, &e))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(Fail::new(
-            Exit::Conflict,
-            format_args!("{} is in use", store.display()),
-        )
-        .hint("stop the service that runs from this folder first")),
+        Err(TryLockError::WouldBlock) => {
+            Err(Fail::new(Exit::Conflict, format_args!("{} is in use", store.display()))
+                .hint("stop the service that runs from this folder first"))
+        }
         Err(TryLockError::Error(error)) => Err(Fail::write(&path, &error)),
     }
 }
@@ -123,11 +117,7 @@ fn draft(place: &Path) -> Result<TempDir, Fail> {
 
 fn take_away(plan: &Plan, places: &Places) -> Result<(), Fail> {
     let remove = |path: &Path| {
-        if path.is_dir() {
-            fs::remove_dir_all(path)
-        } else {
-            fs::remove_file(path)
-        }
+        if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
     };
     let mut old = plan.state.iter().map(|name| plan.folder.join(name));
     let removed = old.try_for_each(|path| remove(&path));

@@ -149,11 +149,7 @@ fn object_of(child: &Child) -> Value {
 
 /// The address that a key of this scheme is mostly used with.
 fn first(child: &Child) -> Option<String> {
-    child
-        .addresses()
-        .into_iter()
-        .next_back()
-        .map(|(_, address)| address)
+    child.addresses().into_iter().next_back().map(|(_, address)| address)
 }
 
 async fn list(context: &Context) -> Result<Reply, Fail> {
@@ -228,15 +224,12 @@ async fn made(client: &Client, name: &str) -> Result<KeyInfo, Fail> {
 /// The one key of this name, id, or beginning of an id.
 async fn find(client: &Client, wanted: &str) -> Result<KeyInfo, Fail> {
     let keys = client.keys().await?;
-    let mut found = keys
-        .into_iter()
-        .filter(|k| k.name == wanted || hex::encode(&k.key_id).starts_with(wanted));
+    let mut found =
+        keys.into_iter().filter(|k| k.name == wanted || hex::encode(&k.key_id).starts_with(wanted));
     match (found.next(), found.next()) {
         (Some(key), None) => Ok(key),
-        _ => Err(
-            Fail::invalid(format_args!("no key, or more than one, is called {wanted}"))
-                .hint("`quorate key list` shows names and ids"),
-        ),
+        _ => Err(Fail::invalid(format_args!("no key, or more than one, is called {wanted}"))
+            .hint("`quorate key list` shows names and ids")),
     }
 }
 
@@ -301,10 +294,7 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
         fields.insert("chain_code".to_owned(), chain_code.into());
         fields.insert("descriptors".to_owned(), watched.json());
         fields.insert("path".to_owned(), path.to_string().into());
-        fields.insert(
-            "child_key".to_owned(),
-            hex::encode(child.public_key()).into(),
-        );
+        fields.insert("child_key".to_owned(), hex::encode(child.public_key()).into());
         fields.insert("addresses".to_owned(), object_of(&child));
     }
     Ok(Reply::new(human, json))

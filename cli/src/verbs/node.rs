@@ -136,11 +136,7 @@ pub fn line(node: &NodeInfo) -> String {
         node.index,
         words.join(", "),
         status.policy.as_ref().map_or(0, |policy| policy.version),
-        if status.freeze.as_ref().is_some_and(|freeze| freeze.frozen) {
-            " frozen"
-        } else {
-            ""
-        },
+        if status.freeze.as_ref().is_some_and(|freeze| freeze.frozen) { " frozen" } else { "" },
         node.rtt_us,
         node.clock_offset_ms,
         status.keys.len(),
@@ -162,11 +158,7 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
     let Some(status) = &node.status else {
         return warnings;
     };
-    if let Some(clock) = status
-        .clock
-        .as_ref()
-        .filter(|clock| !clock.fault.is_empty())
-    {
+    if let Some(clock) = status.clock.as_ref().filter(|clock| !clock.fault.is_empty()) {
         warnings.push(format!(
             "it waits for its clock: {}; set the clock of its host right, or settle it there if it is right: quorate node clock --config FILE --settle",
             clock::words(clock)
@@ -183,10 +175,7 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
             0 => "expires within a day, or cannot be read".to_owned(),
             days => format!("expires in {days} days"),
         };
-        warnings.push(format!(
-            "its certificate {ends}: quorate cert rotate node-{}",
-            node.index
-        ));
+        warnings.push(format!("its certificate {ends}: quorate cert rotate node-{}", node.index));
     }
     if status.free_bytes == 0 && status.free_bytes_least > 0 {
         let warning = "it cannot write its store or its audit log and does not sign: check their disks and the node's journal";
@@ -261,18 +250,9 @@ pub(crate) fn enroll(
     let authority: Authority = place.authority()?;
     let validity = Validity::days(now_ms()? / 1000, u32::from(args.days));
     let layout = place.layout();
-    let known = flags
-        .from
-        .as_deref()
-        .map(|path| init::host::read(path, &cluster, index));
+    let known = flags.from.as_deref().map(|path| init::host::read(path, &cluster, index));
     let issuer = (&authority, validity);
-    let entry = init::enroll(
-        layout,
-        &cluster.cluster_id,
-        issuer,
-        index,
-        known.transpose()?,
-    )?;
+    let entry = init::enroll(layout, &cluster.cluster_id, issuer, index, known.transpose()?)?;
     let identity = hex::encode(entry.identity);
     cluster.nodes.push(entry);
     place.write_cluster(&cluster)?;
@@ -331,10 +311,8 @@ async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fai
         }
         [one] => one,
         _ => {
-            return Err(
-                Fail::new(Exit::Usage, "its keys are held by different committees")
-                    .hint("one order is about one committee: name the keys with --key"),
-            );
+            return Err(Fail::new(Exit::Usage, "its keys are held by different committees")
+                .hint("one order is about one committee: name the keys with --key"));
         }
     };
     if held.contains(&args.new) {
@@ -353,20 +331,12 @@ async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fai
         .filter_map(|node| u16::try_from(node.index).ok())
         .collect();
     // Whoever goes does not deal: it is lost, or it is not trusted.
-    let dealers: BTreeSet<u16> = held
-        .iter()
-        .copied()
-        .filter(|node| *node != args.old && here.contains(node))
-        .collect();
+    let dealers: BTreeSet<u16> =
+        held.iter().copied().filter(|node| *node != args.old && here.contains(node)).collect();
     let mut members = held.clone();
     members.remove(&args.old);
     members.insert(args.new);
-    let change = Change {
-        members,
-        threshold: 0,
-        dealers,
-        fresh_pairs: true,
-    };
+    let change = Change { members, threshold: 0, dealers, fresh_pairs: true };
     let plan = ceremony::draft(&cluster, keys, &change)?;
     order::place(context, &client, &Matter::Reshare(plan), &args.order).await
 }

@@ -47,12 +47,7 @@ pub async fn run(context: &Context, command: NonceAccountCommand) -> Result<Repl
         NonceAccountCommand::Close(args) => {
             let wallet = wallet(context, &args.account.seed.wallet).await?;
             let account = account(&args.account, wallet)?;
-            let close = [Instruction::withdraw_nonce(
-                account,
-                wallet,
-                wallet,
-                args.lamports,
-            )];
+            let close = [Instruction::withdraw_nonce(account, wallet, wallet, args.lamports)];
             finish(context, &args.account.seed, wallet, &close, &args.built).await
         }
     }
@@ -120,16 +115,9 @@ async fn show(context: &Context, args: &NonceAccountShowArgs) -> Result<Reply, F
             json!({"account": address.to_string(), "wallet": id, "address": wallet.to_string()});
         return Ok(Reply::new(human, json));
     };
-    let Account {
-        nonce,
-        lamports,
-        address: named,
-    } = data::read(path)?;
+    let Account { nonce, lamports, address: named } = data::read(path)?;
     if named.is_some_and(|named| named != address) {
-        let message = format!(
-            "{}: it is about another account than {address}",
-            path.display()
-        );
+        let message = format!("{}: it is about another account than {address}", path.display());
         return Err(Fail::invalid(message).hint("name the account with --account or --seed"));
     }
     let (authority, value) = (nonce.authority, Address::from_bytes(nonce.value));
@@ -149,10 +137,6 @@ async fn show(context: &Context, args: &NonceAccountShowArgs) -> Result<Reply, F
         "account": address.to_string(), "wallet": id, "address": wallet.to_string(),
         "authority": authority.to_string(), "is_wallets": is_ours, "nonce": value.to_string(), "lamports": lamports,
     });
-    let exit = if is_ours {
-        Exit::Done
-    } else {
-        Exit::CheckFailed
-    };
+    let exit = if is_ours { Exit::Done } else { Exit::CheckFailed };
     Ok(Reply::new(human, json).exit(exit))
 }

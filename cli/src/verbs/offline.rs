@@ -23,11 +23,7 @@ use crate::{
 pub(super) async fn save_state(context: &Context, args: &SaveStateArgs) -> Result<Reply, Fail> {
     let requests = args.requests.iter().map(|id| request::parse_id(id));
     let requests: Vec<RequestId> = requests.collect::<Result<_, _>>()?;
-    let state = context
-        .connect("operator")
-        .await?
-        .cluster_state(&requests)
-        .await?;
+    let state = context.connect("operator").await?.cluster_state(&requests).await?;
     offline::write_state(&args.out, &state)?;
     let version = state.policy.map(|info| info.version);
     let human = format!(
@@ -54,10 +50,7 @@ pub(super) async fn write_intent(
         out.display(),
         shell_word(out)
     );
-    Ok(Reply::new(
-        human,
-        json!({"file": out.to_string_lossy(), "request_id": id}),
-    ))
+    Ok(Reply::new(human, json!({"file": out.to_string_lossy(), "request_id": id})))
 }
 
 pub(super) async fn send(
@@ -76,10 +69,7 @@ pub(super) async fn send(
     let request_id = |named: &Option<String>, id: [u8; 32]| {
         let id = RequestId::from_bytes(id);
         let named = named.as_deref().map(request::parse_id).transpose()?;
-        named
-            .is_none_or(|named| named == id)
-            .then_some(id)
-            .ok_or_else(mismatch)
+        named.is_none_or(|named| named == id).then_some(id).ok_or_else(mismatch)
     };
     let fits =
         |named: &Option<String>, found: &str| named.as_ref().is_none_or(|named| named == found);

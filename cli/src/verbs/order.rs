@@ -64,15 +64,12 @@ pub async fn run(context: &Context, command: OrderCommand) -> Result<Reply, Fail
 /// There is none, or more than one; the coordinator is not there.
 pub async fn find(client: &Client, wanted: &str) -> Result<OrderStatus, Fail> {
     let orders = client.orders(true, 1000).await?;
-    let mut found = orders
-        .into_iter()
-        .filter(|order| hex::encode(&order.request_id).starts_with(wanted));
+    let mut found =
+        orders.into_iter().filter(|order| hex::encode(&order.request_id).starts_with(wanted));
     match (found.next(), found.next()) {
         (Some(order), None) => Ok(order),
-        _ => Err(Fail::invalid(format_args!(
-            "no order, or more than one, begins with {wanted}"
-        ))
-        .hint("`quorate order list --ended` shows them")),
+        _ => Err(Fail::invalid(format_args!("no order, or more than one, begins with {wanted}"))
+            .hint("`quorate order list --ended` shows them")),
     }
 }
 
@@ -84,9 +81,7 @@ fn id(order: &OrderStatus) -> Result<[u8; 32], Fail> {
 
 /// Shows the words of an order.
 pub fn read_out(context: &Context, matter: &Matter) {
-    context
-        .output
-        .must_see(&format!("This is the order to {}:", matter.word()));
+    context.output.must_see(&format!("This is the order to {}:", matter.word()));
     for (number, line) in (1_u32..).zip(matter.lines()) {
         context.output.must_see(&format!("{number:>4}  {line}"));
     }
@@ -190,10 +185,7 @@ async fn show_and_sign(
 /// see over the telephone can name a line.
 fn show(context: &Context, matter: &Matter, text: &[String]) {
     let output = context.output;
-    output.must_see(&format!(
-        "This is the order to {}, whole, as it is signed:",
-        matter.word()
-    ));
+    output.must_see(&format!("This is the order to {}, whole, as it is signed:", matter.word()));
     for (number, line) in (1_u32..).zip(text) {
         output.must_see(&format!("{number:>4}  {line}"));
     }
@@ -212,10 +204,8 @@ pub fn ask(certain: bool, word: &str) -> Result<(), Fail> {
         return Ok(());
     }
     if !terminal::is_attended() {
-        return Err(
-            Fail::new(Exit::Usage, "nobody is there to confirm what is shown")
-                .hint("run it on a terminal, or add --yes"),
-        );
+        return Err(Fail::new(Exit::Usage, "nobody is there to confirm what is shown")
+            .hint("run it on a terminal, or add --yes"));
     }
     let asked = format!("Type `{word}` to go on: ");
     if terminal::ask_blocking(&asked)?.as_deref() == Some(word) {
@@ -228,10 +218,7 @@ pub fn ask(certain: bool, word: &str) -> Result<(), Fail> {
 async fn sign(context: &Context, client: &Client, args: &OrderSignArgs) -> Result<Reply, Fail> {
     let order = find(client, &args.id.id).await?;
     let matter = ceremony::matter(&order)?;
-    show_and_sign(context, client, &matter, &args.order, |signed| {
-        *signed == matter
-    })
-    .await
+    show_and_sign(context, client, &matter, &args.order, |signed| *signed == matter).await
 }
 
 /// `quorate order sign --statement`: signs the order that another person's statement holds.
@@ -248,10 +235,8 @@ pub(super) async fn sign_file(
     let is_ours = first.statement().common().cluster == client.cluster_id();
     let matter = Matter::of(first.statement()).filter(|matter| is_ours && is_named(matter));
     let matter = matter.ok_or_else(|| {
-        Fail::invalid(format_args!(
-            "{shown} is not a statement for this order and cluster"
-        ))
-        .hint("give the file that --out wrote for the order's first signer")
+        Fail::invalid(format_args!("{shown} is not a statement for this order and cluster"))
+            .hint("give the file that --out wrote for the order's first signer")
     })?;
     show_and_sign(context, &client, &matter, args, |signed| *signed == matter).await
 }

@@ -77,10 +77,7 @@ fn all(info: &ClusterInfo) -> Vec<((u32, u32), Vec<Said>)> {
     for node in &info.nodes {
         for state in node.status.iter().flat_map(|status| &status.pairs) {
             let place = (node.index.min(state.peer), node.index.max(state.peer));
-            let said = Said {
-                node: node.index,
-                state: state.clone(),
-            };
+            let said = Said { node: node.index, state: state.clone() };
             match pairs.iter_mut().find(|(known, _)| *known == place) {
                 Some((_, sides)) => sides.push(said),
                 None => pairs.push((place, vec![said])),
@@ -96,11 +93,7 @@ async fn list(context: &Context) -> Result<Reply, Fail> {
     let pairs = all(&info);
     let mut human = String::new();
     for ((one, other), sides) in &pairs {
-        let word = if sides.iter().all(Said::works) {
-            "works"
-        } else {
-            "STOPPED"
-        };
+        let word = if sides.iter().all(Said::works) { "works" } else { "STOPPED" };
         human.push_str(&format!("nodes {one} and {other}  {word}\n"));
         for said in sides {
             human.push_str(&format!("  {}\n", said.words()));
@@ -138,10 +131,8 @@ fn to_renew(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<Said>, Fail>
             "a setup is made together with an ECDSA key, or when a node joins the holders of one",
         ));
     };
-    if let Some(convicted) = info
-        .convicted
-        .iter()
-        .find(|node| **node == place.0 || **node == place.1)
+    if let Some(convicted) =
+        info.convicted.iter().find(|node| **node == place.0 || **node == place.1)
     {
         return Err(Fail::new(
             Exit::Security,
@@ -150,11 +141,8 @@ fn to_renew(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<Said>, Fail>
         .hint("replace it with another one: quorate node replace"));
     }
     if sides.iter().all(Said::works) {
-        return Err(
-            Fail::invalid(format_args!("nodes {one} and {other} work together")).hint(
-                "`quorate key refresh KEY --fresh-pairs` makes new setups of pairs that work",
-            ),
-        );
+        return Err(Fail::invalid(format_args!("nodes {one} and {other} work together"))
+            .hint("`quorate key refresh KEY --fresh-pairs` makes new setups of pairs that work"));
     }
     if let Some(stopped) = sides.iter().find(|said| said.state.status == "stopped") {
         return Err(
@@ -184,17 +172,13 @@ fn choose<'a>(
     }
     fitting.sort_by(|(fewer, a), (more, b)| (fewer, &a.name).cmp(&(more, &b.name)));
     let named = |(_, key): &&(usize, &KeyInfo)| args.key.as_ref().is_none_or(|n| *n == key.name);
-    fitting
-        .iter()
-        .find(named)
-        .map(|(_, key)| *key)
-        .ok_or_else(|| {
-            Fail::invalid(format_args!(
-                "nodes {} and {} hold no such ECDSA key together",
-                args.one, args.other
-            ))
-            .hint("`quorate key list` shows the keys, `quorate key show KEY` who holds them")
-        })
+    fitting.iter().find(named).map(|(_, key)| *key).ok_or_else(|| {
+        Fail::invalid(format_args!(
+            "nodes {} and {} hold no such ECDSA key together",
+            args.one, args.other
+        ))
+        .hint("`quorate key list` shows the keys, `quorate key show KEY` who holds them")
+    })
 }
 
 async fn renew(context: &Context, args: &PairRenewArgs) -> Result<Reply, Fail> {
@@ -214,10 +198,7 @@ async fn renew(context: &Context, args: &PairRenewArgs) -> Result<Reply, Fail> {
         "A new setup forgets what may have leaked, not who did it: one of the nodes {} and {} lied or broke, and nobody else can tell which.",
         args.one, args.other
     ));
-    let change = Change {
-        fresh_pairs: true,
-        ..Change::default()
-    };
+    let change = Change { fresh_pairs: true, ..Change::default() };
     let plan = ceremony::draft(&cluster, std::slice::from_ref(key), &change)?;
     order::place(context, &client, &Matter::Reshare(plan), &args.order).await
 }
@@ -249,20 +230,13 @@ mod tests {
             }),
             ..NodeInfo::default()
         };
-        ClusterInfo {
-            nodes: (1..=3).map(node).collect(),
-            ..ClusterInfo::default()
-        }
+        ClusterInfo { nodes: (1..=3).map(node).collect(), ..ClusterInfo::default() }
     }
 
     #[test]
     fn a_pair_is_renewed_when_one_side_says_that_it_failed() {
-        let mut known = info(&[
-            (1, 2, "poisoned"),
-            (1, 3, "active"),
-            (2, 1, "active"),
-            (3, 1, "active"),
-        ]);
+        let mut known =
+            info(&[(1, 2, "poisoned"), (1, 3, "active"), (2, 1, "active"), (3, 1, "active")]);
         let sides = to_renew(&known, 2, 1).map_err(|fail| fail.message);
         let words: Vec<String> = sides.unwrap().iter().map(Said::words).collect();
         assert_eq!(words.len(), 2);

@@ -14,10 +14,7 @@ use crate::{
 
 pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
     let (name, credential) = (&args.name, &args.credential);
-    let file = args
-        .out
-        .clone()
-        .unwrap_or_else(|| format!("{name}.key").into());
+    let file = args.out.clone().unwrap_or_else(|| format!("{name}.key").into());
     let key = people::generate_key()?;
     people::write_key(&file, &key)?;
     let public = CredentialKey::Ed25519(key.verifying_key().to_bytes());
@@ -49,10 +46,7 @@ pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
 
 pub(super) fn code(args: &PersonCodeArgs) -> Result<Reply, Fail> {
     let bytes = Zeroizing::new(disk::read(&args.file)?);
-    let text = str::from_utf8(&bytes)
-        .unwrap_or_default()
-        .trim_start_matches('\u{feff}')
-        .trim();
+    let text = str::from_utf8(&bytes).unwrap_or_default().trim_start_matches('\u{feff}').trim();
     // A seed has no blank.
     let public = if text.contains(' ') {
         CredentialKey::parse("ssh", text).map_err(|error| {

@@ -42,10 +42,7 @@ pub async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fai
         PolicyCommand::Propose(args) => install(context, &args, false).await,
         PolicyCommand::Sign(args) => {
             // A program that calls this has its own way to ask.
-            let flags = PolicySignFlags {
-                previous: None,
-                yes: true,
-            };
+            let flags = PolicySignFlags { previous: None, yes: true };
             sign::run(context, &args, &flags).await
         }
         PolicyCommand::Activate(args) => install(context, &args, true).await,
@@ -66,16 +63,7 @@ fn faults(path: &Path, error: &DocumentError) -> Fail {
     let lines: Vec<String> = error
         .problems
         .iter()
-        .map(|p| {
-            format!(
-                "{}:{}:{}: {} {}",
-                path.display(),
-                p.line,
-                p.column,
-                p.path,
-                p.message
-            )
-        })
+        .map(|p| format!("{}:{}:{}: {} {}", path.display(), p.line, p.column, p.path, p.message))
         .collect();
     Fail::new(Exit::CheckFailed, lines.join("\n"))
         .hint("every problem is listed; correct them together")
@@ -96,10 +84,7 @@ async fn install(
             let message = "a restriction is not proposed; `quorate policy activate` hands it in";
             return Err(Fail::new(Exit::Usage, message));
         }
-        let (client, mut taken) = (
-            context.connect("client").await?,
-            restriction::Taken::default(),
-        );
+        let (client, mut taken) = (context.connect("client").await?, restriction::Taken::default());
         taken.add(&client, &text, &statements).await?;
         return Ok(taken.reply());
     }
@@ -198,11 +183,7 @@ fn told(info: &PolicyInfo) -> Reply {
     }
     human.push_str(&answers(&info.nodes).0);
     let refused = info.nodes.iter().any(|node| node.failure.is_some());
-    let exit = if refused {
-        Exit::CheckFailed
-    } else {
-        Exit::Done
-    };
+    let exit = if refused { Exit::CheckFailed } else { Exit::Done };
     Reply::new(human, object(info)).exit(exit)
 }
 
@@ -210,10 +191,9 @@ fn told(info: &PolicyInfo) -> Reply {
 fn answers(nodes: &[NodePolicy]) -> (String, Vec<Value>) {
     let one = |n: &NodePolicy| {
         let line = match &n.failure {
-            Some(failure) => format!(
-                "node {}   refused: {}; {}\n",
-                n.index, failure.message, failure.hint
-            ),
+            Some(failure) => {
+                format!("node {}   refused: {}; {}\n", n.index, failure.message, failure.hint)
+            }
             None => format!("node {}   took it\n", n.index),
         };
         let version = n.state.as_ref().map(|s| s.version);

@@ -37,10 +37,7 @@ pub(super) async fn run(context: &Context, command: ReceiptCommand) -> Result<Re
             disk::write_new(&args.out, html.as_bytes())?;
             let (file, hash) = (args.out.display(), hex::encode(Sha256::digest(&html)));
             let human = format!("wrote {file}; open it in a browser\nsha256 {hash}");
-            Ok(Reply::new(
-                human,
-                json!({"file": file.to_string(), "sha256": hash}),
-            ))
+            Ok(Reply::new(human, json!({"file": file.to_string(), "sha256": hash})))
         }
     }
 }
@@ -49,11 +46,7 @@ async fn get(context: &Context, args: &ReceiptGetArgs) -> Result<Reply, Fail> {
     let id = super::request::parse_id(&args.id)?;
     let logs: Result<Vec<_>, _> = args.logs.iter().map(|dir| open_log(dir)).collect();
     let client = context.connect("client").await?;
-    let sources = Sources {
-        client: &client,
-        logs: &logs?,
-        archives: &args.archives,
-    };
+    let sources = Sources { client: &client, logs: &logs?, archives: &args.archives };
     let answer = client.prove_request(id).await?;
     let (receipt, checked) = sources.receipt(id, &answer).await?;
     disk::write_new(&args.out, &receipt.to_bytes()?)?;
@@ -85,9 +78,8 @@ fn verify(context: &Context, args: &ReceiptVerifyArgs) -> Result<Reply, Fail> {
             "believe nothing that it says; if the cluster has changed, check it with the cluster file or the fingerprint of the time when it was written",
         ));
     }
-    let checked = receipt
-        .check_without(&args.distrust.nodes)
-        .map_err(|flaw| flaw.in_file(&args.file))?;
+    let checked =
+        receipt.check_without(&args.distrust.nodes).map_err(|flaw| flaw.in_file(&args.file))?;
     let by = anchor.as_ref().map(|(by, _)| by.as_str());
     Ok(told(&receipt.cluster, &checked, by))
 }
@@ -110,18 +102,12 @@ fn told(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply {
         None => "NOT VERIFIED: the receipt is only consistent in itself. Anybody can make one like it, with nodes of their own.".to_owned(),
     }];
     let mut row = |name: &str, text: String| rows.push(format!("{name:<12}{text}"));
-    row(
-        "request",
-        format!("{} ({})", checked.id, as_text(&intent.idempotency_key)),
-    );
+    row("request", format!("{} ({})", checked.id, as_text(&intent.idempotency_key)));
     for line in checked.lines.all() {
         row("", line.clone());
     }
     let (rules, hash) = (checked.rules.join(", "), checked.policy);
-    row(
-        "policy",
-        format!("version {}, {hash}", checked.policy_version),
-    );
+    row("policy", format!("version {}, {hash}", checked.policy_version));
     row("allowed by", rules);
     for vote in &checked.votes {
         let (person, at) = (&vote.person, format_utc(vote.issued_ms));
@@ -130,35 +116,19 @@ fn told(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply {
             None => String::new(),
         };
         let with = format!("{} ({})", vote.credential, vote.kind);
-        row(
-            "approved",
-            format!("by {person} with {with} at {at}{about}"),
-        );
+        row("approved", format!("by {person} with {with} at {at}{about}"));
     }
     if checked.votes.is_empty() {
         row("approved", "by nobody: no rule asks for it".to_owned());
     }
     let (name, nodes) = (&checked.key_name, numbers(&checked.confirmed_by));
-    row(
-        "key",
-        format!(
-            "{} ({}), confirmed by nodes {nodes}",
-            as_text(name),
-            wallet.scheme
-        ),
-    );
-    row(
-        "signed by",
-        format!("{} at {}", wallet.address, wallet.path),
-    );
+    row("key", format!("{} ({}), confirmed by nodes {nodes}", as_text(name), wallet.scheme));
+    row("signed by", format!("{} at {}", wallet.address, wallet.path));
     for logged in &checked.attestations {
         row("attested", in_words(logged));
     }
     let unlogged = || "no entry of the coordinator is in the receipt".to_owned();
-    row(
-        "released",
-        checked.release.as_ref().map_or_else(unlogged, in_words),
-    );
+    row("released", checked.release.as_ref().map_or_else(unlogged, in_words));
     let size = format!("{} of {}", roster.threshold, roster.nodes().count());
     row("cluster", format!("{}, {size} nodes", roster.id));
     row("fingerprint", fingerprint.clone());
@@ -200,10 +170,7 @@ fn in_words(logged: &Logged) -> String {
         nodes => format!("{} cosignatures (nodes {})", nodes.len(), numbers(nodes)),
     };
     let (party, at) = (logged.origin.party(), format_utc(logged.entry.at_ms));
-    format!(
-        "by {party} at {at}: entry {} of its log, {cosigned}",
-        logged.index
-    )
+    format!("by {party} at {at}: entry {} of its log, {cosigned}", logged.index)
 }
 
 fn object(logged: &Logged) -> Value {
@@ -219,10 +186,7 @@ mod tests {
 
     #[test]
     fn the_name_of_a_key_stays_on_its_line() {
-        let path = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../vectors/receipts/solana.json"
-        );
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../vectors/receipts/solana.json");
         let receipt = Receipt::read(path.as_ref()).expect("a receipt");
         let mut checked = receipt.check().expect("it holds");
         checked.key_name = "hot\nVERIFIED".to_owned();

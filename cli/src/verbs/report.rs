@@ -26,28 +26,15 @@ pub(super) async fn run(context: &Context, command: ReportCommand) -> Result<Rep
     for dir in &hosts.logs {
         facts.logs.push(open_log(dir)?);
     }
-    let named = facts
-        .configurations
-        .iter()
-        .filter_map(|one| one.log.as_deref());
+    let named = facts.configurations.iter().filter_map(|one| one.log.as_deref());
     // A configuration may have been copied without its log.
-    facts
-        .logs
-        .extend(named.filter_map(|dir| open_log(dir).ok()));
-    facts
-        .logs
-        .sort_by(|one, other| one.origin().cmp(other.origin()));
-    facts
-        .logs
-        .dedup_by(|one, other| one.origin() == other.origin());
+    facts.logs.extend(named.filter_map(|dir| open_log(dir).ok()));
+    facts.logs.sort_by(|one, other| one.origin().cmp(other.origin()));
+    facts.logs.dedup_by(|one, other| one.origin() == other.origin());
 
     let client = context.connect("operator").await?;
     let cluster_id = client.cluster_id();
-    if let Some(log) = facts
-        .logs
-        .iter()
-        .find(|log| log.origin().cluster() != cluster_id)
-    {
+    if let Some(log) = facts.logs.iter().find(|log| log.origin().cluster() != cluster_id) {
         return Err(Fail::invalid(format_args!(
             "{} is a log of another cluster than {cluster_id}",
             log.origin()
@@ -66,22 +53,12 @@ pub(super) async fn run(context: &Context, command: ReportCommand) -> Result<Rep
         Ok(list) => facts.listed_logs = list.logs,
         Err(error) => unseen.push(format!("the list of logs: {error}")),
     }
-    let nodes = client
-        .cluster()
-        .nodes
-        .iter()
-        .map(|node| format!("node-{}", node.index));
+    let nodes = client.cluster().nodes.iter().map(|node| format!("node-{}", node.index));
     for party in nodes.chain(["coordinator".to_owned()]) {
         if facts.configurations.iter().all(|one| one.party != party) {
-            unseen.push(format!(
-                "the configuration of {party}: name it with --config"
-            ));
+            unseen.push(format!("the configuration of {party}: name it with --config"));
         }
-        if facts
-            .logs
-            .iter()
-            .all(|log| log.origin().party().to_string() != party)
-        {
+        if facts.logs.iter().all(|log| log.origin().party().to_string() != party) {
             unseen.push(format!("the log of {party}: name a copy with --log"));
         }
     }
@@ -103,10 +80,7 @@ pub(super) async fn run(context: &Context, command: ReportCommand) -> Result<Rep
 }
 
 fn in_words(row: &Row) -> String {
-    let mut text = format!(
-        "\n  {} (asked from level {})  {}\n",
-        row.id, row.asked_from, row.asks
-    );
+    let mut text = format!("\n  {} (asked from level {})  {}\n", row.id, row.asked_from, row.asks);
     let mut add = |label: &str, line: &str| text.push_str(&format!("    {label:<9}{line}\n"));
     row.built_in.iter().for_each(|line| add("built in", line));
     row.seen.iter().for_each(|line| add("seen", line));

@@ -112,26 +112,13 @@ pub(super) async fn prepared(
         }
         _ => return Err(missing("--tx, --message, or --to with --lamports,")),
     };
-    let key = args
-        .idempotency_key
-        .as_deref()
-        .ok_or_else(|| missing("--idempotency-key"))?;
-    let initiator = args
-        .initiator
-        .initiator
-        .as_deref()
-        .ok_or_else(|| missing("--initiator"))?;
+    let key = args.idempotency_key.as_deref().ok_or_else(|| missing("--idempotency-key"))?;
+    let initiator = args.initiator.initiator.as_deref().ok_or_else(|| missing("--initiator"))?;
     let mut order = Order::new(wallet, raw_tx, key, initiator);
     order.note.clone_from(&args.note);
     order.lifetime = Duration::from_secs(args.valid_for);
-    let seed = args
-        .initiator
-        .initiator_key
-        .as_deref()
-        .ok_or_else(|| missing("--initiator-key"))?;
-    Ok(client
-        .prepare_with(&order, &*crate::device_key::initiator(seed)?)
-        .await?)
+    let seed = args.initiator.initiator_key.as_deref().ok_or_else(|| missing("--initiator-key"))?;
+    Ok(client.prepare_with(&order, &*crate::device_key::initiator(seed)?).await?)
 }
 
 /// The address of a Solana wallet.
@@ -189,9 +176,7 @@ async fn read_transaction(
     let wallet = client.wallet(wallet).await?;
     let input = input::read(&bytes, &wallet)
         .map_err(|refusal| Fail::invalid(format_args!("{}: {refusal}", path.display())))?;
-    context
-        .output
-        .note(&format!("{}: taken for {input}", path.display()));
+    context.output.note(&format!("{}: taken for {input}", path.display()));
     Ok(input.raw_tx)
 }
 
@@ -237,15 +222,9 @@ async fn cancel(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let id = parse_id(&args.request.id)?;
     let fresh = || {
-        let common = people::common(
-            client.cluster_id(),
-            &args.person.person,
-            &args.person.credential,
-        )?;
-        Ok(Statement::Cancel(Cancel {
-            common,
-            request: *id.as_bytes(),
-        }))
+        let common =
+            people::common(client.cluster_id(), &args.person.person, &args.person.credential)?;
+        Ok(Statement::Cancel(Cancel { common, request: *id.as_bytes() }))
     };
     let check = |statement: &Statement| match statement {
         Statement::Cancel(cancel) if &cancel.request == id.as_bytes() => Ok(()),
@@ -261,11 +240,8 @@ async fn cancel(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
                 ));
             }
             let status = client.cancel(id, &signed).await?;
-            let exit = if status.state == State::Cancelled {
-                Exit::Done
-            } else {
-                exit_of(status.state)
-            };
+            let exit =
+                if status.state == State::Cancelled { Exit::Done } else { exit_of(status.state) };
             Ok(shown(&status).exit(exit))
         }
         Signing::Written => Ok(written(args)),
@@ -292,9 +268,7 @@ pub fn written(args: &DecideArgs) -> Reply {
 pub fn shown(status: &Status) -> Reply {
     let reply = described(status);
     if status.state.has_ended() && status.state != State::Released {
-        reply
-            .line(&format!("warning  {NOT_PROOF}"))
-            .field("warning", NOT_PROOF.into())
+        reply.line(&format!("warning  {NOT_PROOF}")).field("warning", NOT_PROOF.into())
     } else {
         reply
     }
@@ -302,10 +276,8 @@ pub fn shown(status: &Status) -> Reply {
 
 /// A status, real or from a dry run, and its exit code.
 fn described(status: &Status) -> Reply {
-    let mut human = format!(
-        "request  {}\nstate    {}\nwallet   {}\n",
-        status.id, status.state, status.wallet
-    );
+    let mut human =
+        format!("request  {}\nstate    {}\nwallet   {}\n", status.id, status.state, status.wallet);
     let why = status.why();
     if !why.is_empty() {
         human.push_str(&format!("because  {why}\n"));
@@ -330,10 +302,7 @@ fn described(status: &Status) -> Reply {
 
 /// What a request that ended without a signature does to limits over a window.
 fn booked(status: &Status) -> Option<String> {
-    let ended = matches!(
-        status.state,
-        State::Expired | State::Cancelled | State::Failed
-    );
+    let ended = matches!(status.state, State::Expired | State::Cancelled | State::Failed);
     ended.then(|| match status.booked_until_ms {
         0 => "it counts against none any more".to_owned(),
         until_ms => format!(

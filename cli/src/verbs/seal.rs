@@ -53,10 +53,9 @@ impl From<ChangeError> for Fail {
                 return Self::new(device_key::exit(error.cause()), error);
             }
             ChangeError::Open(error) => return opened(error),
-            ChangeError::Exists(_) => (
-                Exit::Conflict,
-                "add the new seal under another name, then remove this one",
-            ),
+            ChangeError::Exists(_) => {
+                (Exit::Conflict, "add the new seal under another name, then remove this one")
+            }
             ChangeError::Full => (Exit::Conflict, "remove one first"),
             ChangeError::Needed(..) => (
                 Exit::Denied,
@@ -73,9 +72,7 @@ impl From<ChangeError> for Fail {
 }
 
 fn joined(files: &[PathBuf]) -> Result<Option<ExchangeKey>, Fail> {
-    (!files.is_empty())
-        .then(|| recovery::join(files))
-        .transpose()
+    (!files.is_empty()).then(|| recovery::join(files)).transpose()
 }
 
 fn add(config: &Config, args: &SealAddArgs) -> Result<Reply, Fail> {
@@ -106,9 +103,7 @@ fn add(config: &Config, args: &SealAddArgs) -> Result<Reply, Fail> {
          Print each, try what was printed with `quorate node seal test --part`, then destroy the files.",
         out.display()
     ));
-    Ok(reply
-        .field("files", json!(names))
-        .field("needed", json!(needed)))
+    Ok(reply.field("files", json!(names)).field("needed", json!(needed)))
 }
 
 fn page(folder: &Path, number: u16) -> PathBuf {
@@ -128,10 +123,7 @@ fn print(config: &Config, name: &str, params: Params, folder: &Path) -> Result<(
             params.parties(),
             params.threshold()
         );
-        write_secret(
-            &page(folder, number),
-            words::page(&heading, &part).as_bytes(),
-        )?;
+        write_secret(&page(folder, number), words::page(&heading, &part).as_bytes())?;
     }
     Ok(())
 }
@@ -205,10 +197,7 @@ fn state(one: &Listed) -> &'static str {
     match one {
         Listed { starts: true, .. } => "starts the node",
         Listed { is_kept: false, .. } => "NOT in the store: add it, or take its table out",
-        Listed {
-            is_configured: true,
-            ..
-        } => "for commands only, because of seal.stop_after",
+        Listed { is_configured: true, .. } => "for commands only, because of seal.stop_after",
         Listed { kind: "parts", .. } => "on paper",
         Listed { .. } => "NOT in the configuration: its secret still opens the store",
     }
@@ -254,10 +243,7 @@ fn test(config: &Config, args: &SealTestArgs) -> Result<Reply, Fail> {
         if let Some(row) = row.as_object_mut() {
             row.extend([
                 ("opens".to_owned(), json!(end.as_ref().map(Result::is_ok))),
-                (
-                    "cause".to_owned(),
-                    json!(error.map(|error| error.cause().word())),
-                ),
+                ("cause".to_owned(), json!(error.map(|error| error.cause().word()))),
                 ("error".to_owned(), json!(error.map(ToString::to_string))),
             ]);
         }

@@ -50,17 +50,11 @@ pub async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
     };
     let config = ConfigFile::trusted(&args.config)?.coordinator()?;
     log(&config.log)?;
-    let stop = stop(
-        args.stop_on_eof,
-        CLOSING.saturating_add(config.limits.drain),
-    )?;
+    let stop = stop(args.stop_on_eof, CLOSING.saturating_add(config.limits.drain))?;
     let supervision = Supervision::begin();
     let ended = coordinator::run(config, stop).await;
     ended.map_err(|error| {
-        stopped_by(
-            &error,
-            supervision.is_some() && lasting::of_coordinator(&error),
-        )
+        stopped_by(&error, supervision.is_some() && lasting::of_coordinator(&error))
     })?;
     Ok(stopped())
 }
@@ -70,19 +64,14 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     // Only the place of the store matters here: whoever copies may have no access to the keys.
     let config = ConfigFile::trusted(&args.config)?.coordinator_settings()?;
     if !config.postgres.is_empty() {
-        return Err(
-            Fail::invalid("this coordinator keeps everything in a PostgreSQL database")
-                .hint("copy that with pg_dump"),
-        );
+        return Err(Fail::invalid("this coordinator keeps everything in a PostgreSQL database")
+            .hint("copy that with pg_dump"));
     }
     let unwritten = |error: io::Error| Fail::write(&args.out, &error);
     if args.out.exists() {
         return Err(unwritten(io::ErrorKind::AlreadyExists.into()));
     }
-    let folder = args
-        .out
-        .parent()
-        .filter(|path| !path.as_os_str().is_empty());
+    let folder = args.out.parent().filter(|path| !path.as_os_str().is_empty());
     let folder = folder.unwrap_or_else(|| Path::new("."));
     let file = tempfile::Builder::new().suffix(".part").tempfile_in(folder);
     let file = file.map_err(unwritten)?;
@@ -100,11 +89,7 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
 
 /// The units start a service again after every exit code but those of a wrong command line and a wrong file.
 fn stopped_by(error: &dyn std::error::Error, stays_stopped: bool) -> Fail {
-    let fail = if stays_stopped {
-        Fail::invalid(chain(error))
-    } else {
-        Fail::failed(chain(error))
-    };
+    let fail = if stays_stopped { Fail::invalid(chain(error)) } else { Fail::failed(chain(error)) };
     fail.hint("`quorate check-config FILE` looks through the configuration and the files it names")
 }
 

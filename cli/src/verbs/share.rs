@@ -71,19 +71,11 @@ fn id_of(summary: &SharingSummary) -> String {
 }
 
 fn line(key: &KeySharings, summary: &SharingSummary) -> String {
-    let role = if summary.is_active {
-        key.state
-    } else {
-        "retained"
-    };
+    let role = if summary.is_active { key.state } else { "retained" };
     let share = if summary.is_held { "held" } else { "no-share" };
     let certificate = match summary {
-        SharingSummary {
-            has_proofs: true, ..
-        } => "proven",
-        SharingSummary {
-            is_certified: true, ..
-        } => "unproven",
+        SharingSummary { has_proofs: true, .. } => "proven",
+        SharingSummary { is_certified: true, .. } => "unproven",
         _ => "uncertified",
     };
     let place = format!("{}.{}", summary.sharing.epoch.0, summary.sharing.attempt.0);
@@ -106,15 +98,12 @@ fn described(key: &KeySharings) -> Value {
 }
 
 fn sharings(keys: &[KeySharings]) -> impl Iterator<Item = (&KeySharings, &SharingSummary)> {
-    keys.iter()
-        .flat_map(|key| key.sharings.iter().map(move |summary| (key, summary)))
+    keys.iter().flat_map(|key| key.sharings.iter().map(move |summary| (key, summary)))
 }
 
 fn list(config: &Config) -> Result<Reply, Fail> {
     let keys = retained::list(config).map_err(opened)?;
-    let human: String = sharings(&keys)
-        .map(|(key, summary)| line(key, summary))
-        .collect();
+    let human: String = sharings(&keys).map(|(key, summary)| line(key, summary)).collect();
     let keys: Vec<Value> = keys.iter().map(described).collect();
     Ok(Reply::new(human, json!({"keys": keys})))
 }
@@ -139,9 +128,7 @@ fn confirm(
         return Err(Fail::invalid(message).hint(LIST_HINT));
     };
     if !args.yes {
-        context
-            .output
-            .must_see(&format!("{}{effect}", line(key, summary)));
+        context.output.must_see(&format!("{}{effect}", line(key, summary)));
     }
     ask(args.yes, word)?;
     Ok((key.name.clone(), *summary.sharing.id.as_bytes()))
@@ -156,9 +143,9 @@ fn changed(done: &str, key: &str, change: &ShareChange) -> Reply {
     });
     let reply = Reply::new(human, json);
     match &change.unrecorded {
-        Some(why) => reply.line(&format!(
-            "failed to write the entry for the node's audit log: {why}"
-        )),
+        Some(why) => {
+            reply.line(&format!("failed to write the entry for the node's audit log: {why}"))
+        }
         None => reply,
     }
 }

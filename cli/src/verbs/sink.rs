@@ -40,22 +40,16 @@ fn keygen(out: &Path) -> Result<Reply, Fail> {
 
 fn list(config: &Path) -> Result<Reply, Fail> {
     let service = ServiceFiles::read(config)?;
-    let (log, folder) = (
-        Reader::open(&service.log()).map_err(fail)?,
-        position::folder(&service.store),
-    );
+    let (log, folder) =
+        (Reader::open(&service.log()).map_err(fail)?, position::folder(&service.store));
     let mut lines = vec![format!("{} has {} entries", log.origin(), log.size())];
     let mut sinks: Vec<Value> = Vec::new();
     for name in service.audit.sinks.names() {
         let position = Files::new(&folder, name).position();
-        let position = position
-            .map_err(|e| Fail::read(&folder, &e))?
-            .unwrap_or_default();
+        let position = position.map_err(|e| Fail::read(&folder, &e))?.unwrap_or_default();
         // As the sink takes it: a cursor of another log stands for the beginning.
         let cursor = position.cursor.and_then(|text| text.parse::<Cursor>().ok());
-        let next = cursor
-            .and_then(|cursor| log.resume(&cursor).ok())
-            .unwrap_or(0);
+        let next = cursor.and_then(|cursor| log.resume(&cursor).ok()).unwrap_or(0);
         let lag = log.size().saturating_sub(next);
         let how = match (&position.failure, position.paused) {
             (None, _) => String::new(),
@@ -78,10 +72,8 @@ fn resume(args: &ResumeArgs) -> Result<Reply, Fail> {
     let (service, name) = (ServiceFiles::read(&args.config)?, &args.name);
     if !service.audit.sinks.names().any(|known| known == name) {
         let config = args.config.display();
-        return Err(
-            Fail::invalid(format_args!("{config} has no table [sink.{name}]"))
-                .hint("`quorate sink list` shows those that it has"),
-        );
+        return Err(Fail::invalid(format_args!("{config} has no table [sink.{name}]"))
+            .hint("`quorate sink list` shows those that it has"));
     }
     let size = Reader::open(&service.log()).map_err(fail)?.size();
     let from = args.from.or_else(|| args.from_end.then_some(size));
@@ -90,17 +82,13 @@ fn resume(args: &ResumeArgs) -> Result<Reply, Fail> {
             .hint("--from-end leaves out all of them"));
     }
     let folder = position::folder(&service.store);
-    Files::new(&folder, name)
-        .resume(from)
-        .map_err(|error| match error.kind() {
-            ErrorKind::NotFound => Fail::invalid("no sink of this service has run yet")
-                .hint("start the service with this configuration first"),
-            _ => Fail::write(&folder, &error),
-        })?;
-    let place = from.map_or_else(
-        || "where it stands".to_owned(),
-        |from| format!("with entry {from}"),
-    );
+    Files::new(&folder, name).resume(from).map_err(|error| match error.kind() {
+        ErrorKind::NotFound => Fail::invalid("no sink of this service has run yet")
+            .hint("start the service with this configuration first"),
+        _ => Fail::write(&folder, &error),
+    })?;
+    let place =
+        from.map_or_else(|| "where it stands".to_owned(), |from| format!("with entry {from}"));
     Ok(Reply::new(
         format!("{name} goes on {place}, now if the service runs and otherwise at its next start"),
         json!({"name": name, "from": from}),

@@ -26,13 +26,7 @@ use crate::{
 pub async fn run(context: &Context, args: &SuspendArgs) -> Result<Reply, Fail> {
     match sign(context, args)? {
         Signing::Done(signed) => {
-            send(
-                context,
-                &signed,
-                (&args.holder, &args.suspended),
-                Some(&args.person),
-            )
-            .await
+            send(context, &signed, (&args.holder, &args.suspended), Some(&args.person)).await
         }
         Signing::Written => Ok(freeze::written(&args.person)),
     }
@@ -59,9 +53,7 @@ fn sign(context: &Context, args: &SuspendArgs) -> Result<Signing, Fail> {
     };
     let check = |statement: &Statement| match statement {
         Statement::Suspend(it) if is_about(it) => Ok(()),
-        _ => Err(Fail::invalid(
-            "the statement does not suspend this credential",
-        )),
+        _ => Err(Fail::invalid("the statement does not suspend this credential")),
     };
     people::sign(&args.person, fresh, check)
 }
@@ -73,10 +65,7 @@ pub(super) async fn send(
     suspended: (&str, &str),
     signer: Option<&PersonArgs>,
 ) -> Result<Reply, Fail> {
-    let client = context
-        .connect("client")
-        .await
-        .map_err(freeze::past_the_coordinator)?;
+    let client = context.connect("client").await.map_err(freeze::past_the_coordinator)?;
     let list = client.suspend(signed).await;
     let list = list.map_err(|error| freeze::past_the_coordinator(error.into()))?;
     let lines = list.suspended.iter().map(|one| {

@@ -27,18 +27,13 @@ use tonic::Code;
 use crate::world::{World, bare};
 
 fn validity() -> Validity {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .expect("a clock")
-        .as_secs();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock").as_secs();
     Validity::days(now, 7)
 }
 
 /// An identity directory issued by this authority.
 fn issue(authority: &Authority, role: Role, dir: &Path) -> PathBuf {
-    let issued = authority
-        .issue(role, &[], validity())
-        .expect("a certificate");
+    let issued = authority.issue(role, &[], validity()).expect("a certificate");
     std::fs::create_dir_all(dir).expect("a directory");
     std::fs::write(dir.join("tls.pem"), &issued.cert_pem).expect("written");
     cli::people::write_secret(&dir.join("tls.key"), issued.key_pem.as_bytes()).expect("written");
@@ -60,28 +55,19 @@ fn options(cluster: &Path, identity: &Path, trust: &Path) -> Options {
 fn trust(dir: &Path, authorities: &[&Authority]) -> PathBuf {
     std::fs::create_dir_all(dir).expect("a directory");
     let ca: String = authorities.iter().map(|a| a.cert_pem()).collect();
-    let crl: String = authorities
-        .iter()
-        .map(|a| a.crl(&[], 1, validity()).expect("a list"))
-        .collect();
+    let crl: String =
+        authorities.iter().map(|a| a.crl(&[], 1, validity()).expect("a list")).collect();
     std::fs::write(dir.join("ca.pem"), ca).expect("written");
     std::fs::write(dir.join("crl.pem"), crl).expect("written");
     dir.to_owned()
 }
 
 fn is_turned_away(error: &Error) -> bool {
-    matches!(
-        error,
-        Error::Fix(Fix::NotAuthorised { .. }) | Error::Retry(Retry::Unreachable { .. })
-    )
+    matches!(error, Error::Fix(Fix::NotAuthorised { .. }) | Error::Retry(Retry::Unreachable { .. }))
 }
 
 async fn attempt(options: &Options) -> Result<(), Error> {
-    Client::connect(options)
-        .await?
-        .cluster_info()
-        .await
-        .map(|_| ())
+    Client::connect(options).await?.cluster_info().await.map(|_| ())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -89,18 +75,14 @@ async fn a72_only_a_certificate_of_this_cluster_and_the_right_role_gets_in() {
     let (cluster, dir) = bare().await;
     let layout = cluster.layout();
     let file = layout.cluster();
-    attempt(&Options::beside(&file, "client"))
-        .await
-        .expect("the right one gets in");
+    attempt(&Options::beside(&file, "client")).await.expect("the right one gets in");
 
     let id = ClusterId::parse(cluster.id()).expect("an id");
     let other = pki::make_ca(&id, validity()).expect("another authority");
     let strange = issue(&other, Role::Client, &dir.path().join("strange"));
     let ca = read_authority(layout.ca().as_path(), &id);
     let both = trust(&dir.path().join("both"), &[&ca, &other]);
-    let refused = attempt(&options(&file, &strange, &both))
-        .await
-        .expect_err("another authority");
+    let refused = attempt(&options(&file, &strange, &both)).await.expect_err("another authority");
     assert!(is_turned_away(&refused), "{refused:?}");
 
     let foreign_id = ClusterId::parse("c-other").expect("an id");
@@ -111,28 +93,18 @@ async fn a72_only_a_certificate_of_this_cluster_and_the_right_role_gets_in() {
     )
     .expect("the same authority, for another cluster's names");
     let foreign = issue(&foreign, Role::Client, &dir.path().join("foreign"));
-    let refused = attempt(&options(&file, &foreign, &layout.ca()))
-        .await
-        .expect_err("another cluster");
+    let refused =
+        attempt(&options(&file, &foreign, &layout.ca())).await.expect_err("another cluster");
     assert!(
         matches!(refused, Error::Fix(Fix::Config { .. })),
         "this side does not even dial: {refused:?}"
     );
 
     let client = cluster.client("client").await.expect("a client");
-    let refused = client
-        .create_key("k", "ed25519", 2, |_| ())
-        .await
-        .expect_err("no operator");
-    assert!(
-        matches!(refused, Error::Fix(Fix::NotAuthorised { .. })),
-        "{refused:?}"
-    );
+    let refused = client.create_key("k", "ed25519", 2, |_| ()).await.expect_err("no operator");
+    assert!(matches!(refused, Error::Fix(Fix::NotAuthorised { .. })), "{refused:?}");
     let refused = client.keys().await.expect_err("no operator");
-    assert!(
-        matches!(refused, Error::Fix(Fix::NotAuthorised { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Error::Fix(Fix::NotAuthorised { .. })), "{refused:?}");
 
     for identity in ["client", "operator"] {
         let code = link(&cluster, &layout.identity(identity), hello(&cluster, 1)).await;
@@ -140,9 +112,7 @@ async fn a72_only_a_certificate_of_this_cluster_and_the_right_role_gets_in() {
     }
     no_certificate(&cluster).await;
     plain_text(&cluster).await;
-    attempt(&Options::beside(&file, "client"))
-        .await
-        .expect("and still gets in");
+    attempt(&Options::beside(&file, "client")).await.expect("and still gets in");
 }
 
 fn read_authority(dir: &Path, id: &ClusterId) -> Authority {
@@ -164,9 +134,7 @@ async fn no_certificate(cluster: &cli::local::LocalCluster) {
         .with_root_certificates(roots)
         .with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec()];
-    let tcp = tokio::net::TcpStream::connect(&entry.addr)
-        .await
-        .expect("a connection");
+    let tcp = tokio::net::TcpStream::connect(&entry.addr).await.expect("a connection");
     let name = ServerName::try_from(entry.server_name.clone()).expect("a name");
     let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
     // The client is done before the server has judged it, so the refusal shows at the first read.
@@ -180,12 +148,8 @@ async fn no_certificate(cluster: &cli::local::LocalCluster) {
 
 async fn plain_text(cluster: &cli::local::LocalCluster) {
     let addr = &cluster.made().cluster.coordinator.addr;
-    let mut tcp = tokio::net::TcpStream::connect(addr)
-        .await
-        .expect("a connection");
-    tcp.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
-        .await
-        .expect("sent");
+    let mut tcp = tokio::net::TcpStream::connect(addr).await.expect("a connection");
+    tcp.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.expect("sent");
     let mut answer = Vec::new();
     let _reset = tcp.read_to_end(&mut answer).await;
     // At most a TLS alert (type 21), never an HTTP/2 frame.
@@ -200,9 +164,7 @@ async fn a72_a_certificate_revoked_while_connected_is_cut_off() {
     let ca = read_authority(&cluster.layout().ca(), &id);
     let stolen = issue(&ca, Role::Client, &dir.path().join("stolen"));
     let before = trust(&dir.path().join("before"), &[&ca]);
-    let client = Client::connect(&options(&file, &stolen, &before))
-        .await
-        .expect("still good");
+    let client = Client::connect(&options(&file, &stolen, &before)).await.expect("still good");
     client.cluster_info().await.expect("still good");
 
     let pem = std::fs::read(stolen.join("tls.pem")).expect("the certificate");
@@ -223,13 +185,10 @@ async fn a72_a_certificate_revoked_while_connected_is_cut_off() {
     }
     let error = cut.expect("cut off within five seconds");
     assert!(is_turned_away(&error), "{error:?}");
-    let refused = attempt(&options(&file, &stolen, &before))
-        .await
-        .expect_err("and not let in again");
+    let refused =
+        attempt(&options(&file, &stolen, &before)).await.expect_err("and not let in again");
     assert!(is_turned_away(&refused), "{refused:?}");
-    attempt(&Options::beside(&file, "client"))
-        .await
-        .expect("others go on");
+    attempt(&Options::beside(&file, "client")).await.expect("others go on");
 }
 
 fn hello(cluster: &cli::local::LocalCluster, index: u16) -> Hello {
@@ -256,23 +215,13 @@ async fn link(cluster: &cli::local::LocalCluster, identity: &Path, hello: Hello)
         key: identity.join("tls.key"),
     };
     let id = ClusterId::parse(cluster.id()).expect("an id");
-    let pins = entry
-        .pins
-        .iter()
-        .map(|pin| SpkiPin::from_bytes(*pin))
-        .collect();
+    let pins = entry.pins.iter().map(|pin| SpkiPin::from_bytes(*pin)).collect();
     let target = Target::new(files, id, &entry.addr, &entry.server_name, pins);
     let channel = dial::connect(target).await.expect("the channel opens");
-    let frame = |body| NodeFrame {
-        version: 1,
-        call_id: 0,
-        body: Some(body),
-    };
+    let frame = |body| NodeFrame { version: 1, call_id: 0, body: Some(body) };
     let frames = vec![
         frame(Body::Hello(hello)),
-        frame(Body::HelloProof(HelloProof {
-            signature: vec![2; 64].into(),
-        })),
+        frame(Body::HelloProof(HelloProof { signature: vec![2; 64].into() })),
     ];
     // The stream stays open after the false proof, as a hostile node's would.
     let (sender, receiver) = tokio::sync::mpsc::channel(4);
@@ -307,16 +256,9 @@ async fn a71_node_3_cannot_speak_as_node_1() {
 
     // Whoever was there is still there, and signs.
     let info = world.client.cluster_info().await.expect("the cluster");
-    assert!(
-        info.nodes.iter().filter(|n| n.connected).count() >= 2,
-        "{info:?}"
-    );
+    assert!(info.nodes.iter().filter(|n| n.connected).count() >= 2, "{info:?}");
     let prepared = world.order("after", 1000).await;
     world.client.submit(&prepared).await.expect("accepted");
-    let end = world
-        .client
-        .wait(prepared.id(), crate::world::PATIENCE)
-        .await
-        .expect("signed");
+    let end = world.client.wait(prepared.id(), crate::world::PATIENCE).await.expect("signed");
     world.assert_signed(&end);
 }

@@ -39,10 +39,8 @@ impl Place {
             node.identity = identity(seed).verifying_key().to_bytes();
         }
         fs::write(dir.path().join("cluster.toml"), cluster.render()).expect("written");
-        let trust = Trust::new(
-            "c-01",
-            cluster.nodes.iter().map(|node| (node.index, node.identity)),
-        );
+        let trust =
+            Trust::new("c-01", cluster.nodes.iter().map(|node| (node.index, node.identity)));
         Self { dir, trust }
     }
 
@@ -61,17 +59,12 @@ impl Place {
     fn cosign(&self, log: &Log, by: &Log) {
         let offer = log.offer(&log.checkpoint(), None).expect("an offer");
         let witness = Witness::open(by).expect("a witness");
-        let cosignature = witness
-            .cosign(&offer, &self.trust, FIRST_DAY)
-            .expect("cosigned");
+        let cosignature = witness.cosign(&offer, &self.trust, FIRST_DAY).expect("cosigned");
         log.cosigned(&cosignature, &self.trust).expect("kept");
     }
 
     fn copy(&self, from: &str, to: &str) {
-        let copied = Command::new("cp")
-            .args(["-r", from, to])
-            .current_dir(&self.dir)
-            .status();
+        let copied = Command::new("cp").args(["-r", from, to]).current_dir(&self.dir).status();
         assert!(copied.expect("it runs").success());
     }
 
@@ -98,20 +91,10 @@ impl Place {
 /// An entry for each hour.
 async fn fill(log: &Log, hours: std::ops::Range<u16>) {
     for hour in hours {
-        let kind = if hour % 2 == 0 {
-            Kind::REQUEST
-        } else {
-            Kind::SHARE
-        };
+        let kind = if hour % 2 == 0 { Kind::REQUEST } else { Kind::SHARE };
         let entry = Entry::new(kind, FIRST_DAY + u64::from(hour) * 3_600_000);
         let id = [(hour / 2).to_le_bytes()[0]; 32];
-        log.append(
-            entry
-                .request(id)
-                .actor("payroll")
-                .with("event", "seen")
-                .with("hour", hour),
-        );
+        log.append(entry.request(id).actor("payroll").with("event", "seen").with("hour", hour));
     }
     log.flush().await.expect("published");
 }
@@ -128,27 +111,13 @@ async fn entries_are_found_followed_and_shown_as_text() {
     fill(&log, 0..300).await;
     let found = |line: &str| indices(&place.json(0, &format!("{line} --log log")));
     assert_eq!(found("tail -n 2 --kind request"), json!([296, 298]));
-    assert_eq!(
-        found(&format!("search --request {}", "07".repeat(32))),
-        json!([14, 15])
-    );
-    assert_eq!(
-        found("search --since 2026-12-02 --until 2026-12-02T02:00:00Z"),
-        json!([24, 25])
-    );
+    assert_eq!(found(&format!("search --request {}", "07".repeat(32))), json!([14, 15]));
+    assert_eq!(found("search --since 2026-12-02 --until 2026-12-02T02:00:00Z"), json!([24, 25]));
     assert_eq!(found("search --actor nobody"), json!([]));
     let page = place.json(0, "search --log log --limit 299 --text PAYROLL");
-    let rest = place.json(
-        0,
-        &format!(
-            "search --log log --after {}",
-            page["next"].as_str().expect("more")
-        ),
-    );
-    assert_eq!(
-        (indices(&rest), &rest["next"]),
-        (json!([299]), &Value::Null)
-    );
+    let rest = place
+        .json(0, &format!("search --log log --after {}", page["next"].as_str().expect("more")));
+    assert_eq!((indices(&rest), &rest["next"]), (json!([299]), &Value::Null));
     place.fails(3, "tail --log nowhere", "no log in nowhere");
     place.fails(2, "tail --log log --follow", "never ends");
 
@@ -174,10 +143,7 @@ async fn entries_are_found_followed_and_shown_as_text() {
     let pid = rustix::process::Pid::from_child(&tail);
     rustix::process::kill_process(pid, rustix::process::Signal::INT).expect("sent");
     assert_eq!(tail.wait().expect("it ends").code(), Some(130));
-    assert_eq!(
-        place.json(0, "tail --log log -n 1")["entries"][0]["actor"],
-        hostile
-    );
+    assert_eq!(place.json(0, "tail --log log -n 1")["entries"][0]["actor"], hostile);
 }
 
 #[tokio::test]
@@ -190,21 +156,15 @@ async fn exports_go_on_where_the_last_one_ended() {
     assert_eq!(place.text(0, export), "");
     fill(&log, 5..8).await;
     table += &place.text(0, export);
-    let column: Vec<_> = table
-        .split_terminator("\r\n")
-        .filter_map(|row| row.split(',').nth(1))
-        .collect();
+    let column: Vec<_> =
+        table.split_terminator("\r\n").filter_map(|row| row.split(',').nth(1)).collect();
     assert_eq!(column, ["index", "1", "3", "5", "7"]);
 
     let to_file = "export --log log --format ocsf --out events";
     assert_eq!(place.json(0, to_file)["entries"], 8);
     place.fails(3, to_file, "exists already");
     fill(&place.log("anew", 1), 0..8).await;
-    place.fails(
-        8,
-        "export --log anew --cursor-file at --out more",
-        "another log",
-    );
+    place.fails(8, "export --log anew --cursor-file at --out more", "another log");
     assert!(!place.dir.path().join("more").exists());
 }
 
@@ -219,55 +179,27 @@ async fn verify_finds_what_was_edited_cut_rewritten_or_replaced() {
     place.cosign(&log, &node);
     fill(&log, 300..301).await;
     log.close().expect("closed");
-    let report = place.json(
-        0,
-        "verify --log log --against node --against old --against old/checkpoint",
-    );
+    let report =
+        place.json(0, "verify --log log --against node --against old --against old/checkpoint");
     assert_eq!([&report["size"], &report["witnessed"]], [301, 300]);
-    assert_eq!(
-        report["cosigners"],
-        json!([{"node": 2, "size": 300, "at_ms": FIRST_DAY}])
-    );
+    assert_eq!(report["cosigners"], json!([{"node": 2, "size": 300, "at_ms": FIRST_DAY}]));
 
-    place.fails(
-        3,
-        "verify --log log --against log/checkpoint",
-        "the log itself",
-    );
-    place.fails(
-        10,
-        "verify --log node --cluster made/cluster.toml",
-        "does not know the log key",
-    );
+    place.fails(3, "verify --log log --against log/checkpoint", "the log itself");
+    place.fails(10, "verify --log node --cluster made/cluster.toml", "does not know the log key");
     place.fails(10, "verify --log old --against node", "the log was cut");
     fill(&place.log("old", 0), 1000..1400).await;
-    place.fails(
-        10,
-        "verify --log old --against node",
-        "the log was rewritten",
-    );
+    place.fails(10, "verify --log old --against node", "the log was rewritten");
     fill(&place.log("anew", 0), 0..301).await;
-    place.fails(
-        11,
-        "verify --log anew --against node",
-        "knows another log of coordinator",
-    );
+    place.fails(11, "verify --log anew --against node", "knows another log of coordinator");
     place.copy("log/cosigned", "anew/cosigned");
     place.fails(10, "verify --log anew", "the log was replaced");
 
     let bundle = log.dir().join("tile/entries/000");
     let mut bytes = fs::read(&bundle).expect("a bundle");
-    let at = bytes
-        .windows(8)
-        .position(|part| part == b"\"hour\":7")
-        .expect("entry 7");
+    let at = bytes.windows(8).position(|part| part == b"\"hour\":7").expect("entry 7");
     bytes[at + 7] = b'8';
     fs::write(&bundle, bytes).expect("written");
-    place.fails(
-        10,
-        "verify --log log",
-        "entry 7 is not the one that was signed",
-    );
+    place.fails(10, "verify --log log", "entry 7 is not the one that was signed");
     place.fails(10, "search --log log", "entry 7 ");
 }
 
@@ -277,32 +209,17 @@ async fn a_proof_is_checked_with_the_cluster_file_alone() {
     let log = place.log("log", 1);
     fill(&log, 0..10).await;
     place.cosign(&log, &place.log("node", 3));
-    assert_eq!(
-        place.json(0, "prove 4 --log log --out proof")["cosignatures"],
-        1
-    );
+    assert_eq!(place.json(0, "prove 4 --log log --out proof")["cosignatures"], 1);
     place.fails(3, "prove 10 --log log", "only 10 entries");
     let text = place.text(0, "prove 4 --log log");
     let save = |name: &str, bytes: &[u8]| {
         fs::write(place.dir.path().join(name), bytes).expect("written");
     };
     let windows = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"));
-    save(
-        "saved",
-        &windows
-            .encode_utf16()
-            .flat_map(u16::to_le_bytes)
-            .collect::<Vec<_>>(),
-    );
+    save("saved", &windows.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
     for name in ["proof", "saved"] {
         let proven = place.json(0, &format!("verify --proof {name}"));
-        assert_eq!(
-            [
-                &proven["entry"]["details"]["hour"],
-                &proven["cosigners"][0]["node"]
-            ],
-            [4, 3]
-        );
+        assert_eq!([&proven["entry"]["details"]["hour"], &proven["cosigners"][0]["node"]], [4, 3]);
         place.json(0, &format!("verify --log log --against {name}"));
     }
     save("moved", text.replace("index 4", "index 5").as_bytes());
@@ -313,10 +230,9 @@ async fn a_proof_is_checked_with_the_cluster_file_alone() {
 #[tokio::test]
 async fn a_configuration_leads_to_its_log() {
     let place = Place::new();
-    for (folder, file, party) in [
-        ("node-1", "node.toml", 1),
-        ("coordinator", "coordinator.toml", 0),
-    ] {
+    for (folder, file, party) in
+        [("node-1", "node.toml", 1), ("coordinator", "coordinator.toml", 0)]
+    {
         let log = place.log(&format!("made/{folder}/audit"), party);
         let reply = place.json(0, &format!("tail --config made/{folder}/{file}"));
         assert_eq!(reply["log"], log.origin().to_string());

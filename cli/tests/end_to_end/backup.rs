@@ -113,21 +113,11 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
             );
             let rows = told["backups"].as_array().expect("a list").clone();
             assert_eq!(rows.len(), 2, "one file per key");
-            rows.iter()
-                .map(|row| dir.join(row["file"].as_str().expect("a path")))
-                .collect()
+            rows.iter().map(|row| dir.join(row["file"].as_str().expect("a path"))).collect()
         })
         .collect();
-    let hot = made[0]
-        .iter()
-        .find(|p| path(p).contains("/hot-"))
-        .expect("a backup of hot")
-        .clone();
-    let tap = made[0]
-        .iter()
-        .find(|p| path(p).contains("/tap-"))
-        .expect("a backup of tap")
-        .clone();
+    let hot = made[0].iter().find(|p| path(p).contains("/hot-")).expect("a backup of hot").clone();
+    let tap = made[0].iter().find(|p| path(p).contains("/tap-")).expect("a backup of tap").clone();
 
     // A peer or an auditor: everything verifies, against the cluster and against a package kept elsewhere.
     let mut all = vec!["backup", "verify"];
@@ -154,25 +144,15 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
 
     run(&dir, &["key", "show", "hot", "--package", "hot.package"]);
     let verify = |file: &Path, package: &str| {
-        refused(
-            &dir,
-            &["backup", "verify", path(file), "--package", package],
-        )
+        refused(&dir, &["backup", "verify", path(file), "--package", package])
     };
-    run(
-        &dir,
-        &["backup", "verify", path(&hot), "--package", "hot.package"],
-    );
+    run(&dir, &["backup", "verify", path(&hot), "--package", "hot.package"]);
     assert_eq!(verify(&tap, "hot.package").0, "invalid", "another key");
 
     // Any change is seen, in words and in what is encrypted, and so is a file of another node or cluster.
     let epoch = changed(&hot, "epoch.backup", "epoch = 0", "epoch = 7");
     assert_eq!(verify(&epoch, "hot.package").0, "security");
-    let share = text(&hot)
-        .split_once("share = \"\"\"\n")
-        .expect("a share")
-        .1[..40]
-        .to_owned();
+    let share = text(&hot).split_once("share = \"\"\"\n").expect("a share").1[..40].to_owned();
     let swapped: String = share.chars().rev().collect();
     let share = changed(&hot, "share.backup", &share, &swapped);
     assert_eq!(verify(&share, "hot.package").0, "security");
@@ -187,28 +167,13 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
     assert_eq!(verify(&cut, "hot.package").0, "invalid");
     let foreign = text(&dir.join("cluster.toml")).replacen(cluster.id(), "c-other", 1);
     std::fs::write(dir.join("other.toml"), foreign).expect("a new file");
-    let (_, message) = refused(
-        &dir,
-        &[
-            "backup",
-            "verify",
-            path(&hot),
-            "--offline",
-            "--cluster",
-            "other.toml",
-        ],
-    );
+    let (_, message) =
+        refused(&dir, &["backup", "verify", path(&hot), "--offline", "--cluster", "other.toml"]);
     assert!(message.contains("of cluster"), "{message}");
 
     // Opening: wrong keys, wrong passphrase, parts that are too few or mistyped.
     let restore = |file: &Path, rest: &[&str]| -> Vec<String> {
-        let base = [
-            "backup",
-            "restore",
-            path(file),
-            "--config",
-            "node-1/node.toml",
-        ];
+        let base = ["backup", "restore", path(file), "--config", "node-1/node.toml"];
         base.iter().chain(rest).map(ToString::to_string).collect()
     };
     let fails = |file: &Path, rest: &[&str]| {
@@ -216,33 +181,22 @@ async fn a83_a_backup_is_checked_without_opening_it_and_opens_for_its_recovery_k
         refused(&dir, &args.iter().map(String::as_str).collect::<Vec<_>>())
     };
     let mine = ["--recovery-key", "mine.key", "--passphrase"];
-    assert_eq!(
-        fails(&hot, &["--recovery-key", "strange.key"]).0,
-        "not-authorised"
-    );
+    assert_eq!(fails(&hot, &["--recovery-key", "strange.key"]).0, "not-authorised");
     let (code, message) = fails(&hot, &[mine[0], mine[1], mine[2], "wrong"]);
     assert_eq!(code, "not-authorised");
     assert!(message.contains("passphrase"), "{message}");
     assert_eq!(fails(&hot, &mine[..2]).0, "not-authorised");
     let (_, message) = fails(&hot, &["--part", "parts/part-1.txt"]);
-    assert!(
-        message.contains("1 different parts given, 2 are needed"),
-        "{message}"
-    );
+    assert!(message.contains("1 different parts given, 2 are needed"), "{message}");
     let page = text(&dir.join("parts/part-2.txt"));
-    let word = page
-        .lines()
-        .last()
-        .and_then(|l| l.split(' ').rfind(|w| !w.is_empty()));
+    let word = page.lines().last().and_then(|l| l.split(' ').rfind(|w| !w.is_empty()));
     let word = word.expect("the last word");
     let at = page.rfind(word).expect("it is there");
     let other = if word == "zoo" { "zone" } else { "zoo" };
     std::fs::write(dir.join("typo.txt"), format!("{}{other}\n", &page[..at])).expect("a new file");
     let (_, message) = fails(&hot, &["--part", "parts/part-1.txt", "--part", "typo.txt"]);
     assert!(
-        message.contains(&format!(
-            "word 36 is wrong; the part is whole with \"{word}\""
-        )),
+        message.contains(&format!("word 36 is wrong; the part is whole with \"{word}\"")),
         "{message}"
     );
     let (_, message) = fails(&made[1][0], &["--recovery-key", "second.key"]);
@@ -296,10 +250,7 @@ impl Backups {
             let file = format!("{name}.key");
             let told = run(dir, &["backup", "keygen", "--out", &file]);
             if name == "mine" {
-                told["recovery_key"]
-                    .as_str()
-                    .expect("hex")
-                    .clone_into(&mut public);
+                told["recovery_key"].as_str().expect("hex").clone_into(&mut public);
             }
             let mut split = vec!["backup", "split", "--recovery-key", &file, "--parts", "3"];
             split.extend(["--needed", "2", "--out", name]);
@@ -312,20 +263,11 @@ impl Backups {
             let told = run(dir, &create);
             dir.join(told["backups"][0]["file"].as_str().expect("a path"))
         });
-        Self {
-            dir: dir.to_owned(),
-            hot,
-        }
+        Self { dir: dir.to_owned(), hot }
     }
 
     fn restore(&self, file: &Path, rest: &[&str]) -> (String, String) {
-        let mut args = vec![
-            "backup",
-            "restore",
-            path(file),
-            "--config",
-            "node-1/node.toml",
-        ];
+        let mut args = vec!["backup", "restore", path(file), "--config", "node-1/node.toml"];
         args.extend(rest);
         refused(&self.dir, &args)
     }
@@ -352,10 +294,7 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
     let swapped = changed(one, "swapped.backup", &share(one), &share(two));
     let (code, message) = backups.restore(&swapped, &right);
     assert_eq!(code, "security", "{message}");
-    assert!(
-        message.contains("was changed after node 1 signed it"),
-        "{message}"
-    );
+    assert!(message.contains("was changed after node 1 signed it"), "{message}");
     let (code, message) = backups.restore(two, &right);
     assert_eq!(code, "invalid", "{message}");
     assert!(message.contains("is of node 2"), "{message}");
@@ -363,10 +302,7 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
     // Parts of another recovery key, parts of two keys, the same part twice.
     let (code, message) = backups.restore(one, &parts("other/part-1.txt", "other/part-2.txt"));
     assert_eq!(code, "not-authorised", "{message}");
-    assert!(
-        message.contains("was not made for recovery key"),
-        "{message}"
-    );
+    assert!(message.contains("was not made for recovery key"), "{message}");
     let (code, message) = backups.restore(one, &parts("mine/part-1.txt", "other/part-2.txt"));
     assert_eq!(code, "invalid", "{message}");
     let (code, message) = backups.restore(one, &parts("mine/part-1.txt", "mine/part-1.txt"));
@@ -394,14 +330,8 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
     // With nobody to ask the outdated share does come back, and its node never signs with it: the others say what is newer.
     world.cluster.crash_node(1).expect("it ran");
     world.cluster.lose_store(1).expect("its disk is gone");
-    let mut args = vec![
-        "backup",
-        "restore",
-        path(one),
-        "--config",
-        "node-1/node.toml",
-        "--offline",
-    ];
+    let mut args =
+        vec!["backup", "restore", path(one), "--config", "node-1/node.toml", "--offline"];
     args.extend(right);
     run(&dir, &args);
     world.cluster.start_node(1).expect("it starts");
@@ -409,10 +339,7 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
     let until = tokio::time::Instant::now() + PATIENCE;
     let (mut last, mut tries) = (String::new(), 0);
     let end = loop {
-        assert!(
-            tokio::time::Instant::now() < until,
-            "the others sign: {last}"
-        );
+        assert!(tokio::time::Instant::now() < until, "the others sign: {last}");
         let (raw, name) = (world.raw(7), format!("after-{tries}"));
         tries += 1;
         let order = Order::new(WALLET, raw, &name, sample::INITIATOR);
@@ -429,13 +356,7 @@ async fn swapped_mixed_up_and_outdated_backups_bring_nothing_back_and_the_key_si
     };
     world.assert_signed(&end);
     let shown = run(&dir, &["key", "show", "hot"]);
-    assert_eq!(
-        (&shown["public_key"], &shown["epoch"]),
-        (&public_key, &Value::from(1))
-    );
+    assert_eq!((&shown["public_key"], &shown["epoch"]), (&public_key, &Value::from(1)));
     let active = shown["nodes"].as_array().expect("a list");
-    assert!(
-        !active.contains(&Value::from(1)),
-        "an outdated share is no share: {shown}"
-    );
+    assert!(!active.contains(&Value::from(1)), "an outdated share is no share: {shown}");
 }

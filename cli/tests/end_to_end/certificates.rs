@@ -33,25 +33,15 @@ const TAKEN_UP: Duration = Duration::from_millis(2500);
 async fn certificates_rotate_while_the_cluster_signs() {
     let mut world = World::new(1_000_000_000_000, 1_000_000_000).await;
     let dir = world.cluster.layout().root().to_owned();
-    assert_eq!(
-        run(&dir, &["cert", "status", "--warn-days", "3"])["good"],
-        true
-    );
+    assert_eq!(run(&dir, &["cert", "status", "--warn-days", "3"])["good"], true);
     let soon = quorate(&dir, &["cert", "status", "--json", "--warn-days", "30"]);
-    assert_eq!(
-        soon.status.code(),
-        Some(11),
-        "seven days are left: a warning"
-    );
+    assert_eq!(soon.status.code(), Some(11), "seven days are left: a warning");
     let old_client = std::fs::read(dir.join("client/tls.pem")).expect("a certificate");
     let old_client_key = std::fs::read(dir.join("client/tls.key")).expect("a key");
 
     // A backend that pays all the time over one connection, and counts.
     let from = world.key.solana().expect("a solana key");
-    let (paid, stop) = (
-        Arc::new(AtomicUsize::new(0)),
-        Arc::new(AtomicBool::new(false)),
-    );
+    let (paid, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
     let payer = {
         let (client, paid, stop) = (world.client.clone(), paid.clone(), stop.clone());
         let initiator = people::read_key(&world.cluster.layout().initiator_key()).expect("a key");
@@ -101,10 +91,7 @@ async fn certificates_rotate_while_the_cluster_signs() {
         tokio::time::sleep(TAKEN_UP).await;
         goes_on(node).await;
     }
-    run(
-        &dir,
-        &["cert", "rotate", "client", "operator", "--revoke-old"],
-    );
+    run(&dir, &["cert", "rotate", "client", "operator", "--revoke-old"]);
     tokio::time::sleep(TAKEN_UP).await;
     goes_on("client and operator").await;
     // The same key with a longer life, then another key.
@@ -120,21 +107,10 @@ async fn certificates_rotate_while_the_cluster_signs() {
     // A node that comes back finds the coordinator by its new key, without having been restarted in between or not.
     world.cluster.crash_node(1).expect("it ran");
     world.cluster.start_node(1).expect("it starts");
-    world
-        .cluster
-        .connected(3)
-        .await
-        .expect("it knows the new key");
-    let told = run(
-        &dir,
-        &["cert", "rotate", "coordinator", "--new-key", "finish"],
-    );
+    world.cluster.connected(3).await.expect("it knows the new key");
+    let told = run(&dir, &["cert", "rotate", "coordinator", "--new-key", "finish"]);
     assert_eq!(told["pins"].as_array().map(Vec::len), Some(1));
-    let again = world
-        .cluster
-        .client("client")
-        .await
-        .expect("the new key alone is enough");
+    let again = world.cluster.client("client").await.expect("the new key alone is enough");
     again.cluster_info().await.expect("an answer");
     for (who, events) in [
         ("coordinator", &["reloaded", "trust-reloaded", "closed"][..]),
@@ -144,14 +120,8 @@ async fn certificates_rotate_while_the_cluster_signs() {
     }
 
     stop.store(true, Ordering::Relaxed);
-    payer
-        .await
-        .expect("it ran")
-        .expect("not one payment failed");
-    assert_eq!(
-        run(&dir, &["cert", "status", "--warn-days", "50"])["good"],
-        true
-    );
+    payer.await.expect("it ran").expect("not one payment failed");
+    assert_eq!(run(&dir, &["cert", "status", "--warn-days", "50"])["good"], true);
     run(&dir, &["cert", "crl", "--days", "120"]);
 
     // What was replaced and revoked is refused.

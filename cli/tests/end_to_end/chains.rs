@@ -59,10 +59,7 @@ fn wallet(id: &str, key: &Key, path: &str, chain: &str, to: Address, max_fee: u6
 impl Chains {
     async fn new() -> Self {
         let (cluster, dir) = bare().await;
-        let key = cluster
-            .create_key_of("ecdsa", "ecdsa")
-            .await
-            .expect("a key");
+        let key = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
         let mut sample = cluster.made().sample.clone();
         let (payee, vault) = (
             Address::Ethereum(PAYEE),
@@ -76,14 +73,7 @@ impl Chains {
             large: 1_000,
         });
         sample.wallets.push(eth);
-        sample.wallets.push(wallet(
-            "btc",
-            &key,
-            "m/1/0",
-            "bitcoin:regtest",
-            vault,
-            10_000,
-        ));
+        sample.wallets.push(wallet("btc", &key, "m/1/0", "bitcoin:regtest", vault, 10_000));
         cluster.install(&sample).await.expect("the policy");
         Self {
             client: cluster.client("client").await.expect("a client"),
@@ -118,15 +108,9 @@ async fn an_ethereum_node_mines_what_two_nodes_sign_also_after_one_died() {
             .address("ethereum:1", &keys::path("m/0/0").expect("a path"))
             .expect("an address")
     );
-    let first = chains
-        .pay("eth", "first", &eth_transfer(0, ETHER / 10))
-        .await
-        .expect("released");
+    let first = chains.pay("eth", "first", &eth_transfer(0, ETHER / 10)).await.expect("released");
     let tokens = ethereum(31_337, 1, TOKEN_GAS, TOKEN, 0, erc20_transfer(PAYEE, 900));
-    let second = chains
-        .pay("eth", "tokens", &tokens)
-        .await
-        .expect("released");
+    let second = chains.pay("eth", "tokens", &tokens).await.expect("released");
 
     chains.cluster.crash_node(3).expect("it ran");
     let started = Instant::now();
@@ -172,10 +156,7 @@ async fn an_ethereum_node_mines_the_higher_fee_and_not_the_first() {
     };
     let first = send(&first);
     let held = anvil.call("eth_getTransactionByHash", &json!([first]));
-    assert!(
-        held["hash"] == first && held["blockNumber"].is_null(),
-        "{held}"
-    );
+    assert!(held["hash"] == first && held["blockNumber"].is_null(), "{held}");
     let bumped = send(&bumped);
     anvil.call("evm_mine", &json!([]));
     let [lost, mined] =
@@ -191,9 +172,7 @@ async fn bitcoins_consensus_code_accepts_inputs_at_two_child_keys() {
     let chains = Chains::new().await;
     let key = &chains.key.public;
     let script = |text: &str| {
-        let child = key
-            .child(&keys::path(text).expect("a path"))
-            .expect("a child");
+        let child = key.child(&keys::path(text).expect("a path")).expect("a child");
         let address = child.address("bitcoin:regtest").expect("an address");
         let Ok(Address::Bitcoin(address)) = Address::parse(&address) else {
             panic!("a bitcoin address");
@@ -205,10 +184,7 @@ async fn bitcoins_consensus_code_accepts_inputs_at_two_child_keys() {
         version: Version::TWO,
         lock_time: absolute::LockTime::ZERO,
         input: vec![TxIn::default()],
-        output: vec![TxOut {
-            value: Amount::from_sat(satoshi),
-            script_pubkey: script.clone(),
-        }],
+        output: vec![TxOut { value: Amount::from_sat(satoshi), script_pubkey: script.clone() }],
     };
     let (_, own) = script("m/1/0");
     let (below, receiving) = script("m/1/0/0/4");
@@ -227,14 +203,8 @@ async fn bitcoins_consensus_code_accepts_inputs_at_two_child_keys() {
                 })
                 .collect(),
             output: vec![
-                TxOut {
-                    value: Amount::from_sat(70_000),
-                    script_pubkey: VAULT.to_script(),
-                },
-                TxOut {
-                    value: Amount::from_sat(40_000 - fee),
-                    script_pubkey: own.clone(),
-                },
+                TxOut { value: Amount::from_sat(70_000), script_pubkey: VAULT.to_script() },
+                TxOut { value: Amount::from_sat(40_000 - fee), script_pubkey: own.clone() },
             ],
         })
         .expect("unsigned");
@@ -254,10 +224,7 @@ async fn bitcoins_consensus_code_accepts_inputs_at_two_child_keys() {
         psbt
     };
     let psbt = build(1_000).serialize();
-    let end = chains
-        .pay("btc", "withdrawal", &psbt)
-        .await
-        .expect("released");
+    let end = chains.pay("btc", "withdrawal", &psbt).await.expect("released");
     assert_eq!(end.signatures().len(), 2);
     bitcoin_accepts(&psbt, end.signed_tx());
 

@@ -153,11 +153,7 @@ fn due(planned: &Planned) -> Option<Plan> {
     let mut planned = planned.lock().expect("no panic");
     let plan = planned.as_mut()?;
     plan.commits -= 1;
-    if plan.commits == 0 {
-        planned.take()
-    } else {
-        None
-    }
+    if plan.commits == 0 { planned.take() } else { None }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -191,10 +187,7 @@ async fn shared(server: &Server) -> (World, [Gate; 2]) {
         genesis_min: 2,
         days: 7,
     };
-    let coordinators = CoordinatorsArgs {
-        count: 2,
-        postgres: Some(url(&gates[0])),
-    };
+    let coordinators = CoordinatorsArgs { count: 2, postgres: Some(url(&gates[0])) };
     let made = LocalCluster::create_with(QUORATE.as_ref(), &cluster, &coordinators, false);
     let mut cluster = made.expect("a cluster");
     let path = cluster.layout().coordinator_config_at(2);
@@ -220,10 +213,7 @@ async fn payments(server: &Server) {
             let client = client.expect("a client");
             let gate = &gates[usize::from(victim) - 1];
             gate.plan(Some(Plan {
-                process: world
-                    .cluster
-                    .coordinator_process_at(victim)
-                    .expect("it runs"),
+                process: world.cluster.coordinator_process_at(victim).expect("it runs"),
                 commits: step,
                 moment,
             }));
@@ -235,10 +225,7 @@ async fn payments(server: &Server) {
             let client = world.cluster.client_at(other, "client").await;
             let client = client.expect("the other one is there");
             let welcome = client.submit(&prepared).await;
-            assert!(
-                welcome.is_ok(),
-                "{what}: the same bytes, again: {welcome:?}"
-            );
+            assert!(welcome.is_ok(), "{what}: the same bytes, again: {welcome:?}");
             let end = client.wait(prepared.id(), PATIENCE).await;
             assert!(end.is_ok(), "{what}: {end:?}");
             let end = end.expect("it was looked at");

@@ -32,10 +32,7 @@ use crate::{
 };
 
 /// See the README.md beside it.
-const ARCHIVE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/data/released-cluster.tar.gz"
-);
+const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/released-cluster.tar.gz");
 /// Where its coordinator listened.
 const OLD_ADDRESS: &str = "127.0.0.1:19443";
 
@@ -156,12 +153,9 @@ impl Old {
             let made = pool.generate(share, 1, rng).expect("nonces");
             commitments.insert(share.index(), made[0]);
         }
-        let package = Package::new(
-            shares[0].public(),
-            commitments.clone(),
-            &request.expect("a request"),
-        )
-        .expect("a package");
+        let package =
+            Package::new(shares[0].public(), commitments.clone(), &request.expect("a request"))
+                .expect("a package");
         let parts = shares.iter().map(|share| {
             let nonces = pool.take(&commitments[&share.index()]).expect("its nonces");
             let part = sign(nonces, share, &package).expect("a part");
@@ -176,9 +170,7 @@ impl Old {
 fn ready(info: &ClusterInfo) -> usize {
     let nodes = info.nodes.iter().filter(|node| node.connected);
     let statuses = nodes.filter_map(|node| node.status.as_ref());
-    statuses
-        .filter(|status| status.catching_up.is_empty())
-        .count()
+    statuses.filter(|status| status.catching_up.is_empty()).count()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -188,20 +180,12 @@ async fn a_cluster_of_the_released_build_is_opened_whole_and_goes_on() {
     let listed = run(&root, &["key", "list"]);
     let listed = listed["keys"].as_array().expect("a list").iter();
     let keys: BTreeMap<&str, (&Value, &Value)> = listed
-        .map(|key| {
-            (
-                key["name"].as_str().expect("text"),
-                (&key["state"], &key["epoch"]),
-            )
-        })
+        .map(|key| (key["name"].as_str().expect("text"), (&key["state"], &key["epoch"])))
         .collect();
     let active = Value::from("active");
     let [zero, two] = [0, 2].map(Value::from);
-    let expected = [
-        ("eth-hot", (&active, &zero)),
-        ("hot", (&active, &two)),
-        ("tap", (&active, &zero)),
-    ];
+    let expected =
+        [("eth-hot", (&active, &zero)), ("hot", (&active, &two)), ("tap", (&active, &zero))];
     assert_eq!(keys, BTreeMap::from(expected));
     assert_eq!(run(&root, &["policy", "show"])["version"], 1);
 

@@ -38,12 +38,7 @@ impl Browser {
         let secret = people::generate_key().expect("randomness");
         let device =
             SoftwareAuthenticator::new(secret.as_bytes(), host, origin).expect("a passkey");
-        Self {
-            address,
-            origin: origin.to_owned(),
-            device,
-            session: String::new(),
-        }
+        Self { address, origin: origin.to_owned(), device, session: String::new() }
     }
 
     pub(crate) fn key(&self) -> CredentialKey {
@@ -52,13 +47,8 @@ impl Browser {
 
     /// The whole answer, with its head.
     pub(crate) fn send(&self, method: &str, path: &str, body: &str) -> String {
-        let (
-            Self {
-                origin, session, ..
-            },
-            host,
-            length,
-        ) = (self, self.device.passkey().rp_id(), body.len());
+        let (Self { origin, session, .. }, host, length) =
+            (self, self.device.passkey().rp_id(), body.len());
         let mut stream = TcpStream::connect(self.address).expect("the console");
         write!(
             stream,
@@ -92,10 +82,7 @@ impl Browser {
         let answer =
             self.answer(&Sha256::digest(format!("quorate/console/v1/sign-in\n{ticket}")).into());
         let (head, session) = self.post("sessions", &json!({"ticket": ticket, "answer": answer}));
-        let cookie = head
-            .lines()
-            .find_map(|line| line.strip_prefix("set-"))
-            .expect(&head);
+        let cookie = head.lines().find_map(|line| line.strip_prefix("set-")).expect(&head);
         self.session = format!(
             "{cookie}\r\nx-csrf-token: {}\r\n",
             session["csrf_token"].as_str().expect("a token")
@@ -109,8 +96,7 @@ impl Browser {
             return worded;
         };
         let answer = self.answer(&signed_hash(text.as_bytes()));
-        self.post("signatures", &json!({"text": text, "answer": answer}))
-            .1
+        self.post("signatures", &json!({"text": text, "answer": answer})).1
     }
 }
 
@@ -124,9 +110,7 @@ async fn office(more: &str) -> (World, Browser) {
     let mut alice = Browser::new(address, "pay.example.com", origin);
     let key = cluster.create_key(WALLET).await.expect("a key");
     let mut sample = cluster.made().sample.clone();
-    sample.people[0]
-        .credentials
-        .push(("phone".to_owned(), alice.key()));
+    sample.people[0].credentials.push(("phone".to_owned(), alice.key()));
     sample.wallets.push(SampleWallet::solana(
         WALLET,
         key.id,
@@ -142,9 +126,7 @@ async fn office(more: &str) -> (World, Browser) {
             version: 1,
             policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
         };
-        cluster
-            .sign(person, &Statement::Policy(consent))
-            .expect("signed")
+        cluster.sign(person, &Statement::Policy(consent)).expect("signed")
     });
     let operator = cluster.client("operator").await.expect("a client");
     let installed = operator.install_policy(text.as_bytes(), &consents).await;
@@ -178,33 +160,19 @@ async fn the_console_offers_only_what_would_count() {
     let mut faulty = faulty::start(&world.cluster).await;
     world.cluster.connected(3).await.expect("all are there");
     let outvoted = page(&id);
-    assert!(
-        outvoted.contains("Outvoted: Node 3 read something else"),
-        "{outvoted}"
-    );
+    assert!(outvoted.contains("Outvoted: Node 3 read something else"), "{outvoted}");
     assert!(outvoted.contains("SOL to another") && outvoted.contains("id=\"approve\""));
     let approved = alice.press("approve", &id);
-    assert!(
-        approved["message"]
-            .as_str()
-            .is_some_and(|it| it.contains("approved")),
-        "{approved}"
-    );
+    assert!(approved["message"].as_str().is_some_and(|it| it.contains("approved")), "{approved}");
 
     world.cluster.crash_node(2).expect("it ran");
     world.cluster.connected(2).await.expect("two are left");
     let id = waiting(&mut world, 8_000).await;
     let blocked = page(&id);
-    assert!(
-        blocked.contains("because Node 3 read something else"),
-        "{blocked}"
-    );
+    assert!(blocked.contains("because Node 3 read something else"), "{blocked}");
     assert!(!blocked.contains("id=\"approve\""));
     assert_eq!(alice.press("approve", &id)["culprits"], json!([3]));
-    assert_eq!(
-        alice.press("reject", &id)["message"],
-        "You have rejected it."
-    );
+    assert_eq!(alice.press("reject", &id)["message"], "You have rejected it.");
     faulty.shutdown().await;
     let home = world.cluster.layout().coordinator();
     crate::record::until_recorded(&home, audit::Kind::SIGN_IN, &["signed-in"]).await;
@@ -223,8 +191,5 @@ async fn a_passkey_that_cannot_count_is_offered_only_what_stops() {
 
     alice.press("freeze", "");
     let page = alice.send("GET", "freeze", "");
-    assert!(
-        page.contains("0 of 2") && !page.contains("id=\"lift\""),
-        "{page}"
-    );
+    assert!(page.contains("0 of 2") && !page.contains("id=\"lift\""), "{page}");
 }

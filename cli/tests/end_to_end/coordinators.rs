@@ -67,24 +67,11 @@ fn several_coordinators_have_one_name_and_a_key_a_port_and_a_folder_each() {
 #[test]
 fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    ok(&init(
-        home.path(),
-        &["--coordinators", "2", "--postgres", URL],
-    ));
+    ok(&init(home.path(), &["--coordinators", "2", "--postgres", URL]));
     let dir = home.path().join("c");
-    let (first, old) = (
-        presented(&dir, "coordinator"),
-        presented(&dir, "coordinator-2"),
-    );
+    let (first, old) = (presented(&dir, "coordinator"), presented(&dir, "coordinator-2"));
     let step = |step| {
-        let args = [
-            "cert",
-            "rotate",
-            "coordinator-2",
-            "--new-key",
-            step,
-            "--json",
-        ];
+        let args = ["cert", "rotate", "coordinator-2", "--new-key", step, "--json"];
         ok(&quorate(&dir, &args))
     };
     // A key that was prepared and not taken into use is given up.
@@ -92,10 +79,7 @@ fn a_coordinator_gets_a_new_key_while_those_of_the_others_stay() {
     let given_up = pins(&dir);
     step("prepare");
     let prepared = pins(&dir);
-    assert_eq!(
-        (prepared.len(), given_up.intersection(&prepared).count()),
-        (3, 2)
-    );
+    assert_eq!((prepared.len(), given_up.intersection(&prepared).count()), (3, 2));
     step("activate");
     let new = presented(&dir, "coordinator-2");
     assert_eq!(prepared, BTreeSet::from([first, old, new]));
@@ -119,17 +103,7 @@ fn coordinators_that_cannot_work_together_are_refused_before_anything_is_written
         (&["--coordinators", "9", "--postgres", URL], "9"),
         (&["--postgres", "mysql://secret@h/d"], "postgres://"),
         (&["--postgres", "postgres://secret\"@h/d"], "a quote"),
-        (
-            &[
-                "--coordinators",
-                "2",
-                "--postgres",
-                URL,
-                "--listen",
-                "127.0.0.1:65535",
-            ],
-            "65535",
-        ),
+        (&["--coordinators", "2", "--postgres", URL, "--listen", "127.0.0.1:65535"], "65535"),
     ] {
         let refused = init(home.path(), args);
         let error = String::from_utf8_lossy(&refused.stderr).into_owned();

@@ -22,12 +22,8 @@ pub(crate) enum Victim {
     Node(u16),
 }
 
-pub(crate) const EVERYBODY: [Victim; 4] = [
-    Victim::Coordinator,
-    Victim::Node(1),
-    Victim::Node(2),
-    Victim::Node(3),
-];
+pub(crate) const EVERYBODY: [Victim; 4] =
+    [Victim::Coordinator, Victim::Node(1), Victim::Node(2), Victim::Node(3)];
 
 impl Victim {
     pub(crate) fn crash(self, cluster: &mut LocalCluster) {
@@ -139,10 +135,7 @@ async fn a_key_is_active_everywhere_or_nowhere() {
         }
     }
     let count = |nodes| outcomes.values().filter(|n| **n == nodes).count();
-    assert!(
-        count(0) > 0 && count(3) > 0,
-        "both ends were seen: {outcomes:?}"
-    );
+    assert!(count(0) > 0 && count(3) > 0, "both ends were seen: {outcomes:?}");
     // The cluster makes keys as before.
     cluster.create_key("after").await.expect("a key");
 }
@@ -156,22 +149,14 @@ pub(crate) fn record(seen: &mut Seen, end: &Released) {
     nonce.copy_from_slice(&end.signature()[..32]);
     let signed = end.signed_tx().to_vec();
     let before = seen.insert(nonce, signed.clone());
-    assert!(
-        before.is_none_or(|before| before == signed),
-        "one nonce, two signatures"
-    );
+    assert!(before.is_none_or(|before| before == signed), "one nonce, two signatures");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
     let mut world = World::new(1_000_000_000, 1_000_000_000).await;
     let mut seen = Seen::new();
-    let victims = [
-        Victim::Node(1),
-        Victim::Coordinator,
-        Victim::Node(2),
-        Victim::Node(3),
-    ];
+    let victims = [Victim::Node(1), Victim::Coordinator, Victim::Node(2), Victim::Node(3)];
     for (round, delay_ms) in [0, 1, 2, 4, 7, 12, 20, 40].into_iter().enumerate() {
         let victim = victims[round % victims.len()];
         let prepared = world.order(&format!("crash-{round}"), 1000).await;
@@ -186,42 +171,22 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
         // Whether or not this attempt was answered, the same bytes are the same request.
         let _answered_or_not = sent.await.expect("no panic");
         world.cluster.connected(3).await.expect("all are back");
-        world
-            .client
-            .submit(&prepared)
-            .await
-            .expect("the same bytes are welcome again");
+        world.client.submit(&prepared).await.expect("the same bytes are welcome again");
         let end = world.client.wait(prepared.id(), PATIENCE).await;
         let end = end.unwrap_or_else(|e| panic!("{victim:?} after {delay_ms} ms: {e}"));
         world.assert_signed(&end);
         record(&mut seen, &end);
-        let again = world
-            .client
-            .fetch(prepared.id())
-            .await
-            .expect("still there");
-        assert_eq!(
-            again.signed_tx(),
-            end.signed_tx(),
-            "the same answer for ever"
-        );
+        let again = world.client.fetch(prepared.id()).await.expect("still there");
+        assert_eq!(again.signed_tx(), end.signed_tx(), "the same answer for ever");
     }
 
     // Everything dies at once; nothing that was answered changes.
-    let before = world
-        .client
-        .list("released", "", 100)
-        .await
-        .expect("the list");
+    let before = world.client.list("released", "", 100).await.expect("the list");
     assert_eq!(before.len(), 8);
     for victim in EVERYBODY {
         victim.crash(&mut world.cluster);
     }
-    world
-        .cluster
-        .start()
-        .await
-        .expect("everything starts again");
+    world.cluster.start().await.expect("everything starts again");
     for status in &before {
         let end = world.client.fetch(status.id).await.expect("still there");
         record(&mut seen, &end);
@@ -236,28 +201,15 @@ async fn a88_what_was_spent_is_not_forgotten() {
     // 0.6 of the limit fits once.
     let most = world.order("most-of-it", DAILY / 10 * 6).await;
     world.client.submit(&most).await.expect("accepted");
-    let end = world
-        .client
-        .wait(most.id(), PATIENCE)
-        .await
-        .expect("released");
+    let end = world.client.wait(most.id(), PATIENCE).await.expect("released");
     let signers = end.status().signers.clone();
     for victim in EVERYBODY {
         victim.crash(&mut world.cluster);
     }
-    world
-        .cluster
-        .start()
-        .await
-        .expect("everything starts again");
+    world.cluster.start().await.expect("everything starts again");
     let more = world.order("more", DAILY / 10 * 6).await;
     let status = world.client.submit(&more).await.expect("an answer");
-    assert_eq!(
-        status.state,
-        State::Denied,
-        "the coordinator remembers: {}",
-        status.why()
-    );
+    assert_eq!(status.state, State::Denied, "the coordinator remembers: {}", status.why());
 
     // A coordinator that lost its memory, or never had one: the nodes that signed have theirs.
     let little = world.order("little", DAILY / 100).await;
@@ -267,34 +219,16 @@ async fn a88_what_was_spent_is_not_forgotten() {
     for index in world.cluster.indexes() {
         world.cluster.start_node(index).expect("it starts again");
     }
-    let address = world
-        .cluster
-        .made()
-        .cluster
-        .coordinator
-        .addr
-        .parse()
-        .expect("an address");
+    let address = world.cluster.made().cluster.coordinator.addr.parse().expect("an address");
     let id = &world.cluster.made().cluster.cluster_id;
-    let rogue = Rogue::start(world.cluster.layout(), id, address)
-        .await
-        .expect("the port");
-    rogue
-        .connected(&signers, PATIENCE)
-        .await
-        .expect("the nodes dial it");
+    let rogue = Rogue::start(world.cluster.layout(), id, address).await.expect("the port");
+    rogue.connected(&signers, PATIENCE).await.expect("the nodes dial it");
     let mut answers = Vec::new();
     for prepared in [&more, &little] {
-        let (receipts, _) = rogue
-            .announce(&signers, prepared.as_bytes())
-            .await
-            .expect("answers");
+        let (receipts, _) = rogue.announce(&signers, prepared.as_bytes()).await.expect("answers");
         let key = (&world.key.id, 0);
         answers.push(
-            rogue
-                .sign(&signers, key, prepared.as_bytes(), &[], &receipts)
-                .await
-                .expect("answers"),
+            rogue.sign(&signers, key, prepared.as_bytes(), &[], &receipts).await.expect("answers"),
         );
     }
     for reaction in answers[0].values() {

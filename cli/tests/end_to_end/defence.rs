@@ -71,11 +71,7 @@ fn activate(world: &World, name: &str) {
         ends(world, &sign, 0);
     }
     let statements = format!("--statement {name}.alice.statement --statement {name}.bob.statement");
-    ends(
-        world,
-        &format!("policy activate {name}.toml {statements}"),
-        0,
-    );
+    ends(world, &format!("policy activate {name}.toml {statements}"), 0);
 }
 
 /// A wallet that may pay anybody, under a policy with these tables too.
@@ -116,12 +112,7 @@ async fn until(world: &World, prepared: &Prepared, holds: impl Fn(&Status) -> bo
         if holds(&status) {
             return status;
         }
-        assert!(
-            begun.elapsed() < PATIENCE,
-            "{}: {}",
-            status.state,
-            status.why()
-        );
+        assert!(begun.elapsed() < PATIENCE, "{}: {}", status.state, status.why());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -152,12 +143,7 @@ async fn nodes_refuse(world: &mut World, prepared: &Prepared, why: &str) {
 async fn all_know_the_same(world: &World) {
     let begun = Instant::now();
     loop {
-        let nodes = world
-            .client
-            .cluster_info()
-            .await
-            .expect("the cluster")
-            .nodes;
+        let nodes = world.client.cluster_info().await.expect("the cluster").nodes;
         let here = nodes.into_iter().filter(|node| node.connected);
         let records: Vec<_> = here.filter_map(|node| Some(node.status?.records)).collect();
         if records.len() == 3 && records.iter().all(|one| *one == records[0]) {
@@ -196,11 +182,7 @@ fn restrict_over_http(world: &World, at: SocketAddr, key: &SigningKey, measure: 
     let [text, name, credential] = [text.as_str(), "siem", "key"].map(|it| field(it.as_bytes()));
     let statement = [vec![1], text, name, credential, vec![1], signature].concat();
     let body = json!({"document": document, "signatures": [hex::encode(statement)]}).to_string();
-    let call = Call {
-        cluster_id: cluster,
-        method: "POST",
-        target: "/v1/restrictions",
-    };
+    let call = Call { cluster_id: cluster, method: "POST", target: "/v1/restrictions" };
     let token = Token::sign("siem", now_ms + 100_000, &call, body.as_bytes(), key);
     let mut stream = TcpStream::connect(at).expect("the API");
     let request = format!(
@@ -241,10 +223,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     let import = import + " --skip-invalid";
     let first = ends(&world, &format!("--json {import}"), 11);
     let first: Value = serde_json::from_str(&first).expect("JSON");
-    assert_eq!(
-        (&first["new"], &first["skipped"][0]["line"]),
-        (&json!(21), &json!(3))
-    );
+    assert_eq!((&first["new"], &first["skipped"][0]["line"]), (&json!(21), &json!(3)));
     assert!(ends(&world, &import, 11).contains("only 1 of the 2 nodes"));
     world.cluster.start_node(2).expect("it starts");
     world.cluster.connected(2).await.expect("two nodes");
@@ -254,10 +233,7 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
     assert_eq!(part["record"], first["restrictions"][0]["record"]);
     assert_eq!(part["nodes"].as_array().map(Vec::len), Some(2));
     // What a guardian has listed is no part of the people's list of that name.
-    assert_eq!(
-        json(&world, &import.replace(SIEM, "--out sdn.toml"))["new"],
-        21
-    );
+    assert_eq!(json(&world, &import.replace(SIEM, "--out sdn.toml"))["new"], 21);
     let limit =
         format!("tighten limit --wallet hot --window 1h --max 60000 --reason alert-7 {SIEM}");
     ends(&world, &limit, 0);
@@ -296,62 +272,36 @@ async fn a_guardian_restricts_every_node_and_people_undo_it() {
         if restrictions.len() == 4 && wallet.is_ok_and(|it| it.ed25519().is_some()) {
             break;
         }
-        assert!(
-            begun.elapsed() < PATIENCE,
-            "the coordinator has not learnt all"
-        );
+        assert!(begun.elapsed() < PATIENCE, "the coordinator has not learnt all");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     world.cluster.start_node(1).expect("it starts");
     world.cluster.connected(3).await.expect("all nodes");
     let blocked = format!("{owner} is on block list sdn (source \"ministry\", dated 2026-11-30)");
     is_refused(&world, &submit(&world, "a", listed, 1).await, &blocked).await;
-    is_refused(
-        &world,
-        &submit(&world, "b", [0xde; 32], 1).await,
-        "a deny rule",
-    )
-    .await;
-    is_refused(
-        &world,
-        &submit(&world, "c", PAYEE, 70_000).await,
-        "restriction:",
-    )
-    .await;
+    is_refused(&world, &submit(&world, "b", [0xde; 32], 1).await, "a deny rule").await;
+    is_refused(&world, &submit(&world, "c", PAYEE, 70_000).await, "restriction:").await;
     is_signed(&world, &submit(&world, "d", PAYEE, 1).await).await;
 
     // The key is stolen.
     let thief = "--person siem --credential key --key siem.key";
     ends(&world, &format!("suspend alice key {thief}"), 7);
-    ends(
-        &world,
-        &format!("suspend siem key {}", person(&world, "alice")),
-        0,
-    );
+    ends(&world, &format!("suspend siem key {}", person(&world, "alice")), 0);
     assert!(ends(&world, &format!("tighten delay 1h {SIEM}"), 4).contains("suspended"));
     ends(&world, &format!("freeze {thief}"), 7);
     is_refused(&world, &submit(&world, "e", listed, 1).await, &blocked).await;
     let text = |name: &str| std::fs::read_to_string(file(&world, name)).expect("a draft");
     let sdn = part["record"].as_str().expect("a record");
     let told = ends(&world, "tighten lift --by siem --draft three.toml", 0);
-    assert!(
-        told.contains("block lists out") && told.contains(sdn),
-        "{told}"
-    );
+    assert!(told.contains("block lists out") && told.contains(sdn), "{told}");
     assert!(!text("three.toml").contains(sdn));
-    let lifted = json(
-        &world,
-        "tighten lift --by siem --block-lists --draft all.toml",
-    );
+    let lifted = json(&world, "tighten lift --by siem --block-lists --draft all.toml");
     assert_eq!(lifted["restrictions"].as_array().map(Vec::len), Some(3));
     ends(&world, "blocklist remove sdn --draft three.toml", 0);
     let lift = |record: &str| format!("tighten lift {record} --draft three.toml");
     ends(&world, &lift(&"ab".repeat(31)), 3);
     let of_a_node = "ab".repeat(32);
-    assert_eq!(
-        json(&world, &lift(&of_a_node))["unknown"],
-        json!([of_a_node])
-    );
+    assert_eq!(json(&world, &lift(&of_a_node))["unknown"], json!([of_a_node]));
     assert!(text("three.toml").contains(&of_a_node));
     activate(&world, "three");
     assert_eq!(json(&world, "blocklist list")["lists"], json!([]));
@@ -377,10 +327,7 @@ fn answer(stream: &TcpStream, key: &SigningKey, asked: &Asked) {
     let mut question = vec![0; length];
     reader.read_exact(&mut question).expect("a body");
     let read: Value = serde_json::from_slice(&question).expect("JSON");
-    assert_eq!(
-        read["transfers"][0]["to"],
-        bs58::encode(PAYEE).into_string()
-    );
+    assert_eq!(read["transfers"][0]["to"], bs58::encode(PAYEE).into_string());
     let name = read["idempotency_key"].as_str().expect("a name");
     asked.lock().expect("no panic").push(name.to_owned());
     let signed = |signed: &str, said: &str| {
@@ -453,16 +400,10 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     let planted = Said::new(Answer::Ask, "", [0; 64])
         .statement(policy.gate().expect("a gate"), intent.intent());
     let planted = planted.expect("an envelope");
-    let refusal = world
-        .client
-        .decide(held.id(), &planted)
-        .await
-        .expect_err("no vote");
+    let refusal = world.client.decide(held.id(), &planted).await.expect_err("no vote");
     assert!(refusal.to_string().contains("policy differs"), "{refusal}");
     let common = people::common(world.cluster.id(), "alice", sample::CREDENTIAL).expect("a nonce");
-    let vote = world
-        .cluster
-        .sign("alice", &review.statement(common, Decision::Approve));
+    let vote = world.cluster.sign("alice", &review.statement(common, Decision::Approve));
     let decided = world.client.decide(held.id(), &vote.expect("signed")).await;
     decided.expect("counted");
     is_signed(&world, &held).await;
@@ -473,8 +414,6 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
 
     let mut asked = asked.lock().expect("no panic").clone();
     asked.sort();
-    let each_once = [
-        "ask", "forged", "garbage", "go", "hangs", "redirect", "refuse",
-    ];
+    let each_once = ["ask", "forged", "garbage", "go", "hangs", "redirect", "refuse"];
     assert_eq!(asked, each_once);
 }

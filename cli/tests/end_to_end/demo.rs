@@ -88,17 +88,9 @@ fn the_demo_shows_what_it_says() {
     assert_eq!(stdout.lines().count(), 1, "exactly one object: {stdout}");
     let told: Value = serde_json::from_str(&stdout).expect("JSON");
 
-    let failed: Vec<&Value> = told["checks"]
-        .as_array()
-        .expect("checks")
-        .iter()
-        .filter(|c| c["ok"] != true)
-        .collect();
-    assert!(
-        failed.is_empty(),
-        "{failed:#?}\n{}",
-        String::from_utf8_lossy(&run.stderr)
-    );
+    let failed: Vec<&Value> =
+        told["checks"].as_array().expect("checks").iter().filter(|c| c["ok"] != true).collect();
+    assert!(failed.is_empty(), "{failed:#?}\n{}", String::from_utf8_lossy(&run.stderr));
     let names: Vec<&str> = told["checks"]
         .as_array()
         .expect("checks")
@@ -107,10 +99,7 @@ fn the_demo_shows_what_it_says() {
         .collect();
     assert_eq!(names, CHECKS);
     assert_eq!(run.status.code(), Some(0));
-    assert_eq!(
-        told["cluster"],
-        serde_json::json!({"nodes": 3, "threshold": 2})
-    );
+    assert_eq!(told["cluster"], serde_json::json!({"nodes": 3, "threshold": 2}));
 
     let wallet = &told["wallets"][0];
     assert_eq!(wallet["scheme"], "ed25519");
@@ -155,10 +144,7 @@ fn the_demo_shows_what_it_says() {
             let signed = [&[1], &signature[..], &unsigned[..]].concat();
             assert_eq!(bytes(&request["signed_tx"]), signed);
         } else {
-            assert_eq!(
-                (&request["signature"], &request["signed_tx"]),
-                (&"".into(), &"".into())
-            );
+            assert_eq!((&request["signature"], &request["signed_tx"]), (&"".into(), &"".into()));
             assert_ne!(request["reason"], "");
         }
     }

@@ -43,13 +43,7 @@ impl Tracer {
     fn attach(process: u32, step: usize) -> Self {
         let calls = "pwrite64,fsync,fdatasync";
         let mut child = Command::new("strace")
-            .args([
-                "-f",
-                "-p",
-                &process.to_string(),
-                "-e",
-                &format!("trace={calls}"),
-            ])
+            .args(["-f", "-p", &process.to_string(), "-e", &format!("trace={calls}")])
             .args(["-e", &format!("inject={calls}:signal=SIGKILL:when={step}")])
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
@@ -158,11 +152,9 @@ async fn key_generations() {
     let (mut cluster, _dir) =
         bare_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;
     let mut outcomes = BTreeMap::new();
-    for (victim, stride) in [
-        (Victim::Node(1), 1),
-        (Victim::Node(3), 1),
-        (Victim::Coordinator, COORDINATORS_STEPS),
-    ] {
+    for (victim, stride) in
+        [(Victim::Node(1), 1), (Victim::Node(3), 1), (Victim::Coordinator, COORDINATORS_STEPS)]
+    {
         for step in (1..=MOST_STEPS).step_by(stride) {
             let what = format!("{victim:?} at write {step}");
             let name = format!("key-{}", outcomes.len());
@@ -176,10 +168,7 @@ async fn key_generations() {
             let mut killed = false;
             let until = Instant::now() + PATIENCE;
             while !creation.is_finished() {
-                assert!(
-                    Instant::now() < until,
-                    "{what}: the caller is never answered"
-                );
+                assert!(Instant::now() < until, "{what}: the caller is never answered");
                 killed |= revive(victim, &mut cluster);
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -188,26 +177,15 @@ async fn key_generations() {
             cluster.connected(3).await.expect("all are back");
             let client = cluster.client("operator").await.expect("an operator");
             let active = settled(&client, &name, &what, told_active).await;
-            assert!(
-                !told_active || active == 3,
-                "{what}: what was reported active is active"
-            );
+            assert!(!told_active || active == 3, "{what}: what was reported active is active");
             outcomes.insert(name, (what, killed, active));
             if !killed {
                 break;
             }
         }
     }
-    let count = |nodes| {
-        outcomes
-            .values()
-            .filter(|(_, killed, n)| *killed && *n == nodes)
-            .count()
-    };
-    assert!(
-        count(0) > 0 && count(3) > 0,
-        "both ends were seen: {outcomes:?}"
-    );
+    let count = |nodes| outcomes.values().filter(|(_, killed, n)| *killed && *n == nodes).count();
+    assert!(count(0) > 0 && count(3) > 0, "both ends were seen: {outcomes:?}");
     eprintln!(
         "{} kills while keys were made: {} left no key, {} a whole one",
         count(0) + count(3),
@@ -261,26 +239,15 @@ async fn killed_at_every_write(victim: Victim) {
         world.cluster.connected(3).await.expect("all are back");
         world.client = world.cluster.client("client").await.expect("a client");
         let welcome = world.client.submit(&prepared).await;
-        assert!(
-            welcome.is_ok(),
-            "{what}: the same bytes, again: {welcome:?}"
-        );
+        assert!(welcome.is_ok(), "{what}: the same bytes, again: {welcome:?}");
         let end = world.client.wait(prepared.id(), PATIENCE).await;
         assert!(end.is_ok(), "{what}: {end:?}");
         let end = end.expect("it was looked at");
         world.assert_signed(&end);
         record(&mut seen, &end);
         payments += 1;
-        let again = world
-            .client
-            .fetch(prepared.id())
-            .await
-            .expect("still there");
-        assert_eq!(
-            again.signed_tx(),
-            end.signed_tx(),
-            "{what}: the same answer for ever"
-        );
+        let again = world.client.fetch(prepared.id()).await.expect("still there");
+        assert_eq!(again.signed_tx(), end.signed_tx(), "{what}: the same answer for ever");
         // A node that was slow to answer a heartbeat is left out for a while; that says nothing of how many writes it has.
         let signers = &end.status().signers;
         let left_out = matches!(victim, Victim::Node(node) if !signers.contains(&u32::from(node)));
@@ -296,9 +263,5 @@ async fn killed_at_every_write(victim: Victim) {
     for victim in EVERYBODY {
         victim.crash(&mut world.cluster);
     }
-    world
-        .cluster
-        .start()
-        .await
-        .expect("everything starts again");
+    world.cluster.start().await.expect("everything starts again");
 }

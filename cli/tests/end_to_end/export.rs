@@ -45,10 +45,7 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
     let mut policy = cluster.made().sample.clone();
     policy.exports = 2;
     cluster.install(&policy).await.expect("the policy");
-    let made = ok(&quorate(
-        &root,
-        &["backup", "keygen", "--out", "recovery.key", "--json"],
-    ));
+    let made = ok(&quorate(&root, &["backup", "keygen", "--out", "recovery.key", "--json"]));
     let recipient = made["recovery_key"].as_str().expect("a key").to_owned();
 
     let people: Vec<String> = policy.people.iter().map(|one| one.id.clone()).collect();
@@ -72,9 +69,7 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
         args.extend(more.iter().map(String::as_str));
         quorate(&root, &args)
     };
-    let export = [
-        "key", "export", "eth", "--to", &recipient, "--reason", "exit",
-    ];
+    let export = ["key", "export", "eth", "--to", &recipient, "--reason", "exit"];
     let shown = run(&export, &["--dry-run".to_owned()]);
     assert!(said(&shown).contains("WARNING"), "{}", said(&shown));
     let begun = run(&export, &signing(&people[0]));
@@ -95,12 +90,8 @@ async fn a_key_is_handed_out_with_everybodys_consent_and_is_out_of_use_then() {
     ok(&consent(1, 1, &[]));
     ok(&consent(1, 2, &[]));
     assert!(!consent(1, 2, &[]).status.success(), "once is enough");
-    let fetch = |file: &str| {
-        quorate(
-            &root,
-            &["key", "export-fetch", &order, "--out", file, "--json"],
-        )
-    };
+    let fetch =
+        |file: &str| quorate(&root, &["key", "export-fetch", &order, "--out", file, "--json"]);
     assert!(said(&fetch("none")).contains("no node has given"));
 
     let sign = run(&["order", "sign", &order], &signing(&people[1]));

@@ -43,11 +43,7 @@ impl Checks {
         );
         cluster.configure_coordinator(&tables).expect("written");
         let root = cluster.layout().root().to_owned();
-        Self {
-            root,
-            http,
-            metrics,
-        }
+        Self { root, http, metrics }
     }
 
     #[track_caller]
@@ -213,9 +209,7 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
         edit(&cluster.layout().node_config(node), |text| text + &table);
     }
     let moved = format!("\"{}/coordinator.db\"", store.0.path().display());
-    edit(&cluster.layout().coordinator_config(), |text| {
-        text.replace("\"coordinator.db\"", &moved)
-    });
+    edit(&cluster.layout().coordinator_config(), |text| text.replace("\"coordinator.db\"", &moved));
     cluster.start().await.expect("all services come up");
     let mut world = World::of(cluster, dir, LIMITS).await;
     checks.until_blocked_by(None).await;
@@ -228,11 +222,7 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
     logs.clear();
     store.fill();
     checks.until_blocked_by(Some("store")).await;
-    assert!(
-        checks
-            .is_positive("quorate_store_write_failures_total")
-            .await
-    );
+    assert!(checks.is_positive("quorate_store_write_failures_total").await);
     store.clear();
     checks.until_blocked_by(None).await;
     pay(&mut world, "after").await;

@@ -24,23 +24,11 @@ use crate::world::{PATIENCE, World};
 const NODES: [u32; 3] = [1, 2, 3];
 
 pub(crate) async fn take_over(world: &mut World) -> Rogue {
-    let address = world
-        .cluster
-        .made()
-        .cluster
-        .coordinator
-        .addr
-        .parse()
-        .expect("an address");
+    let address = world.cluster.made().cluster.coordinator.addr.parse().expect("an address");
     world.cluster.crash_coordinator().expect("it ran");
     let id = &world.cluster.made().cluster.cluster_id;
-    let rogue = Rogue::start(world.cluster.layout(), id, address)
-        .await
-        .expect("the port");
-    rogue
-        .connected(&NODES, Duration::from_secs(20))
-        .await
-        .expect("the nodes dial it");
+    let rogue = Rogue::start(world.cluster.layout(), id, address).await.expect("the port");
+    rogue.connected(&NODES, Duration::from_secs(20)).await.expect("the nodes dial it");
     rogue
 }
 
@@ -85,10 +73,7 @@ async fn a85_a_stolen_coordinator_gets_no_share_outside_the_policy() {
     let two = [1, 2];
     let mut receipts = BTreeMap::new();
     for prepared in [&approved, &other, &silent] {
-        let (own, refusals) = rogue
-            .announce(&NODES, prepared.as_bytes())
-            .await
-            .expect("answers");
+        let (own, refusals) = rogue.announce(&NODES, prepared.as_bytes()).await.expect("answers");
         assert!(refusals.is_empty(), "{refusals:?}");
         receipts.insert(prepared.id(), own);
     }
@@ -116,20 +101,16 @@ async fn a85_a_stolen_coordinator_gets_no_share_outside_the_policy() {
     }
 
     // a90: the lock counts from what the nodes saw themselves, not from what they are told.
-    let at_once = rogue
-        .sign(&two, key, late.as_bytes(), &good, &of(&approved))
-        .await
-        .expect("answers");
+    let at_once =
+        rogue.sign(&two, key, late.as_bytes(), &good, &of(&approved)).await.expect("answers");
     assert_refused("never announced, with another request's receipts", &at_once);
 
     // a91: every byte of the intent that approvals are for.
     for at in (0..approved.as_bytes().len()).step_by(7) {
         let mut bytes = approved.as_bytes().to_vec();
         bytes[at] ^= 0x20;
-        let reactions = rogue
-            .sign(&two, key, &bytes, &good, &of(&approved))
-            .await
-            .expect("answers");
+        let reactions =
+            rogue.sign(&two, key, &bytes, &good, &of(&approved)).await.expect("answers");
         assert_refused(&format!("byte {at} changed"), &reactions);
     }
     governance(&world, &rogue).await;
@@ -148,36 +129,17 @@ async fn governance(world: &World, rogue: &Rogue) {
         version: document.version(),
         policy: *PolicyHash::of(loosened.as_bytes()).as_bytes(),
     });
-    let one = world
-        .cluster
-        .sign("alice", &consent)
-        .expect("signed")
-        .encode();
-    for signatures in [
-        vec![],
-        vec![one.clone().into()],
-        vec![one.clone().into(), one.into()],
-    ] {
-        let install = InstallPolicy {
-            document: loosened.clone().into_bytes().into(),
-            signatures,
-        };
-        let answer = rogue
-            .ask(1, Ask::InstallPolicy(install))
-            .await
-            .expect("an answer");
-        assert!(
-            matches!(answer, Answer::Failure(_)),
-            "fewer signatures than it takes: {answer:?}"
-        );
+    let one = world.cluster.sign("alice", &consent).expect("signed").encode();
+    for signatures in [vec![], vec![one.clone().into()], vec![one.clone().into(), one.into()]] {
+        let install = InstallPolicy { document: loosened.clone().into_bytes().into(), signatures };
+        let answer = rogue.ask(1, Ask::InstallPolicy(install)).await.expect("an answer");
+        assert!(matches!(answer, Answer::Failure(_)), "fewer signatures than it takes: {answer:?}");
     }
 
     // One person may freeze; the coordinator can neither invent that nor lift it with one signature.
     let common =
         |person| people::common(world.cluster.id(), person, sample::CREDENTIAL).expect("a nonce");
-    let freeze = Statement::Freeze(Freeze {
-        common: common("bob"),
-    });
+    let freeze = Statement::Freeze(Freeze { common: common("bob") });
     let by_nobody =
         SignedStatement::sign(&freeze, &people::generate_key().expect("a key")).expect("signed");
     let order = |statements: Vec<&SignedStatement>| {
@@ -185,23 +147,12 @@ async fn governance(world: &World, rogue: &Rogue) {
             statements: statements.into_iter().map(|s| s.encode().into()).collect(),
         })
     };
-    let answer = rogue
-        .ask(1, order(vec![&by_nobody]))
-        .await
-        .expect("an answer");
-    assert!(
-        matches!(answer, Answer::Failure(_)),
-        "a forged freeze: {answer:?}"
-    );
+    let answer = rogue.ask(1, order(vec![&by_nobody])).await.expect("an answer");
+    assert!(matches!(answer, Answer::Failure(_)), "a forged freeze: {answer:?}");
     let by_bob = world.cluster.sign("bob", &freeze).expect("signed");
     let answer = rogue.ask(1, order(vec![&by_bob])).await.expect("an answer");
-    assert!(
-        matches!(&answer, Answer::FreezeState(state) if state.frozen),
-        "{answer:?}"
-    );
-    let unfreeze = Statement::Unfreeze(Unfreeze {
-        common: common("alice"),
-    });
+    assert!(matches!(&answer, Answer::FreezeState(state) if state.frozen), "{answer:?}");
+    let unfreeze = Statement::Unfreeze(Unfreeze { common: common("alice") });
     let by_alice = world.cluster.sign("alice", &unfreeze).expect("signed");
     for statements in [vec![&by_alice], vec![&by_alice, &by_alice], vec![&by_bob]] {
         let answer = rogue.ask(1, order(statements)).await.expect("an answer");
@@ -223,24 +174,15 @@ async fn a44_the_same_commitments_never_sign_twice() {
     let rogue = take_over(&mut world).await;
     let mut receipts = BTreeMap::new();
     for prepared in [&first, &second] {
-        let (own, _) = rogue
-            .announce(&NODES, prepared.as_bytes())
-            .await
-            .expect("answers");
+        let (own, _) = rogue.announce(&NODES, prepared.as_bytes()).await.expect("answers");
         receipts.insert(prepared.id(), own);
     }
     let mut commitments = Vec::new();
     for node in [1, 2] {
-        let prepare = Prepare {
-            key_id: world.key.id.to_vec().into(),
-            epoch: 0,
-            count: 1,
-            sharing: None,
-        };
-        let Answer::Commitments(found) = rogue
-            .ask(node, Ask::Prepare(prepare))
-            .await
-            .expect("an answer")
+        let prepare =
+            Prepare { key_id: world.key.id.to_vec().into(), epoch: 0, count: 1, sharing: None };
+        let Answer::Commitments(found) =
+            rogue.ask(node, Ask::Prepare(prepare)).await.expect("an answer")
         else {
             panic!("no commitments");
         };
@@ -250,10 +192,7 @@ async fn a44_the_same_commitments_never_sign_twice() {
         Ask::Sign(Sign {
             signed_intent: prepared.as_bytes().to_vec().into(),
             approvals: vec![],
-            receipts: receipts[&prepared.id()]
-                .iter()
-                .map(|r| r.clone().into())
-                .collect(),
+            receipts: receipts[&prepared.id()].iter().map(|r| r.clone().into()).collect(),
             epoch: 0,
             attempt,
             commitments: commitments.clone(),
@@ -265,34 +204,22 @@ async fn a44_the_same_commitments_never_sign_twice() {
         })
     };
     let answer = rogue.ask(1, sign(&first, 1)).await.expect("an answer");
-    assert!(
-        matches!(answer, Answer::Share(_)),
-        "the policy allows it: {answer:?}"
-    );
+    assert!(matches!(answer, Answer::Share(_)), "the policy allows it: {answer:?}");
     for (prepared, attempt) in [(&second, 1), (&first, 2), (&first, 1)] {
-        let answer = rogue
-            .ask(1, sign(prepared, attempt))
-            .await
-            .expect("an answer");
+        let answer = rogue.ask(1, sign(prepared, attempt)).await.expect("an answer");
         let Answer::Failure(failure) = &answer else {
             panic!("a second share from the same nonces: {answer:?}");
         };
         let code = failure.code();
         assert!(
-            matches!(
-                code,
-                FailureCode::Stale | FailureCode::Replayed | FailureCode::Unknown
-            ),
+            matches!(code, FailureCode::Stale | FailureCode::Replayed | FailureCode::Unknown),
             "{failure:?}"
         );
     }
     // After a restart the nonces are gone for good.
     drop(world.cluster.crash_node(1));
     world.cluster.start_node(1).expect("started");
-    rogue
-        .connected(&[2], Duration::from_secs(20))
-        .await
-        .expect("node 2");
+    rogue.connected(&[2], Duration::from_secs(20)).await.expect("node 2");
     let until = Instant::now() + PATIENCE;
     let answer = loop {
         // Until it is back, its old link may still seem to be there.

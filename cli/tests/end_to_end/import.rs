@@ -65,11 +65,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     assert_eq!(done["public_key"], public_key.as_str());
     assert_eq!(done["imported"], true);
     assert_eq!(done["refreshed"], true, "what the dealer dealt is replaced");
-    assert!(
-        done["warning"]
-            .as_str()
-            .is_some_and(|text| text.contains("signing alone"))
-    );
+    assert!(done["warning"].as_str().is_some_and(|text| text.contains("signing alone")));
 
     // Its children are what they were: the public key and the chain code are those of the wallet it came from.
     let client = cluster.client("operator").await.expect("an operator");
@@ -77,13 +73,9 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     assert!(info.imported && info.epoch == 1);
     let key = client::PublicKey::decode(&info.public_package).expect("a record");
     let child = key.child(&path("m/7").expect("a path")).expect("a child");
-    let seventh = account
-        .derive_pub(&curve, &[bitcoin::bip32::ChildNumber::from(7)])
-        .expect("a child");
-    assert_eq!(
-        hex::encode(child.public_key()),
-        seventh.public_key.to_string()
-    );
+    let seventh =
+        account.derive_pub(&curve, &[bitcoin::bip32::ChildNumber::from(7)]).expect("a child");
+    assert_eq!(hex::encode(child.public_key()), seventh.public_key.to_string());
 
     // The consent is for one key of one name, once.
     for name in ["old-1", "hot"] {
@@ -106,20 +98,11 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     let args = ["key", "import", "tap", "--scheme", "bip340", "--json"];
     let internal = account.public_key.x_only_public_key().0;
     let address = Address::p2tr(&curve, internal, None, KnownHrp::Mainnet).to_string();
-    let more = [
-        "--mnemonic-file",
-        &words,
-        "--path",
-        PATH,
-        "--expect-address",
-    ];
+    let more = ["--mnemonic-file", &words, "--path", PATH, "--expect-address"];
     let other = "bc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxqkedrcr";
     let refused = quorate(&root, &[args.as_slice(), &more, &[other]].concat());
     assert_eq!(refused.status.code(), Some(11), "another address");
-    let done = ok(&quorate(
-        &root,
-        &[args.as_slice(), &more, &[address.as_str()]].concat(),
-    ));
+    let done = ok(&quorate(&root, &[args.as_slice(), &more, &[address.as_str()]].concat()));
     assert_eq!(done["public_key"], public_key.as_str());
     let shown = ok(&quorate(&root, &["key", "address", "tap", "--json"]));
     assert_eq!(shown["addresses"][0]["address"], address.as_str());
@@ -134,10 +117,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     for verb in ["address", "show"] {
         let told = ok(&quorate(&root, &["key", verb, "tap", "--json"]));
         let watched = told["descriptors"]["bitcoin:mainnet"]["receive"].as_str();
-        assert!(
-            watched.is_some_and(|text| text.starts_with(&receive)),
-            "{told}"
-        );
+        assert!(watched.is_some_and(|text| text.starts_with(&receive)), "{told}");
     }
 
     // Wrong words, a wrong path and a seed where a scalar is wanted are refused before anything is dealt.
@@ -145,35 +125,11 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     fs::write(root.join("scalar.txt"), "ff".repeat(32)).expect("a file");
     let wrong = root.join("wrong.txt");
     let scalar = root.join("scalar.txt");
-    let (wrong, scalar) = (
-        wrong.to_str().expect("a path"),
-        scalar.to_str().expect("a path"),
-    );
+    let (wrong, scalar) = (wrong.to_str().expect("a path"), scalar.to_str().expect("a path"));
     for args in [
-        &[
-            "--scheme",
-            "ecdsa",
-            "--mnemonic-file",
-            wrong,
-            "--path",
-            PATH,
-        ][..],
-        &[
-            "--scheme",
-            "ecdsa",
-            "--mnemonic-file",
-            &words,
-            "--path",
-            "m/x",
-        ],
-        &[
-            "--scheme",
-            "ed25519",
-            "--mnemonic-file",
-            &words,
-            "--path",
-            PATH,
-        ],
+        &["--scheme", "ecdsa", "--mnemonic-file", wrong, "--path", PATH][..],
+        &["--scheme", "ecdsa", "--mnemonic-file", &words, "--path", "m/x"],
+        &["--scheme", "ed25519", "--mnemonic-file", &words, "--path", PATH],
         &["--scheme", "ed25519", "--secret-file", scalar],
     ] {
         let mut all = vec!["key", "import", "other"];

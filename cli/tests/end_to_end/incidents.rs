@@ -10,20 +10,9 @@ use crate::{
     world::{PATIENCE, World},
 };
 
-const CONFIGS: [&str; 4] = [
-    "--config",
-    "coordinator/coordinator.toml",
-    "--config",
-    "node-1/node.toml",
-];
-const ALICE: [&str; 6] = [
-    "--person",
-    "alice",
-    "--credential",
-    "key",
-    "--key",
-    "people/alice.key",
-];
+const CONFIGS: [&str; 4] =
+    ["--config", "coordinator/coordinator.toml", "--config", "node-1/node.toml"];
+const ALICE: [&str; 6] = ["--person", "alice", "--credential", "key", "--key", "people/alice.key"];
 
 /// The text of all files below a folder, or of those with this ending.
 fn texts(dir: &Path, ending: Option<&str>) -> Vec<String> {
@@ -46,11 +35,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     let run = |parts: &[&[&str]]| quorate(&dir, &parts.concat());
     let prepared = world.order("small", 7).await;
     world.client.submit(&prepared).await.expect("taken in");
-    world
-        .client
-        .wait(prepared.id(), PATIENCE)
-        .await
-        .expect("released");
+    world.client.wait(prepared.id(), PATIENCE).await.expect("released");
     let id = prepared.id().to_string();
 
     let start = [
@@ -69,38 +54,20 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
         task["due_ms"].as_u64().expect("a time") - told["opened_ms"].as_u64().expect("a time")
     };
     let hours = Vec::from_iter(
-        told["tasks"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .map(|task| due(task) / 3_600_000),
+        told["tasks"].as_array().expect("a list").iter().map(|task| due(task) / 3_600_000),
     );
-    assert!(
-        hours.contains(&72) && hours.ends_with(&[90 * 24]),
-        "{hours:?}"
-    );
+    assert!(hours.contains(&72) && hours.ends_with(&[90 * 24]), "{hours:?}");
     left(&run(&[&start, &["again"]]), 3);
-    assert_eq!(
-        ok(&run(&[&["cluster", "status", "--json"]]))["frozen"],
-        false
-    );
+    assert_eq!(ok(&run(&[&["cluster", "status", "--json"]]))["frozen"], false);
 
     let bundle = ["incident", "bundle", "case", "--json"];
-    let told = ok(&run(&[
-        &bundle,
-        &ALICE,
-        &CONFIGS,
-        &["--config", "node-1/store.key"],
-    ]));
+    let told = ok(&run(&[&bundle, &ALICE, &CONFIGS, &["--config", "node-1/store.key"]]));
     let missing = told["missing"].to_string();
     assert!(
         missing.contains("the log of node-2") && missing.contains("store.key is no node.toml"),
         "{missing}"
     );
-    assert!(
-        !missing.contains("node-1:") && !missing.contains("node-1,"),
-        "{missing}"
-    );
+    assert!(!missing.contains("node-1:") && !missing.contains("node-1,"), "{missing}");
     let first = dir.join("case/bundle-1");
     for file in [
         "policies/1.toml",
@@ -117,11 +84,7 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     left(&sums.expect("sha256sum"), 0);
     let (all, secrets) = (texts(&first, None).concat(), texts(&dir, Some("key")));
     assert!(secrets.len() > 8, "the cluster's keys were found");
-    for line in secrets
-        .iter()
-        .flat_map(|text| text.lines())
-        .filter(|line| line.len() > 40)
-    {
+    for line in secrets.iter().flat_map(|text| text.lines()).filter(|line| line.len() > 40) {
         assert!(!all.contains(line), "a key is in the bundle");
     }
     let verify = |name: &str, more: &[&str]| run(&[&["incident", "verify", name], more]);
@@ -131,30 +94,14 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     assert!(left(&doubted, 11).contains("that you distrust"));
     // On a busy machine the coordinator's last entries may not be cosigned in time.
     let unproven = told["unproven"].as_u64().expect("a number");
-    left(
-        &verify(
-            "case/bundle-1",
-            &["--cluster", "case/bundle-1/cluster.toml"],
-        ),
-        3,
-    );
+    left(&verify("case/bundle-1", &["--cluster", "case/bundle-1/cluster.toml"]), 3);
 
     // What two sources have stands once.
-    let timeline = [
-        "incident",
-        "timeline",
-        "case/bundle-1",
-        "node-1/audit",
-        "--json",
-        "--request",
-        &id,
-    ];
+    let timeline =
+        ["incident", "timeline", "case/bundle-1", "node-1/audit", "--json", "--request", &id];
     let told = ok(&run(&[&timeline]));
     let entries = told["entries"].as_array().expect("a list");
-    assert!(
-        entries.is_sorted_by_key(|entry| entry["at_ms"].as_u64()),
-        "{told}"
-    );
+    assert!(entries.is_sorted_by_key(|entry| entry["at_ms"].as_u64()), "{told}");
     assert!(
         entries
             .iter()
@@ -175,49 +122,29 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     };
     for (id, field, words) in [
         ("1.02.2.1", "seen", "takes 2 of 3 shares"),
-        (
-            "1.03.1.1",
-            "concerns",
-            "node-1 has the seal unlock of kind key-file",
-        ),
+        ("1.03.1.1", "concerns", "node-1 has the seal unlock of kind key-file"),
         ("1.03.2.1", "concerns", "node 1 tells of no backup"),
         ("1.05.1.1", "concerns", "of alice"),
         ("1.05.8.1", "seen", "2 of treasury"),
         ("2.02.1.1", "seen", "/node-2/"),
         ("2.02.2.2", "concerns", "coordinator has no sink"),
     ] {
-        assert!(
-            about(id, field).contains(words),
-            "{id}: {}",
-            about(id, field)
-        );
+        assert!(about(id, field).contains(words), "{id}: {}", about(id, field));
     }
-    assert!(
-        report["not_seen"]
-            .to_string()
-            .contains("the configuration of node-3")
-    );
+    assert!(report["not_seen"].to_string().contains("the configuration of node-3"));
 
     // Changes, also by somebody who writes the manifest anew.
     let logs = first.join("logs").read_dir().expect("the logs");
     let mut logs = logs.map(|entry| entry.expect("a file").path());
-    let log = logs
-        .find(|path| path.to_string_lossy().contains("/logs/node-1-"))
-        .expect("a node's log");
+    let log =
+        logs.find(|path| path.to_string_lossy().contains("/logs/node-1-")).expect("a node's log");
     let text = fs::read_to_string(&log).expect("its lines");
     fs::write(&log, text.replacen(r#"\"at_ms\":1"#, r#"\"at_ms\":2"#, 1)).expect("written");
     assert!(left(&verify("case/bundle-1", &[]), 10).contains("was changed"));
     let timeline = || run(&[&["incident", "timeline", "case/bundle-1"]]);
     assert!(left(&timeline(), 10).contains("was changed"));
     let anew = "cut -c67- SHA256SUMS | xargs sha256sum >../sums && mv ../sums SHA256SUMS";
-    left(
-        &Command::new("sh")
-            .args(["-c", anew])
-            .current_dir(&first)
-            .output()
-            .expect("a shell"),
-        0,
-    );
+    left(&Command::new("sh").args(["-c", anew]).current_dir(&first).output().expect("a shell"), 0);
     assert!(left(&timeline(), 0).contains(&format!("; {} marked ?", unproven + 1)));
     assert!(left(&verify("case/bundle-1", &[]), 10).contains("not the signer's signature"));
     fs::write(first.join("more"), "").expect("written");
@@ -226,34 +153,17 @@ async fn a_bundle_has_what_there_is_says_what_is_missing_and_cannot_be_changed()
     assert!(left(&verify("case/bundle-1", &[]), 10).contains("is missing"));
     for pipe in [log, first.join("SHA256SUMS")] {
         let _absent = fs::remove_file(&pipe);
-        left(
-            &Command::new("mkfifo").arg(&pipe).output().expect("mkfifo"),
-            0,
-        );
+        left(&Command::new("mkfifo").arg(&pipe).output().expect("mkfifo"), 0);
         for output in [verify("case/bundle-1", &[]), timeline()] {
             assert!(left(&output, 10).contains("is no plain file"));
         }
     }
 
     world.cluster.crash_coordinator().expect("it ran");
-    let dora = [
-        "--person",
-        "dora",
-        "--credential",
-        "key",
-        "--ssh",
-        "--log",
-        "node-2/audit",
-    ];
+    let dora = ["--person", "dora", "--credential", "key", "--ssh", "--log", "node-2/audit"];
     let told = ok(&run(&[&bundle, &dora, &CONFIGS]));
-    assert!(
-        told["entries"].as_u64() > Some(3) && told["signed"] == false,
-        "{told}"
-    );
-    assert!(
-        told["missing"].to_string().contains("requests, receipts"),
-        "{told}"
-    );
+    assert!(told["entries"].as_u64() > Some(3) && told["signed"] == false, "{told}");
+    assert!(told["missing"].to_string().contains("requests, receipts"), "{told}");
     assert!(left(&verify("case/bundle-2", &[]), 11).contains("nobody has signed"));
     if let Some(approver) = approvers::ssh("dora", "ed25519", &dir.join("dora")) {
         approvers::ssh_sign(&dir.join("dora"), &dir.join("case/bundle-2/SHA256SUMS"));

@@ -23,9 +23,7 @@ use crate::{
 fn cluster() -> TempDir {
     let home = tempfile::tempdir().expect("a temporary directory");
     let listen = free_address().expect("a port").to_string();
-    let init = [
-        "cluster", "init", "--json", "--dir", "c", "--listen", &listen,
-    ];
+    let init = ["cluster", "init", "--json", "--dir", "c", "--listen", &listen];
     ok(&quorate(home.path(), &init));
     home
 }
@@ -73,11 +71,7 @@ impl Supervised {
             .stderr(Stdio::null())
             .spawn()
             .expect("it starts");
-        Self {
-            child,
-            socket,
-            _dir: dir,
-        }
+        Self { child, socket, _dir: dir }
     }
 
     /// The next message but those that begin so.
@@ -133,11 +127,7 @@ fn installed_services_run_from_their_two_folders_and_tell_systemd() {
     let coordinator = ok(&install(&home, "c/coordinator", &["--name", "main"]));
     assert_eq!(coordinator["unit"], "quorate-coordinator@main.service");
     assert!(!home.join("c/node-2/node.db").exists(), "never two stores");
-    refused(
-        &install(&home, "c/node-1", &["--name", "2"]),
-        3,
-        "exists already",
-    );
+    refused(&install(&home, "c/node-1", &["--name", "2"]), 3, "exists already");
     fs::remove_dir_all(home.join("c")).expect("removed");
     for (path, expected) in [
         ("etc/node-2", 0o750),
@@ -155,10 +145,9 @@ fn installed_services_run_from_their_two_folders_and_tell_systemd() {
         entries.map(|entry| entry.path()).collect::<Vec<_>>()
     };
     let before = settings();
-    for (role, installed, stop_us) in [
-        ("coordinator", coordinator, 70_000_000),
-        ("node", node, 60_000_000),
-    ] {
+    for (role, installed, stop_us) in
+        [("coordinator", coordinator, 70_000_000), ("node", node, 60_000_000)]
+    {
         let config = PathBuf::from(installed["config"].as_str().expect("a path"));
         let service = Supervised::start(role, &config);
         service.runs();
@@ -166,11 +155,7 @@ fn installed_services_run_from_their_two_folders_and_tell_systemd() {
         assert_eq!(service.stop(), expected);
     }
     assert_eq!(settings(), before, "nothing is written there");
-    for written in [
-        "coordinator-main/coordinator.db",
-        "coordinator-main/audit",
-        "node-2/trail",
-    ] {
+    for written in ["coordinator-main/coordinator.db", "coordinator-main/audit", "node-2/trail"] {
         assert!(home.join("var").join(written).exists(), "{written}");
     }
     let text = fs::read_to_string(home.join("etc/node-2/node.toml")).expect("a configuration");
@@ -215,20 +200,12 @@ fn a_folder_that_cannot_be_installed_stays_as_it_is() {
     let home = cluster();
     let home = home.path();
     refused(&install(home, "c", &[]), 3, "neither a node.toml nor");
-    refused(
-        &install(home, "c/node-1", &["--name", "../x"]),
-        2,
-        "small letters",
-    );
+    refused(&install(home, "c/node-1", &["--name", "../x"]), 2, "small letters");
     symlink("../ca/ca.key", home.join("c/node-1/link")).expect("a link");
     refused(&install(home, "c/node-1", &[]), 3, "is a link");
     let config = home.join("c/node-2/node.toml");
     let text = fs::read_to_string(&config).expect("a configuration");
-    fs::write(
-        &config,
-        text.replace("\"tls.key\"", "\"../node-3/tls.key\""),
-    )
-    .expect("written");
+    fs::write(&config, text.replace("\"tls.key\"", "\"../node-3/tls.key\"")).expect("written");
     refused(&install(home, "c/node-2", &[]), 3, "nothing was changed");
     for node in ["c/node-1", "c/node-2"] {
         assert!(home.join(node).join("node.db").exists());
@@ -257,30 +234,15 @@ async fn a_node_that_read_its_neighbours_files_gets_its_own() {
 fn a_store_that_was_made_on_its_host_is_enrolled_by_its_public_keys() {
     let (home, other) = (cluster(), cluster());
     let home = home.path();
-    let init = [
-        "node",
-        "init",
-        "--json",
-        "--dir",
-        "host",
-        "--cluster",
-        "c/cluster.toml",
-    ];
+    let init = ["node", "init", "--json", "--dir", "host", "--cluster", "c/cluster.toml"];
     let made = ok(&quorate(home, &init));
     let enroll = |dir: &Path, from: &str| {
         let dir = dir.join("c");
         let usual = ["node", "enroll", "--json", "--minority-threshold"];
         let dir = dir.to_str().expect("plain");
-        quorate(
-            home,
-            &[&usual[..], &["--dir", dir, "--from", from]].concat(),
-        )
+        quorate(home, &[&usual[..], &["--dir", dir, "--from", from]].concat())
     };
-    refused(
-        &enroll(other.path(), "host/identity.toml"),
-        3,
-        "another cluster",
-    );
+    refused(&enroll(other.path(), "host/identity.toml"), 3, "another cluster");
     refused(&enroll(home, "c/cluster.toml"), 3, "identity is missing");
     let text = fs::read_to_string(home.join("host/identity.toml")).expect("a file");
     let (keys, _) = text.split_once("exchange").expect("the last line");
@@ -290,30 +252,14 @@ fn a_store_that_was_made_on_its_host_is_enrolled_by_its_public_keys() {
     let saved = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     fs::write(home.join("mailed.toml"), saved).expect("written");
     let enrolled = ok(&enroll(home, "mailed.toml"));
-    assert_eq!(
-        (&enrolled["index"], &enrolled["identity"]),
-        (&json!(4), &made["identity"])
-    );
-    refused(
-        &enroll(home, "host/identity.toml"),
-        3,
-        "node 4 has these keys",
-    );
+    assert_eq!((&enrolled["index"], &enrolled["identity"]), (&json!(4), &made["identity"]));
+    refused(&enroll(home, "host/identity.toml"), 3, "node 4 has these keys");
     assert!(!home.join("c/node-4/node.db").exists());
 
-    for file in home
-        .join("c/node-4")
-        .read_dir()
-        .expect("a folder")
-        .flatten()
-    {
+    for file in home.join("c/node-4").read_dir().expect("a folder").flatten() {
         fs::copy(file.path(), home.join("host").join(file.file_name())).expect("copied");
     }
-    for config in [
-        "host/node.toml",
-        "c/node-1/node.toml",
-        "c/coordinator/coordinator.toml",
-    ] {
+    for config in ["host/node.toml", "c/node-1/node.toml", "c/coordinator/coordinator.toml"] {
         let text = fs::read_to_string(home.join(config)).expect("a configuration");
         assert!(!text.contains("../"), "{text}");
     }
@@ -328,19 +274,12 @@ fn every_verb_has_a_manual_page_with_its_examples() {
         1 + verb.get_subcommands().map(count).sum::<usize>()
     }
     let home = tempfile::tempdir().expect("a temporary directory");
-    ok(&quorate(
-        home.path(),
-        &["manual", "--json", "--out", "man1"],
-    ));
+    ok(&quorate(home.path(), &["manual", "--json", "--out", "man1"]));
     let pages = home.path().join("man1");
     let written = pages.read_dir().expect("a folder").count();
     assert_eq!(written, count(&cli::args::command()));
     let page = fs::read_to_string(pages.join("quorate-node-resume.1")).expect("a page");
-    for part in [
-        ".EX\nquorate node resume 2\n.EE\n",
-        "\\-\\-json",
-        "\\fBquorate\\-node\\fR(1)",
-    ] {
+    for part in [".EX\nquorate node resume 2\n.EE\n", "\\-\\-json", "\\fBquorate\\-node\\fR(1)"] {
         assert!(page.contains(part), "{part} in {page}");
     }
 }

@@ -42,13 +42,8 @@ async fn a_refresh_has_proofs_and_the_active_share_cannot_be_erased() {
     assert_eq!(key["sharings"][0]["proofs"], true);
 
     let id = key["sharings"][0]["id"].as_str().expect("hex");
-    let code = |rest: &str| {
-        run_line(
-            &dir,
-            &format!("node share {rest} --config node-1/node.toml"),
-        )
-        .0
-    };
+    let code =
+        |rest: &str| run_line(&dir, &format!("node share {rest} --config node-1/node.toml")).0;
     assert_eq!(code(&format!("resume {id} --yes")), 8, "the node runs");
     cluster.crash_node(1).expect("it stops");
     assert_eq!(code(&format!("resume {id}")), 2, "nobody confirms");
@@ -68,9 +63,7 @@ async fn a_coordinator_skips_a_refused_row_and_learns_the_chain_from_the_nodes()
     refresh(&dir);
     cluster.crash_coordinator().expect("it stops");
     let store = rusqlite::Connection::open(cluster.layout().coordinator().join("coordinator.db"));
-    let deleted = store
-        .expect("the store")
-        .execute("DELETE FROM sharing WHERE epoch = 1", []);
+    let deleted = store.expect("the store").execute("DELETE FROM sharing WHERE epoch = 1", []);
     assert_eq!(deleted.expect("deleted"), 1);
 
     cluster.start_coordinator().expect("it starts");

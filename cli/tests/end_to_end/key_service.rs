@@ -39,10 +39,7 @@ async fn a_key_service_initiates_a_payment_and_its_failures_use_nothing_up() {
     let end = pay(Err(KeyError::Unavailable("busy".to_owned()))).await;
     assert!(matches!(end, Err(Error::Retry(_))), "{end:?}");
     let end = pay(Err(KeyError::Refused("no grant".to_owned()))).await;
-    assert!(
-        matches!(end, Err(Error::Fix(Fix::NotAuthorised { .. }))),
-        "{end:?}"
-    );
+    assert!(matches!(end, Err(Error::Fix(Fix::NotAuthorised { .. }))), "{end:?}");
     let end = pay(Ok(SigningKey::from_bytes(&[1; 32]))).await;
     let said = end.expect_err("another key").to_string();
     assert!(said.contains("it is by another key"), "{said}");

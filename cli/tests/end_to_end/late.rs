@@ -40,10 +40,7 @@ async fn a_backend_puts_the_blockhash_in_when_nothing_else_is_missing() {
     let (id, key) = (prepared.id(), &world.initiator);
 
     // Before people have approved, it would be wasted.
-    let early = world
-        .client
-        .put_blockhash(id, [5; 32], sample::INITIATOR, key)
-        .await;
+    let early = world.client.put_blockhash(id, [5; 32], sample::INITIATOR, key).await;
     assert!(matches!(early, Err(Error::Ask(_))), "{early:?}");
 
     let waiting = {
@@ -54,9 +51,7 @@ async fn a_backend_puts_the_blockhash_in_when_nothing_else_is_missing() {
                 key: &key,
                 recent: || std::future::ready(Ok([6; 32])),
             };
-            client
-                .wait_completing(id, PATIENCE, |_| (), completion)
-                .await
+            client.wait_completing(id, PATIENCE, |_| (), completion).await
         })
     };
     approve(&world, &prepared).await;
@@ -64,14 +59,8 @@ async fn a_backend_puts_the_blockhash_in_when_nothing_else_is_missing() {
     world.assert_signed(&end);
     assert_eq!(solana::blockhash_of(end.signed_tx()), Some([6; 32]));
 
-    let second = world
-        .client
-        .put_blockhash(id, [7; 32], sample::INITIATOR, key)
-        .await;
-    assert!(
-        matches!(second, Err(Error::Fix(Fix::Conflict { .. }))),
-        "{second:?}"
-    );
+    let second = world.client.put_blockhash(id, [7; 32], sample::INITIATOR, key).await;
+    assert!(matches!(second, Err(Error::Fix(Fix::Conflict { .. }))), "{second:?}");
 }
 
 fn quorate(world: &World, args: &[&str]) -> Output {
@@ -108,11 +97,7 @@ async fn the_command_asks_a_program_for_the_blockhash() {
     args.extend(who);
     let output = quorate(&world, &args);
     let told = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(
-        output.status.success(),
-        "{told}{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(output.status.success(), "{told}{}", String::from_utf8_lossy(&output.stderr));
     assert!(told.contains("\"released\""), "{told}");
     let end = world.client.fetch(prepared.id()).await.expect("released");
     assert_eq!(solana::blockhash_of(end.signed_tx()), Some([8; 32]));
@@ -129,11 +114,7 @@ async fn the_command_asks_a_program_for_the_blockhash() {
         assert_eq!(status.state, State::Announced, "{}", status.why());
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     };
-    assert!(
-        wanted.why().contains("recent blockhash"),
-        "{}",
-        wanted.why()
-    );
+    assert!(wanted.why().contains("recent blockhash"), "{}", wanted.why());
     let mut args = vec!["request", "blockhash", &id, &hash];
     args.extend(who);
     let output = quorate(&world, &args);

@@ -77,13 +77,7 @@ async fn what_explain_says_of_a_payment_is_what_happens() {
             end = released.expect(&what).status().clone();
         }
         let denied = told.state == State::Denied;
-        assert_eq!(
-            end.state == State::Denied,
-            denied,
-            "{what}: {}; {}",
-            told.why(),
-            end.why()
-        );
+        assert_eq!(end.state == State::Denied, denied, "{what}: {}; {}", told.why(), end.why());
         seen.insert((denied, away.is_some()));
         if !denied {
             assert!(lamports <= left, "{what}");
@@ -97,14 +91,8 @@ async fn what_explain_says_of_a_payment_is_what_happens() {
             let fits = world.explained(&format!("fits-{number}"), most).await;
             assert_ne!(fits.state, State::Denied, "{what}: {}", fits.why());
         }
-        let over = world
-            .explained(&format!("over-{number}"), most.max(FEE) + 1)
-            .await;
+        let over = world.explained(&format!("over-{number}"), most.max(FEE) + 1).await;
         assert_eq!(over.state, State::Denied, "{what}: {}", over.why());
     }
-    assert_eq!(
-        seen.len(),
-        4,
-        "passed and denied, with all nodes and without one: {seen:?}"
-    );
+    assert_eq!(seen.len(), 4, "passed and denied, with all nodes and without one: {seen:?}");
 }

@@ -23,10 +23,7 @@ fn stopped_cluster() -> (LocalCluster, tempfile::TempDir) {
 fn assert_fails(root: &Path, line: &str, message: &str) {
     let output = quorate(root, &line.split(' ').collect::<Vec<_>>());
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        !output.status.success() && stderr.contains(message),
-        "{line}: {output:?}"
-    );
+    assert!(!output.status.success() && stderr.contains(message), "{line}: {output:?}");
 }
 
 #[test]
@@ -48,22 +45,9 @@ fn no_file_is_created_through_a_link() {
         "symbolic link",
     );
     symlink(target.join("stops"), root.join("node-2/node.db.stops")).expect("a link");
-    quorate(
-        root,
-        &[
-            "node",
-            "run",
-            "--stop-on-eof",
-            "--config",
-            "node-2/node.toml",
-        ],
-    );
+    quorate(root, &["node", "run", "--stop-on-eof", "--config", "node-2/node.toml"]);
     symlink(target.join("key"), root.join("node-3/tls.new")).expect("a link");
-    assert!(
-        quorate(root, &["cert", "rotate", "node-3"])
-            .status
-            .success()
-    );
+    assert!(quorate(root, &["cert", "rotate", "node-3"]).status.success());
     assert_eq!(fs::read_dir(&target).expect("a folder").count(), 0);
 }
 

@@ -28,11 +28,7 @@ fn wallet(id: &str, key_id: [u8; 32], path: &str, chain: &str, payee: &str) -> S
         kinds: vec!["transfer", "message"],
         max_fee: 0,
         addresses: vec![("payee".to_owned(), payee.to_owned())],
-        assets: vec![SampleAsset {
-            name: "native".to_owned(),
-            daily: ETHER,
-            large: ETHER,
-        }],
+        assets: vec![SampleAsset { name: "native".to_owned(), daily: ETHER, large: ETHER }],
         lock: "1s".to_owned(),
         window: "24h".to_owned(),
     }
@@ -43,9 +39,8 @@ fn signer(digest: [u8; 32], printed: &str) -> String {
     let bytes = <[u8; 65]>::from_hex(printed).expect("65 bytes");
     let id = RecoveryId::from_i32(i32::from(bytes[64]) - 27).expect("27 or 28");
     let signature = RecoverableSignature::from_compact(&bytes[..64], id).expect("r and s");
-    let key = Secp256k1::new()
-        .recover_ecdsa(&Message::from_digest(digest), &signature)
-        .expect("a key");
+    let key =
+        Secp256k1::new().recover_ecdsa(&Message::from_digest(digest), &signature).expect("a key");
     EthereumAddress::from_raw_public_key(&key.serialize_uncompressed()[1..]).to_checksum(None)
 }
 
@@ -74,10 +69,7 @@ fn submit(dir: &Path, wallet: &str, what: [&str; 2]) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn owners_confirm_and_prove_with_the_keys_of_the_cluster() {
     let (cluster, _dir) = bare().await;
-    let ecdsa = cluster
-        .create_key_of("ecdsa", "ecdsa")
-        .await
-        .expect("a key");
+    let ecdsa = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
     let ed25519 = cluster.create_key("solana").await.expect("a key");
     let mut sample = cluster.made().sample.clone();
     let payee = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
@@ -116,10 +108,7 @@ async fn owners_confirm_and_prove_with_the_keys_of_the_cluster() {
     fs::write(dir.join("text"), format!("{TEXT}\r\n")).expect("a file");
     let told = submit(dir, "btc", ["--message-file", "text"]);
     let printed = told["message_signature"].as_str().expect("a signature");
-    assert!(
-        printed.starts_with("smpAk"),
-        "two items of a witness: {printed}"
-    );
+    assert!(printed.starts_with("smpAk"), "two items of a witness: {printed}");
 
     let told = submit(dir, "sol", ["--message", TEXT]);
     let printed = told["message_signature"].as_str().expect("a signature");

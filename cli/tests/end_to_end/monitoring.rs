@@ -97,22 +97,14 @@ impl Watched {
         let layout = self.world.cluster.layout();
         for node in 1..=3 {
             let output = Command::new(QUORATE)
-                .args([
-                    "backup",
-                    "create",
-                    "--recipient",
-                    &hex::encode(recovery.public()),
-                ])
+                .args(["backup", "create", "--recipient", &hex::encode(recovery.public())])
                 .arg("--config")
                 .arg(layout.node_config(node))
                 .arg("--out")
                 .arg(layout.root().join("backups"))
                 .output()
                 .expect("it runs");
-            assert!(
-                output.status.success() && output.stderr.is_empty(),
-                "{output:?}"
-            );
+            assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
         }
     }
 }
@@ -122,12 +114,7 @@ fn uncosigned(now: &Moment, instance: &str) -> Vec<f64> {
     let own = format!("instance=\"{instance}\"");
     let entries = now.sum("quorate_audit_entries", &[&own]);
     let witnesses = ["1", "2", "3"].into_iter().filter(|node| *node != instance);
-    let by = |node| {
-        now.sum(
-            "quorate_audit_cosigned_entries",
-            &[&own, &format!("node=\"{node}\"")],
-        )
-    };
+    let by = |node| now.sum("quorate_audit_cosigned_entries", &[&own, &format!("node=\"{node}\"")]);
     witnesses.map(|node| entries - by(node)).collect()
 }
 
@@ -169,19 +156,14 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
     }
     let mut watched = Watched::start().await;
     let config = watched.world.cluster.layout().node_config(1);
-    let checked = Command::new(QUORATE)
-        .arg("check-config")
-        .arg(config)
-        .output();
+    let checked = Command::new(QUORATE).arg("check-config").arg(config).output();
     let said = checked.expect("it runs").stdout;
     assert!(String::from_utf8_lossy(&said).contains("a good node configuration"));
     let fresh = watched.when(is_settled).await;
     watched.pay("first", 1_000).await;
     let released = |now: &Moment| now.sum("quorate_requests_ended_total", &["released"]);
     let shares = |now: &Moment| now.sum("quorate_sign_calls_total", &["\"ok\""]);
-    let paid = watched
-        .when(|now| released(now) == 1.0 && shares(now) >= 2.0)
-        .await;
+    let paid = watched.when(|now| released(now) == 1.0 && shares(now) >= 2.0).await;
     assert_eq!(paid.sum("quorate_signer_turns_total", &["signed"]), 2.0);
     assert_alerts(&fresh, &paid, &[]);
     for text in &paid.texts {
@@ -195,11 +177,7 @@ async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
         .await;
     assert_all_alerts(&saved, &saved.hours_later(2), &[]);
     // Its certificates are for a week.
-    assert_alerts(
-        &saved,
-        &saved.hours_later(5 * 24),
-        &["QuorateCertificateEndsSoon"],
-    );
+    assert_alerts(&saved, &saved.hours_later(5 * 24), &["QuorateCertificateEndsSoon"]);
     names::check(&[&paid, &saved]);
 
     a_coordinator_asks_without_approvals(&mut watched, &saved).await;
@@ -222,12 +200,7 @@ async fn a_coordinator_asks_without_approvals(watched: &mut Watched, before: &Mo
     let rogue = take_over(&mut watched.world).await;
     let key = (&watched.world.key.id, 0);
     let reactions = rogue.sign(&[1, 2], key, large.as_bytes(), &[], &[]).await;
-    assert!(
-        reactions
-            .expect("answers")
-            .values()
-            .all(Reaction::is_refusal)
-    );
+    assert!(reactions.expect("answers").values().all(Reaction::is_refusal));
     let refused = |now: &Moment| {
         now.sum("quorate_sign_calls_total", &["unapproved"]) == 2.0
             && uncosigned(now, "1").iter().all(|entries| *entries > 0.0)
@@ -238,17 +211,8 @@ async fn a_coordinator_asks_without_approvals(watched: &mut Watched, before: &Mo
     // It carries no cosignatures either.
     let alerts = [&["QuorateHostDown", "QuorateNodeRefused"][..], &COSIGNING].concat();
     assert_all_alerts(before, &after, &alerts);
-    watched
-        .world
-        .cluster
-        .start_coordinator()
-        .expect("it starts");
-    watched
-        .world
-        .cluster
-        .connected(3)
-        .await
-        .expect("all are back");
+    watched.world.cluster.start_coordinator().expect("it starts");
+    watched.world.cluster.connected(3).await.expect("all are back");
 }
 
 async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
@@ -256,40 +220,25 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
     let common = people::common(cluster.id(), "alice", sample::CREDENTIAL).expect("a nonce");
     let freeze = cluster.sign("alice", &Statement::Freeze(Freeze { common }));
     let operator = cluster.client("operator").await.expect("a client");
-    operator
-        .freeze(&freeze.expect("signed"))
-        .await
-        .expect("frozen");
+    operator.freeze(&freeze.expect("signed")).await.expect("frozen");
     let is_frozen = |now: &Moment| now.sum("quorate_frozen", &[]) == 4.0 && is_settled(now);
     let frozen = watched.when(is_frozen).await;
     assert_alerts(before, &frozen, &["QuorateFrozen", SPENT]);
     let (code, said) = watched.status(&["--nagios"]);
     assert_eq!(code, Some(2), "{said}");
-    assert!(
-        said.starts_with("QUORATE CRITICAL - signing is frozen"),
-        "{said}"
-    );
+    assert!(said.starts_with("QUORATE CRITICAL - signing is frozen"), "{said}");
     assert_eq!(watched.status(&[]).0, Some(0), "scripts rely on it");
 
     watched.world.cluster.crash_node(3).expect("it ran");
-    let short = watched
-        .when(|now| now.sum("quorate_spare_nodes", &[]) == 0.0)
-        .await;
-    let alerts = [
-        "QuorateFrozen",
-        "QuorateHostDown",
-        "QuorateNoNodeToSpare",
-        "QuorateNodeAway",
-        SPENT,
-    ];
+    let short = watched.when(|now| now.sum("quorate_spare_nodes", &[]) == 0.0).await;
+    let alerts =
+        ["QuorateFrozen", "QuorateHostDown", "QuorateNoNodeToSpare", "QuorateNodeAway", SPENT];
     assert_alerts(&frozen, &short, &alerts);
 
     // It comes back without its log, with a sink and a seal at which nobody answers, and asks for more room than any disk has.
     let cluster = &mut watched.world.cluster;
     std::fs::remove_dir_all(cluster.layout().node(3).join("audit")).expect("removed");
-    cluster
-        .configure_nodes("[limits]\nfree_space = \"1000000GiB\"\n")
-        .expect("written");
+    cluster.configure_nodes("[limits]\nfree_space = \"1000000GiB\"\n").expect("written");
     let nobody = free_address().expect("a port");
     let authority = cluster.layout().root().join("ca/ca.pem");
     let sink =
@@ -313,18 +262,9 @@ async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
             && now.sum("quorate_audit_sink_lag_entries", &["central"]) >= 1.0
     };
     let full = watched.when(is_known).await;
-    let alerts = [
-        "QuorateDiskFull",
-        "QuorateFrozen",
-        "QuorateLogReplaced",
-        "QuorateNoNodeToSpare",
-        SPENT,
-    ];
-    assert_all_alerts(
-        &frozen,
-        &full,
-        &[&alerts[..], &[SINK, "QuorateSealAway"]].concat(),
-    );
+    let alerts =
+        ["QuorateDiskFull", "QuorateFrozen", "QuorateLogReplaced", "QuorateNoNodeToSpare", SPENT];
+    assert_all_alerts(&frozen, &full, &[&alerts[..], &[SINK, "QuorateSealAway"]].concat());
 
     std::fs::remove_file(watched.world.cluster.layout().cluster()).expect("removed");
     assert_eq!(watched.status(&["--nagios"]).0, Some(3));

@@ -58,14 +58,9 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
         run(&[words, hash, &rest].concat())
     };
 
-    let made = signed(
-        &ok(&submit(&["nonce-account", "create"], "create")),
-        &wallet,
-    );
+    let made = signed(&ok(&submit(&["nonce-account", "create"], "create")), &wallet);
     let account = build::nonce_account(Address::from_bytes(wallet), "quorate").expect("short");
-    let [created] = made.transfers.as_slice() else {
-        panic!("one movement: {:?}", made.transfers)
-    };
+    let [created] = made.transfers.as_slice() else { panic!("one movement: {:?}", made.transfers) };
     assert_eq!((created.kind, created.to), (Kind::OwnAccount, account));
     assert_eq!(created.asset, Asset::Native);
 
@@ -75,13 +70,8 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
     assert_eq!(told["account"], account.as_str());
     let value = bs58::encode([6; 32]).into_string();
     let answer = |authority: &[u8; 32]| {
-        let data = [
-            &[1, 0, 0, 0, 1, 0, 0, 0],
-            &authority[..],
-            &[6; 32],
-            &5_000_u64.to_le_bytes(),
-        ]
-        .concat();
+        let data = [&[1, 0, 0, 0, 1, 0, 0, 0], &authority[..], &[6; 32], &5_000_u64.to_le_bytes()]
+            .concat();
         let data = json!([BASE64_STANDARD.encode(data), "base64"]);
         let text = json!({"pubkey": account, "account": {"data": data, "lamports": 1_447_680}});
         std::fs::write(dir.join("nonce.json"), text.to_string()).expect("written");
@@ -90,11 +80,7 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
     };
     let told = ok(&answer(&wallet));
     let shown = (&told["nonce"], &told["is_wallets"], &told["lamports"]);
-    assert_eq!(
-        shown,
-        (&json!(value), &json!(true), &json!(1_447_680)),
-        "{told}"
-    );
+    assert_eq!(shown, (&json!(value), &json!(true), &json!(1_447_680)), "{told}");
     let others = answer(&PAYEE);
     assert_eq!(others.status.code(), Some(11), "{others:?}");
 
@@ -118,11 +104,7 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
     assert_eq!(paid.blockhash, [6; 32]);
     let nonce = paid.nonce_account.map(|account| account.to_string());
     assert_eq!(nonce, Some(account.clone()));
-    let movements = paid
-        .transfers
-        .iter()
-        .map(|it| (it.to, it.amount.to_u64()))
-        .collect::<Vec<_>>();
+    let movements = paid.transfers.iter().map(|it| (it.to, it.amount.to_u64())).collect::<Vec<_>>();
     assert_eq!(movements, [(Address::from_bytes(PAYEE), Some(4_000_000))]);
     // One value serves one payment.
     let second = pay("3000000", "greedy");
@@ -135,9 +117,6 @@ async fn a_payment_waits_on_a_nonce_account_of_the_wallet() {
     let closed = submit(&["request", "submit", "--tx", "close.bin"], "close");
     let closed = signed(&ok(&closed), &wallet);
     assert_eq!(closed.transfers[0].to, Address::from_bytes(wallet));
-    let voided = signed(
-        &ok(&submit(&["nonce-account", "advance"], "advance")),
-        &wallet,
-    );
+    let voided = signed(&ok(&submit(&["nonce-account", "advance"], "advance")), &wallet);
     assert_eq!(voided.nonce_account.map(|it| it.to_string()), Some(account));
 }

@@ -50,13 +50,7 @@ fn every_subcommand_that_signs_has_out() {
     // `incident bundle` writes a folder and needs no coordinator. The others are of use only with one.
     assert_eq!(
         lacking,
-        [
-            "bench",
-            "incident bundle",
-            "request blockhash",
-            "request explain",
-            "request status"
-        ]
+        ["bench", "incident bundle", "request blockhash", "request explain", "request status"]
     );
 }
 
@@ -80,40 +74,17 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
     run(root, "policy export --out records", 0);
     world.cluster.crash_coordinator().expect("it ran");
 
-    let refused = run(
-        root,
-        &format!("approve {approved} {alice} --yes --out a"),
-        6,
-    );
-    assert!(
-        refused["error"]["hint"].to_string().contains("save-state"),
-        "{refused}"
-    );
-    let refused = run(
-        root,
-        &format!("approve {cancelled} {alice} --yes --state state --out a"),
-        3,
-    );
-    assert!(
-        refused["error"]["message"]
-            .to_string()
-            .contains("has no request"),
-        "{refused}"
-    );
-    let lifted = run(
-        root,
-        &format!("unfreeze {alice} --state records --out alice.lift"),
-        0,
-    );
+    let refused = run(root, &format!("approve {approved} {alice} --yes --out a"), 6);
+    assert!(refused["error"]["hint"].to_string().contains("save-state"), "{refused}");
+    let refused = run(root, &format!("approve {cancelled} {alice} --yes --state state --out a"), 3);
+    assert!(refused["error"]["message"].to_string().contains("has no request"), "{refused}");
+    let lifted = run(root, &format!("unfreeze {alice} --state records --out alice.lift"), 0);
     let record = lifted["freezes"][0].as_str().expect("the exported freeze");
     let unnamed = run(root, &format!("unfreeze {bob} --out bob.lift"), 0);
     assert_eq!(unnamed["freezes"], json!([]));
     fs::write(root.join("list.txt"), format!("0x{}\n", "ab".repeat(20))).expect("a list");
     let order = |name: &str| by(name).replace("--key", "--signing-key") + " --yes";
-    let (to, blockhash) = (
-        bs58::encode(PAYEE).into_string(),
-        bs58::encode([5; 32]).into_string(),
-    );
+    let (to, blockhash) = (bs58::encode(PAYEE).into_string(), bs58::encode([5; 32]).into_string());
     for line in [
         format!("unfreeze {bob} --freeze {record} --out bob.lift"),
         format!("freeze {alice} --out freeze"),
@@ -131,74 +102,30 @@ async fn files_are_signed_without_a_coordinator_and_accepted_later() {
         format!(
             "blocklist import list.txt --name l --source s --date 2026-12-01 {alice} --state records --out list.toml"
         ),
-        format!(
-            "key retire hot --reason unused {} --state state --out retirement",
-            order("alice")
-        ),
-        format!(
-            "key refresh hot {} --state state --out alice.order",
-            order("alice")
-        ),
-        format!(
-            "order sign --statement alice.order {} --out bob.order",
-            order("bob")
-        ),
+        format!("key retire hot --reason unused {} --state state --out retirement", order("alice")),
+        format!("key refresh hot {} --state state --out alice.order", order("alice")),
+        format!("order sign --statement alice.order {} --out bob.order", order("bob")),
     ] {
         run(root, &line, 0);
     }
     // These get as far as the saved facts, which rule the order out.
-    run(
-        root,
-        &format!("pair renew 1 2 {} --state state --out x", order("alice")),
-        3,
-    );
-    run(
-        root,
-        &format!(
-            "node replace 3 --with 2 {} --state state --out x",
-            order("alice")
-        ),
-        2,
-    );
+    run(root, &format!("pair renew 1 2 {} --state state --out x", order("alice")), 3);
+    run(root, &format!("node replace 3 --with 2 {} --state state --out x", order("alice")), 2);
 
     world.cluster.start_coordinator_at(1).expect("it starts");
     world.cluster.connected(3).await.expect("all nodes");
-    let state = run(
-        root,
-        "unfreeze --statement alice.lift --statement bob.lift",
-        0,
-    );
+    let state = run(root, "unfreeze --statement alice.lift --statement bob.lift", 0);
     assert_eq!(state["frozen"], false);
     run(root, "approve --statement rejection", 3);
     run(root, "suspend bob key --statement suspension", 3);
-    assert_eq!(
-        run(root, "approve --statement approval", 0)["decisions"][0]["person"],
-        "alice"
-    );
-    assert_eq!(
-        run(root, "reject --statement rejection", 0)["state"],
-        "denied"
-    );
-    assert_eq!(
-        run(root, "request cancel --statement cancellation", 0)["state"],
-        "cancelled"
-    );
+    assert_eq!(run(root, "approve --statement approval", 0)["decisions"][0]["person"], "alice");
+    assert_eq!(run(root, "reject --statement rejection", 0)["state"], "denied");
+    assert_eq!(run(root, "request cancel --statement cancellation", 0)["state"], "cancelled");
     run(root, "request submit --intent intent", 5);
-    run(
-        root,
-        "policy activate deny.toml --statement deny.alice.statement",
-        0,
-    );
-    run(
-        root,
-        "policy activate list.toml --statement list.alice.statement",
-        0,
-    );
+    run(root, "policy activate deny.toml --statement deny.alice.statement", 0);
+    run(root, "policy activate list.toml --statement list.alice.statement", 0);
     run(root, "order submit alice.order bob.order", 0);
-    assert_eq!(
-        run(root, "suspend --statement suspension", 0)["waiting"],
-        json!([])
-    );
+    assert_eq!(run(root, "suspend --statement suspension", 0)["waiting"], json!([]));
     assert_eq!(run(root, "freeze --statement freeze", 0)["frozen"], true);
 }
 
@@ -213,56 +140,27 @@ async fn a_suspension_lists_the_waiting_changes_of_the_key_and_their_vetoes_work
     let mut browser = Browser::new(address, "pay.example.com", origin);
     let key = cluster.create_key(WALLET).await.expect("a key");
     let mut sample = cluster.made().sample.clone();
-    sample.people[2]
-        .credentials
-        .push(("phone".to_owned(), browser.key()));
-    sample.wallets.push(SampleWallet::solana(
-        WALLET,
-        key.id,
-        ("payee", PAYEE),
-        (123_456, 1),
-        "0s",
-    ));
+    sample.people[2].credentials.push(("phone".to_owned(), browser.key()));
+    sample.wallets.push(SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), (123_456, 1), "0s"));
     "1h".clone_into(&mut sample.unfreeze_delay);
     cluster.install(&sample).await.expect("the policy");
     run(root, "policy edit next.toml --no-editor", 0);
     let draft = fs::read_to_string(root.join("next.toml")).expect("a draft");
-    fs::write(
-        root.join("next.toml"),
-        draft.replace("\"123456\"", "\"999999\""),
-    )
-    .expect("a draft");
+    fs::write(root.join("next.toml"), draft.replace("\"123456\"", "\"999999\"")).expect("a draft");
     run(root, &format!("freeze {}", by("alice")), 0);
     for name in ["alice", "bob"] {
-        run(
-            root,
-            &format!("policy sign next.toml {} --out {name}.consent", by(name)),
-            0,
-        );
+        run(root, &format!("policy sign next.toml {} --out {name}.consent", by(name)), 0);
         run(root, &format!("unfreeze {} --out {name}.lift", by(name)), 0);
     }
-    run(
-        root,
-        "policy activate next.toml --statement alice.consent --statement bob.consent",
-        0,
-    );
-    run(
-        root,
-        "unfreeze --statement alice.lift --statement bob.lift",
-        0,
-    );
+    run(root, "policy activate next.toml --statement alice.consent --statement bob.consent", 0);
+    run(root, "unfreeze --statement alice.lift --statement bob.lift", 0);
 
     let bystander = run(root, &format!("suspend backend key {}", by("carol")), 0);
     assert_eq!(bystander["waiting"], json!([]));
     let reply = run(root, &format!("suspend bob key {}", by("carol")), 11);
     let waiting = reply["waiting"].as_array().expect("a list");
-    let found = waiting
-        .iter()
-        .map(|one| json!([one["kind"], one["version"], one["signed"]]));
-    assert_eq!(
-        Value::from_iter(found),
-        json!([["loosening", 2, true], ["unfreeze", null, true]])
-    );
+    let found = waiting.iter().map(|one| json!([one["kind"], one["version"], one["signed"]]));
+    assert_eq!(Value::from_iter(found), json!([["loosening", 2, true], ["unfreeze", null, true]]));
     browser.sign_in();
     for page in ["freeze", "policy"] {
         let page = browser.send("GET", page, "");
@@ -275,30 +173,14 @@ async fn a_suspension_lists_the_waiting_changes_of_the_key_and_their_vetoes_work
         }
     }
 
-    for command in waiting
-        .iter()
-        .flat_map(|one| one["veto"].as_array().expect("commands"))
-    {
-        let line = command
-            .as_str()
-            .and_then(|line| line.strip_prefix("quorate "));
+    for command in waiting.iter().flat_map(|one| one["veto"].as_array().expect("commands")) {
+        let line = command.as_str().and_then(|line| line.strip_prefix("quorate "));
         run(root, line.expect("a command"), 0);
     }
-    let info = cluster
-        .client("client")
-        .await
-        .expect("a client")
-        .cluster_info()
-        .await;
+    let info = cluster.client("client").await.expect("a client").cluster_info().await;
     let info = info.expect("the cluster");
-    let (policy, freeze) = (
-        info.policy.expect("a policy"),
-        info.freeze.expect("a freeze"),
-    );
-    assert_eq!(
-        (policy.pending_version, freeze.frozen, freeze.lifts_ms),
-        (0, true, 0)
-    );
+    let (policy, freeze) = (info.policy.expect("a policy"), info.freeze.expect("a freeze"));
+    assert_eq!((policy.pending_version, freeze.frozen, freeze.lifts_ms), (0, true, 0));
     assert!(!browser.send("GET", "freeze", "").contains("Veto"));
 }
 
@@ -311,21 +193,9 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
     for name in ["2", "3"] {
         run(root, &format!("policy edit {name}.toml --no-editor"), 0);
         let path = root.join(format!("{name}.toml"));
-        fs::write(
-            &path,
-            fs::read_to_string(&path).expect("a draft") + &padding,
-        )
-        .expect("a draft");
-        run(
-            root,
-            &format!("policy sign {name}.toml {} --out consent", by("alice")),
-            0,
-        );
-        run(
-            root,
-            &format!("policy activate {name}.toml --statement consent"),
-            0,
-        );
+        fs::write(&path, fs::read_to_string(&path).expect("a draft") + &padding).expect("a draft");
+        run(root, &format!("policy sign {name}.toml {} --out consent", by("alice")), 0);
+        run(root, &format!("policy activate {name}.toml --statement consent"), 0);
     }
     run(root, &format!("freeze {}", by("alice")), 0);
     run(root, "policy export --out records", 0);
@@ -341,17 +211,11 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
         cluster.crash_node(node).expect("it ran");
         let files = cluster.back_up(node, recovery.public()).expect("a backup");
         cluster.lose_store(node).expect("a store");
-        cluster
-            .restore(node, &files, &recovery)
-            .expect("a new store");
+        cluster.restore(node, &files, &recovery).expect("a new store");
     }
     cluster.start_node(1).expect("it starts");
     let taken = run(root, "node order records --config node-1/node.toml", 0);
-    assert_eq!(
-        taken["records"].as_array().map(Vec::len),
-        Some(4),
-        "{taken}"
-    );
+    assert_eq!(taken["records"].as_array().map(Vec::len), Some(4), "{taken}");
     cluster.crash_node(1).expect("it ran");
     cluster.start_coordinator_at(1).expect("it starts");
     for node in [2, 3] {
@@ -359,28 +223,15 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
     }
     cluster.connected(2).await.expect("two nodes");
     assert_eq!(run(root, "policy import records", 0)["version"], 3);
-    let info = cluster
-        .client("client")
-        .await
-        .expect("a client")
-        .cluster_info()
-        .await;
-    assert!(
-        info.expect("the cluster")
-            .freeze
-            .is_some_and(|state| state.frozen)
-    );
+    let info = cluster.client("client").await.expect("a client").cluster_info().await;
+    assert!(info.expect("the cluster").freeze.is_some_and(|state| state.frozen));
 }
 
 /// Reading a named pipe stands for any long step that never awaits.
 #[test]
 fn a_signal_ends_a_subcommand_that_does_not_await() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    run(
-        dir.path(),
-        "cluster init --dir c --nodes 3 --threshold 2",
-        0,
-    );
+    run(dir.path(), "cluster init --dir c --nodes 3 --threshold 2", 0);
     let root = dir.path().join("c");
     mkfifoat(CWD, root.join("pipe"), Mode::RUSR | Mode::WUSR).expect("a named pipe");
     for (signal, name) in [(Signal::INT, "SIGINT"), (Signal::TERM, "SIGTERM")] {
@@ -390,16 +241,10 @@ fn a_signal_ends_a_subcommand_that_does_not_await() {
         );
         let mut command = Command::new(QUORATE);
         command.args(line.split(' ')).current_dir(&root);
-        let mut child = command
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("it starts");
+        let mut child =
+            command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
         // Returns once the subcommand has opened the other end.
-        let pipe = fs::File::options()
-            .write(true)
-            .open(root.join("pipe"))
-            .expect("the pipe");
+        let pipe = fs::File::options().write(true).open(root.join("pipe")).expect("the pipe");
         kill_process(Pid::from_child(&child), signal).expect("it runs");
         let begun = Instant::now();
         while child.try_wait().expect("a child").is_none() && begun.elapsed() < PATIENCE {

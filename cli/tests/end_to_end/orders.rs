@@ -17,11 +17,7 @@ const KEYS: usize = 10;
 pub(crate) fn run(dir: &Path, args: &[&str]) -> (i32, Value, String) {
     let mut args = args.to_vec();
     args.push("--json");
-    let Output {
-        status,
-        stdout,
-        stderr,
-    } = quorate(dir, &args);
+    let Output { status, stdout, stderr } = quorate(dir, &args);
     let text = String::from_utf8(stdout).expect("text");
     let said = String::from_utf8(stderr).expect("text");
     assert!(!text.is_empty(), "{args:?} says something: {said}");
@@ -72,16 +68,11 @@ fn with<'a>(args: &[&'a str], more: &'a [String]) -> Vec<&'a str> {
 /// The cluster file with the identities of nodes 1 and 2 exchanged.
 fn confused(dir: &Path) -> PathBuf {
     let text = fs::read_to_string(dir.join("cluster.toml")).expect("the cluster file");
-    let identities: Vec<&str> = text
-        .lines()
-        .filter(|line| line.starts_with("identity = "))
-        .take(2)
-        .collect();
+    let identities: Vec<&str> =
+        text.lines().filter(|line| line.starts_with("identity = ")).take(2).collect();
     let (one, two) = (identities[0], identities[1]);
-    let swapped = text
-        .replace(one, "identity = here")
-        .replace(two, one)
-        .replace("identity = here", two);
+    let swapped =
+        text.replace(one, "identity = here").replace(two, one).replace("identity = here", two);
     let path = dir.join("confused.toml");
     fs::write(&path, swapped).expect("a new file");
     path
@@ -104,10 +95,7 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
         .collect();
     assert_eq!(ids.len(), KEYS);
     for key in listed["keys"].as_array().expect("a list") {
-        assert!(
-            key["age_ms"].as_u64().is_some_and(|age| age < 600_000),
-            "{key}"
-        );
+        assert!(key["age_ms"].as_u64().is_some_and(|age| age < 600_000), "{key}");
         assert_eq!(key["refresh_due_ms"], Value::Null, "no policy, no interval");
         assert_eq!(key["holders"].as_array().map(Vec::len), Some(3));
     }
@@ -168,22 +156,12 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
     let (code, reply, _) = run(&dir, &mistaken);
     assert_eq!(code, 10, "{reply}");
     let message = reply["error"]["message"].as_str().expect("text");
-    assert!(
-        message.contains("the cluster file here does not"),
-        "{message}"
-    );
+    assert!(message.contains("the cluster file here does not"), "{message}");
 
     // A body for ssh-keygen with one more attempt than was shown is another order, though its words are the same.
     let bodied = |extra: &[&str]| {
         let mut args = sign.to_vec();
-        args.extend([
-            "--person",
-            "bob",
-            "--credential",
-            "key",
-            "--ssh-body",
-            "body.txt",
-        ]);
+        args.extend(["--person", "bob", "--credential", "key", "--ssh-body", "body.txt"]);
         args.extend(extra);
         run(&dir, &args)
     };
@@ -196,27 +174,16 @@ async fn whoever_signs_an_order_sees_every_key_attempt_and_node() {
     fs::write(dir.join("body.sig"), "not looked at").expect("written");
     let (code, reply, said) = bodied(&["--ssh-signature", "body.sig"]);
     assert_eq!(code, 3, "{reply}");
-    assert!(
-        !said.contains("This is the order"),
-        "another order is not shown as this one: {said}"
-    );
+    assert!(!said.contains("This is the order"), "another order is not shown as this one: {said}");
 
     // Read and signed: done, and the keys say so.
     let (code, reply, said) = run(&dir, &with(&sign, &bob));
-    assert_eq!(
-        (code, &reply["state"]),
-        (0, &Value::from("done")),
-        "{reply}"
-    );
+    assert_eq!((code, &reply["state"]), (0, &Value::from("done")), "{reply}");
     assert!(whole(&said), "{said}");
     assert!(said.contains("attempt 1"), "each stage is told: {said}");
     let (_, listed, _) = run(&dir, &["key", "list"]);
     assert!(
-        listed["keys"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .all(|key| key["epoch"] == 1),
+        listed["keys"].as_array().expect("a list").iter().all(|key| key["epoch"] == 1),
         "{listed}"
     );
     let (code, watched, _) = run(&dir, &["order", "watch", &order]);
@@ -252,24 +219,13 @@ async fn an_operator_sees_what_a_drained_node_leaves_and_how_old_keys_are() {
     assert!(list.trim_end().ends_with(&hex::encode(key.id)), "{list}");
     let shown = quorate(&dir, &["key", "show", "hot"]);
     let shown = String::from_utf8_lossy(&shown.stdout).into_owned();
-    assert!(
-        shown.contains("held by     nodes 1, 2, 3 (away)"),
-        "{shown}"
-    );
+    assert!(shown.contains("held by     nodes 1, 2, 3 (away)"), "{shown}");
     assert!(shown.contains("refresh     by order only"), "{shown}");
 
     // Nothing that takes a person begins without one, and --dry-run asks for nobody.
     for verb in [
         &["key", "refresh", "hot"][..],
-        &[
-            "key",
-            "reshare",
-            "hot",
-            "--nodes",
-            "1,2",
-            "--dealers",
-            "1,2",
-        ],
+        &["key", "reshare", "hot", "--nodes", "1,2", "--dealers", "1,2"],
         &["key", "retire", "hot", "--reason", "moved"],
     ] {
         assert_eq!(quorate(&dir, verb).status.code(), Some(2), "{verb:?}");
@@ -280,9 +236,5 @@ async fn an_operator_sees_what_a_drained_node_leaves_and_how_old_keys_are() {
         assert!(said.contains(&hex::encode(key.id)), "{said}");
     }
     let (_, orders, _) = run(&dir, &["order", "list", "--ended"]);
-    assert_eq!(
-        orders["orders"].as_array().map(Vec::len),
-        Some(0),
-        "none was sent"
-    );
+    assert_eq!(orders["orders"].as_array().map(Vec::len), Some(0), "none was sent");
 }

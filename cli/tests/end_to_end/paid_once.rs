@@ -38,10 +38,7 @@ fn json(said: &str) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn repeating_a_submit_that_timed_out_finds_the_first_request() {
     let mut world = World::new(1_000_000, 1_000_000).await;
-    let payments = [
-        ("plain", 1_000, ""),
-        ("saved", 2_000, "--save saved.intent"),
-    ];
+    let payments = [("plain", 1_000, ""), ("saved", 2_000, "--save saved.intent")];
     for node in [2, 3] {
         world.cluster.crash_node(node).expect("it runs");
     }
@@ -93,10 +90,7 @@ async fn a_coordinator_that_lost_a_signed_payment_does_not_invite_a_second_one()
     let warns = |(code, said): &(Option<i32>, String), expected: i32| {
         assert_eq!(*code, Some(expected), "{said}");
         assert!(said.contains(NOT_PROOF), "{said}");
-        assert!(
-            !said.contains("new idempotency key") && !said.contains("new request"),
-            "{said}"
-        );
+        assert!(!said.contains("new idempotency key") && !said.contains("new request"), "{said}");
     };
     for wait in ["", "--wait 60"] {
         let line = format!("request status {paid_id} {wait}");
@@ -105,18 +99,10 @@ async fn a_coordinator_that_lost_a_signed_payment_does_not_invite_a_second_one()
 
     // The nodes remember the key, and say which request has it.
     let refused = submit(&world, "payout-7", 1_000, "--wait 60");
-    let failed = world
-        .client
-        .list("failed", WALLET, 1)
-        .await
-        .expect("a list");
+    let failed = world.client.list("failed", WALLET, 1).await.expect("a list");
     let failed = failed.first().expect(&refused.1);
-    let status = |flags: &str| {
-        quorate(
-            &world.cluster,
-            &format!("request status {} {flags}", failed.id),
-        )
-    };
+    let status =
+        |flags: &str| quorate(&world.cluster, &format!("request status {} {flags}", failed.id));
     let object = status("--json");
     for answer in [&refused, &object, &status(""), &status("--wait 60 --json")] {
         warns(answer, 9);

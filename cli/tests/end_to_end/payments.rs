@@ -58,14 +58,8 @@ fn wallet(id: &str, key: &Key, path: &str, chain: &str, payees: &[Address]) -> S
         chain: chain.to_owned(),
         kinds: vec!["transfer"],
         max_fee: 2 * MAX_PRICE * 1_000_000_000 * TRANSFER_GAS,
-        addresses: labelled
-            .map(|(n, to)| (format!("payee-{n}"), to.to_string()))
-            .collect(),
-        assets: vec![SampleAsset {
-            name: "native".to_owned(),
-            daily: DAILY,
-            large: LARGE,
-        }],
+        addresses: labelled.map(|(n, to)| (format!("payee-{n}"), to.to_string())).collect(),
+        assets: vec![SampleAsset { name: "native".to_owned(), daily: DAILY, large: LARGE }],
         lock: "0s".to_owned(),
         window: "24h".to_owned(),
     }
@@ -86,9 +80,7 @@ impl Treasury {
         let ecdsa = cluster.create_key_of("eth", "ecdsa").await.expect("a key");
         let bitcoin = cluster.create_key_of("btc", "bip340").await.expect("a key");
         let mut sample = cluster.made().sample.clone();
-        sample.people[0]
-            .credentials
-            .push(("phone".to_owned(), browser.key()));
+        sample.people[0].credentials.push(("phone".to_owned(), browser.key()));
         let payees = [PAYEE, OTHER_PAYEE].map(Address::Ethereum);
         let vault = Address::Bitcoin(BitcoinAddress::new(Network::Regtest, VAULT));
         sample.wallets.extend([
@@ -111,11 +103,7 @@ impl Treasury {
 
     async fn submit(&self, wallet: &str, key: &str, raw: Vec<u8>) -> Status {
         let order = Order::new(wallet, raw, key, sample::INITIATOR);
-        let prepared = self
-            .client
-            .prepare(&order, &self.initiator)
-            .await
-            .expect("an intent");
+        let prepared = self.client.prepare(&order, &self.initiator).await.expect("an intent");
         self.client.submit(&prepared).await.expect("an answer")
     }
 
@@ -123,13 +111,8 @@ impl Treasury {
         let review = self.client.review(id).await.expect("a review");
         let common =
             people::common(self.cluster.id(), person, sample::CREDENTIAL).expect("a nonce");
-        let signed = self
-            .cluster
-            .sign(person, &review.statement(common, decision));
-        self.client
-            .decide(id, &signed.expect("signed"))
-            .await
-            .expect("counted")
+        let signed = self.cluster.sign(person, &review.statement(common, decision));
+        self.client.decide(id, &signed.expect("signed")).await.expect("counted")
     }
 
     async fn pay(&self, wallet: &str, key: &str, raw: Vec<u8>, approvers: &[&str]) -> Released {
@@ -142,14 +125,8 @@ impl Treasury {
     }
 
     fn get(&self, target: &str) -> Value {
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .expect("a clock");
-        let call = Call {
-            cluster_id: self.cluster.id(),
-            method: "GET",
-            target,
-        };
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock");
+        let call = Call { cluster_id: self.cluster.id(), method: "GET", target };
         let expires_ms = now.as_secs() * 1_000 + 100_000;
         let token = Token::sign(sample::INITIATOR, expires_ms, &call, b"", &self.initiator);
         let mut stream = TcpStream::connect(self.http).expect("the listener");
@@ -189,10 +166,7 @@ impl Treasury {
         self.client.prove_request(id).await.expect("a proof");
         let log = audit::Reader::open(&self.cluster.layout().coordinator().join("audit"));
         let records = log.expect("a log").request(id.as_bytes()).expect("entries");
-        records
-            .iter()
-            .find_map(|one| one.entry.text("other_version"))
-            .map(str::to_owned)
+        records.iter().find_map(|one| one.entry.text("other_version")).map(str::to_owned)
     }
 
     fn page(&self, path: &str) -> String {
@@ -202,15 +176,9 @@ impl Treasury {
 
 #[track_caller]
 fn assert_warns(status: &Status, other: RequestId, says: &str) {
-    let warning = status
-        .reasons
-        .iter()
-        .find(|reason| reason.code == "other_version");
+    let warning = status.reasons.iter().find(|reason| reason.code == "other_version");
     let message = &warning.expect("a warning about another version").message;
-    assert!(
-        message.contains(&other.to_string()) && message.contains(says),
-        "{message}"
-    );
+    assert!(message.contains(&other.to_string()) && message.contains(says), "{message}");
 }
 
 fn ethereum_hash(released: &Released) -> String {
@@ -223,16 +191,11 @@ async fn two_senders_sign_equal_bytes_once_each() {
     let sweep = transfer(0, 2, PAYEE, 1_000);
     let mut signed = Vec::new();
     for wallet in ["hot", "deposit"] {
-        signed.push((
-            wallet,
-            treasury.pay(wallet, wallet, sweep.clone(), &[]).await,
-        ));
+        signed.push((wallet, treasury.pay(wallet, wallet, sweep.clone(), &[]).await));
     }
     assert_ne!(signed[0].1.signed_tx(), signed[1].1.signed_tx());
     for (wallet, first) in &signed {
-        let again = treasury
-            .submit(wallet, &format!("{wallet}-again"), sweep.clone())
-            .await;
+        let again = treasury.submit(wallet, &format!("{wallet}-again"), sweep.clone()).await;
         let duplicate = format!("already asked for by request {}", first.status().id);
         assert_eq!(again.state, State::Denied);
         assert!(again.why().contains(&duplicate), "{}", again.why());
@@ -265,13 +228,9 @@ async fn signers_of_two_wallets_find_their_own_requests_for_equal_bytes() {
 async fn versions_count_once_in_the_first_window_of_a_limit() {
     let treasury = Treasury::new().await;
     let tenth = DAILY / 10;
-    let first = treasury
-        .pay("hot", "first", transfer(0, 2, PAYEE, tenth), &[])
-        .await;
+    let first = treasury.pay("hot", "first", transfer(0, 2, PAYEE, tenth), &[]).await;
     // This payment changes which nodes have the most quota left.
-    treasury
-        .pay("hot", "second", transfer(1, 2, PAYEE, 3 * tenth), &[])
-        .await;
+    treasury.pay("hot", "second", transfer(1, 2, PAYEE, 3 * tenth), &[]).await;
     for gwei in 3..6 {
         let raw = transfer(0, gwei, PAYEE, tenth);
         let bump = treasury.pay("hot", &format!("bump-{gwei}"), raw, &[]).await;
@@ -280,13 +239,9 @@ async fn versions_count_once_in_the_first_window_of_a_limit() {
     // The limit has room for this and its replacement only if each payment counts once.
     for gwei in [2, 3] {
         let raw = transfer(2, gwei, PAYEE, 9 * (tenth / 2));
-        treasury
-            .pay("hot", &format!("third-{gwei}"), raw, &[])
-            .await;
+        treasury.pay("hot", &format!("third-{gwei}"), raw, &[]).await;
     }
-    let over = treasury
-        .submit("hot", "over", transfer(3, 2, PAYEE, 2 * tenth))
-        .await;
+    let over = treasury.submit("hot", "over", transfer(3, 2, PAYEE, 2 * tenth)).await;
     assert_eq!(over.reasons[0].code, "limit", "{}", over.why());
 }
 
@@ -294,28 +249,16 @@ async fn versions_count_once_in_the_first_window_of_a_limit() {
 async fn a_payment_is_reported_once_with_all_its_versions() {
     let treasury = Treasury::new().await;
     let version = |gwei| transfer(0, gwei, PAYEE, LARGE + 1);
-    let first = treasury
-        .pay("hot", "wd-1", version(2), &["alice", "bob"])
-        .await;
+    let first = treasury.pay("hot", "wd-1", version(2), &["alice", "bob"]).await;
     let bump = treasury.pay("hot", "wd-1-bump", version(3), &[]).await;
     let (first_id, bump_id) = (first.status().id, bump.status().id);
-    let denied = treasury
-        .submit("hot", "wd-1-bump-2", version(10 * MAX_PRICE))
-        .await;
-    assert_eq!(
-        (denied.state, denied.replaces),
-        (State::Denied, Some(bump_id))
-    );
+    let denied = treasury.submit("hot", "wd-1-bump-2", version(10 * MAX_PRICE)).await;
+    assert_eq!((denied.state, denied.replaces), (State::Denied, Some(bump_id)));
     assert_warns(&denied, first_id, "is signed");
-    assert_eq!(
-        treasury.logged_other_version(denied.id).await,
-        Some(first_id.to_string())
-    );
+    assert_eq!(treasury.logged_other_version(denied.id).await, Some(first_id.to_string()));
 
     let listed = treasury.payments("");
-    let [payment] = listed.as_slice() else {
-        panic!("{listed:?}")
-    };
+    let [payment] = listed.as_slice() else { panic!("{listed:?}") };
     assert_eq!(payment["id"], first_id.to_string());
     assert_eq!(payment["approvers"], json!(["alice", "bob"]));
     let versions = &payment["versions"];
@@ -325,53 +268,29 @@ async fn a_payment_is_reported_once_with_all_its_versions() {
     assert_eq!(versions[1]["approvers"], payment["approvers"]);
     assert_eq!(versions[1]["approvals_from"], payment["id"]);
     assert_eq!(versions[2]["state"], "denied");
-    for filter in [
-        "text=wd",
-        "text=bump",
-        &format!("text={bump_id}"),
-        "state=released",
-    ] {
+    for filter in ["text=wd", "text=bump", &format!("text={bump_id}"), "state=released"] {
         assert_eq!(treasury.keys(filter), ["wd-1"], "{filter}");
     }
-    for filter in [
-        "state=denied",
-        &format!("from_ms={}", bump.status().created_ms),
-    ] {
+    for filter in ["state=denied", &format!("from_ms={}", bump.status().created_ms)] {
         assert_eq!(treasury.keys(filter), [""; 0], "{filter}");
     }
 
     let csv = treasury.page("payments.csv");
     assert_eq!(csv.matches(",released,").count(), 1, "{csv}");
-    assert!(
-        csv.contains(",alice bob,") && csv.contains(&hashes.join(" ")),
-        "{csv}"
-    );
+    assert!(csv.contains(",alice bob,") && csv.contains(&hashes.join(" ")), "{csv}");
     let list = treasury.page("payments");
-    assert!(
-        list.matches("id=\"row-").count() == 1 && list.contains("3 versions"),
-        "{list}"
-    );
+    assert!(list.matches("id=\"row-").count() == 1 && list.contains("3 versions"), "{list}");
     let page = treasury.page(&format!("requests/{bump_id}"));
-    for text in [
-        "in an earlier version",
-        &first_id.to_string(),
-        &hashes[0],
-        &hashes[1],
-    ] {
+    for text in ["in an earlier version", &first_id.to_string(), &hashes[0], &hashes[1]] {
         assert!(page.contains(text), "{text}: {page}");
     }
     let page = treasury.page(&format!("requests/{}", denied.id));
     assert!(page.contains("Do not refund"), "{page}");
 
     // The same nonce for another recipient is never hidden behind the first payment.
-    treasury
-        .pay("hot", "other", transfer(0, 9, OTHER_PAYEE, 5), &[])
-        .await;
+    treasury.pay("hot", "other", transfer(0, 9, OTHER_PAYEE, 5), &[]).await;
     assert_eq!(treasury.keys(""), ["other", "wd-1"]);
-    assert_eq!(
-        treasury.payments("")[0]["conflicts_with"][0],
-        first_id.to_string()
-    );
+    assert_eq!(treasury.payments("")[0]["conflicts_with"][0], first_id.to_string());
 
     bitcoin_versions(&treasury).await;
     rejected_original(&treasury).await;
@@ -390,9 +309,7 @@ async fn bitcoin_versions(treasury: &Treasury) {
             number: 1,
         };
         let psbt = withdrawal.psbt().expect("a psbt");
-        let unsigned = bitcoin::Psbt::deserialize(&psbt)
-            .expect("a psbt")
-            .unsigned_tx;
+        let unsigned = bitcoin::Psbt::deserialize(&psbt).expect("a psbt").unsigned_tx;
         txids.push(unsigned.compute_txid().to_string());
         treasury.pay("btc", &format!("btc-{fee}"), psbt, &[]).await;
     }
@@ -416,17 +333,8 @@ async fn rejected_original(treasury: &Treasury) {
     treasury.client.wait(later, PATIENCE).await.expect("signed");
     let status = treasury.client.status(original).await.expect("a status");
     assert_warns(&status, later, "is signed");
-    assert!(
-        status
-            .reasons
-            .iter()
-            .all(|reason| reason.remedy.contains("do not refund"))
-    );
-    let listed = treasury
-        .client
-        .list("denied", "deposit", 1)
-        .await
-        .expect("a list");
+    assert!(status.reasons.iter().all(|reason| reason.remedy.contains("do not refund")));
+    let listed = treasury.client.list("denied", "deposit", 1).await.expect("a list");
     assert_warns(&listed[0], later, "is signed");
     let polled = treasury.get(&format!("/v1/requests/{original}?wait_ms=1"));
     assert_eq!(polled["reasons"][1]["code"], "other_version");

@@ -37,9 +37,7 @@ fn says(output: &Output, code: i32, words: &str) {
 
 fn edit(dir: &Path, editor: &str, file: &str) -> Output {
     let mut command = Command::new(QUORATE);
-    command
-        .args(["policy", "edit", "--json", file])
-        .current_dir(dir);
+    command.args(["policy", "edit", "--json", file]).current_dir(dir);
     command.env("VISUAL", editor).output().expect("it runs")
 }
 
@@ -47,10 +45,7 @@ fn edit(dir: &Path, editor: &str, file: &str) -> Output {
 fn typed(dir: &Path, line: &str, keys: &str) -> Output {
     let mut child = Command::new("script")
         .args(["-qec", &format!("\"$QUORATE\" {line}"), "/dev/null"])
-        .envs([
-            ("QUORATE", QUORATE),
-            ("VISUAL", "sed -i 's/^schema/typo/;t;s/^typo/schema/'"),
-        ])
+        .envs([("QUORATE", QUORATE), ("VISUAL", "sed -i 's/^schema/typo/;t;s/^typo/schema/'")])
         .current_dir(dir)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -66,20 +61,13 @@ async fn somebody_joins_and_leaves() {
     let world = World::new(1_000_000_000, 6_000).await;
     let dir = world.cluster.layout().root();
     let elsewhere = tempfile::tempdir().expect("a folder");
-    let (laptop, tablet) = (
-        elsewhere.path().join("laptop"),
-        elsewhere.path().join("tablet"),
-    );
+    let (laptop, tablet) = (elsewhere.path().join("laptop"), elsewhere.path().join("tablet"));
     done(dir, "cert issue --client payroll");
     done(dir, "cert issue --approver dora");
     fs::rename(dir.join("approvers/dora"), &laptop).expect("moved");
     assert!(!laptop.join("ca/ca.key").exists());
     assert_eq!(done(&laptop, "policy show")["version"], 1);
-    says(
-        &run(dir, "cert issue --approver dora"),
-        8,
-        "cert rotate dora",
-    );
+    says(&run(dir, "cert issue --approver dora"), 8, "cert rotate dora");
     says(&run(dir, "cert issue --client dora"), 8, "approver dora");
     for name in ["..", "a/b", "Dora", "all", "node-7", "coordinator"] {
         says(&run(dir, &format!("cert issue --client {name}")), 3, name);
@@ -113,10 +101,7 @@ async fn somebody_joins_and_leaves() {
         assert!(began.elapsed() < PATIENCE, "she is still admitted");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert!(
-        !run(&laptop, "policy show").status.success(),
-        "nor with the earlier one"
-    );
+    assert!(!run(&laptop, "policy show").status.success(), "nor with the earlier one");
     let payroll = dir.join("clients/payroll");
     done(&payroll, "policy show");
     let list = |dir: &Path| fs::read(dir.join("ca/crl.pem")).expect("a list");
@@ -131,90 +116,50 @@ async fn somebody_joins_and_leaves() {
         .filter(|row| row["kind"].is_string())
         .map(|row| json!([row["who"], row["kind"], row["state"]]))
         .collect();
-    assert_eq!(
-        named,
-        json!([
-            ["dora", "approver", "revoked"],
-            ["payroll", "client", "good"]
-        ])
-    );
+    assert_eq!(named, json!([["dora", "approver", "revoked"], ["payroll", "client", "good"]]));
     done(dir, "cert issue --approver dora");
     done(&dir.join("approvers/dora"), "policy show");
 }
 
 fn the_policy_is_edited(dir: &Path) {
     let draft = "policy-2.toml";
-    says(
-        &edit(dir, "(cat entries; echo oops) >>", draft),
-        11,
-        "what you saved is in",
-    );
+    says(&edit(dir, "(cat entries; echo oops) >>", draft), 11, "what you saved is in");
     says(&edit(dir, "false", draft), 1, "what you saved is in");
     let comparison = &ok(&edit(dir, "sed -i '/oops/d;1s/^/\u{feff}/'", draft))["comparison"];
     let differences = comparison["differences"].as_array().expect("a list").iter();
     let names: Value = differences.map(|one| one["name"].clone()).collect();
     assert_eq!(names, json!(["dora", "dora/key", "payroll"]));
     assert_eq!(comparison["change"], "loosening");
-    assert_eq!(
-        comparison["signers"][0]["people"],
-        json!(["alice", "bob", "carol"])
-    );
+    assert_eq!(comparison["signers"][0]["people"], json!(["alice", "bob", "carol"]));
     says(&typed(dir, "policy edit", "y\n"), 0, "Edit it again?");
     let odd = ok(&edit(dir, "test -f", "a b; $(false).toml"));
     assert_eq!(odd["comparison"]["differences"], json!([]));
-    says(
-        &edit(dir, "sed -i 's/^version = 2/version = 9/'", "far.toml"),
-        8,
-        "version = 2",
-    );
+    says(&edit(dir, "sed -i 's/^version = 2/version = 9/'", "far.toml"), 8, "version = 2");
 }
 
 fn signers_are_warned(dir: &Path) {
-    let stopped = done(
-        dir,
-        "suspend carol key --person alice --credential key --key people/alice.key",
-    );
+    let stopped =
+        done(dir, "suspend carol key --person alice --credential key --key people/alice.key");
     let record = &stopped["suspended"][0]["record"];
     let draft = fs::read_to_string(dir.join("policy-2.toml")).expect("a draft");
-    fs::write(
-        dir.join("back.toml"),
-        format!("reinstate = [{record}]\n{draft}"),
-    )
-    .expect("written");
+    fs::write(dir.join("back.toml"), format!("reinstate = [{record}]\n{draft}")).expect("written");
     let (sign, named) = (SIGN.replace("policy-2", "back"), "counts again: carol/key");
     says(&run(dir, "policy edit back.toml --no-editor"), 0, named);
     says(&typed(dir, &sign, "no\n"), 130, named);
-    says(
-        &run(dir, &format!("{sign} --cluster nowhere.toml")),
-        0,
-        "key of unknown owner",
-    );
+    says(&run(dir, &format!("{sign} --cluster nowhere.toml")), 0, "key of unknown owner");
 
-    fs::write(
-        dir.join("full.toml"),
-        include_str!("../../../policy/tests/data/full.toml"),
-    )
-    .expect("written");
+    fs::write(dir.join("full.toml"), include_str!("../../../policy/tests/data/full.toml"))
+        .expect("written");
     let compare = "policy edit moved.toml --previous full.toml --no-editor --cluster nowhere.toml";
     assert_eq!(done(dir, compare)["warnings"], json!([]));
     let draft = fs::read_to_string(dir.join("moved.toml")).expect("a draft");
-    fs::write(
-        dir.join("moved.toml"),
-        draft.replace("[1, 2, 3]", "[1, 4, 5]"),
-    )
-    .expect("written");
+    fs::write(dir.join("moved.toml"), draft.replace("[1, 2, 3]", "[1, 4, 5]")).expect("written");
     says(&run(dir, compare), 0, "change one at a time");
 
-    let line = draft
-        .split('"')
-        .find(|text| text.starts_with("ssh-ed25519 "))
-        .expect("alice's");
+    let line = draft.split('"').find(|text| text.starts_with("ssh-ed25519 ")).expect("alice's");
     fs::write(dir.join("id.pub"), format!("\u{feff}{line}\r\n")).expect("written");
     let code = &done(dir, "person code id.pub")["check_code"];
-    let code = format!(
-        "alice/yubikey for its check code: {}",
-        code.as_str().expect("a code")
-    );
+    let code = format!("alice/yubikey for its check code: {}", code.as_str().expect("a code"));
     says(&run(dir, &SIGN.replace("policy-2", "full")), 0, &code);
     says(&run(dir, "person code full.toml"), 3, "the .pub file");
 }
@@ -234,10 +179,7 @@ fn signing_shows_and_asks(dir: &Path) {
         // The terminal echoes the answer whenever it arrives, which can split a line.
         .filter(|line| !["", "no"].contains(&line.trim()))
         .last();
-    assert!(
-        above.is_some_and(|line| line.contains("cannot be compared")),
-        "{screen}"
-    );
+    assert!(above.is_some_and(|line| line.contains("cannot be compared")), "{screen}");
     assert!(!statement.exists());
     says(&typed(dir, SIGN, "sign\n"), 0, "must sign  2 of");
     says(&typed(dir, &format!("{SIGN} --yes"), "no\n"), 0, shown);
@@ -246,36 +188,18 @@ fn signing_shows_and_asks(dir: &Path) {
     let offline = format!("{SIGN} --cluster nowhere.toml");
     says(&run(dir, &offline), 0, "All that it says");
     let active = done(dir, "policy show");
-    fs::write(
-        dir.join("first.toml"),
-        active["document"].as_str().expect("a text"),
-    )
-    .expect("written");
-    says(
-        &run(dir, &format!("{offline} --previous first.toml")),
-        0,
-        shown,
-    );
-    says(
-        &run(dir, &format!("{offline} --previous far.toml")),
-        3,
-        "prev_hash",
-    );
+    fs::write(dir.join("first.toml"), active["document"].as_str().expect("a text"))
+        .expect("written");
+    says(&run(dir, &format!("{offline} --previous first.toml")), 0, shown);
+    says(&run(dir, &format!("{offline} --previous far.toml")), 3, "prev_hash");
     // What the coordinator has is not what this one follows.
     fs::write(
         dir.join("other.toml"),
         format!("{}\n", active["document"].as_str().expect("a text")),
     )
     .expect("written");
-    done(
-        dir,
-        "policy edit fork.toml --previous other.toml --no-editor",
-    );
-    says(
-        &run(dir, &SIGN.replace("policy-2", "fork")),
-        0,
-        "cannot be compared",
-    );
+    done(dir, "policy edit fork.toml --previous other.toml --no-editor");
+    says(&run(dir, &SIGN.replace("policy-2", "fork")), 0, "cannot be compared");
 
     done(dir, &SIGN.replace("alice", "bob"));
     let activate = "policy activate policy-2.toml --statement policy-2.alice.statement --statement policy-2.bob.statement";

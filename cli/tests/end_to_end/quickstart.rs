@@ -149,10 +149,7 @@ impl Reader {
             // The variable is set for every command here.
             ["export", ..] => {}
             ["printf", ..] => {
-                self.run(
-                    &command.replace("127.0.0.1:8080", &self.console.to_string()),
-                    0,
-                );
+                self.run(&command.replace("127.0.0.1:8080", &self.console.to_string()), 0);
             }
             ["quorate", "coordinator" | "node", "run", "--config", config] => self.serve(config),
             ["quorate", "cluster", "init", ..] => {
@@ -180,17 +177,14 @@ impl Reader {
     fn filled(&mut self, command: &str, words: &[&str]) -> String {
         if words.contains(&"ORDER") {
             let order = &self.json(&["order", "list"])["orders"][0]["order"];
-            self.blanks
-                .insert("ORDER", order.as_str().expect("an order").to_owned());
+            self.blanks.insert("ORDER", order.as_str().expect("an order").to_owned());
         }
         let mut command = format!(" {command} ");
         for (blank, value) in &self.blanks {
             command = command.replace(&format!(" {blank} "), &format!(" {value} "));
         }
-        let asks = matches!(
-            words.get(1..3),
-            Some(["approve", _] | ["order" | "policy", "sign"])
-        ) || matches!(words.get(1..3), Some(["key", "refresh" | "reshare"]));
+        let asks = matches!(words.get(1..3), Some(["approve", _] | ["order" | "policy", "sign"]))
+            || matches!(words.get(1..3), Some(["key", "refresh" | "reshare"]));
         if asks {
             command.push_str("--yes");
         }
@@ -198,9 +192,7 @@ impl Reader {
     }
 
     fn remember(&mut self, said: &str) {
-        let printed = said
-            .lines()
-            .find_map(|line| line.strip_prefix("recovery key  "));
+        let printed = said.lines().find_map(|line| line.strip_prefix("recovery key  "));
         if let Some(key) = printed {
             self.blanks.insert("RECOVERY_KEY", key.to_owned());
         }
@@ -228,8 +220,7 @@ impl Reader {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn();
-        self.services
-            .insert(config.to_owned(), child.expect("it starts"));
+        self.services.insert(config.to_owned(), child.expect("it starts"));
     }
 
     fn connected(&self, count: usize) {
@@ -258,9 +249,8 @@ impl Reader {
         let key = self.json(&["key", "show", "hot"]);
         let policy = self.custody().join("policy.toml");
         let text = std::fs::read_to_string(&policy).expect("the policy");
-        let (head, template) = text
-            .split_once("# After `quorate key create hot`")
-            .expect("the template");
+        let (head, template) =
+            text.split_once("# After `quorate key create hot`").expect("the template");
         let template: String = template
             .lines()
             .skip(1)
@@ -279,15 +269,9 @@ impl Reader {
             format!("[[person.credential]]\nid = \"ssh\"\nkind = \"ssh\"\nkey = \"{ssh}\"\n\n");
         let mut text = format!("{before}{credential}{carol}{after}{template}");
         for (person, browser) in passkeys {
-            assert!(
-                browser
-                    .send("GET", "enrol", "")
-                    .contains("Create the passkey")
-            );
-            let (person, id) = (
-                person.parse().expect("a name"),
-                "passkey".parse().expect("a name"),
-            );
+            assert!(browser.send("GET", "enrol", "").contains("Create the passkey"));
+            let (person, id) =
+                (person.parse().expect("a name"), "passkey".parse().expect("a name"));
             text = draft::with_credential(&text, &person, &id, &browser.key()).expect("a policy");
         }
         std::fs::write(policy, text).expect("written");
@@ -323,10 +307,7 @@ fn the_quick_start_works_as_written() {
     assert!(stale.contains("signs this very document again"), "{stale}");
     reader.run(&format!("{sign} --out alice.statement"), 0);
     let alone = reader.run(activate, 5);
-    assert!(
-        alone.contains("1 more of the governors (bob, carol)"),
-        "{alone}"
-    );
+    assert!(alone.contains("1 more of the governors (bob, carol)"), "{alone}");
     reader.follow(4);
     let again = reader.run(&activate.replace("activate", "propose"), 0);
     assert!(again.contains("active   yes"), "{again}");
@@ -340,10 +321,7 @@ fn the_quick_start_works_as_written() {
     reader.run(&next, 0);
     let sign = sign.replace("custody/policy.toml", "next.toml");
     reader.run(&format!("{sign} --out alice.next"), 0);
-    let alone = reader.run(
-        "quorate policy activate next.toml --statement alice.next",
-        5,
-    );
+    let alone = reader.run("quorate policy activate next.toml --statement alice.next", 5);
     assert!(alone.contains("it waits") && alone.contains("1 more of treasury (bob, carol)"));
     assert!(alone.contains("with every statement at once"), "{alone}");
 
@@ -353,9 +331,7 @@ fn the_quick_start_works_as_written() {
     let large = reader.filled(large, &[]);
     reader.run(&large, 5);
     let waiting = reader.json(&["request", "list", "--state", "announced"]);
-    let id = waiting["requests"][0]["request_id"]
-        .as_str()
-        .expect("an id");
+    let id = waiting["requests"][0]["request_id"].as_str().expect("an id");
     reader.blanks.insert("ID", id.to_owned());
     let public = reader.json(&["key", "show", "hot"])["public_key"].clone();
     let eval = format!(
@@ -364,10 +340,7 @@ fn the_quick_start_works_as_written() {
     );
     reader.run(&eval, 5);
     alice.sign_in();
-    assert_eq!(
-        alice.press("approve", id)["message"],
-        "You have approved it."
-    );
+    assert_eq!(alice.press("approve", id)["message"], "You have approved it.");
     reader.follow(6);
     let done = reader.json(&["request", "status", id, "--wait", "30"]);
     assert_eq!(done["state"], "released");
@@ -376,9 +349,7 @@ fn the_quick_start_works_as_written() {
     reader.follow(8);
     let key = reader.json(&["key", "show", "hot"]);
     let holders = key["holders"].as_array().expect("a list").iter();
-    let mut nodes: Vec<u64> = holders
-        .filter_map(|holder| holder["node"].as_u64())
-        .collect();
+    let mut nodes: Vec<u64> = holders.filter_map(|holder| holder["node"].as_u64()).collect();
     nodes.sort_unstable();
     assert_eq!((&key["epoch"], nodes), (&Value::from(2), vec![2, 3, 4]));
 }

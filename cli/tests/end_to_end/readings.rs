@@ -54,10 +54,7 @@ async fn all_agree(world: &mut World) {
     assert!(reader.offer(tokio_stream::pending()).await.is_err());
     let mut service = ReadingsClient::new(channel);
     let refusal = service.get_readings(v1::RequestQuery::default()).await;
-    assert_eq!(
-        refusal.expect_err("no").code(),
-        tonic::Code::PermissionDenied
-    );
+    assert_eq!(refusal.expect_err("no").code(), tonic::Code::PermissionDenied);
 
     let request = waiting(world, 5_000).await;
     let headline = format!("0.000005 SOL to payee ({})", Address::from_bytes(PAYEE));
@@ -71,11 +68,7 @@ async fn all_agree(world: &mut World) {
     let review = world.client.review(request.id()).await.expect("a review");
     assert!(review.lines()[0].starts_with("initiator "));
     let vote = approval(world, &review, "bob", review.lines());
-    world
-        .client
-        .decide(request.id(), &vote)
-        .await
-        .expect("taken");
+    world.client.decide(request.id(), &vote).await.expect("taken");
     released(world, &request).await;
 }
 
@@ -83,15 +76,9 @@ async fn one_is_away(world: &mut World) {
     world.cluster.crash_node(3).expect("it ran");
     let request = waiting(world, 6_000).await;
     let review = reviewed(world, &request, Silent).await;
-    assert!(
-        review.lines()[0].starts_with("initiator "),
-        "it may be of an older build"
-    );
+    assert!(review.lines()[0].starts_with("initiator "), "it may be of an older build");
     let (code, _, shown) = decide(world, "approve", &request, "alice");
-    assert!(
-        code == 0 && shown.contains("2 of 3 nodes read: "),
-        "{shown}"
-    );
+    assert!(code == 0 && shown.contains("2 of 3 nodes read: "), "{shown}");
     assert!(shown.contains("node 3 gave no reading"), "{shown}");
 }
 
@@ -124,11 +111,7 @@ async fn one_differs(world: &mut World) -> (Prepared, usize) {
         }
         released(world, &small).await;
         let status = world.client.status(small.id()).await.expect("a status");
-        without_it = if status.signers == [1, 2] {
-            without_it + 1
-        } else {
-            0
-        };
+        without_it = if status.signers == [1, 2] { without_it + 1 } else { 0 };
         if without_it == 3 {
             break;
         }
@@ -170,9 +153,7 @@ async fn too_few_agree(world: &mut World) {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, outvoted)
-        .await
-        .expect("taken once node 2 agrees");
+    tokio::time::timeout(PATIENCE, outvoted).await.expect("taken once node 2 agrees");
 }
 
 async fn one_is_stopped_and_drained(world: &mut World, request: &Prepared) {
@@ -205,10 +186,7 @@ async fn false_lines_count_nowhere(world: &mut World, request: &Prepared, review
         ["alice", "bob"].map(|person| approval(world, review, person, &lines))
     };
     let [payee, other] = [PAYEE, [1; 32]].map(|it| Address::from_bytes(it).to_string());
-    let (truth, lies) = (
-        both("", ""),
-        [both("to payee", "to another"), both(&payee, &other)],
-    );
+    let (truth, lies) = (both("", ""), [both("to payee", "to another"), both(&payee, &other)]);
     for [lie, _] in &lies {
         assert!(world.client.decide(request.id(), lie).await.is_err());
     }
@@ -245,18 +223,11 @@ async fn the_trail_has_the_proof(world: &World, request: &Prepared, disputes: us
     let field = |name: &str| detail[name].as_str().expect("a text");
     let signature = hex::decode(field("signature")).expect("hexadecimal");
     let (cluster, id) = (&world.cluster.made().cluster, request.id());
-    let proof = SignedReading::verify(
-        cluster,
-        id.as_bytes(),
-        field("reading").as_bytes(),
-        &signature,
-    );
+    let proof =
+        SignedReading::verify(cluster, id.as_bytes(), field("reading").as_bytes(), &signature);
     assert_eq!(proof.expect("it verifies").reading().node(), 3);
     let log = std::fs::read_to_string(layout.coordinator().join("log")).expect("a log");
-    assert_eq!(
-        log.matches("alert: a node reads something else").count(),
-        disputes
-    );
+    assert_eq!(log.matches("alert: a node reads something else").count(), disputes);
 }
 
 async fn waiting(world: &mut World, lamports: u64) -> Prepared {
@@ -285,31 +256,15 @@ fn approval(world: &World, review: &Review, person: &str, lines: &[String]) -> S
     let common = people::common(world.cluster.id(), person, sample::CREDENTIAL).expect("a nonce");
     let (intent, policy) = (review.intent(), *review.policy());
     let vote = Approval::new(common, intent, policy, Decision::Approve, lines.to_vec());
-    world
-        .cluster
-        .sign(person, &Statement::Approval(vote))
-        .expect("signed")
+    world.cluster.sign(person, &Statement::Approval(vote)).expect("signed")
 }
 
 fn decide(world: &World, verb: &str, request: &Prepared, person: &str) -> (i32, Value, String) {
-    let (id, key) = (
-        request.id().to_string(),
-        world.cluster.layout().person_key(person),
-    );
+    let (id, key) = (request.id().to_string(), world.cluster.layout().person_key(person));
     let key = key.to_str().expect("a path");
     run(
         world,
-        &[
-            verb,
-            &id,
-            "--person",
-            person,
-            "--credential",
-            sample::CREDENTIAL,
-            "--key",
-            key,
-            "--yes",
-        ],
+        &[verb, &id, "--person", person, "--credential", sample::CREDENTIAL, "--key", key, "--yes"],
     )
 }
 

@@ -53,10 +53,7 @@ pub(crate) fn left(output: &Output, code: i32) -> String {
 /// Runs the command on a machine that has nothing of the cluster.
 fn elsewhere(dir: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(QUORATE);
-    command
-        .args(args)
-        .current_dir(dir)
-        .env_remove("QUORATE_CLUSTER");
+    command.args(args).current_dir(dir).env_remove("QUORATE_CLUSTER");
     command.output().expect("it runs")
 }
 
@@ -76,15 +73,9 @@ fn wallet(
         kinds: vec!["transfer", "message"],
         max_fee: ETHER / 100,
         addresses: Vec::from_iter(
-            to.iter()
-                .zip(1..=9)
-                .map(|(to, n)| (format!("{id}-payee-{n}"), to.clone())),
+            to.iter().zip(1..=9).map(|(to, n)| (format!("{id}-payee-{n}"), to.clone())),
         ),
-        assets: vec![SampleAsset {
-            name: "native".to_owned(),
-            daily: 10 * ETHER,
-            large,
-        }],
+        assets: vec![SampleAsset { name: "native".to_owned(), daily: 10 * ETHER, large }],
         lock: "1s".to_owned(),
         window: "24h".to_owned(),
     }
@@ -92,45 +83,30 @@ fn wallet(
 
 /// Spends one coin of the wallet and one of a key below it, both P2WPKH.
 fn segwit(key: &Key) -> Vec<u8> {
-    let child = |path| {
-        key.public
-            .child(&keys::path(path).expect("a path"))
-            .expect("a child")
-    };
+    let child = |path| key.public.child(&keys::path(path).expect("a path")).expect("a child");
     let transaction = |input, (satoshi, script_pubkey)| Transaction {
         version: Version::TWO,
         lock_time: absolute::LockTime::ZERO,
         input,
-        output: vec![TxOut {
-            value: Amount::from_sat(satoshi),
-            script_pubkey,
-        }],
+        output: vec![TxOut { value: Amount::from_sat(satoshi), script_pubkey }],
     };
     let owners = [child("m/1/0"), child("m/1/0/0/4")];
     let previous = owners.each_ref().map(|owner| {
         let address = owner.address("bitcoin:regtest").expect("an address");
         let address: bitcoin::Address<_> = address.parse().expect("an address");
-        transaction(
-            vec![TxIn::default()],
-            (30_000, address.assume_checked().script_pubkey()),
-        )
+        transaction(vec![TxIn::default()], (30_000, address.assume_checked().script_pubkey()))
     });
     let spend = |tx: &Transaction| TxIn {
         previous_output: OutPoint::new(tx.compute_txid(), 0),
         ..TxIn::default()
     };
-    let unsigned = transaction(
-        previous.iter().map(spend).collect(),
-        (59_000, VAULT.to_script()),
-    );
+    let unsigned = transaction(previous.iter().map(spend).collect(), (59_000, VAULT.to_script()));
     let mut psbt = Psbt::from_unsigned_tx(unsigned).expect("unsigned");
     for ((input, tx), owner) in psbt.inputs.iter_mut().zip(previous).zip(owners) {
         input.non_witness_utxo = Some(tx);
         let point = bitcoin::secp256k1::PublicKey::from_slice(owner.public_key()).expect("a point");
         let path: DerivationPath = owner.path().to_string().parse().expect("a path");
-        input
-            .bip32_derivation
-            .insert(point, (Fingerprint::default(), path));
+        input.bip32_derivation.insert(point, (Fingerprint::default(), path));
     }
     psbt.serialize()
 }
@@ -158,24 +134,14 @@ impl Desk {
                 key: &initiator,
                 recent: || std::future::ready(Ok([6; 32])),
             };
-            self.client
-                .wait_completing(id, PATIENCE, |_| (), completion)
-                .await
-                .expect(name);
+            self.client.wait_completing(id, PATIENCE, |_| (), completion).await.expect(name);
         }
         let released = self.client.wait(id, PATIENCE).await.expect(name);
 
         let (dir, file) = (self.cluster.layout().root(), format!("{name}.json"));
-        ok(&quorate(
-            dir,
-            &["receipt", "get", &id.to_string(), "--out", &file, "--json"],
-        ));
+        ok(&quorate(dir, &["receipt", "get", &id.to_string(), "--out", &file, "--json"]));
         let told = ok(&quorate(dir, &["receipt", "verify", &file, "--json"]));
-        assert_eq!(
-            told["signed_tx"],
-            hex::encode(released.signed_tx()),
-            "{name}"
-        );
+        assert_eq!(told["signed_tx"], hex::encode(released.signed_tx()), "{name}");
         assert_eq!(told["release"]["party"], "coordinator", "{name}: {told}");
         if let Some(keep) = std::env::var_os("QUORATE_KEEP_RECEIPTS") {
             for file in [&file, "cluster.toml"] {
@@ -186,11 +152,7 @@ impl Desk {
     }
 
     async fn approve(&self, id: RequestId, person: &str) {
-        let review = self
-            .client
-            .review_with_readings(id)
-            .await
-            .expect("a review");
+        let review = self.client.review_with_readings(id).await.expect("a review");
         let common =
             people::common(self.cluster.id(), person, sample::CREDENTIAL).expect("a nonce");
         let statement = review.statement(common, Decision::Approve);
@@ -212,25 +174,14 @@ fn of_approvals(told: &Value, field: &str) -> Vec<Value> {
 async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
     let (cluster, dir) = bare().await;
     let ed25519 = cluster.create_key("ed25519").await.expect("a key");
-    let ecdsa = cluster
-        .create_key_of("ecdsa", "ecdsa")
-        .await
-        .expect("a key");
-    let bip340 = cluster
-        .create_key_of("bip340", "bip340")
-        .await
-        .expect("a key");
+    let ecdsa = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
+    let bip340 = cluster.create_key_of("bip340", "bip340").await.expect("a key");
     let approvers = approvers::all(dir.path());
     let vault = BitcoinAddress::new(Network::Regtest, VAULT);
     let vaults = [Address::Bitcoin(vault).to_string()];
-    let accounts = [
-        Address::Ethereum(ACCOUNT).to_string(),
-        SAFE_PAYEE.to_owned(),
-    ];
+    let accounts = [Address::Ethereum(ACCOUNT).to_string(), SAFE_PAYEE.to_owned()];
     let mut sample = cluster.made().sample.clone();
-    sample
-        .people
-        .extend(approvers.iter().map(|one| one.person.clone()));
+    sample.people.extend(approvers.iter().map(|one| one.person.clone()));
     sample.wallets.extend([
         wallet(
             "sol",
@@ -241,62 +192,28 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
         ),
         wallet("eth", &ecdsa, ("m/0/0", "ethereum:31337"), &accounts, ETHER),
         wallet("segwit", &ecdsa, ("m/1/0", "bitcoin:regtest"), &[], 65_000),
-        wallet(
-            "taproot",
-            &bip340,
-            ("m/0", "bitcoin:regtest"),
-            &vaults,
-            65_000,
-        ),
+        wallet("taproot", &bip340, ("m/0", "bitcoin:regtest"), &vaults, 65_000),
     ]);
     cluster.install(&sample).await.expect("the policy");
     let client = cluster.client("client").await.expect("a client");
-    let desk = Desk {
-        cluster,
-        client,
-        approvers,
-    };
+    let desk = Desk { cluster, client, approvers };
 
-    let from = desk
-        .client
-        .wallet("sol")
-        .await
-        .expect("a wallet")
-        .ed25519()
-        .expect("a key");
+    let from = desk.client.wallet("sol").await.expect("a wallet").ed25519().expect("a key");
     let lamports =
         |amount, blockhash| transfer(from, PAYEE, amount, blockhash).expect("a transfer");
     let told = desk.pay("solana", "sol", lamports(7, [9; 32]), &[]).await;
-    assert_eq!(
-        (&told["verified"], &told["approvals"]),
-        (&json!(true), &json!([]))
-    );
+    assert_eq!((&told["verified"], &told["approvals"]), (&json!(true), &json!([])));
     let mut all = vec!["alice"];
     all.extend(desk.approvers.iter().map(|one| one.person.id.as_str()));
-    let told = desk
-        .pay(
-            "solana-late",
-            "sol",
-            lamports(2_500_000_000, solana::OPEN),
-            &all,
-        )
-        .await;
+    let told = desk.pay("solana-late", "sol", lamports(2_500_000_000, solana::OPEN), &all).await;
     assert_eq!(of_approvals(&told, "person"), all);
     for kind in ["ed25519", "passkey", "security-key"] {
         assert!(of_approvals(&told, "kind").contains(&json!(kind)), "{told}");
     }
 
     let two = ["alice", "bob"];
-    let wei = |nonce, more| {
-        ethereum(
-            31_337,
-            nonce,
-            TRANSFER_GAS + more,
-            ACCOUNT,
-            2 * ETHER,
-            Vec::new(),
-        )
-    };
+    let wei =
+        |nonce, more| ethereum(31_337, nonce, TRANSFER_GAS + more, ACCOUNT, 2 * ETHER, Vec::new());
     desk.pay("ethereum-approved", "eth", wei(0, 0), &two).await;
     let first = desk.pay("ethereum-stuck", "eth", wei(1, 0), &two).await;
     // Also the second replacement rests on the approvals of the first request.
@@ -319,15 +236,12 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
     let vectors = include_str!("../../../policy/tests/data/messages.json");
     let vectors: Value = serde_json::from_str(vectors).expect("JSON");
     let safe = vectors["typed"]["safe"]["data"].to_string();
-    desk.pay("ethereum-typed", "eth", safe.into_bytes(), &[])
-        .await;
+    desk.pay("ethereum-typed", "eth", safe.into_bytes(), &[]).await;
 
-    desk.pay("bitcoin-segwit", "segwit", segwit(&ecdsa), &[])
-        .await;
-    for (name, fee, approvers) in [
-        ("bitcoin-taproot", 500, &two[..]),
-        ("bitcoin-replacement", 2_000, &[]),
-    ] {
+    desk.pay("bitcoin-segwit", "segwit", segwit(&ecdsa), &[]).await;
+    for (name, fee, approvers) in
+        [("bitcoin-taproot", 500, &two[..]), ("bitcoin-replacement", 2_000, &[])]
+    {
         let withdrawal = Withdrawal {
             key: &bip340.public,
             path: "m/0".to_owned(),
@@ -337,14 +251,7 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
             fee,
             number: 1,
         };
-        let told = desk
-            .pay(
-                name,
-                "taproot",
-                withdrawal.psbt().expect("a psbt"),
-                approvers,
-            )
-            .await;
+        let told = desk.pay(name, "taproot", withdrawal.psbt().expect("a psbt"), approvers).await;
         assert_eq!(of_approvals(&told, "person"), two);
     }
     for (name, wallet) in [
@@ -354,9 +261,7 @@ async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
         ("bitcoin-taproot-text", "taproot"),
     ] {
         let own = desk.client.wallet(wallet).await.expect("a wallet");
-        let raw = own
-            .message("<img src=x onerror=alert(1)> is ours.")
-            .expect("a text");
+        let raw = own.message("<img src=x onerror=alert(1)> is ours.").expect("a text");
         let told = desk.pay(name, wallet, raw, &[]).await;
         assert_eq!(told["address"], own.address);
     }
@@ -368,42 +273,17 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
     let dir = world.cluster.layout().root().to_owned();
     let waiting = world.order("large", 200_000).await;
     world.client.submit(&waiting).await.expect("taken in");
-    left(
-        &quorate(
-            &dir,
-            &[
-                "receipt",
-                "get",
-                &waiting.id().to_string(),
-                "--out",
-                "none.json",
-            ],
-        ),
-        5,
-    );
-    left(
-        &quorate(
-            &dir,
-            &["receipt", "get", &"0".repeat(64), "--out", "none.json"],
-        ),
-        3,
-    );
+    left(&quorate(&dir, &["receipt", "get", &waiting.id().to_string(), "--out", "none.json"]), 5);
+    left(&quorate(&dir, &["receipt", "get", &"0".repeat(64), "--out", "none.json"]), 3);
 
     // Otherwise a slow signer would bring in the third node, and all three would attest.
     ok(&quorate(&dir, &["node", "drain", "3", "--json"]));
     let prepared = world.order("small", 7).await;
     world.client.submit(&prepared).await.expect("taken in");
-    let released = world
-        .client
-        .wait(prepared.id(), PATIENCE)
-        .await
-        .expect("released");
+    let released = world.client.wait(prepared.id(), PATIENCE).await.expect("released");
     let id = prepared.id().to_string();
     let get = |out: &str, more: &[&str]| {
-        quorate(
-            &dir,
-            &[&["receipt", "get", &id, "--out", out], more].concat(),
-        )
+        quorate(&dir, &[&["receipt", "get", &id, "--out", out], more].concat())
     };
     let away = tempfile::tempdir().expect("a temporary directory");
     let file = away.path().join("receipt.json");
@@ -411,30 +291,18 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
 
     let fingerprint = left(&quorate(&dir, &["receipt", "fingerprint"]), 0);
     let verify = |more: &[&str]| {
-        elsewhere(
-            away.path(),
-            &[&["receipt", "verify", "receipt.json"], more].concat(),
-        )
+        elsewhere(away.path(), &[&["receipt", "verify", "receipt.json"], more].concat())
     };
     let said = left(&verify(&[]), 11);
-    assert!(
-        said.starts_with("NOT VERIFIED") && said.contains(&fingerprint),
-        "{said}"
-    );
+    assert!(said.starts_with("NOT VERIFIED") && said.contains(&fingerprint), "{said}");
     assert!(
         left(&verify(&["--fingerprint", &fingerprint.to_uppercase()]), 0).starts_with("VERIFIED")
     );
     left(&verify(&["--fingerprint", &"0".repeat(64)]), 10);
     left(&verify(&["--fingerprint", "abc"]), 3);
-    left(
-        &verify(&["--fingerprint", &fingerprint, "--distrust", "1,2"]),
-        10,
-    );
+    left(&verify(&["--fingerprint", &fingerprint, "--distrust", "1,2"]), 10);
     left(&verify(&["--cluster", "nowhere.toml"]), 3);
-    let other = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../vectors/receipts/cluster.toml"
-    );
+    let other = concat!(env!("CARGO_MANIFEST_DIR"), "/../vectors/receipts/cluster.toml");
     left(&verify(&["--cluster", other]), 10);
     let text = fs::read_to_string(&file).expect("the receipt");
     fs::write(&file, text.replace("wallet hot", "wallet cold")).expect("written");
@@ -453,10 +321,7 @@ async fn trust_comes_from_the_verifier_and_attestations_from_the_logs() {
     let signer = u16::try_from(released.status().signers[0]).expect("a node");
     let log = format!("node-{signer}/audit");
     let others = released.status().signers[1];
-    let told = ok(&quorate(
-        &dir,
-        &["receipt", "verify", "archived.json", "--json"],
-    ));
+    let told = ok(&quorate(&dir, &["receipt", "verify", "archived.json", "--json"]));
     assert_eq!(told["attestations"].as_array().expect("a list").len(), 2);
     world.cluster.crash_node(signer).expect("it ran");
     world.cluster.connected(2).await.expect("two nodes");

@@ -102,13 +102,8 @@ async fn only_callers_ask_and_only_of_what_is_known(world: &World) {
     let mut node = service(world, &world.cluster.layout().node(1));
     let refused = node.list_logs(v1::LogsQuery {}).await.expect_err("no");
     assert_eq!(refused.code(), Code::PermissionDenied);
-    for (id, code) in [
-        (vec![7; 32], Code::NotFound),
-        (vec![7], Code::InvalidArgument),
-    ] {
-        let query = v1::RequestQuery {
-            request_id: id.into(),
-        };
+    for (id, code) in [(vec![7; 32], Code::NotFound), (vec![7], Code::InvalidArgument)] {
+        let query = v1::RequestQuery { request_id: id.into() };
         let refused = caller(world).prove_request(query).await.expect_err("no");
         assert_eq!(refused.code(), code);
     }
@@ -127,16 +122,11 @@ async fn a_crash_copies_no_row_twice_and_a_store_put_back_is_told(
     world.cluster.connected(3).await.expect("all are back");
     proved(world, &later).await;
     let rows = |entries: &[Entry]| -> Vec<u64> {
-        let rows = entries
-            .iter()
-            .filter_map(|entry| entry.details.get("trail"));
+        let rows = entries.iter().filter_map(|entry| entry.details.get("trail"));
         rows.map(|row| row.as_u64().expect("a number")).collect()
     };
     let before = rows(&entries(&home.join("audit")));
-    assert!(
-        before.iter().copied().eq((1..).take(before.len())),
-        "{before:?}"
-    );
+    assert!(before.iter().copied().eq((1..).take(before.len())), "{before:?}");
 
     world.cluster.crash_coordinator().expect("it ran");
     world.cluster.lose_coordinator_store().expect("removed");
@@ -151,9 +141,7 @@ async fn a_crash_copies_no_row_twice_and_a_store_put_back_is_told(
     let is_told = |entry: &Entry| entry.text("event") == Some("trail-replaced");
     let told = all.iter().position(is_told).expect("an entry");
     let common = all[told].details["common"].as_u64().expect("a number");
-    let next = all[told..]
-        .iter()
-        .find(|it| it.details.contains_key("trail"));
+    let next = all[told..].iter().find(|it| it.details.contains_key("trail"));
     let next = next.expect("a row");
     assert_eq!(next.details["trail"], common + 1);
     assert_eq!(next.text("event"), Some("start"), "the first that is new");
@@ -169,11 +157,7 @@ async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
     };
     let before = size(world).await;
     world.cluster.crash_node(3).expect("it ran");
-    let copied = Command::new("cp")
-        .arg("-a")
-        .arg(&folder)
-        .arg(&earlier)
-        .status();
+    let copied = Command::new("cp").arg("-a").arg(&folder).arg(&earlier).status();
     assert!(copied.expect("it runs").success());
     world.cluster.start_node(3).expect("it starts");
     // Witnesses must cosign more than the copy has, or putting it back loses nothing.
@@ -195,9 +179,7 @@ async fn a_log_put_back_is_not_cosigned(world: &mut World, paid: &Prepared) {
         let refuses = |witness: &&v1::LogWitness| {
             [WitnessRefusal::Fork, WitnessRefusal::Shrunk].contains(&witness.refusal())
         };
-        let refusals = logs
-            .iter()
-            .map(|log| log.witnesses.iter().filter(refuses).count());
+        let refusals = logs.iter().map(|log| log.witnesses.iter().filter(refuses).count());
         if refusals.eq([0, 0, 0, 2]) {
             break;
         }
@@ -259,20 +241,14 @@ async fn proved(
 ) -> (v1::RequestProof, BTreeMap<u32, Vec<Entry>>) {
     let nodes = world.cluster.made().cluster.nodes.iter();
     let trust = Trust::new(world.cluster.id(), nodes.map(|it| (it.index, it.identity)));
-    let query = v1::RequestQuery {
-        request_id: request.id().as_bytes().to_vec().into(),
-    };
+    let query = v1::RequestQuery { request_id: request.id().as_bytes().to_vec().into() };
     let end = Instant::now() + PATIENCE;
     loop {
         let proof = caller(world).prove_request(query.clone()).await;
         let proof = proof.expect("proofs").into_inner();
         let verified = |log: &v1::LogProofs| {
             let entries = log.proofs.iter().map(|text| {
-                let proven = text
-                    .parse::<Proof>()
-                    .expect("a proof")
-                    .verify(&trust)
-                    .ok()?;
+                let proven = text.parse::<Proof>().expect("a proof").verify(&trust).ok()?;
                 assert_eq!(proven.record.entry.request, Some(*request.id().as_bytes()));
                 let others = if log.node == 0 { 3 } else { 2 };
                 (proven.cosigners.len() == others).then_some(proven.record.entry)
@@ -305,12 +281,6 @@ fn service(world: &World, identity: &Path) -> AuditClient<Channel> {
     };
     let to = &file.coordinator;
     let pins = to.pins.iter().copied().map(SpkiPin::from_bytes).collect();
-    let target = Target::new(
-        files,
-        file.cluster_id.clone(),
-        &to.addr,
-        &to.server_name,
-        pins,
-    );
+    let target = Target::new(files, file.cluster_id.clone(), &to.addr, &to.server_name, pins);
     AuditClient::new(connect_lazy(target))
 }

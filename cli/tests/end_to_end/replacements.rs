@@ -58,12 +58,8 @@ impl Stuck {
         let vault = Address::Bitcoin(BitcoinAddress::new(Network::Regtest, VAULT));
         let fee = 2 * TRANSFER_GAS * 20_000_000_000;
         let payee = Address::Ethereum(PAYEE);
-        sample
-            .wallets
-            .push(wallet("eth", &ecdsa, "ethereum:31337", payee, fee));
-        sample
-            .wallets
-            .push(wallet("btc", &bitcoin, "bitcoin:regtest", vault, 10_000));
+        sample.wallets.push(wallet("eth", &ecdsa, "ethereum:31337", payee, fee));
+        sample.wallets.push(wallet("btc", &bitcoin, "bitcoin:regtest", vault, 10_000));
         cluster.install(&sample).await.expect("the policy");
         Self {
             client: cluster.client("client").await.expect("a client"),
@@ -114,20 +110,14 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
     let wei = |gas| transfer(0, gas, 1_000);
     for (wallet, versions) in [
         ("btc", [coins(500), coins(2_000), coins(9_000)]),
-        (
-            "eth",
-            [TRANSFER_GAS, TRANSFER_GAS + 1_000, TRANSFER_GAS * 2].map(wei),
-        ),
+        ("eth", [TRANSFER_GAS, TRANSFER_GAS + 1_000, TRANSFER_GAS * 2].map(wei)),
     ] {
         let mut earlier: Option<Released> = None;
         for (number, raw) in versions.into_iter().enumerate() {
             let prepared = stuck.ask(wallet, &format!("{wallet}-{number}"), raw).await;
             let end = match &earlier {
                 Some(earlier) => {
-                    stuck
-                        .client
-                        .replace(earlier.status().id, &prepared, PATIENCE)
-                        .await
+                    stuck.client.replace(earlier.status().id, &prepared, PATIENCE).await
                 }
                 None => stuck.pay(&prepared, &["alice", "bob"]).await,
             };
@@ -139,19 +129,10 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
     }
 
     // Another turn of the account is another payment, whatever it is said to replace.
-    let other = stuck
-        .ask("eth", "next", transfer(1, TRANSFER_GAS, 1_000))
-        .await;
-    let first = stuck
-        .client
-        .list("released", "eth", 1)
-        .await
-        .expect("a list");
+    let other = stuck.ask("eth", "next", transfer(1, TRANSFER_GAS, 1_000)).await;
+    let first = stuck.client.list("released", "eth", 1).await.expect("a list");
     let refused = stuck.client.replace(first[0].id, &other, PATIENCE).await;
-    assert!(
-        matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))), "{refused:?}");
     let unsent = stuck.client.status(other.id()).await;
     assert!(matches!(unsent, Err(Error::Fix(Fix::Unknown { .. }))));
 
@@ -163,11 +144,7 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
         matches!(&denied, Err(error @ Error::Fix(Fix::Denied { .. })) if error.to_string().contains(&signed)),
         "{denied:?}"
     );
-    let file = stuck
-        .cluster
-        .layout()
-        .coordinator()
-        .with_file_name("costly.intent");
+    let file = stuck.cluster.layout().coordinator().with_file_name("costly.intent");
     std::fs::write(file, costly.as_bytes()).expect("a file");
     for wait in ["", "--wait 60"] {
         let line = format!("request submit --intent costly.intent --replace {signed} {wait}");
@@ -177,9 +154,7 @@ async fn nobody_is_asked_twice_about_a_higher_fee() {
     }
 
     // And more money is for people to decide.
-    let more = stuck
-        .ask("eth", "more", transfer(0, TRANSFER_GAS, 1_001))
-        .await;
+    let more = stuck.ask("eth", "more", transfer(0, TRANSFER_GAS, 1_001)).await;
     let status = stuck.client.submit(&more).await.expect("taken in");
     assert_eq!(status.state, State::Announced, "{}", status.why());
 }

@@ -44,11 +44,7 @@ async fn a86_end_to_end_fifty_at_once_never_pass_the_limit() {
     }
     assert_eq!(errors, [], "everything else was denied");
     assert_eq!(released, 1, "0.6 of the limit fits once");
-    let listed = world
-        .client
-        .list("released", WALLET, 100)
-        .await
-        .expect("the list");
+    let listed = world.client.list("released", WALLET, 100).await.expect("the list");
     assert_eq!(listed.len(), 1, "and the service remembers one");
 }
 
@@ -60,30 +56,16 @@ async fn a96_one_name_is_one_transaction_for_ever() {
     for _ in 0..10 {
         let kept = Prepared::from_bytes(prepared.as_bytes()).expect("its own bytes");
         world.client.submit(&kept).await.expect("accepted again");
-        let end = world
-            .client
-            .wait(kept.id(), PATIENCE)
-            .await
-            .expect("released");
+        let end = world.client.wait(kept.id(), PATIENCE).await.expect("released");
         world.assert_signed(&end);
         answers.push(end.signed_tx().to_vec());
     }
-    assert!(
-        answers.windows(2).all(|w| w[0] == w[1]),
-        "always the same bytes"
-    );
+    assert!(answers.windows(2).all(|w| w[0] == w[1]), "always the same bytes");
 
     let other = Order::new(WALLET, world.raw(1001), "payout-1", sample::INITIATOR);
-    let other = world
-        .client
-        .prepare(&other, &world.initiator)
-        .await
-        .expect("a good order");
+    let other = world.client.prepare(&other, &world.initiator).await.expect("a good order");
     let refused = world.client.submit(&other).await;
-    assert!(
-        matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(Error::Fix(Fix::Conflict { .. }))), "{refused:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,9 +76,6 @@ async fn explain_reserves_nothing() {
         let status = world.client.explain(&prepared).await.expect("explained");
         assert_ne!(status.state, State::Denied, "{}", status.why());
         let unknown = world.client.status(prepared.id()).await;
-        assert!(
-            matches!(unknown, Err(Error::Fix(Fix::Unknown { .. }))),
-            "{unknown:?}"
-        );
+        assert!(matches!(unknown, Err(Error::Fix(Fix::Unknown { .. }))), "{unknown:?}");
     }
 }

@@ -94,10 +94,7 @@ fn run(page: &str, passes: &str) -> Output {
     let group = format!("-{}", child.id());
     let output = child.wait_with_output().expect("it ends");
     // Whatever a failed page left running.
-    let _gone = Command::new("kill")
-        .args(["-9", "--", &group])
-        .stderr(Stdio::null())
-        .status();
+    let _gone = Command::new("kill").args(["-9", "--", &group]).stderr(Stdio::null()).status();
     output
 }
 
@@ -192,17 +189,12 @@ fn every_page_holds_a_month_after_the_policy_was_signed() {
 #[test]
 fn a_page_with_a_wrong_step_fails() {
     let page = page("rotate-certificates.md");
-    let end = page
-        .find("## 2.")
-        .expect("the page goes on after its first look");
+    let end = page.find("## 2.").expect("the page goes on after its first look");
     let begun = page.get(..end).expect("text");
     let wrong = format!("{begun}```sh\nquorate cert rotate node-9 --dir custody\nfinish\n```\n");
     let wrong = format!("{wrong}\nSomebody pays: `pay 2`\n```sh\npay 2\n```\n");
     let output = run(&wrong, "");
     assert_eq!(output.status.code(), Some(3), "the step's own exit code");
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        !said.contains("+ pay 2"),
-        "nothing after it was run: {said}"
-    );
+    assert!(!said.contains("+ pay 2"), "nothing after it was run: {said}");
 }

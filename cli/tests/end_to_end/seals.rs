@@ -36,9 +36,7 @@ fn stored(rig: &Rig) -> Vec<String> {
     let listed = rig.ok(&format!("node seal list {NODE}"));
     let seals = listed["seals"].as_array().expect("a list").iter();
     let stored = seals.filter(|seal| seal["stored"] == true);
-    stored
-        .map(|seal| seal["seal"].as_str().expect("a name").to_owned())
-        .collect()
+    stored.map(|seal| seal["seal"].as_str().expect("a name").to_owned()).collect()
 }
 
 #[test]
@@ -47,11 +45,7 @@ fn a_node_is_never_left_without_a_seal_and_parts_bring_it_back() {
     let remove = |name: &str| format!("node seal remove {name} --yes {NODE}");
     rig.fails(&remove("unlock"), 4, "would not start");
     rig.fails(&remove("nothing"), 3, "has no seal nothing");
-    rig.fails(
-        &format!("node seal add spare {NODE}"),
-        3,
-        "configuration has no seal",
-    );
+    rig.fails(&format!("node seal add spare {NODE}"), 3, "configuration has no seal");
     rig.fails(&format!("node seal add unlock {NODE}"), 8, "already");
     let paper =
         |name: &str| format!("node seal add {name} {NODE} --parts 3 --needed 2 --out paper");
@@ -64,27 +58,16 @@ fn a_node_is_never_left_without_a_seal_and_parts_bring_it_back() {
     assert_eq!(rig.cause("spare"), "not-added");
     rig.fails(&remove("unlock"), 4, "no such seal");
     let first = wraps(&rig);
-    assert_eq!(
-        rig.ok(&format!("node seal add spare {NODE}"))["opened_by"],
-        "unlock"
-    );
+    assert_eq!(rig.ok(&format!("node seal add spare {NODE}"))["opened_by"], "unlock");
     let key = rig.text("c/node-1/spare.key");
     rig.write("c/node-1/spare.key", "11".repeat(32));
     assert_eq!(rig.cause("spare"), "wrong-key");
-    rig.fails(
-        &remove("unlock"),
-        4,
-        "seal spare: the key file does not unlock",
-    );
+    rig.fails(&remove("unlock"), 4, "seal spare: the key file does not unlock");
     rig.write("c/node-1/spare.key", key);
     rig.do_without_key_file(1);
     let left = wraps(&rig);
     assert_eq!((first.len(), left.len()), (2, 2));
-    assert_eq!(
-        first.iter().filter(|wrap| left.contains(wrap)).count(),
-        1,
-        "the parts' alone"
-    );
+    assert_eq!(first.iter().filter(|wrap| left.contains(wrap)).count(), 1, "the parts' alone");
 
     fs::remove_file(rig.path("c/node-1/spare.key")).expect("it was made");
     rig.fails("check-config node-1/node.toml", 11, "seal spare");
@@ -96,10 +79,7 @@ fn a_node_is_never_left_without_a_seal_and_parts_bring_it_back() {
     rig.ok("node seal add other --config node-2/node.toml --parts 2 --needed 2 --out other");
     let foreign = format!("node seal test {NODE} --part other/part-1.txt --part other/part-2.txt");
     rig.fails(&foreign, 7, "set of parts");
-    assert_eq!(
-        rig.ok(&format!("{add} --part paper/part-1.txt"))["opened_by"],
-        "paper"
-    );
+    assert_eq!(rig.ok(&format!("{add} --part paper/part-1.txt"))["opened_by"], "paper");
     assert_eq!(rig.ok(&remove("spare"))["opened_by"], "words");
     assert_eq!(stored(&rig), ["words", "paper"]);
     rig.ok(&format!("node run --stop-on-eof {NODE}"));
@@ -174,9 +154,7 @@ fn a_change_that_is_killed_at_any_write_is_made_or_not() {
 /// What `systemd-creds` makes of a credential, as systemd does before it starts a service.
 fn decrypted(rig: &Rig, file: &str) -> Vec<u8> {
     let mut command = Command::new("systemd-creds");
-    command
-        .args(["decrypt", "--name=quorate-seal"])
-        .arg(rig.path(file));
+    command.args(["decrypt", "--name=quorate-seal"]).arg(rig.path(file));
     command.env("SYSTEMD_CREDENTIAL_SECRET", rig.path("host.secret"));
     command.output().expect("it runs").stdout
 }
@@ -203,27 +181,19 @@ fn a_service_gets_its_seal_from_systemd() {
     rig.ok(&format!("node seal add host {NODE}"));
     rig.do_without_key_file(1);
     fs::create_dir(rig.path("handed")).expect("a folder");
-    fs::write(
-        rig.path("handed/quorate-seal"),
-        decrypted(&rig, "c/node-1/store.cred"),
-    )
-    .expect("a file");
+    fs::write(rig.path("handed/quorate-seal"), decrypted(&rig, "c/node-1/store.cred"))
+        .expect("a file");
     // As out of reach as it is for a service.
     fs::remove_file(rig.path("host.secret")).expect("the host's key");
     assert_eq!(rig.cause("host"), "failed");
     let mut service = rig.command(&format!("node run --stop-on-eof {NODE}"));
-    let end = service
-        .env("CREDENTIALS_DIRECTORY", rig.path("handed"))
-        .output();
+    let end = service.env("CREDENTIALS_DIRECTORY", rig.path("handed")).output();
     assert!(end.as_ref().expect("it runs").status.success(), "{end:?}");
 }
 
 #[test]
 fn a_store_under_a_tpm_opens_with_that_tpm_alone() {
-    let library = format!(
-        "/usr/lib/{}-linux-gnu/libtss2-tcti-swtpm.so.0",
-        std::env::consts::ARCH
-    );
+    let library = format!("/usr/lib/{}-linux-gnu/libtss2-tcti-swtpm.so.0", std::env::consts::ARCH);
     let is_here = runs("swtpm") && std::path::Path::new(&library).exists();
     if !has_credentials() || !has(is_here, "swtpm", "install it and libtss2-tcti-swtpm0") {
         return;
@@ -260,54 +230,32 @@ fn a_store_under_a_tpm_opens_with_that_tpm_alone() {
 #[test]
 fn a_transit_engine_keeps_a_seal_and_a_key() {
     let program = std::env::var("QUORATE_VAULT").ok();
-    let Some(program) = program.or_else(|| {
-        ["bao", "vault"]
-            .into_iter()
-            .find(|name| runs(name))
-            .map(str::to_owned)
-    }) else {
-        crate::skip::report(
-            "vault",
-            "put bao or vault on the PATH, or set QUORATE_VAULT",
-        );
+    let Some(program) =
+        program.or_else(|| ["bao", "vault"].into_iter().find(|name| runs(name)).map(str::to_owned))
+    else {
+        crate::skip::report("vault", "put bao or vault on the PATH, or set QUORATE_VAULT");
         return;
     };
     let (rig, _cluster, _dir) = Rig::new();
     let address = free_addresses(2).expect("ports");
     let vault = |line: &str| {
         let mut command = Command::new(&program);
-        command
-            .args(line.split(' '))
-            .env_clear()
-            .env("HOME", rig.path(""));
+        command.args(line.split(' ')).env_clear().env("HOME", rig.path(""));
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
-        command
-            .env("VAULT_ADDR", format!("http://{address}"))
-            .env("VAULT_TOKEN", "root");
+        command.env("VAULT_ADDR", format!("http://{address}")).env("VAULT_TOKEN", "root");
         command
     };
     let ask = |line: &str| vault(line).output().expect("it runs");
     let server = Server::start(&mut vault(&format!(
         "server -dev -dev-no-store-token -dev-root-token-id=root -dev-listen-address={address}"
     )));
-    until("the server", || {
-        ask("secrets enable transit").status.success()
-    });
+    until("the server", || ask("secrets enable transit").status.success());
     // The rights that docs/seals.md names, and no more.
     let mut policy = vault("policy write seal -");
-    let mut policy = policy
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .spawn()
-        .expect("it runs");
+    let mut policy = policy.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("it runs");
     let rules = ["datakey/plaintext", "decrypt"]
         .map(|call| format!("path \"transit/{call}/node-1\" {{ capabilities = [\"update\"] }}\n"));
-    policy
-        .stdin
-        .take()
-        .expect("a pipe")
-        .write_all(rules.concat().as_bytes())
-        .expect("rules");
+    policy.stdin.take().expect("a pipe").write_all(rules.concat().as_bytes()).expect("rules");
     assert!(policy.wait().expect("its end").success());
     let token = ask("token create -policy=seal -field=token").stdout;
     rig.write("bao.token", &token);
@@ -334,19 +282,12 @@ fn a_transit_engine_keeps_a_seal_and_a_key() {
     let plain: Value = rig.ok("person code client/initiator.key");
     let wrapped = rig.ok("device import client/initiator.key --device bao.toml --out wrapped.key");
     assert_eq!(wrapped["public_key"], plain["public_key"]);
-    assert!(
-        !rig.text("c/wrapped.key")
-            .contains(rig.text("c/client/initiator.key").trim())
-    );
+    assert!(!rig.text("c/wrapped.key").contains(rig.text("c/client/initiator.key").trim()));
 
     assert!(ask("write -f transit/keys/node-1/rotate").status.success());
     rig.ok(&format!("node seal test {NODE}"));
     rig.ok("device test wrapped.key");
-    assert!(
-        ask("write transit/keys/node-1/config min_decryption_version=2")
-            .status
-            .success()
-    );
+    assert!(ask("write transit/keys/node-1/config min_decryption_version=2").status.success());
     assert_eq!(rig.cause("bao"), "wrong-key");
     rig.write("bao.token", "another");
     assert_eq!(rig.cause("bao"), "denied");

@@ -26,11 +26,7 @@ async fn a_webhook_that_hangs_stops_neither_a_payment_nor_another_sink() {
         serde_json::from_slice(&output.stdout).expect("JSON")
     };
     let made = json(&["sink", "keygen", "--out", "hook.key"]);
-    assert!(
-        made["public_key"]
-            .as_str()
-            .is_some_and(|key| key.starts_with("whpk_"))
-    );
+    assert!(made["public_key"].as_str().is_some_and(|key| key.starts_with("whpk_")));
     // Connections are made, and nobody ever reads them.
     let deaf = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let (address, at) = (deaf.local_addr().expect("an address"), own.path().display());
@@ -42,25 +38,15 @@ async fn a_webhook_that_hangs_stops_neither_a_payment_nor_another_sink() {
     let mut world = World::of(cluster, dir, (1_000_000, 1_000_000)).await;
     let prepared = world.order("one", 1_000).await;
     world.client.submit(&prepared).await.expect("taken in");
-    let end = world
-        .client
-        .wait(prepared.id(), PATIENCE)
-        .await
-        .expect("signed");
+    let end = world.client.wait(prepared.id(), PATIENCE).await.expect("signed");
     let signature = hex::encode(end.signature());
     let copies = || {
         let text = std::fs::read_to_string(own.path().join("paid")).unwrap_or_default();
-        text.lines()
-            .filter(|line| line.contains(&signature))
-            .count()
+        text.lines().filter(|line| line.contains(&signature)).count()
     };
     until("in the file", || copies() == 1).await;
 
-    let config = world
-        .cluster
-        .layout()
-        .coordinator()
-        .join("coordinator.toml");
+    let config = world.cluster.layout().coordinator().join("coordinator.toml");
     let config = config.to_str().expect("a path");
     let list = json(&["sink", "list", "--config", config]);
     assert_eq!(

@@ -18,22 +18,10 @@ fn bench_measures_a_cluster_of_its_own() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let told = ok(&quorate(
         home.path(),
-        &[
-            "bench",
-            "--local",
-            "--json",
-            "--requests",
-            "20",
-            "--concurrency",
-            "4",
-        ],
+        &["bench", "--local", "--json", "--requests", "20", "--concurrency", "4"],
     ));
     assert_eq!((&told["signed"], &told["failed"]), (&20.into(), &0.into()));
-    assert!(
-        told["latency_ms"]["p50"]
-            .as_f64()
-            .is_some_and(|ms| ms > 0.0)
-    );
+    assert!(told["latency_ms"]["p50"].as_f64().is_some_and(|ms| ms > 0.0));
     assert!(told["mean_ms"]["total"].as_f64().is_some_and(|ms| ms > 0.0));
 }
 
@@ -49,10 +37,7 @@ fn bench_pays_over_http() {
 #[test]
 fn evidence_convicts_whoever_said_two_things_and_nobody_else() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    ok(&quorate(
-        home.path(),
-        &["cluster", "init", "--json", "--dir", "."],
-    ));
+    ok(&quorate(home.path(), &["cluster", "init", "--json", "--dir", "."]));
     let mut rng = UnwrapErr(getrandom::SysRng);
     let identities: Vec<_> = (0..3).map(|_| IdentityKey::generate(&mut rng)).collect();
     let mut members = Vec::new();
@@ -64,11 +49,7 @@ fn evidence_convicts_whoever_said_two_things_and_nobody_else() {
             identity: identity.public(),
             exchange,
         });
-        nodes.push(NodeEntry {
-            index,
-            identity: *identity.public().as_bytes(),
-            exchange,
-        });
+        nodes.push(NodeEntry { index, identity: *identity.public().as_bytes(), exchange });
     }
     let path = home.path().join("cluster.toml");
     let mut file = ClusterFile::parse(&std::fs::read(&path).expect("the file")).expect("a cluster");
@@ -90,31 +71,17 @@ fn evidence_convicts_whoever_said_two_things_and_nobody_else() {
     let evidence = Evidence::equivocation(&said(b"one"), &said(b"two")).encode();
     let verify = |bytes: &[u8]| {
         std::fs::write(home.path().join("evidence.bin"), bytes).expect("written");
-        quorate(
-            home.path(),
-            &["evidence", "verify", "evidence.bin", "--json"],
-        )
+        quorate(home.path(), &["evidence", "verify", "evidence.bin", "--json"])
     };
     let told = ok(&verify(&evidence));
-    assert_eq!(
-        (&told["holds"], &told["node"]),
-        (&Value::Bool(true), &2.into())
-    );
+    assert_eq!((&told["holds"], &told["node"]), (&Value::Bool(true), &2.into()));
     ok(&verify(hex::encode(&evidence).as_bytes()));
 
     let twice = Evidence::equivocation(&said(b"one"), &said(b"one")).encode();
-    assert_eq!(
-        verify(&twice).status.code(),
-        Some(11),
-        "saying one thing twice is no fault"
-    );
+    assert_eq!(verify(&twice).status.code(), Some(11), "saying one thing twice is no fault");
     for at in (0..evidence.len()).step_by(11) {
         let mut changed = evidence.clone();
         changed[at] ^= 1;
-        assert_eq!(
-            verify(&changed).status.code(),
-            Some(11),
-            "byte {at} changed"
-        );
+        assert_eq!(verify(&changed).status.code(), Some(11), "byte {at} changed");
     }
 }

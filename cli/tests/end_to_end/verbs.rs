@@ -118,23 +118,12 @@ async fn a_payment_from_the_command_line() {
     );
     ok(&approve("bob", &["--yes"]));
 
-    let done = ok(&quorate(
-        &dir,
-        &["request", "status", &id, "--wait", "30", "--json"],
-    ));
+    let done = ok(&quorate(&dir, &["request", "status", &id, "--wait", "30", "--json"]));
     assert_eq!(done["state"], "released");
     // The kept bytes, sent again, are the same payment.
     let again = ok(&quorate(
         &dir,
-        &[
-            "request",
-            "submit",
-            "--intent",
-            "payout-7.intent",
-            "--json",
-            "--wait",
-            "30",
-        ],
+        &["request", "submit", "--intent", "payout-7.intent", "--json", "--wait", "30"],
     ));
     assert_eq!(again["signed_tx"], done["signed_tx"]);
 
@@ -169,10 +158,7 @@ async fn a_payment_from_the_command_line() {
         )
     };
     assert_eq!(cancel("alice", "people/alice.key").status.code(), Some(7));
-    assert_eq!(
-        ok(&cancel("backend", "client/initiator.key"))["state"],
-        "cancelled"
-    );
+    assert_eq!(ok(&cancel("backend", "client/initiator.key"))["state"], "cancelled");
 
     // What is signed while nobody may sign, later: one payment that waits for people, one that needs nobody.
     let waiting = json(&submit("7000", "payout-9"))["request_id"].clone();
@@ -198,22 +184,10 @@ async fn a_payment_from_the_command_line() {
         quorate(&dir, &[&intent[..], &["--wait", "30"]].concat())
     };
     let said = heard(&resend(), 4);
-    assert!(
-        said.contains("signing was stopped by alice at 20"),
-        "{said}"
-    );
-    assert!(
-        said.contains("2 of treasury have signed an unfreeze"),
-        "{said}"
-    );
-    assert!(
-        said.contains("idempotency key has not been used up"),
-        "{said}"
-    );
-    assert!(
-        !said.contains("change the request, or the policy"),
-        "{said}"
-    );
+    assert!(said.contains("signing was stopped by alice at 20"), "{said}");
+    assert!(said.contains("2 of treasury have signed an unfreeze"), "{said}");
+    assert!(said.contains("idempotency key has not been used up"), "{said}");
+    assert!(!said.contains("change the request, or the policy"), "{said}");
     let status = quorate(&dir, &["cluster", "status"]);
     assert!(String::from_utf8_lossy(&status.stdout).contains("YES: frozen by alice since 20"));
     let approve = quorate(
@@ -272,14 +246,7 @@ async fn a_payment_from_the_command_line() {
     assert_ne!(std::fs::read(dir.join("alice.unfreeze")).ok(), Some(before));
     let both = quorate(
         &dir,
-        &[
-            "unfreeze",
-            "--json",
-            "--statement",
-            "alice.unfreeze",
-            "--statement",
-            "bob.unfreeze",
-        ],
+        &["unfreeze", "--json", "--statement", "alice.unfreeze", "--statement", "bob.unfreeze"],
     );
     assert_eq!(ok(&both)["frozen"], false);
     let said = heard(&resend(), 0);
@@ -359,11 +326,9 @@ async fn the_folder_of_a_node_is_complete_wherever_it_lies() {
     // Together they read the common files; a changed list reaches the copies through the command.
     ok(&quorate(&dir, &["cert", "crl", "--days", "120", "--json"]));
     for folder in ["node-1", "node-2", "coordinator"] {
-        for (copy, common) in [
-            ("cluster.toml", "cluster.toml"),
-            ("ca.pem", "ca/ca.pem"),
-            ("crl.pem", "ca/crl.pem"),
-        ] {
+        for (copy, common) in
+            [("cluster.toml", "cluster.toml"), ("ca.pem", "ca/ca.pem"), ("crl.pem", "ca/crl.pem")]
+        {
             let read = |path: &str| std::fs::read(dir.join(path)).expect("a file");
             assert_eq!(read(&format!("{folder}/{copy}")), read(common), "{folder}");
         }
@@ -391,10 +356,7 @@ async fn the_folder_of_a_node_is_complete_wherever_it_lies() {
         false,
     )
     .expect("it starts");
-    cluster
-        .connected(3)
-        .await
-        .expect("it finds the coordinator");
+    cluster.connected(3).await.expect("it finds the coordinator");
     node.stop();
 }
 
@@ -414,10 +376,7 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
             "127.0.0.1:1",
         ],
     ));
-    let again = quorate(
-        home.path(),
-        &["cluster", "init", "--dir", dir.to_str().expect("plain")],
-    );
+    let again = quorate(home.path(), &["cluster", "init", "--dir", dir.to_str().expect("plain")]);
     assert_eq!(again.status.code(), Some(3), "nothing is overwritten");
 
     for (file, role) in [
@@ -433,14 +392,8 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
         let refused = quorate(&dir, &["check-config", file]);
         let said = String::from_utf8_lossy(&refused.stderr).into_owned();
         assert_eq!(refused.status.code(), Some(11), "{file}: {said}");
-        assert!(
-            said.contains("colour") && said.contains("shape"),
-            "{file}: both at once: {said}"
-        );
-        assert!(
-            said.starts_with("quorate: error: ") && said.contains("\nhint: "),
-            "{said}"
-        );
+        assert!(said.contains("colour") && said.contains("shape"), "{file}: both at once: {said}");
+        assert!(said.starts_with("quorate: error: ") && said.contains("\nhint: "), "{said}");
         if let Some(role) = role {
             let refused = quorate(&dir, &[role, "run", "--config", file]);
             assert_eq!(refused.status.code(), Some(3), "{role} does not start");
@@ -451,15 +404,11 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
     // What reads well and would stop the node, or its log, all the same.
     let path = dir.join("node-1/node.toml");
     let good = std::fs::read_to_string(&path).expect("the file");
-    let wrong = good
-        .replace("index = 1", "index = 7")
-        .replace("log = \"info\"", "log = \"warning\"");
+    let wrong =
+        good.replace("index = 1", "index = 7").replace("log = \"info\"", "log = \"warning\"");
     std::fs::write(&path, wrong).expect("written");
     let said = heard(&quorate(&dir, &["check-config", "node-1/node.toml"]), 11);
-    assert!(
-        said.contains("write error, warn, info, debug or trace"),
-        "{said}"
-    );
+    assert!(said.contains("write error, warn, info, debug or trace"), "{said}");
     assert!(said.contains("no such node, only [1, 2, 3]"), "{said}");
     std::fs::write(&path, good).expect("written");
 
@@ -467,10 +416,7 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
     let checked = ["check-config", "node-1/node.toml"];
     let said = heard(&quorate(&dir, &checked), 0);
     assert!(said.contains("checked as user "), "{said}");
-    let said = heard(
-        &quorate(&dir, &[&checked[..], &["--user", "nobody"]].concat()),
-        11,
-    );
+    let said = heard(&quorate(&dir, &[&checked[..], &["--user", "nobody"]].concat()), 11);
     assert!(said.contains("user nobody cannot"), "{said}");
 
     let lint = ["policy", "lint", "--strict", "policy.toml"];
@@ -499,10 +445,7 @@ fn nobody_there_is_unavailable_and_help_is_always_there() {
 
     let help = quorate(home.path(), &["help", "exit-codes"]);
     assert!(String::from_utf8_lossy(&help.stdout).contains("| 6 | `unavailable` |"));
-    assert_eq!(
-        quorate(home.path(), &["help", "nonsense"]).status.code(),
-        Some(2)
-    );
+    assert_eq!(quorate(home.path(), &["help", "nonsense"]).status.code(), Some(2));
     assert_eq!(quorate(home.path(), &["nonsense"]).status.code(), Some(2));
     for wrong in [
         &["--json"][..],
@@ -518,13 +461,6 @@ fn nobody_there_is_unavailable_and_help_is_always_there() {
         assert_ne!(told["error"]["message"], "", "{told}");
     }
     let lost = heard(&quorate(home.path(), &["cluster", "status"]), 3);
-    assert!(
-        lost.contains("name the cluster file with --cluster"),
-        "{lost}"
-    );
-    assert!(
-        quorate(home.path(), &["completion", "bash"])
-            .status
-            .success()
-    );
+    assert!(lost.contains("name the cluster file with --cluster"), "{lost}");
+    assert!(quorate(home.path(), &["completion", "bash"]).status.success());
 }

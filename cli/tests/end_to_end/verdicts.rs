@@ -37,20 +37,14 @@ pub(crate) fn bitcoin_accepts(psbt: &[u8], signed: &[u8]) {
             .collect();
         spent.iter().enumerate().all(|(index, output)| {
             let script = output.script_pubkey.as_bytes();
-            let (value, flags) = (
-                output.value.to_sat(),
-                VERIFY_ALL_PRE_TAPROOT | VERIFY_TAPROOT,
-            );
+            let (value, flags) = (output.value.to_sat(), VERIFY_ALL_PRE_TAPROOT | VERIFY_TAPROOT);
             verify_with_flags(script, value, signed, Some(&utxos), index, flags).is_ok()
         })
     };
     assert!(verdict(signed), "bitcoin's consensus code accepts it");
     let mut other = tx;
     other.output[0].value = bitcoin::Amount::from_sat(other.output[0].value.to_sat() - 1);
-    assert!(
-        !verdict(&consensus::serialize(&other)),
-        "and would not accept another amount"
-    );
+    assert!(!verdict(&consensus::serialize(&other)), "and would not accept another amount");
 }
 
 /// A real Ethereum node on loopback.
@@ -104,9 +98,7 @@ impl Anvil {
         let body =
             json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
         let mut stream = TcpStream::connect(self.address).ok()?;
-        stream
-            .set_read_timeout(Some(Duration::from_secs(10)))
-            .ok()?;
+        stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
         write!(
             stream,
             "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
@@ -150,10 +142,7 @@ impl Anvil {
 
     pub(crate) fn balance(&self, address: &str) -> u128 {
         let balance = self.call("eth_getBalance", &json!([address, "latest"]));
-        let digits = balance
-            .as_str()
-            .expect("a balance")
-            .trim_start_matches("0x");
+        let digits = balance.as_str().expect("a balance").trim_start_matches("0x");
         u128::from_str_radix(digits, 16).expect("a number")
     }
 }

@@ -35,9 +35,7 @@ pub(crate) async fn bare_with(tables: &str) -> (LocalCluster, tempfile::TempDir)
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut cluster =
         LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false).expect("a cluster");
-    cluster
-        .configure_coordinator(tables)
-        .expect("the configuration");
+    cluster.configure_coordinator(tables).expect("the configuration");
     cluster.start().await.expect("all services come up");
     (cluster, dir)
 }
@@ -57,13 +55,7 @@ impl World {
     ) -> Self {
         let key = cluster.create_key(WALLET).await.expect("a key");
         let mut sample = cluster.made().sample.clone();
-        sample.wallets.push(SampleWallet::solana(
-            WALLET,
-            key.id,
-            ("payee", PAYEE),
-            limits,
-            "1s",
-        ));
+        sample.wallets.push(SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), limits, "1s"));
         cluster.install(&sample).await.expect("the policy");
         Self::around(cluster, dir, key).await
     }
@@ -72,14 +64,7 @@ impl World {
     pub(crate) async fn around(cluster: LocalCluster, dir: tempfile::TempDir, key: Key) -> Self {
         let client = cluster.client("client").await.expect("a client");
         let initiator = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
-        Self {
-            cluster,
-            key,
-            client,
-            initiator,
-            payments: 0,
-            _dir: dir,
-        }
+        Self { cluster, key, client, initiator, payments: 0, _dir: dir }
     }
 
     /// A transaction that no other payment of this world has.
@@ -87,38 +72,23 @@ impl World {
         self.payments += 1;
         let mut blockhash = [9; 32];
         blockhash[..4].copy_from_slice(&self.payments.to_be_bytes());
-        transfer(
-            self.key.solana().expect("a solana key"),
-            PAYEE,
-            lamports,
-            blockhash,
-        )
-        .expect("a transfer")
+        transfer(self.key.solana().expect("a solana key"), PAYEE, lamports, blockhash)
+            .expect("a transfer")
     }
 
     pub(crate) async fn order(&mut self, name: &str, lamports: u64) -> Prepared {
         let raw = self.raw(lamports);
         let order = Order::new(WALLET, raw, name, sample::INITIATOR);
-        self.client
-            .prepare(&order, &self.initiator)
-            .await
-            .expect("a good order")
+        self.client.prepare(&order, &self.initiator).await.expect("a good order")
     }
 
     /// Asserts with an independent call of the verifier that this is a signature of the wallet.
     pub(crate) fn assert_signed(&self, end: &Released) {
         let tx = end.signed_tx();
-        assert_eq!(
-            (tx[0], &tx[1..65]),
-            (1, end.signature()),
-            "one signature comes first"
-        );
+        assert_eq!((tx[0], &tx[1..65]), (1, end.signature()), "one signature comes first");
         VerifyingKey::from_bytes(&self.key.solana().expect("a solana key"))
             .expect("a point")
-            .verify_strict(
-                &tx[65..],
-                &Signature::from_slice(end.signature()).expect("64 bytes"),
-            )
+            .verify_strict(&tx[65..], &Signature::from_slice(end.signature()).expect("64 bytes"))
             .expect("the wallet's signature");
     }
 }

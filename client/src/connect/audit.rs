@@ -13,12 +13,7 @@ impl Client {
     /// # Errors
     /// The service is not there, or is of a build without logs.
     pub async fn logs(&self) -> Result<v1::LogList, Error> {
-        let call = async {
-            self.audit()
-                .list_logs(v1::LogsQuery {})
-                .await
-                .map_err(explained)
-        };
+        let call = async { self.audit().list_logs(v1::LogsQuery {}).await.map_err(explained) };
         self.in_time(call).await
     }
 
@@ -28,12 +23,7 @@ impl Client {
     /// # Errors
     /// As [`Self::logs`].
     pub async fn prove_request(&self, id: RequestId) -> Result<v1::RequestProof, Error> {
-        let call = async {
-            self.audit()
-                .prove_request(query(id))
-                .await
-                .map_err(explained)
-        };
+        let call = async { self.audit().prove_request(query(id)).await.map_err(explained) };
         self.in_time(call).await
     }
 

@@ -102,10 +102,8 @@ impl Client {
     /// # Errors
     /// A request is unknown, or the coordinator is unavailable.
     pub async fn cluster_state(&self, requests: &[RequestId]) -> Result<ClusterState, Error> {
-        let mut state = ClusterState {
-            cluster: Some(self.cluster_info().await?),
-            ..ClusterState::default()
-        };
+        let mut state =
+            ClusterState { cluster: Some(self.cluster_info().await?), ..ClusterState::default() };
         state.keys = match self.keys().await {
             Err(Error::Fix(Fix::NotAuthorised { .. })) => None,
             keys => Some(v1::KeyList { keys: keys? }),

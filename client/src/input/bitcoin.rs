@@ -20,9 +20,5 @@ pub(super) fn recognise(bytes: &[u8]) -> Option<Found> {
         return None;
     }
     let signed = |input: &bitcoin::TxIn| !input.script_sig.is_empty() || !input.witness.is_empty();
-    Some(if bare.input.iter().any(signed) {
-        Found::Signed
-    } else {
-        Found::Bare
-    })
+    Some(if bare.input.iter().any(signed) { Found::Signed } else { Found::Bare })
 }

@@ -76,10 +76,7 @@ fn is_zero(mut item: &[u8]) -> bool {
 fn list_of(items: &[&[u8]]) -> Vec<u8> {
     let payload = items.concat();
     let mut out = Vec::new();
-    let header = Header {
-        list: true,
-        payload_length: payload.len(),
-    };
+    let header = Header { list: true, payload_length: payload.len() };
     header.encode(&mut out);
     out.extend_from_slice(&payload);
     out

@@ -24,9 +24,7 @@ pub(super) fn recognise(bytes: &[u8], wallet: Option<&[u8; 32]>) -> Option<Found
     }
     let is_there = |signature: &[u8]| signature.iter().any(|byte| *byte != 0);
     let there: Vec<bool> = signatures.chunks(SIGNATURE).map(is_there).collect();
-    let own = signers
-        .iter()
-        .position(|signer| wallet.is_some_and(|wallet| signer == wallet));
+    let own = signers.iter().position(|signer| wallet.is_some_and(|wallet| signer == wallet));
     let others = there.iter().any(|there| *there);
     let kind = match own.and_then(|own| there.get(own)) {
         _ if !others => Kind::SolanaEmptySignature,
@@ -43,11 +41,7 @@ fn signers(mut message: &[u8]) -> Option<&[[u8; KEY]]> {
         return None;
     };
     let versioned = first & VERSION_BIT != 0;
-    let required = if versioned {
-        *take(bytes, 1)?.first()?
-    } else {
-        first
-    };
+    let required = if versioned { *take(bytes, 1)?.first()? } else { first };
     take(bytes, 2)?;
     let count = length(bytes)?;
     let (keys, _) = take(bytes, count.checked_mul(KEY)?)?.as_chunks::<KEY>();

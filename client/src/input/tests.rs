@@ -14,9 +14,7 @@ const FILES: &str = include_str!("../../tests/data/inputs.txt");
 fn files() -> BTreeMap<&'static str, Vec<u8>> {
     let lines = FILES.lines().filter(|line| !line.starts_with('#'));
     let pairs = lines.filter_map(|line| line.split_once(' '));
-    pairs
-        .map(|(name, hex)| (name, hex::decode(hex).expect(name)))
-        .collect()
+    pairs.map(|(name, hex)| (name, hex::decode(hex).expect(name))).collect()
 }
 
 fn wallet(chain: &str, public_key: &[u8]) -> Wallet {
@@ -24,12 +22,7 @@ fn wallet(chain: &str, public_key: &[u8]) -> Wallet {
         id: "hot".to_owned(),
         chain: chain.to_owned(),
         key_id: [7; 32],
-        scheme: if chain.starts_with("solana") {
-            "ed25519"
-        } else {
-            "ecdsa"
-        }
-        .to_owned(),
+        scheme: if chain.starts_with("solana") { "ed25519" } else { "ecdsa" }.to_owned(),
         path: DerivationPath::default(),
         key: None,
         public_key: public_key.to_vec(),
@@ -49,54 +42,18 @@ fn wallet_of(file: &str, files: &BTreeMap<&str, Vec<u8>>) -> Wallet {
 /// What is to be signed of each file, and what it is taken for.
 const UNSIGNED: [(&str, &str, Kind); 14] = [
     ("btc-psbt", "btc-psbt", Kind::Psbt),
-    (
-        "eth-1559-payload",
-        "eth-1559-payload",
-        Kind::EthereumPayload,
-    ),
-    (
-        "eth-1559-empty-signature",
-        "eth-1559-payload",
-        Kind::EthereumEmptySignature,
-    ),
-    (
-        "eth-2930-payload",
-        "eth-2930-payload",
-        Kind::EthereumPayload,
-    ),
-    (
-        "eth-2930-empty-signature",
-        "eth-2930-payload",
-        Kind::EthereumEmptySignature,
-    ),
-    (
-        "eth-legacy-payload",
-        "eth-legacy-payload",
-        Kind::EthereumPayload,
-    ),
+    ("eth-1559-payload", "eth-1559-payload", Kind::EthereumPayload),
+    ("eth-1559-empty-signature", "eth-1559-payload", Kind::EthereumEmptySignature),
+    ("eth-2930-payload", "eth-2930-payload", Kind::EthereumPayload),
+    ("eth-2930-empty-signature", "eth-2930-payload", Kind::EthereumEmptySignature),
+    ("eth-legacy-payload", "eth-legacy-payload", Kind::EthereumPayload),
     ("sol-message", "sol-message", Kind::SolanaMessage),
     ("sol-unsigned", "sol-message", Kind::SolanaEmptySignature),
-    (
-        "sol-sponsored-message",
-        "sol-sponsored-message",
-        Kind::SolanaMessage,
-    ),
-    (
-        "sol-sponsored-unsigned",
-        "sol-sponsored-message",
-        Kind::SolanaEmptySignature,
-    ),
-    (
-        "sol-sponsored",
-        "sol-sponsored-message",
-        Kind::SolanaCosigned,
-    ),
+    ("sol-sponsored-message", "sol-sponsored-message", Kind::SolanaMessage),
+    ("sol-sponsored-unsigned", "sol-sponsored-message", Kind::SolanaEmptySignature),
+    ("sol-sponsored", "sol-sponsored-message", Kind::SolanaCosigned),
     ("sol-v0-message", "sol-v0-message", Kind::SolanaMessage),
-    (
-        "sol-v0-unsigned",
-        "sol-v0-message",
-        Kind::SolanaEmptySignature,
-    ),
+    ("sol-v0-unsigned", "sol-v0-message", Kind::SolanaEmptySignature),
     ("sol-wide-message", "sol-wide-message", Kind::SolanaMessage),
 ];
 
@@ -106,11 +63,7 @@ fn what_libraries_write_is_taken_for_what_it_is() {
     for (file, signed, kind) in UNSIGNED {
         let input = read(&files[file], &wallet_of(file, &files)).expect(file);
         assert_eq!(input.raw_tx, files[signed], "{file}");
-        assert_eq!(
-            (input.kind, input.encoding),
-            (kind, Encoding::Raw),
-            "{file}"
-        );
+        assert_eq!((input.kind, input.encoding), (kind, Encoding::Raw), "{file}");
         let again = read(&input.raw_tx, &wallet_of(file, &files)).expect(file);
         assert_eq!(again.raw_tx, input.raw_tx, "what is signed stays as it is");
     }
@@ -119,10 +72,7 @@ fn what_libraries_write_is_taken_for_what_it_is() {
 #[test]
 fn typed_data_is_read_however_it_is_written() {
     let data = r#"{"types":{"Note":[{"name":"text","type":"string"}]},"primaryType":"Note","domain":{"chainId":31337,"verifyingContract":"0x41675c099f32341bf84bfc5382af534df5c7461a"},"message":{"text":"02f2827a6907843b9aca008506fc23ac00825208945aaeb6053f3e94c9"}}"#;
-    let (bitcoin, wallet) = (
-        wallet("bitcoin:regtest", &[]),
-        wallet("ethereum:31337", &[]),
-    );
+    let (bitcoin, wallet) = (wallet("bitcoin:regtest", &[]), wallet("ethereum:31337", &[]));
     let plain = read(data.as_bytes(), &wallet).expect("typed data");
     assert_eq!(plain.to_string(), "typed data (EIP-712), in JSON");
     assert_eq!(read(&plain.raw_tx, &wallet).as_ref(), Ok(&plain));
@@ -145,13 +95,7 @@ fn typed_data_is_read_however_it_is_written() {
         assert_eq!(read(&file, &wallet).as_ref(), Ok(&plain), "{shown}");
     }
     let other = read(data.as_bytes(), &bitcoin);
-    assert!(matches!(
-        other,
-        Err(Refusal::OtherChain {
-            got: Family::Ethereum,
-            ..
-        })
-    ));
+    assert!(matches!(other, Err(Refusal::OtherChain { got: Family::Ethereum, .. })));
     // Its hash is left to the decoder, which says what it is.
     let hashed = format!("1901{}", "5a".repeat(64));
     let input = read(hashed.as_bytes(), &wallet).expect("bytes");
@@ -171,9 +115,7 @@ fn a_text_in_the_form_of_its_chain_stays_as_it_is() {
 /// A text in lines of so many characters.
 fn folded(text: &str, width: usize, end: &str) -> String {
     let chars: Vec<char> = text.chars().collect();
-    let lines = chars
-        .chunks(width)
-        .map(|line| line.iter().collect::<String>());
+    let lines = chars.chunks(width).map(|line| line.iter().collect::<String>());
     lines.map(|line| line + end).collect()
 }
 
@@ -199,20 +141,8 @@ fn saved(text: &str) -> Vec<Vec<u8>> {
     .into();
     files.push(units().flat_map(u16::to_le_bytes).collect());
     files.push(units().flat_map(u16::to_be_bytes).collect());
-    files.push(
-        [0xfeff]
-            .into_iter()
-            .chain(units())
-            .flat_map(u16::to_le_bytes)
-            .collect(),
-    );
-    files.push(
-        [0xfeff]
-            .into_iter()
-            .chain(units())
-            .flat_map(u16::to_be_bytes)
-            .collect(),
-    );
+    files.push([0xfeff].into_iter().chain(units()).flat_map(u16::to_le_bytes).collect());
+    files.push([0xfeff].into_iter().chain(units()).flat_map(u16::to_be_bytes).collect());
     files
 }
 
@@ -236,11 +166,7 @@ fn the_same_transaction_is_read_however_it_is_written() {
             for saved in saved(&text) {
                 let shown = String::from_utf8_lossy(&saved);
                 let input = read(&saved, &wallet_of(file, &files));
-                let expected = Input {
-                    raw_tx: files[signed].clone(),
-                    kind,
-                    encoding,
-                };
+                let expected = Input { raw_tx: files[signed].clone(), kind, encoding };
                 assert_eq!(input, Ok(expected), "{file}: {shown}");
             }
         }
@@ -251,25 +177,14 @@ fn the_same_transaction_is_read_however_it_is_written() {
 fn what_cannot_be_taken_is_refused_with_its_cause() {
     let files = files();
     let text = |file: &str| format!("0x{}\n", hex::encode(&files[file])).into_bytes();
-    for file in [
-        "btc-signed",
-        "eth-legacy-signed",
-        "eth-1559-signed",
-        "sol-signed",
-        "sol-v0-signed",
-    ] {
+    for file in
+        ["btc-signed", "eth-legacy-signed", "eth-1559-signed", "sol-signed", "sol-v0-signed"]
+    {
         let wallet = wallet_of(file, &files);
         assert_eq!(read(&files[file], &wallet), Err(Refusal::Signed), "{file}");
         assert_eq!(read(&text(file), &wallet), Err(Refusal::Signed), "{file}");
     }
-    for empty in [
-        &b""[..],
-        b"\n",
-        b" \r\n\t",
-        b"\xef\xbb\xbf",
-        b"\xff\xfe\r\0\n\0",
-        b"\"\"\n",
-    ] {
+    for empty in [&b""[..], b"\n", b" \r\n\t", b"\xef\xbb\xbf", b"\xff\xfe\r\0\n\0", b"\"\"\n"] {
         let refused = read(empty, &wallet_of("btc", &files));
         assert_eq!(refused, Err(Refusal::Empty), "{empty:?}");
     }
@@ -306,11 +221,7 @@ fn a_transaction_of_another_chain_is_named() {
                 continue;
             }
             for bytes in [files[file].clone(), hex::encode(&files[file]).into_bytes()] {
-                let expected = Refusal::OtherChain {
-                    got,
-                    wallet: "hot".to_owned(),
-                    wanted,
-                };
+                let expected = Refusal::OtherChain { got, wallet: "hot".to_owned(), wanted };
                 assert_eq!(read(&bytes, &wallet), Err(expected), "{file} for {other}");
             }
         }
@@ -330,10 +241,7 @@ fn whatever_else_there_is_reaches_the_decoder_as_it_is() {
             for end in 1..file.len() {
                 let cut = &file[..end];
                 if let Ok(input) = read(cut, &wallet) {
-                    assert_eq!(
-                        (input.raw_tx.as_slice(), input.encoding),
-                        (cut, Encoding::Raw)
-                    );
+                    assert_eq!((input.raw_tx.as_slice(), input.encoding), (cut, Encoding::Raw));
                 }
                 let mut changed = file.clone();
                 changed[end] ^= 0x81;

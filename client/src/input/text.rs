@@ -11,10 +11,8 @@ use super::Encoding;
 /// Padding may be there or not. Bits that no byte needs must be zero: otherwise the end is missing.
 const CONFIG: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
-const ENGINES: [GeneralPurpose; 2] = [
-    GeneralPurpose::new(&STANDARD, CONFIG),
-    GeneralPurpose::new(&URL_SAFE, CONFIG),
-];
+const ENGINES: [GeneralPurpose; 2] =
+    [GeneralPurpose::new(&STANDARD, CONFIG), GeneralPurpose::new(&URL_SAFE, CONFIG)];
 
 /// No transaction is shorter than this in any encoding, and hardly any other word is as long.
 const MIN_WORD: usize = 40;
@@ -57,18 +55,11 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
 
 /// What nobody sees, and what marks no digit.
 fn is_filler(c: char) -> bool {
-    c.is_whitespace()
-        || matches!(
-            c,
-            '\u{ad}' | '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}'
-        )
+    c.is_whitespace() || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200d}' | '\u{2060}' | '\u{feff}')
 }
 
 const fn is_quote(c: char) -> bool {
-    matches!(
-        c,
-        '"' | '\'' | '`' | '\u{2018}'..='\u{201f}' | '\u{ab}' | '\u{bb}'
-    )
+    matches!(c, '"' | '\'' | '`' | '\u{2018}'..='\u{201f}' | '\u{ab}' | '\u{bb}')
 }
 
 pub(super) fn is_blank(text: &str) -> bool {
@@ -88,10 +79,7 @@ pub(super) fn hex(text: &str) -> Option<Result<Vec<u8>, usize>> {
 }
 
 fn hex_of(text: &str) -> Option<Result<Vec<u8>, usize>> {
-    let digits = text
-        .strip_prefix("0x")
-        .or_else(|| text.strip_prefix("0X"))
-        .unwrap_or(text);
+    let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;
     }
@@ -115,8 +103,5 @@ pub(super) fn whole(text: &str) -> Vec<(Encoding, Vec<u8>)> {
 /// What the long words in a text may stand for: the value in an object of JSON, or what a command printed behind a label.
 pub(super) fn words(text: &str) -> Vec<(Encoding, Vec<u8>)> {
     let is_inside = |c: char| c.is_ascii_alphanumeric() || matches!(c, '+' | '/' | '-' | '_' | '=');
-    text.split(|c| !is_inside(c))
-        .filter(|word| word.len() >= MIN_WORD)
-        .flat_map(readings)
-        .collect()
+    text.split(|c| !is_inside(c)).filter(|word| word.len() >= MIN_WORD).flat_map(readings).collect()
 }

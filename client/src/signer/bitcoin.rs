@@ -67,10 +67,7 @@ impl BitcoinSigner {
     }
 
     fn bad(&self, message: &str) -> Error {
-        Stop::BadSignature {
-            wallet: self.signer.wallet().id.clone(),
-            message: message.to_owned(),
-        }
-        .into()
+        Stop::BadSignature { wallet: self.signer.wallet().id.clone(), message: message.to_owned() }
+            .into()
     }
 }

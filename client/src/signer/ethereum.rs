@@ -42,11 +42,7 @@ impl EthereumSigner {
             .address
             .parse()
             .map_err(|_| malformed("its key is not known yet; try again when it is active"))?;
-        Ok(Self {
-            signer,
-            address,
-            chain_id,
-        })
+        Ok(Self { signer, address, chain_id })
     }
 
     /// The signer underneath.
@@ -94,18 +90,14 @@ impl TxSigner<Signature> for EthereumSigner {
             });
         }
         let payload = tx.encoded_for_signing();
-        self.sign_payload(payload)
-            .await
-            .map_err(alloy_signer::Error::other)
+        self.sign_payload(payload).await.map_err(alloy_signer::Error::other)
     }
 }
 
 #[async_trait]
 impl alloy_signer::Signer<Signature> for EthereumSigner {
     async fn sign_hash(&self, _hash: &B256) -> alloy_signer::Result<Signature> {
-        Err(alloy_signer::Error::other(Error::from(blind(
-            "a bare digest",
-        ))))
+        Err(alloy_signer::Error::other(Error::from(blind("a bare digest"))))
     }
 
     async fn sign_message(&self, message: &[u8]) -> alloy_signer::Result<Signature> {
@@ -114,9 +106,7 @@ impl alloy_signer::Signer<Signature> for EthereumSigner {
         })?;
         let raw = self.signer.wallet().message(text);
         let raw = raw.map_err(alloy_signer::Error::other)?;
-        self.sign_payload(raw)
-            .await
-            .map_err(alloy_signer::Error::other)
+        self.sign_payload(raw).await.map_err(alloy_signer::Error::other)
     }
 
     async fn sign_typed_data<T: SolStruct + Send + Sync>(
@@ -133,9 +123,7 @@ impl alloy_signer::Signer<Signature> for EthereumSigner {
         payload: &TypedData,
     ) -> alloy_signer::Result<Signature> {
         let raw = typed::json(payload)?;
-        self.sign_payload(raw)
-            .await
-            .map_err(alloy_signer::Error::other)
+        self.sign_payload(raw).await.map_err(alloy_signer::Error::other)
     }
 
     fn address(&self) -> Address {

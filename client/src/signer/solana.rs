@@ -21,9 +21,7 @@ impl SolanaSigner {
     /// [`Fix::Malformed`] for a wallet of another chain.
     pub fn new(signer: Signer) -> Result<Self, Error> {
         let wallet = signer.wallet();
-        let public_key = wallet
-            .ed25519()
-            .filter(|_| wallet.chain.starts_with("solana:"));
+        let public_key = wallet.ed25519().filter(|_| wallet.chain.starts_with("solana:"));
         let public_key = public_key.ok_or_else(|| Fix::Malformed {
             message: format!(
                 "wallet {} is on {}: a solana signer needs a wallet on solana with an active key",

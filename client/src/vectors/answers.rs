@@ -44,13 +44,7 @@ fn signed(
     } else {
         raw_tx.to_vec()
     };
-    let signatures: Vec<_> = wallet
-        .decode(&whole)
-        .unwrap()
-        .tasks
-        .iter()
-        .map(sign)
-        .collect();
+    let signatures: Vec<_> = wallet.decode(&whole).unwrap().tasks.iter().map(sign).collect();
     let (chain, path) = (Chain::parse(&wallet.chain).unwrap(), wallet.path.indices());
     let signed_tx = transaction::assemble(chain, &whole, wallet, path, &signatures).unwrap();
     Answer {
@@ -80,14 +74,8 @@ pub(super) fn signatures(holder: &Holder, good: &Answer, other: &[u8]) -> Vec<Va
         ("a bit flipped in the last signature", flipped(40)),
         ("another transaction, well signed", another),
         ("another transaction beside good signatures", beside),
-        (
-            "a signature too few",
-            changed(good, |a| drop(a.signatures.pop())),
-        ),
-        (
-            "a signature too many",
-            changed(good, |a| a.signatures.push(a.signatures[0].clone())),
-        ),
+        ("a signature too few", changed(good, |a| drop(a.signatures.pop()))),
+        ("a signature too many", changed(good, |a| a.signatures.push(a.signatures[0].clone()))),
     ];
     if wallet.scheme == "ecdsa" {
         forged.push(("the other recovery id", flipped(64)));
@@ -95,21 +83,14 @@ pub(super) fn signatures(holder: &Holder, good: &Answer, other: &[u8]) -> Vec<Va
     if wallet.scheme == "ecdsa" && wallet.chain.starts_with("bitcoin:") {
         forged.push(("the higher s", with_higher_s(good)));
     }
-    if let (Ok(later), false) = (
-        solana::with_blockhash(raw_tx, &[1; 32]),
-        solana::is_open(raw_tx),
-    ) {
+    if let (Ok(later), false) = (solana::with_blockhash(raw_tx, &[1; 32]), solana::is_open(raw_tx))
+    {
         let later = signed(good, wallet, &later, |task| holder.sign(task));
         forged.push(("another blockhash, where none was left open", later));
     }
     let one = |name, answer, due| variant(name, (good, &holder.info), (answer, &holder.info), due);
-    let forged = forged
-        .iter()
-        .map(|(name, answer)| one(*name, answer, BAD_SIGNATURE));
-    [one("as it is", good, "released")]
-        .into_iter()
-        .chain(forged)
-        .collect()
+    let forged = forged.iter().map(|(name, answer)| one(*name, answer, BAD_SIGNATURE));
+    [one("as it is", good, "released")].into_iter().chain(forged).collect()
 }
 
 /// The twin of the first signature, which anybody can compute and which Bitcoin's nodes do not relay.
@@ -143,11 +124,7 @@ pub(super) fn circumstances(
     let by_stranger = signed(good, &holder.wallet, raw_tx, |task| stranger.sign(task));
     let answers = [
         ("signed by another key", by_stranger, BAD_SIGNATURE),
-        (
-            "a short signature",
-            changed(good, |a| a.signatures[0].truncate(63)),
-            BAD_SIGNATURE,
-        ),
+        ("a short signature", changed(good, |a| a.signatures[0].truncate(63)), BAD_SIGNATURE),
         (
             "a long signature",
             changed(good, |a| a.signatures[0] = longer(&a.signatures[0])),
@@ -179,22 +156,14 @@ pub(super) fn circumstances(
             WRONG_ANSWER,
         ),
         ("another request", twin, WRONG_ANSWER),
-        (
-            "announced",
-            in_state(RequestState::Announced),
-            "ask:not_yet",
-        ),
+        ("announced", in_state(RequestState::Announced), "ask:not_yet"),
         ("signing", in_state(RequestState::Signing), "retry:deadline"),
         ("denied", in_state(RequestState::Denied), "fix:denied"),
         ("expired", in_state(RequestState::Expired), "fix:ended"),
     ];
     let own = &holder.info;
     let wallets = [
-        (
-            "a wallet with another key",
-            stranger.info.clone(),
-            BAD_SIGNATURE,
-        ),
+        ("a wallet with another key", stranger.info.clone(), BAD_SIGNATURE),
         (
             "another key under the wallet's address",
             changed(&stranger.info, |w| w.address.clone_from(&own.address)),
@@ -205,11 +174,7 @@ pub(super) fn circumstances(
             changed(own, |w| w.key_id = vec![1; 32].into()),
             WRONG_ANSWER,
         ),
-        (
-            "a wallet of another name",
-            changed(own, |w| w.id.push('s')),
-            WRONG_ANSWER,
-        ),
+        ("a wallet of another name", changed(own, |w| w.id.push('s')), WRONG_ANSWER),
     ];
     let answers =
         answers.map(|(name, answer, due)| variant(name, (good, own), (&answer, own), due));

@@ -42,11 +42,7 @@ pub(super) fn solana(wallet: &Wallet, amount: u64) -> Named {
 }
 
 pub(super) fn ethereum(wallet: &Wallet, amount: u64) -> Named {
-    let chain_id = wallet
-        .chain
-        .trim_start_matches("ethereum:")
-        .parse()
-        .unwrap();
+    let chain_id = wallet.chain.trim_start_matches("ethereum:").parse().unwrap();
     let recipient = alloy_primitives::Address::repeat_byte(6);
     let (to, value) = (TxKind::Call(recipient), U256::from(amount));
     let (gas_limit, gas_price) = (21_000, 20_000_000_000);
@@ -58,14 +54,8 @@ pub(super) fn ethereum(wallet: &Wallet, amount: u64) -> Named {
         max_fee_per_gas: gas_price,
         ..TxEip1559::default()
     };
-    let mut listed = TxEip2930 {
-        chain_id,
-        to,
-        value,
-        gas_limit,
-        gas_price,
-        ..TxEip2930::default()
-    };
+    let mut listed =
+        TxEip2930 { chain_id, to, value, gas_limit, gas_price, ..TxEip2930::default() };
     listed.access_list.0.resize_with(1, Default::default);
     let legacy = TxLegacy {
         chain_id: Some(chain_id),
@@ -98,28 +88,16 @@ pub(super) fn bitcoin(wallet: &Wallet, amount: u64) -> Named {
     let mut below = psbt(wallet, amount, &[&[5], &[1, 7]]);
     below.inputs[1].sighash_type = Some(PsbtSighashType::from_u32(1));
     below.unsigned_tx.input[1].sequence = Sequence::ENABLE_RBF_NO_LOCKTIME;
-    below
-        .unsigned_tx
-        .output
-        .push(TxOut::minimal_non_dust(ScriptBuf::new().to_p2sh()));
+    below.unsigned_tx.output.push(TxOut::minimal_non_dust(ScriptBuf::new().to_p2sh()));
     below.outputs.push(Default::default());
     // As BDK writes a key whose origin it does not know: deeper than its path is long.
     let master = Xpriv::new_master(NetworkKind::Test, &[9; 32]).unwrap();
-    let xpub = Xpub {
-        depth: 3,
-        ..Xpub::from_priv(&Secp256k1::new(), &master)
-    };
+    let xpub = Xpub { depth: 3, ..Xpub::from_priv(&Secp256k1::new(), &master) };
     below.xpub.insert(xpub, Default::default());
     vec![
         ("the wallet's own address, sequence 0", own.serialize()),
-        (
-            "two addresses below it, one with SIGHASH_ALL; a global key",
-            below.serialize(),
-        ),
-        (
-            "PSBT version 2, whose input asks for a lock time",
-            version_2(&own),
-        ),
+        ("two addresses below it, one with SIGHASH_ALL; a global key", below.serialize()),
+        ("PSBT version 2, whose input asks for a lock time", version_2(&own)),
     ]
 }
 
@@ -129,46 +107,28 @@ fn psbt(wallet: &Wallet, amount: u64, paths: &[&[u32]]) -> Psbt {
         version: transaction::Version::TWO,
         lock_time: LockTime::ZERO,
         input,
-        output: vec![TxOut {
-            value: Amount::from_sat(satoshi),
-            script_pubkey,
-        }],
+        output: vec![TxOut { value: Amount::from_sat(satoshi), script_pubkey }],
     };
     let recipient = ScriptBuf::new().to_p2wsh();
     let mut psbt = Psbt::from_unsigned_tx(paying(amount, recipient, Vec::new())).unwrap();
     for below in paths {
-        let key = wallet
-            .public_key_at(&[wallet.path.indices(), below].concat())
-            .unwrap();
+        let key = wallet.public_key_at(&[wallet.path.indices(), below].concat()).unwrap();
         let address = address::of(&wallet.chain, &wallet.scheme, &key).unwrap();
-        let address = address
-            .parse::<bitcoin::Address<_>>()
-            .unwrap()
-            .assume_checked();
+        let address = address.parse::<bitcoin::Address<_>>().unwrap().assume_checked();
         let mut previous = paying(61_000, address.script_pubkey(), vec![TxIn::default()]);
-        previous
-            .output
-            .insert(0, TxOut::minimal_non_dust(address.script_pubkey()));
+        previous.output.insert(0, TxOut::minimal_non_dust(address.script_pubkey()));
         psbt.unsigned_tx.input.push(TxIn {
             previous_output: OutPoint::new(previous.compute_txid(), 1),
             sequence: Sequence::ZERO,
             ..TxIn::default()
         });
         // As software writes it that takes the wallet for an account below a seed.
-        let steps = [1 << 31]
-            .iter()
-            .chain(*below)
-            .copied()
-            .map(ChildNumber::from);
+        let steps = [1 << 31].iter().chain(*below).copied().map(ChildNumber::from);
         let origin = (Fingerprint::default(), steps.collect::<DerivationPath>());
-        let (key, mut input) = (
-            PublicKey::from_slice(&key).unwrap(),
-            bitcoin::psbt::Input::default(),
-        );
+        let (key, mut input) =
+            (PublicKey::from_slice(&key).unwrap(), bitcoin::psbt::Input::default());
         if wallet.scheme == "bip340" {
-            input
-                .tap_key_origins
-                .insert(key.into(), (Vec::new(), origin));
+            input.tap_key_origins.insert(key.into(), (Vec::new(), origin));
             input.witness_utxo = Some(previous.output[1].clone());
         } else {
             input.bip32_derivation.insert(key, origin);
@@ -202,10 +162,7 @@ fn version_2(psbt: &Psbt) -> Vec<u8> {
             (0x11, number(1_700_000_000)),
             (0x12, number(800_000)),
         ],
-        vec![
-            (0x03, serialize(&output.value)),
-            (0x04, output.script_pubkey.to_bytes()),
-        ],
+        vec![(0x03, serialize(&output.value)), (0x04, output.script_pubkey.to_bytes())],
     ];
     let mut bytes = b"psbt\xff".to_vec();
     for map in maps {

@@ -62,12 +62,7 @@ impl Holder {
             public_package: package.into(),
         };
         let wallet = Wallet::try_from(info.clone()).unwrap();
-        Self {
-            master,
-            ed25519,
-            info,
-            wallet,
-        }
+        Self { master, ed25519, info, wallet }
     }
 
     pub(super) fn sign(&self, task: &Task) -> Vec<u8> {
@@ -84,10 +79,7 @@ impl Holder {
         });
         if task.scheme == Scheme::Bip340 {
             let key = child.to_keypair(&secp).tap_tweak(&secp, None).to_keypair();
-            return secp
-                .sign_schnorr_no_aux_rand(&digest, &key)
-                .serialize()
-                .to_vec();
+            return secp.sign_schnorr_no_aux_rand(&digest, &key).serialize().to_vec();
         }
         let signature = secp.sign_ecdsa_recoverable(&digest, &child.private_key);
         let (id, both) = signature.serialize_compact();
@@ -101,21 +93,14 @@ fn package<G: KeyGroup>(facts: KeyFacts, key: &[u8]) -> Vec<u8> {
     let members = [(1, 2_u8), (2, 3)].map(|(x, factor)| (PartyIndex::new(x).unwrap(), factor));
     let nodes = members.map(|(index, factor)| (index, NodeId::from_bytes([factor; 32])));
     let shares = members.map(|(index, factor)| (index, group_key.mul_small_vartime(factor.into())));
-    let points = PublicPoints {
-        group_key,
-        verifying_shares: shares.into(),
-    };
-    PublicKeyPackage::new(facts, nodes.into(), points)
-        .unwrap()
-        .encode()
+    let points = PublicPoints { group_key, verifying_shares: shares.into() };
+    PublicKeyPackage::new(facts, nodes.into(), points).unwrap().encode()
 }
 
 /// As `GET /v1/wallets/{id}` has it.
 pub(super) fn json(info: &v1::WalletInfo) -> Value {
     let root = PublicKey::decode(&info.public_package).unwrap();
-    let own = root
-        .child(&DerivationPath::new(info.path.clone()).unwrap())
-        .unwrap();
+    let own = root.child(&DerivationPath::new(info.path.clone()).unwrap()).unwrap();
     json!({
         "id": info.id,
         "chain": info.chain,

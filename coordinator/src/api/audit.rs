@@ -22,8 +22,6 @@ impl Audit for Api {
     ) -> Result<Response<v1::RequestProof>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let id = request_id(&request.into_inner().request_id)?;
-        Ok(Response::new(
-            self.engine.prove(id, &calls.signatures).await?,
-        ))
+        Ok(Response::new(self.engine.prove(id, &calls.signatures).await?))
     }
 }

@@ -40,9 +40,7 @@ impl Calls {
                 "use an operator's certificate, or the token of a name in `http.operators`",
             ));
         }
-        Ok(OperatorCalls {
-            api: self.api.clone(),
-        })
+        Ok(OperatorCalls { api: self.api.clone() })
     }
 
     /// Prepares a request for this caller. Every request that is sent to a caller passes through here.
@@ -158,9 +156,7 @@ impl Calls {
     ) -> Result<Vec<v1::WalletInfo>, Failure> {
         let policy = self.api.engine.policy()?;
         let wallets = policy.document().wallets().values();
-        let wallets = wallets
-            .filter(|wallet| wallet.id.as_str() >= first)
-            .take(most);
+        let wallets = wallets.filter(|wallet| wallet.id.as_str() >= first).take(most);
         Ok(wallets.map(|wallet| self.api.wallet_info(wallet)).collect())
     }
 
@@ -186,8 +182,7 @@ impl Calls {
         &self,
         statements: Vec<Bytes>,
     ) -> Result<v1::FreezeState, Failure> {
-        self.order(statements, &[StatementKind::Unfreeze, StatementKind::Lift])
-            .await?;
+        self.order(statements, &[StatementKind::Unfreeze, StatementKind::Lift]).await?;
         Ok(self.api.engine.freeze_state())
     }
 

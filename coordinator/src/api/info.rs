@@ -103,9 +103,7 @@ impl Api {
         let versions = self.engine.links.versions(index.get());
         v1::NodeInfo {
             index: u32::from(index.get()),
-            node_id: node
-                .map(|node| Bytes::copy_from_slice(node.as_bytes()))
-                .unwrap_or_default(),
+            node_id: node.map(|node| Bytes::copy_from_slice(node.as_bytes())).unwrap_or_default(),
             connected: link.is_some(),
             status: link.as_ref().and_then(|link| link.status()).map(|status| {
                 let mut status = v1::NodeStatus::clone(&status);

@@ -37,10 +37,7 @@ pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
     }
     let after = (!query.page.is_empty()).then(|| {
         Place::from_bytes(&query.page).ok_or_else(|| {
-            malformed(
-                "page is not one that a list has named",
-                "send `next_page` as it came",
-            )
+            malformed("page is not one that a list has named", "send `next_page` as it came")
         })
     });
     Ok(Query {
@@ -60,8 +57,5 @@ pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
 /// The page as it is sent.
 pub(super) fn show(page: Page) -> v1::RequestList {
     let next = page.next.map(|place| place.to_bytes().to_vec());
-    v1::RequestList {
-        requests: page.requests,
-        next_page: next.unwrap_or_default().into(),
-    }
+    v1::RequestList { requests: page.requests, next_page: next.unwrap_or_default().into() }
 }

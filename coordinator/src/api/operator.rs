@@ -27,11 +27,7 @@ fn changes(known: Option<&v1::OrderStatus>, status: &v1::OrderStatus) -> v1::Ord
 type ProgressStream = Pin<Box<dyn Stream<Item = Result<v1::DkgProgress, Status>> + Send>>;
 
 /// What follows an order: the channel, what was told last, and the watcher's place.
-type Watching = (
-    watch::Receiver<v1::OrderStatus>,
-    Option<v1::OrderStatus>,
-    OwnedSemaphorePermit,
-);
+type Watching = (watch::Receiver<v1::OrderStatus>, Option<v1::OrderStatus>, OwnedSemaphorePermit);
 type OrderStream = Pin<Box<dyn Stream<Item = Result<v1::OrderStatus, Status>> + Send>>;
 
 impl Api {
@@ -50,9 +46,7 @@ impl Operator for Api {
         request: Request<v1::KeyOrderRequest>,
     ) -> Result<Response<v1::OrderStatus>, Status> {
         let calls = self.operator(request.extensions())?;
-        Ok(Response::new(
-            calls.submit_order(request.into_inner()).await?,
-        ))
+        Ok(Response::new(calls.submit_order(request.into_inner()).await?))
     }
 
     async fn watch_order(
@@ -63,9 +57,8 @@ impl Operator for Api {
         let followed = calls.follow_order(&request.into_inner().request_id)?;
         let place = calls.watcher()?;
         let stopping = self.stopping.clone().cancelled_owned();
-        let stream = stream::unfold(
-            Some((followed, None, place)),
-            |state: Option<Watching>| async move {
+        let stream =
+            stream::unfold(Some((followed, None, place)), |state: Option<Watching>| async move {
                 let (mut followed, known, place) = state?;
                 if known.is_some() {
                     followed.changed().await.ok()?;
@@ -76,8 +69,7 @@ impl Operator for Api {
                 let told = changes(known.as_ref(), &status);
                 let next = (!is_over(&status)).then_some((followed, Some(status), place));
                 Some((Ok(told), next))
-            },
-        );
+            });
         Ok(Response::new(Box::pin(stream.take_until(stopping))))
     }
 
@@ -122,9 +114,7 @@ impl Operator for Api {
     ) -> Result<Response<ProgressStream>, Status> {
         self.operator(request.extensions())?;
         let (engine, request) = (Arc::clone(&self.engine), request.into_inner());
-        let progress = self
-            .to_the_end(async move { engine.create_key(request).await })
-            .await?;
+        let progress = self.to_the_end(async move { engine.create_key(request).await }).await?;
         let stopping = self.stopping.clone().cancelled_owned();
         let stream = ReceiverStream::new(progress).map(Ok).take_until(stopping);
         Ok(Response::new(Box::pin(stream)))
@@ -144,9 +134,7 @@ impl Operator for Api {
         request: Request<v1::ListKeysQuery>,
     ) -> Result<Response<v1::KeyList>, Status> {
         self.operator(request.extensions())?;
-        Ok(Response::new(v1::KeyList {
-            keys: self.engine.key_infos(),
-        }))
+        Ok(Response::new(v1::KeyList { keys: self.engine.key_infos() }))
     }
 
     async fn install_policy(
@@ -154,9 +142,7 @@ impl Operator for Api {
         request: Request<v1::InstallPolicy>,
     ) -> Result<Response<v1::PolicyInfo>, Status> {
         let calls = self.operator(request.extensions())?;
-        Ok(Response::new(
-            calls.install_policy(request.into_inner()).await?,
-        ))
+        Ok(Response::new(calls.install_policy(request.into_inner()).await?))
     }
 
     async fn propose_policy(

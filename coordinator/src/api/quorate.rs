@@ -49,13 +49,11 @@ impl Quorate for Api {
         let id = request_id(&request.get_ref().request_id)?;
         let (changes, permit) = calls.follow(id).await?;
         let stopping = self.stopping.clone().cancelled_owned();
-        let stream = WatchStream::new(changes)
-            .take_until(stopping)
-            .then(move |status| {
-                let _held_as_long_as_the_stream = &permit;
-                let calls = calls.clone();
-                async move { Ok(calls.present(status).await?) }
-            });
+        let stream = WatchStream::new(changes).take_until(stopping).then(move |status| {
+            let _held_as_long_as_the_stream = &permit;
+            let calls = calls.clone();
+            async move { Ok(calls.present(status).await?) }
+        });
         Ok(Response::new(Box::pin(stream)))
     }
 

@@ -29,9 +29,7 @@ impl SignatureAccess {
         let (Some(name), Some(document)) = (holder, document) else {
             return Self::Denied;
         };
-        let is_gate = document
-            .gate()
-            .is_some_and(|gate| gate.id().as_str() == name);
+        let is_gate = document.gate().is_some_and(|gate| gate.id().as_str() == name);
         if is_gate || document.voter(&name).is_some() || document.guardian(&name).is_some() {
             Self::Initiator(name)
         } else {
@@ -72,9 +70,7 @@ impl SignatureAccess {
 
     /// Removes Solana transaction hashes, which are signatures, unless the caller receives those.
     pub(super) fn redact_payment(&self, payment: &mut Payment) {
-        let is_solana = payment
-            .chain
-            .is_some_and(|chain| chain.family() == Family::Solana);
+        let is_solana = payment.chain.is_some_and(|chain| chain.family() == Family::Solana);
         if is_solana && !self.allows(Some(&payment.initiator)) {
             for version in &mut payment.versions {
                 version.transaction_hash = None;

@@ -65,9 +65,7 @@ impl Proxies {
     /// Whether an address is that of a proxy.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
-        self.0
-            .iter()
-            .any(|network| network.contains(&address.to_canonical()))
+        self.0.iter().any(|network| network.contains(&address.to_canonical()))
     }
 }
 
@@ -90,15 +88,12 @@ impl Origin {
         let rest = rest.strip_suffix(usual_port).unwrap_or(rest);
         let authority: Authority = rest.parse().ok()?;
         let host = authority.host();
-        let is_plain = rest
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte));
+        let is_plain =
+            rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte));
         let has_good_port = host == rest || authority.port_u16().is_some_and(|port| port > 0);
         let is_protected = scheme == "https" || is_this_machine(host);
-        (is_plain && !host.is_empty() && has_good_port && is_protected).then(|| Self {
-            text: format!("{scheme}://{rest}"),
-            authority,
-        })
+        (is_plain && !host.is_empty() && has_good_port && is_protected)
+            .then(|| Self { text: format!("{scheme}://{rest}"), authority })
     }
 
     /// As in the header `Origin`: `https://pay.example.com`.
@@ -147,20 +142,13 @@ pub(super) fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Http> {
     if listen.is_some_and(|listen| listen.port() == 0) {
         reader.complain(TABLE, "listen", "http.listen needs a port other than 0");
     }
-    let local = format!(
-        "http://localhost:{}",
-        listen.map_or(80, |listen| listen.port().max(1))
-    );
+    let local = format!("http://localhost:{}", listen.map_or(80, |listen| listen.port().max(1)));
     let origin = reader.text(TABLE, "origin", is_plain.then_some(local.as_str()));
     let origin = origin.and_then(|text| {
         let origin =
             Origin::parse(&text).filter(|origin| tls.is_none() || origin.is_https() != is_plain);
         if origin.is_none() {
-            let like = if is_plain {
-                local.as_str()
-            } else {
-                "https://pay.example.com"
-            };
+            let like = if is_plain { local.as_str() } else { "https://pay.example.com" };
             reader.complain(
                 TABLE,
                 "origin",
@@ -180,13 +168,8 @@ pub(super) fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Http> {
         Origin::parse,
     );
     let connections = count(reader, TABLE, "connections", 512, 4, 65_536);
-    let client_timeout = millis(
-        reader,
-        (TABLE, "client_timeout"),
-        Duration::from_secs(20),
-        100,
-        600_000,
-    );
+    let client_timeout =
+        millis(reader, (TABLE, "client_timeout"), Duration::from_secs(20), 100, 600_000);
     Some(Http {
         listen: listen?,
         origin: origin?,
@@ -205,16 +188,10 @@ fn read_tls(reader: &mut Reader<'_>, base: &Path) -> Option<HttpTls> {
     let cert = reader.text(TABLE, "cert", unless_files);
     let key = reader.text(TABLE, "key", unless_files);
     let client_certificates = reader.flag(TABLE, "client_certificates", unless_files.is_none());
-    let proxies = list(
-        reader,
-        "proxies",
-        "an address, or a network such as \"10.0.0.0/24\"",
-        |text| {
-            text.parse()
-                .ok()
-                .or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
-        },
-    );
+    let proxies =
+        list(reader, "proxies", "an address, or a network such as \"10.0.0.0/24\"", |text| {
+            text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+        });
     let (choice, cert, key, client_certificates) = (choice?, cert?, key?, client_certificates?);
     // An option that does nothing would let its operator believe in a protection that is not there.
     for (name, is_given, needs) in [
@@ -224,11 +201,7 @@ fn read_tls(reader: &mut Reader<'_>, base: &Path) -> Option<HttpTls> {
         ("proxies", !proxies.is_empty(), "proxy"),
     ] {
         if is_given && choice != needs {
-            reader.complain(
-                TABLE,
-                name,
-                format!("http.{name} needs http.tls = \"{needs}\""),
-            );
+            reader.complain(TABLE, name, format!("http.{name} needs http.tls = \"{needs}\""));
         }
     }
     if choice == "proxy" && proxies.is_empty() {
@@ -239,11 +212,9 @@ fn read_tls(reader: &mut Reader<'_>, base: &Path) -> Option<HttpTls> {
         );
     }
     Some(match choice.as_str() {
-        "files" => HttpTls::Files {
-            cert: base.join(cert),
-            key: base.join(key),
-            client_certificates,
-        },
+        "files" => {
+            HttpTls::Files { cert: base.join(cert), key: base.join(key), client_certificates }
+        }
         "proxy" => HttpTls::Proxy(Proxies(proxies)),
         _ => HttpTls::None,
     })

@@ -15,14 +15,7 @@ fn the_shipped_example_parses_and_equals_the_defaults() {
     assert_eq!(full.limits, Limits::default());
     assert_eq!(full.signing, Signing::default());
     assert_eq!(full.links, Links::default());
-    assert_eq!(
-        Config {
-            tls: least.tls.clone(),
-            cluster: least.cluster.clone(),
-            ..full
-        },
-        least
-    );
+    assert_eq!(Config { tls: least.tls.clone(), cluster: least.cluster.clone(), ..full }, least);
     assert_eq!(least.cluster, Path::new("/d/c.toml"));
     assert_eq!(least.store, Path::new("/d/coordinator.db"));
     assert_eq!(least.retention.archive, Path::new("/d/archive"));
@@ -31,10 +24,7 @@ fn the_shipped_example_parses_and_equals_the_defaults() {
 #[test]
 fn the_shipped_example_names_every_option() {
     let dumped = format!("{:?}", Config::parse(FULL_EXAMPLE, Path::new("")).0);
-    for field in dumped
-        .split([' ', '{', ','])
-        .filter_map(|word| word.strip_suffix(':'))
-    {
+    for field in dumped.split([' ', '{', ',']).filter_map(|word| word.strip_suffix(':')) {
         let key = field.strip_suffix("_ms").unwrap_or(field);
         let key = if key == "sinks" { "sink.siem" } else { key };
         let named = FULL_EXAMPLE.lines().any(|line| {
@@ -50,18 +40,13 @@ fn all_problems_come_at_once_with_their_lines() {
     let text = "schema = 2\ncluster = \"c.toml\"\nlisten = \"here\"\nextra = 1\n[tls]\nca = \"a\"\ncrl = \"b\"\ncert = \"c\"\n[limits]\nburst = 0\ndrain = 3\n[signing]\nnonces_low = 9\nnonces_high = 9\n[what]\nx = 1\n";
     let (config, problems) = Config::parse(text, Path::new(""));
     assert_eq!(config, None);
-    let found: Vec<(usize, &str)> = problems
-        .iter()
-        .map(|problem| (problem.line, problem.message.as_str()))
-        .collect();
+    let found: Vec<(usize, &str)> =
+        problems.iter().map(|problem| (problem.line, problem.message.as_str())).collect();
     assert_eq!(
         found,
         [
             (1, "schema must be a whole number from 1 to 1"),
-            (
-                3,
-                "listen must be an address and a port, such as \"127.0.0.1:7443\""
-            ),
+            (3, "listen must be an address and a port, such as \"127.0.0.1:7443\""),
             (4, "unknown key extra"),
             (5, "tls.key is missing"),
             (10, "limits.burst must be a whole number from 1 to 1000000"),

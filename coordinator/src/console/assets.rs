@@ -11,11 +11,7 @@ use sha2::{Digest as _, Sha256};
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 const FILES: [(&str, &str, &str); 6] = [
-    (
-        "console.css",
-        "text/css; charset=utf-8",
-        include_str!("assets/console.css"),
-    ),
+    ("console.css", "text/css; charset=utf-8", include_str!("assets/console.css")),
     ("console.js", SCRIPT, include_str!("assets/console.js")),
     ("icon.svg", "image/svg+xml", include_str!("assets/icon.svg")),
     ("live.js", SCRIPT, include_str!("assets/live.js")),
@@ -25,23 +21,18 @@ const FILES: [(&str, &str, &str); 6] = [
 
 /// Where they are. It changes with them, so browsers may keep them for good.
 pub(super) static FOLDER: LazyLock<String> = LazyLock::new(|| {
-    let hash = FILES
-        .iter()
-        .fold(Sha256::new(), |hash, (_, _, text)| hash.chain_update(text));
+    let hash = FILES.iter().fold(Sha256::new(), |hash, (_, _, text)| hash.chain_update(text));
     format!("/console/assets/{:.12}", hex::encode(hash.finalize()))
 });
 
 pub(super) async fn serve(uri: Uri) -> Response {
     let wanted = uri.path().rsplit_once('/');
-    let Some((_, kind, text)) = FILES
-        .into_iter()
-        .find(|(name, ..)| wanted == Some((&FOLDER, name)))
+    let Some((_, kind, text)) =
+        FILES.into_iter().find(|(name, ..)| wanted == Some((&FOLDER, name)))
     else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let headers = [
-        (header::CONTENT_TYPE, kind),
-        (header::CACHE_CONTROL, "max-age=31536000, immutable"),
-    ];
+    let headers =
+        [(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=31536000, immutable")];
     (headers, text).into_response()
 }

@@ -53,10 +53,7 @@ impl Changes {
         let comparison = compare(old, new);
         let loosens = comparison.change == Change::Loosen;
         let cautions = cautions(Some(old), new, Some(&visit.engine().cluster));
-        let codes = cautions
-            .new_keys
-            .iter()
-            .map(|key| Fact::new(&key.name, &key.check_code));
+        let codes = cautions.new_keys.iter().map(|key| Fact::new(&key.name, &key.check_code));
         Self {
             verdict: if loosens {
                 Tone::Wait.says(t.say("change.loosens"))
@@ -64,11 +61,7 @@ impl Changes {
                 Tone::Good.says(t.say("change.tightens"))
             },
             loosens,
-            list: comparison
-                .differences
-                .iter()
-                .map(|one| entry(t, old, new, one))
-                .collect(),
+            list: comparison.differences.iter().map(|one| entry(t, old, new, one)).collect(),
             codes: codes.collect(),
             warnings: warnings(visit, new, &cautions),
             reasons: comparison.reasons,
@@ -80,20 +73,12 @@ impl Changes {
 fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
     let (t, suspended) = (visit.guest.t, visit.engine().suspended());
     let reinstated = cautions.reinstated.iter().map(|record| {
-        match suspended
-            .iter()
-            .find(|one| one.record.as_ref() == record.as_bytes())
-        {
-            Some(one) => t.fill(
-                "change.reinstates",
-                &[&one.person, &one.credential, &one.by],
-            ),
+        match suspended.iter().find(|one| one.record.as_ref() == record.as_bytes()) {
+            Some(one) => t.fill("change.reinstates", &[&one.person, &one.credential, &one.by]),
             None => t.say("change.reinstates_unknown").to_owned(),
         }
     });
-    let keepers = cautions
-        .several_keepers_change
-        .then(|| t.say("change.keepers").to_owned());
+    let keepers = cautions.several_keepers_change.then(|| t.say("change.keepers").to_owned());
     let from_ms = new.not_before_ms();
     let late = (from_ms > clock::now_ms()).then(|| t.one("change.not_before", format_utc(from_ms)));
     reinstated.chain(keepers).chain(late).collect()
@@ -119,12 +104,7 @@ fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> En
                 _ => (Some(was.values(key, &removed)), is.values(key, &added)),
             },
         };
-        Field {
-            name: t.name("key", key),
-            is_key: matches!(key, "key" | "key_id"),
-            before,
-            value,
-        }
+        Field { name: t.name("key", key), is_key: matches!(key, "key" | "key_id"), before, value }
     });
     let tone = match difference.direction {
         Direction::Loosens => Tone::Wait,
@@ -166,17 +146,11 @@ impl<'d> Wording<'d> {
         entry: &Difference,
     ) -> Self {
         let mut wallets = document.wallets().values();
-        let rule = document
-            .rules()
-            .iter()
-            .find(|rule| rule.id.as_str() == entry.name);
+        let rule = document.rules().iter().find(|rule| rule.id.as_str() == entry.name);
         let (chain, asset) = match (entry.part, rule.map(|rule| &rule.matches)) {
             ("rule", Some(matches)) => {
                 let own = wallets.filter(|wallet| {
-                    matches
-                        .wallets
-                        .as_ref()
-                        .is_none_or(|all| all.contains(&wallet.id))
+                    matches.wallets.as_ref().is_none_or(|all| all.contains(&wallet.id))
                 });
                 (
                     only(own.map(|wallet| wallet.chain)),
@@ -184,19 +158,12 @@ impl<'d> Wording<'d> {
                 )
             }
             ("wallet", _) => (
-                wallets
-                    .find(|wallet| wallet.id.as_str() == entry.name)
-                    .map(|wallet| wallet.chain),
+                wallets.find(|wallet| wallet.id.as_str() == entry.name).map(|wallet| wallet.chain),
                 Some(Asset::Native),
             ),
             _ => (None, None),
         };
-        Self {
-            t,
-            in_force,
-            chain,
-            asset,
-        }
+        Self { t, in_force, chain, asset }
     }
 
     /// One on each line.
@@ -228,18 +195,14 @@ impl<'d> Wording<'d> {
     }
 
     fn asset(&self, asset: Asset) -> String {
-        self.chain.map_or_else(
-            || asset.to_string(),
-            |chain| words::asset(self.in_force, chain, asset),
-        )
+        self.chain
+            .map_or_else(|| asset.to_string(), |chain| words::asset(self.in_force, chain, asset))
     }
 
     fn amount(&self, asset: Option<Asset>, amount: Amount) -> String {
         match (self.chain, asset) {
             (Some(chain), Some(asset)) => amount_in_words(self.in_force, chain, asset, amount),
-            (None, Some(asset)) => self
-                .t
-                .fill("value.of", &[&self.amount(None, amount), &asset]),
+            (None, Some(asset)) => self.t.fill("value.of", &[&self.amount(None, amount), &asset]),
             (_, None) => self.t.one("value.base_units", amount),
         }
     }
@@ -247,25 +210,15 @@ impl<'d> Wording<'d> {
     fn limit(&self, limit: &Limit) -> String {
         let t = self.t;
         let count =
-            limit.count.map(
-                |count| match (t.count("value.payments", count), limit.asset) {
-                    (count, Some(asset)) => t.fill("value.of", &[&count, &self.asset(asset)]),
-                    (count, None) => count,
-                },
-            );
-        let most = t.list(
-            limit
-                .max
-                .map(|max| self.amount(limit.asset, max))
-                .into_iter()
-                .chain(count),
-        );
+            limit.count.map(|count| match (t.count("value.payments", count), limit.asset) {
+                (count, Some(asset)) => t.fill("value.of", &[&count, &self.asset(asset)]),
+                (count, None) => count,
+            });
+        let most =
+            t.list(limit.max.map(|max| self.amount(limit.asset, max)).into_iter().chain(count));
         let scope = t.name("scope", limit.scope.as_str());
         match limit.window {
-            Some(window) => t.fill(
-                "value.limit_in",
-                &[&most, &scope, &words::period(t, window)],
-            ),
+            Some(window) => t.fill("value.limit_in", &[&most, &scope, &words::period(t, window)]),
             None => t.fill("value.limit", &[&most, &scope]),
         }
     }

@@ -42,13 +42,7 @@ fn person(text: &str) -> Result<PersonId, Problem> {
 pub(super) fn show(guest: &Guest) -> Outcome {
     let named = Query::parse(guest.uri.query())?.text("person");
     named.as_deref().map(person).transpose()?;
-    guest.show(
-        guest.t.say("enrol.title"),
-        &Page {
-            t: guest.t,
-            person: named.unwrap_or_default(),
-        },
-    )
+    guest.show(guest.t.say("enrol.title"), &Page { t: guest.t, person: named.unwrap_or_default() })
 }
 
 pub(super) fn may_invite(document: &Document, host: &str, person: &PersonId) -> bool {
@@ -70,12 +64,8 @@ pub(super) async fn invite(visit: Visit, invitee: Invitee) -> Outcome {
     let (console, me, person) = (&visit.guest.console, &visit.me, person(&invitee.person)?);
     if !may_invite(visit.document(), &me.person, &person) {
         let message = "the policy has no such person, or you may invite only yourself";
-        return Err(refuse(
-            FailureCode::NotAuthorised,
-            message,
-            "ask somebody who signs policies",
-        )
-        .field("person"));
+        return Err(refuse(FailureCode::NotAuthorised, message, "ask somebody who signs policies")
+            .field("person"));
     }
     let host = format!("{}/{}", me.person, me.credential);
     let ticket = console.tickets.issue(
@@ -84,10 +74,7 @@ pub(super) async fn invite(visit: Visit, invitee: Invitee) -> Outcome {
         clock::now_ms().saturating_add(INVITATION_MS),
     )?;
     // Browsers do not send a fragment, so no proxy logs it.
-    let link = format!(
-        "{}/console/enrol?person={person}#{ticket}",
-        console.site.origin.as_str()
-    );
+    let link = format!("{}/console/enrol?person={person}#{ticket}", console.site.origin.as_str());
     Ok(json(&json!({"link": link})))
 }
 
@@ -95,10 +82,7 @@ pub(super) async fn invite(visit: Visit, invitee: Invitee) -> Outcome {
 fn host<'i>(guest: &Guest, person: &PersonId, invitation: &'i str) -> Result<&'i str, Problem> {
     let policy = guest.engine().policy()?;
     let document = policy.document();
-    let content = guest
-        .console
-        .tickets
-        .open(&purpose(person), invitation, clock::now_ms());
+    let content = guest.console.tickets.open(&purpose(person), invitation, clock::now_ms());
     let content = content.filter(|_| !guest.console.sessions.is_redeemed(invitation));
     match content.and_then(|content| content.split_once('/')) {
         Some((host, credential))
@@ -154,35 +138,24 @@ pub(super) async fn enrol(guest: Guest, new: Enrolment) -> Outcome {
         CredentialId::parse(name).map_err(|error| Problem::malformed("name", error.to_string()))
     };
     let (person, mut name) = (person(&new.person)?, named(&new.name)?);
-    let passkey = passkey(&guest, &new.key)?
-        .with_synced(new.synced)
-        .with_credential_id(&new.credential_id.0);
+    let passkey =
+        passkey(&guest, &new.key)?.with_synced(new.synced).with_credential_id(&new.credential_id.0);
     let key = CredentialKey::from(&passkey.map_err(|error| unusable(&error))?);
     if let Some(invitation) = &new.invitation {
         let host = host(&guest, &person, invitation)?;
         let policy = guest.engine().policy()?;
         // The passkey exists by now, so a name that is taken is no reason to start over.
         for number in 2_u32.. {
-            if policy
-                .document()
-                .enrolled(person.as_str(), name.as_str())
-                .is_none()
-            {
+            if policy.document().enrolled(person.as_str(), name.as_str()).is_none() {
                 break;
             }
             name = named(&format!("{}-{number}", new.name))?;
         }
-        if !guest
-            .console
-            .sessions
-            .redeem(invitation, INVITATION_MS, clock::now_ms())
-        {
+        if !guest.console.sessions.redeem(invitation, INVITATION_MS, clock::now_ms()) {
             return Err(ended());
         }
-        let (engine, entry) = (
-            Arc::clone(guest.engine()),
-            (person.clone(), name.clone(), key.clone()),
-        );
+        let (engine, entry) =
+            (Arc::clone(guest.engine()), (person.clone(), name.clone(), key.clone()));
         let text = aside(move || {
             let (person, name, key) = &entry;
             draft::with_credential(&proposals::successor(&engine)?, person, name, key)
@@ -210,13 +183,9 @@ pub(super) async fn state(guest: Guest, asked: PublicKey) -> Outcome {
     let policy = guest.engine().policy();
     let counts = policy.is_ok_and(|policy| {
         let document = policy.document();
-        let mut all = document
-            .people()
-            .keys()
-            .flat_map(|person| document.passkeys(person.as_str()));
+        let mut all =
+            document.people().keys().flat_map(|person| document.passkeys(person.as_str()));
         all.any(|(_, passkey)| material(&passkey) == wanted)
     });
-    Ok(json(
-        &json!({"state": if counts { "enrolled" } else { "waiting" }}),
-    ))
+    Ok(json(&json!({"state": if counts { "enrolled" } else { "waiting" }})))
 }

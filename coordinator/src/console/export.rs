@@ -73,19 +73,11 @@ type Format = fn(&[Row], bool) -> io::Result<Vec<u8>>;
 pub(super) async fn csv(visit: Arc<Visit>) -> Outcome {
     // Without the byte order mark Excel does not read UTF-8.
     let head = format!("\u{feff}{}\r\n", COLUMNS.join(","));
-    Ok(file(
-        "payments.csv",
-        "text/csv; charset=utf-8",
-        body(visit, &head, csv_rows, "").await?,
-    ))
+    Ok(file("payments.csv", "text/csv; charset=utf-8", body(visit, &head, csv_rows, "").await?))
 }
 
 pub(super) async fn json(visit: Arc<Visit>) -> Outcome {
-    Ok(file(
-        "payments.json",
-        "application/json",
-        body(visit, "[", json_rows, "\n]\n").await?,
-    ))
+    Ok(file("payments.json", "application/json", body(visit, "[", json_rows, "\n]\n").await?))
 }
 
 /// An error on the way breaks the connection off, so that a part is never taken for the whole.
@@ -100,29 +92,15 @@ async fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Resu
             "try again when it has ended",
         )
     })?;
-    let mut export = Export {
-        visit,
-        format,
-        search: Some(search),
-        first: true,
-        _turn: turn,
-    };
+    let mut export = Export { visit, format, search: Some(search), first: true, _turn: turn };
     // What is wrong with the search is said before the headers go out.
-    let start = [
-        head.as_bytes().to_vec(),
-        export.next().await?.unwrap_or_default(),
-    ];
+    let start = [head.as_bytes().to_vec(), export.next().await?.unwrap_or_default()];
     let rest = stream::try_unfold(export, |mut export| async move {
-        let page = export
-            .next()
-            .await
-            .map_err(|problem| io::Error::other(problem.detail()));
+        let page = export.next().await.map_err(|problem| io::Error::other(problem.detail()));
         page.map(|page| page.map(|bytes| (bytes, export)))
     });
     let end = stream::iter([Ok(tail.as_bytes().to_vec())]);
-    Ok(Body::from_stream(
-        stream::iter(start.map(Ok)).chain(rest).chain(end),
-    ))
+    Ok(Body::from_stream(stream::iter(start.map(Ok)).chain(rest).chain(end)))
 }
 
 struct Export {
@@ -154,10 +132,7 @@ impl Export {
             ));
         }
         let found = visit.calls.search(search.clone()).await?;
-        self.search = found.next.map(|place| Search {
-            after: Some(place),
-            ..search
-        });
+        self.search = found.next.map(|place| Search { after: Some(place), ..search });
         let rows = rows(visit.document(), &found.payments);
         let bytes = (self.format)(&rows, self.first).map_err(internal)?;
         self.first &= rows.is_empty();
@@ -170,23 +145,15 @@ fn rows(document: &Document, payments: &[Payment]) -> Vec<Row> {
     let mut rows = Vec::new();
     for payment in payments {
         let moved = |transfer: &Transfer| {
-            let Transfer {
-                kind,
-                asset,
-                to,
-                amount,
-                ..
-            } = *transfer;
+            let Transfer { kind, asset, to, amount, .. } = *transfer;
             let in_units = payment.chain.and_then(|chain| {
                 let (name, _) = unit(document, chain, asset)?;
                 let words = amount_in_words(document, chain, asset, amount);
                 Some((words.split(' ').next()?.replace(',', ""), name.to_owned()))
             });
             let (whole, unit) = in_units.unwrap_or_default();
-            let label = payment
-                .chain
-                .and_then(|chain| labels.of(chain, asset, to))
-                .unwrap_or_default();
+            let label =
+                payment.chain.and_then(|chain| labels.of(chain, asset, to)).unwrap_or_default();
             [
                 kind.to_string(),
                 whole,
@@ -209,10 +176,7 @@ fn rows(document: &Document, payments: &[Payment]) -> Vec<Row> {
                 format_utc(payment.updated_ms),
                 payment.state.to_string(),
                 payment.wallet.clone(),
-                payment
-                    .chain
-                    .map(|chain| chain.to_string())
-                    .unwrap_or_default(),
+                payment.chain.map(|chain| chain.to_string()).unwrap_or_default(),
                 kind,
                 whole,
                 unit,
@@ -235,10 +199,7 @@ fn rows(document: &Document, payments: &[Payment]) -> Vec<Row> {
 
 /// Lists the transaction hashes in the order of the versions; empty if no version has one.
 fn hashes(payment: &Payment) -> String {
-    let hashes = payment
-        .versions
-        .iter()
-        .map(|one| one.transaction_hash.as_deref());
+    let hashes = payment.versions.iter().map(|one| one.transaction_hash.as_deref());
     if hashes.clone().all(|hash| hash.is_none()) {
         return String::new();
     }
@@ -251,9 +212,8 @@ fn spaced(items: impl Iterator<Item: ToString>) -> String {
 }
 
 fn csv_rows(rows: &[Row], _first: bool) -> io::Result<Vec<u8>> {
-    let mut writer = csv::WriterBuilder::new()
-        .terminator(csv::Terminator::CRLF)
-        .from_writer(Vec::new());
+    let mut writer =
+        csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(Vec::new());
     for row in rows {
         writer.write_record(row.iter().map(|cell| inert(cell)))?;
     }
@@ -263,11 +223,7 @@ fn csv_rows(rows: &[Row], _first: bool) -> io::Result<Vec<u8>> {
 fn json_rows(rows: &[Row], mut first: bool) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     for row in rows {
-        bytes.extend_from_slice(if std::mem::take(&mut first) {
-            b"\n"
-        } else {
-            b",\n"
-        });
+        bytes.extend_from_slice(if std::mem::take(&mut first) { b"\n" } else { b",\n" });
         serde::Serializer::collect_map(
             &mut serde_json::Serializer::new(&mut bytes),
             COLUMNS.iter().zip(row),
@@ -301,22 +257,8 @@ mod tests {
     #[test]
     fn pages_of_json_join_to_one_list() {
         let rows = [Row::default(), Row::default()];
-        let pages = [
-            json_rows(&rows, true),
-            json_rows(&[], false),
-            json_rows(&rows, false),
-        ];
-        let whole = [
-            b"[".to_vec(),
-            pages.map(Result::unwrap).concat(),
-            b"]".to_vec(),
-        ]
-        .concat();
-        assert_eq!(
-            serde_json::from_slice::<Vec<serde_json::Value>>(&whole)
-                .unwrap()
-                .len(),
-            4
-        );
+        let pages = [json_rows(&rows, true), json_rows(&[], false), json_rows(&rows, false)];
+        let whole = [b"[".to_vec(), pages.map(Result::unwrap).concat(), b"]".to_vec()].concat();
+        assert_eq!(serde_json::from_slice::<Vec<serde_json::Value>>(&whole).unwrap().len(), 4);
     }
 }

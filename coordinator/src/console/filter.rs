@@ -50,9 +50,8 @@ impl Fault {
 impl Filter {
     pub(super) fn read(query: Option<&str>) -> Result<Self, Problem> {
         let mut query = Query::parse(query)?;
-        let given = FIELDS
-            .into_iter()
-            .filter_map(|name| Some((name, query.text(name)?.trim().to_owned())));
+        let given =
+            FIELDS.into_iter().filter_map(|name| Some((name, query.text(name)?.trim().to_owned())));
         let filter = Self(given.filter(|(_, value)| !value.is_empty()).collect());
         query.finish().map(|()| filter)
     }
@@ -69,9 +68,7 @@ impl Filter {
     /// The query of its first page.
     pub(super) fn query(&self) -> String {
         let fields = self.0.iter().filter(|(name, _)| **name != "after");
-        form_urlencoded::Serializer::new(String::new())
-            .extend_pairs(fields)
-            .finish()
+        form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
     }
 
     fn parsed<T>(
@@ -80,17 +77,12 @@ impl Filter {
         why: &'static str,
         parse: impl Fn(&str) -> Option<T>,
     ) -> Result<Option<T>, Fault> {
-        self.0
-            .get(name)
-            .map(|text| parse(text).ok_or(Fault(name, why)))
-            .transpose()
+        self.0.get(name).map(|text| parse(text).ok_or(Fault(name, why))).transpose()
     }
 
     pub(super) fn search(&self, document: &Document, limit: u32) -> Result<Search, Fault> {
         let day = |name| {
-            self.parsed(name, "fault.date", |text| {
-                parse_utc(&format!("{text}T00:00:00Z")).ok()
-            })
+            self.parsed(name, "fault.date", |text| parse_utc(&format!("{text}T00:00:00Z")).ok())
         };
         let asset = self.parsed("asset", "fault.choice", |text| {
             let (chain, asset) = text.split_once('/')?;
@@ -104,10 +96,8 @@ impl Filter {
             None => self.parsed(name, "fault.no_asset", |_| None),
         };
         let (chain, asset) = asset.unzip();
-        let wallet = document
-            .wallets()
-            .values()
-            .find(|wallet| wallet.id.as_str() == self.get("wallet"));
+        let wallet =
+            document.wallets().values().find(|wallet| wallet.id.as_str() == self.get("wallet"));
         let labelled =
             |label: &str| labelled(document, chain.or_else(|| Some(wallet?.chain)), label);
         let search = Search {
@@ -156,10 +146,8 @@ fn labelled(document: &Document, chain: Option<Chain>, label: &str) -> Option<Ad
 fn base_units(text: &str, decimals: u8) -> Option<Amount> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let (fraction, width) = (fraction.trim_end_matches('0'), usize::from(decimals));
-    let thousands = whole
-        .split(',')
-        .skip(1)
-        .all(|group| group.len() == 3 && !whole.starts_with(['0', ',']));
+    let thousands =
+        whole.split(',').skip(1).all(|group| group.len() == 3 && !whole.starts_with(['0', ',']));
     if !thousands || fraction.len() > width || text == "." {
         return None;
     }
@@ -175,26 +163,12 @@ mod tests {
 
     #[test]
     fn amounts_are_read_exactly_or_not_at_all() {
-        for (text, units) in [
-            ("25,000.5", 2_500_050),
-            (".07", 7),
-            ("0", 0),
-            ("1.500", 150),
-            ("007", 700),
-        ] {
+        for (text, units) in
+            [("25,000.5", 2_500_050), (".07", 7), ("0", 0), ("1.500", 150), ("007", 700)]
+        {
             assert_eq!(base_units(text, 2), Some(Amount::from_u64(units)), "{text}");
         }
-        for text in [
-            "1,5",
-            "0,500",
-            "1.005",
-            "-1",
-            "1e3",
-            ".",
-            "1.2.",
-            "１",
-            &"9".repeat(80),
-        ] {
+        for text in ["1,5", "0,500", "1.005", "-1", "1e3", ".", "1.2.", "１", &"9".repeat(80)] {
             assert_eq!(base_units(text, 2), None, "{text}");
         }
     }

@@ -91,11 +91,7 @@ impl Guest {
             StatusCode::NOT_FOUND => "error.unknown",
             _ => "error.other",
         });
-        let page = ErrorPage {
-            t: self.t,
-            title,
-            detail: problem.detail(),
-        };
+        let page = ErrorPage { t: self.t, title, detail: problem.detail() };
         self.send(problem.status(), frame, title, page.render())
     }
 
@@ -107,14 +103,7 @@ impl Guest {
         content: askama::Result<String>,
     ) -> Outcome {
         let (content, live) = (content.map_err(internal)?, status.is_success());
-        let layout = Layout {
-            t: self.t,
-            title,
-            assets: &assets::FOLDER,
-            frame,
-            live,
-            content,
-        };
+        let layout = Layout { t: self.t, title, assets: &assets::FOLDER, frame, live, content };
         let html = layout.render().map_err(internal)?;
         let tag = format!("\"{:.32}\"", hex::encode(Sha256::digest(&html)));
         if live && self.header(header::IF_NONE_MATCH).ends_with(&tag) {
@@ -146,12 +135,7 @@ impl Visit {
         title: &str,
         page: &(impl Template + Sync),
     ) -> Outcome {
-        self.guest.send(
-            status,
-            Some(self.frame(section).await),
-            title,
-            page.render(),
-        )
+        self.guest.send(status, Some(self.frame(section).await), title, page.render())
     }
 
     /// As [`Guest::explain`].
@@ -164,10 +148,7 @@ impl Visit {
         let quorums = quorum::open(self).await.unwrap_or_default();
         let quorums = quorums.iter().filter(|quorum| quorum.asks_me).count();
         let requests = self.engine().waiting();
-        let requests = requests
-            .iter()
-            .filter(|record| self.is_asked(&record.status))
-            .count();
+        let requests = requests.iter().filter(|record| self.is_asked(&record.status)).count();
         Frame {
             section,
             person: &self.me.person,
@@ -182,11 +163,7 @@ impl Visit {
     /// Whether a request lacks an approval that this person could give with the passkey of the session.
     pub(super) fn is_asked(&self, status: &v1::RequestStatus) -> bool {
         let mut groups = self.groups_missing_me(status);
-        groups.any(|group| {
-            group
-                .parse()
-                .is_ok_and(|group| self.passkey_counts_in(&group))
-        })
+        groups.any(|group| group.parse().is_ok_and(|group| self.passkey_counts_in(&group)))
     }
 
     /// The groups in which a request lacks this person's approval, by whichever credential.
@@ -210,12 +187,6 @@ impl Visit {
 /// A download. Its name is made of the program's words and the policy's names, which need no quoting.
 pub(super) fn file(name: &str, media_type: &str, body: impl Into<Body>) -> Response {
     let disposition = format!("attachment; filename=\"{name}\"");
-    (
-        [
-            (header::CONTENT_TYPE, media_type),
-            (header::CONTENT_DISPOSITION, &disposition),
-        ],
-        body.into(),
-    )
+    ([(header::CONTENT_TYPE, media_type), (header::CONTENT_DISPOSITION, &disposition)], body.into())
         .into_response()
 }

@@ -27,9 +27,7 @@ impl Lane {
             let _held = place;
             work()
         };
-        tokio::task::spawn_blocking(in_place)
-            .await
-            .map_err(internal)
+        tokio::task::spawn_blocking(in_place).await.map_err(internal)
     }
 }
 

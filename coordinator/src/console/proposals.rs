@@ -31,14 +31,8 @@ const LIFE_MS: u64 = 7 * 24 * 3_600_000;
 /// Whether a person's signature can count under a policy.
 pub(super) fn governs(document: &Document, person: &str) -> bool {
     let authority = document.authority();
-    let mut asked = authority
-        .tighten
-        .quorum
-        .iter()
-        .chain(&authority.loosen.quorum);
-    document
-        .voter(person)
-        .is_some_and(|voter| asked.any(|one| voter.groups().contains(&one.group)))
+    let mut asked = authority.tighten.quorum.iter().chain(&authority.loosen.quorum);
+    document.voter(person).is_some_and(|voter| asked.any(|one| voter.groups().contains(&one.group)))
 }
 
 pub(super) fn may_propose(visit: &Visit) -> bool {
@@ -74,10 +68,7 @@ pub(super) async fn keep(
 ) -> Result<PolicyHash, Problem> {
     let (policy, cluster, now_ms) = (engine.policy()?, engine.cluster.clone(), clock::now_ms());
     let (hash, base) = (PolicyHash::of(text.as_bytes()), *policy.hash().as_bytes());
-    let unsigned = SignedDocument {
-        document: text.clone().into_bytes(),
-        signatures: Vec::new(),
-    };
+    let unsigned = SignedDocument { document: text.clone().into_bytes(), signatures: Vec::new() };
     let judge = move || match install(Some(&policy), &cluster, &unsigned, now_ms) {
         Ok(_) | Err(GovernanceError::Unsigned { .. }) => {
             let document = Document::parse(&unsigned.document)?;
@@ -113,15 +104,10 @@ pub(super) async fn propose(visit: Visit, upload: Upload) -> Outcome {
     check_governs(&visit)?;
     let me = &visit.me;
     // A thief neither speaks in the owner's name nor fills the owner's places.
-    let author = if me.suspended {
-        format!("{}/{}", me.person, me.credential)
-    } else {
-        me.person.clone()
-    };
+    let author =
+        if me.suspended { format!("{}/{}", me.person, me.credential) } else { me.person.clone() };
     let hash = keep(visit.engine(), upload.document, &author, None).await?;
-    Ok(json(
-        &json!({"location": format!("/console/proposals/{hash}")}),
-    ))
+    Ok(json(&json!({"location": format!("/console/proposals/{hash}")})))
 }
 
 /// A version that changes nothing is a tightening, and so takes the place of a loosening that waits.
@@ -148,29 +134,15 @@ pub(super) fn may_discard(visit: &Visit, quorum: &Quorum) -> bool {
 
 pub(super) async fn discard(visit: Visit, _: Nothing) -> Outcome {
     let id = visit.id()?;
-    if !quorum::find(&visit, id)
-        .await?
-        .is_some_and(|quorum| may_discard(&visit, &quorum))
-    {
+    if !quorum::find(&visit, id).await?.is_some_and(|quorum| may_discard(&visit, &quorum)) {
         let message = "you can discard only your own proposal, if nobody else has signed it and it withdraws nothing";
         return Err(refuse(FailureCode::NotAuthorised, message, "let it lapse"));
     }
-    visit
-        .engine()
-        .gather_consent(Step::Discard(id, visit.me.person.clone()))
-        .await?;
+    visit.engine().gather_consent(Step::Discard(id, visit.me.person.clone())).await?;
     if quorum::find(&visit, id).await?.is_some() {
-        return Err(refuse(
-            FailureCode::Conflict,
-            "somebody has just signed it",
-            "let it lapse",
-        ));
+        return Err(refuse(FailureCode::Conflict, "somebody has just signed it", "let it lapse"));
     }
-    tracing::info!(
-        policy = hex::encode(id),
-        by = visit.me.person,
-        "proposal discarded"
-    );
+    tracing::info!(policy = hex::encode(id), by = visit.me.person, "proposal discarded");
     Ok(json(&json!({"location": "/console/policy"})))
 }
 

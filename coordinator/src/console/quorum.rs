@@ -63,11 +63,8 @@ impl Quorum {
         }
         let key =
             |one: &SignedStatement| Some(document.enrolled(one.person(), one.credential())?.1);
-        let in_force = |one: &SignedStatement| {
-            document
-                .credential(one.person(), one.credential())
-                .is_some()
-        };
+        let in_force =
+            |one: &SignedStatement| document.credential(one.person(), one.credential()).is_some();
         let counts_in = |one: &SignedStatement, asked: &Requirement| {
             key(one).is_some_and(|key| {
                 in_force(one) && document.group_options(&asked.group).may_count(&key)
@@ -84,19 +81,12 @@ impl Quorum {
             .filter_map(|consent| SignedStatement::decode(&consent.statement).ok())
             .filter(counts)
             .collect();
-        let signed: Vec<String> = statements
-            .iter()
-            .map(|one| one.person().to_owned())
-            .collect();
+        let signed: Vec<String> = statements.iter().map(|one| one.person().to_owned()).collect();
         let groups = clause.quorum.iter().map(|asked| {
-            let people = document
-                .people_of(&asked.group)
-                .into_iter()
-                .map(|person| person.to_string());
+            let people =
+                document.people_of(&asked.group).into_iter().map(|person| person.to_string());
             let (have, others): (Vec<_>, Vec<_>) = people.partition(|person| {
-                statements
-                    .iter()
-                    .any(|one| one.person() == person && counts_in(one, asked))
+                statements.iter().any(|one| one.person() == person && counts_in(one, asked))
             });
             let progress = t.fill("quorum.progress", &[&have.len(), &asked.min, &asked.group]);
             Fact::new(progress, words::candidates(t, &others))
@@ -130,11 +120,7 @@ impl Quorum {
         if !self.asks_me {
             let message =
                 "you have signed this already, or your passkey counts in no group that signs it";
-            return Err(refuse(
-                FailureCode::Conflict,
-                message,
-                "leave it to the others",
-            ));
+            return Err(refuse(FailureCode::Conflict, message, "leave it to the others"));
         }
         let consent = Consent {
             subject: self.id,
@@ -142,17 +128,13 @@ impl Quorum {
             statement: statement.encode(),
             expires_ms: statement.statement().common().expires_ms,
         };
-        self.statements
-            .retain(|one| one.person() != statement.person());
+        self.statements.retain(|one| one.person() != statement.person());
         self.statements.push(statement);
         // First, so that a statement that does not count is never kept.
         if self.hand_in(visit).await? {
             return Ok(true);
         }
-        visit
-            .engine()
-            .gather_consent(Step::Consent(consent))
-            .await?;
+        visit.engine().gather_consent(Step::Consent(consent)).await?;
         // Somebody else may have signed at the same time.
         match find(visit, self.id).await? {
             Some(now) if now.statements.len() > self.statements.len() => {
@@ -163,11 +145,7 @@ impl Quorum {
     }
 
     async fn hand_in(&self, visit: &Visit) -> Result<bool, Failure> {
-        let signatures = self
-            .statements
-            .iter()
-            .map(|one| one.encode().into())
-            .collect();
+        let signatures = self.statements.iter().map(|one| one.encode().into()).collect();
         let outcome = match self.matter {
             Matter::Lift(_) => visit.calls.unfreeze(signatures).await.map(drop),
             Matter::Policy(_) => {
@@ -176,21 +154,11 @@ impl Quorum {
                     &Caller::client(Account::Session(visit.session), &visit.me.person)
                         .into_operator(),
                 )?;
-                calls
-                    .install_policy(v1::InstallPolicy {
-                        document,
-                        signatures,
-                    })
-                    .await
-                    .map(drop)
+                calls.install_policy(v1::InstallPolicy { document, signatures }).await.map(drop)
             }
         };
         match outcome {
-            Ok(()) => visit
-                .engine()
-                .gather_consent(Step::Drop(self.id))
-                .await
-                .map(|()| true),
+            Ok(()) => visit.engine().gather_consent(Step::Drop(self.id)).await.map(|()| true),
             Err(failure) if failure.code() == FailureCode::NotYet => Ok(false),
             Err(failure) => Err(failure),
         }
@@ -200,68 +168,36 @@ impl Quorum {
 /// Everything that gathers signatures now.
 pub(super) async fn open(visit: &Visit) -> Result<Vec<Quorum>, Problem> {
     let (engine, authority) = (visit.engine(), visit.document().authority());
-    let (proposals, consents) = engine
-        .proposals(visit.policy.hash(), clock::now_ms())
-        .await?;
+    let (proposals, consents) = engine.proposals(visit.policy.hash(), clock::now_ms()).await?;
     let mut all = Vec::new();
     let freeze = engine.freeze_state();
     if freeze.frozen && freeze.lifts_ms == 0 {
-        let names = freeze
-            .standing
-            .iter()
-            .filter_map(|one| one.record.as_ref().try_into().ok());
+        let names = freeze.standing.iter().filter_map(|one| one.record.as_ref().try_into().ok());
         let mut names: Vec<[u8; 32]> = names.collect();
         names.sort_unstable();
         let id = Sha256::digest(names.concat()).into();
         let matter = Matter::Lift(names.into_iter().map(RecordId::from_bytes).collect());
-        all.extend(Quorum::new(
-            visit,
-            matter,
-            id,
-            &authority.unfreeze,
-            &consents,
-        ));
+        all.extend(Quorum::new(visit, matter, id, &authority.unfreeze, &consents));
     }
     for proposal in proposals {
-        let (id, clause) = (
-            proposal.id,
-            if proposal.loosens {
-                &authority.loosen
-            } else {
-                &authority.tighten
-            },
-        );
-        all.extend(Quorum::new(
-            visit,
-            Matter::Policy(proposal),
-            id,
-            clause,
-            &consents,
-        ));
+        let (id, clause) =
+            (proposal.id, if proposal.loosens { &authority.loosen } else { &authority.tighten });
+        all.extend(Quorum::new(visit, Matter::Policy(proposal), id, clause, &consents));
     }
     Ok(all)
 }
 
 pub(super) async fn find(visit: &Visit, id: [u8; 32]) -> Result<Option<Quorum>, Problem> {
-    Ok(open(visit)
-        .await?
-        .into_iter()
-        .find(|quorum| quorum.id == id))
+    Ok(open(visit).await?.into_iter().find(|quorum| quorum.id == id))
 }
 
 pub(super) async fn lifting(visit: &Visit) -> Result<Option<Quorum>, Problem> {
-    Ok(open(visit)
-        .await?
-        .into_iter()
-        .find(|quorum| matches!(quorum.matter, Matter::Lift(_))))
+    Ok(open(visit).await?.into_iter().find(|quorum| matches!(quorum.matter, Matter::Lift(_))))
 }
 
 /// What waits for this person's signature, for a program.
 pub(super) async fn list(visit: Arc<Visit>) -> Outcome {
-    let mine = open(&visit)
-        .await?
-        .into_iter()
-        .filter(|quorum| quorum.asks_me);
+    let mine = open(&visit).await?.into_iter().filter(|quorum| quorum.asks_me);
     let told = mine.map(|quorum| {
         let (action, invitee) = match quorum.matter {
             Matter::Lift(_) => ("lift", None),
@@ -276,14 +212,7 @@ pub(super) async fn list(visit: Arc<Visit>) -> Outcome {
 pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
     let quorum = find(&visit, visit.id()?).await?.ok_or_else(unknown)?;
     let person = visit.guest.uri.path().rsplit('/').next();
-    let signed = quorum
-        .statements
-        .iter()
-        .find(|one| Some(one.person()) == person)
-        .ok_or_else(unknown)?;
-    Ok(file(
-        &format!("{}.statement", signed.person()),
-        "application/octet-stream",
-        signed.encode(),
-    ))
+    let signed =
+        quorum.statements.iter().find(|one| Some(one.person()) == person).ok_or_else(unknown)?;
+    Ok(file(&format!("{}.statement", signed.person()), "application/octet-stream", signed.encode()))
 }

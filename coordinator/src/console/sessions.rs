@@ -39,13 +39,8 @@ impl Holder {
         let authority = document.authority();
         let clauses = [&authority.tighten, &authority.loosen, &authority.unfreeze];
         found.and_then(|(_, key)| key.passkey()).as_ref() == Some(&self.passkey)
-            && document
-                .credential(&self.person, &self.credential)
-                .is_none()
-                == self.suspended
-            && clauses
-                .iter()
-                .any(|clause| self.is_admitted(document, clause))
+            && document.credential(&self.person, &self.credential).is_none() == self.suspended
+            && clauses.iter().any(|clause| self.is_admitted(document, clause))
     }
 
     /// False if a suspension keeps the passkey from counting under a clause.
@@ -86,9 +81,7 @@ pub(super) fn name(token: &str) -> Name {
 /// What the pages of a session send with every call.
 pub(super) fn csrf_token(session: &Name) -> String {
     hex::encode(
-        Sha256::new_with_prefix("quorate/console/v1/csrf\n")
-            .chain_update(session)
-            .finalize(),
+        Sha256::new_with_prefix("quorate/console/v1/csrf\n").chain_update(session).finalize(),
     )
 }
 
@@ -101,9 +94,7 @@ impl Sessions {
     pub(super) fn redeem(&self, ticket: &str, life_ms: u64, now_ms: u64) -> bool {
         let mut redeemed = lock(&self.redeemed);
         redeemed.retain(|_, until_ms| now_ms <= *until_ms);
-        redeemed
-            .insert(name(ticket), now_ms.saturating_add(life_ms))
-            .is_none()
+        redeemed.insert(name(ticket), now_ms.saturating_add(life_ms)).is_none()
     }
 
     pub(super) fn is_redeemed(&self, ticket: &str) -> bool {
@@ -113,23 +104,12 @@ impl Sessions {
     pub(super) fn begin(&self, name: Name, holder: Holder, now_ms: u64) {
         let mut open = lock(&self.open);
         open.retain(|_, session| session.lasts(now_ms));
-        let own = open
-            .iter()
-            .filter(|(_, session)| session.holder.passkey == holder.passkey);
-        let own: Vec<_> = own
-            .map(|(name, session)| (session.began_ms, *name))
-            .collect();
+        let own = open.iter().filter(|(_, session)| session.holder.passkey == holder.passkey);
+        let own: Vec<_> = own.map(|(name, session)| (session.began_ms, *name)).collect();
         if let Some((_, oldest)) = own.iter().min().filter(|_| own.len() >= PER_PASSKEY) {
             open.remove(oldest);
         }
-        open.insert(
-            name,
-            Session {
-                holder,
-                began_ms: now_ms,
-                active_ms: now_ms,
-            },
-        );
+        open.insert(name, Session { holder, began_ms: now_ms, active_ms: now_ms });
     }
 
     /// A page that only keeps itself up to date is not `active`.

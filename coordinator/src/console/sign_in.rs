@@ -55,14 +55,10 @@ pub(super) struct Answer {
 
 impl Answer {
     pub(super) fn assertion(&self) -> Result<Assertion, Problem> {
-        Assertion::new(
-            &self.authenticator_data.0,
-            &self.client_data_json.0,
-            &self.signature.0,
-        )
-        .map_err(|error| {
-            Problem::malformed(&format!("answer.{}", error.field()), error.to_string())
-        })
+        Assertion::new(&self.authenticator_data.0, &self.client_data_json.0, &self.signature.0)
+            .map_err(|error| {
+                Problem::malformed(&format!("answer.{}", error.field()), error.to_string())
+            })
     }
 }
 
@@ -81,18 +77,13 @@ struct Page {
 
 pub(super) fn show(guest: &Guest) -> Outcome {
     let next = Query::parse(guest.uri.query())?.text("next");
-    let next = next
-        .filter(|path| path.starts_with("/console/"))
-        .unwrap_or_else(|| "/".to_owned());
+    let next = next.filter(|path| path.starts_with("/console/")).unwrap_or_else(|| "/".to_owned());
     guest.show(guest.t.say("sign_in.title"), &Page { t: guest.t, next })
 }
 
 pub(super) async fn challenge(guest: Guest, _: Nothing) -> Outcome {
     let expires_ms = clock::now_ms().saturating_add(CHALLENGE_MS);
-    let ticket = guest
-        .console
-        .tickets
-        .issue(DOMAIN, &hex::encode(random()?), expires_ms)?;
+    let ticket = guest.console.tickets.issue(DOMAIN, &hex::encode(random()?), expires_ms)?;
     Ok(json(&json!({"ticket": ticket})))
 }
 
@@ -130,10 +121,7 @@ fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holde
         Vec::from_iter(holders(policy.document()).filter(|one| one.passkey.credential_id() == id))
     };
     let named = with_id(Some(&proof.answer.credential_id.0));
-    let challenge = Sha256::new_with_prefix(DOMAIN)
-        .chain_update(&proof.ticket)
-        .finalize()
-        .into();
+    let challenge = Sha256::new_with_prefix(DOMAIN).chain_update(&proof.ticket).finalize().into();
     let message = "the policy in force does not have this passkey, or it is suspended";
     let mut problem = refuse(FailureCode::NotAuthorised, message, "have it enrolled")
         .field("answer.credential_id");
@@ -154,11 +142,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     let (guest, proof) = (Arc::new(guest), Arc::new(proof));
     let (console, now_ms) = (&guest.console, clock::now_ms());
     let spent = |code, message| refuse(code, message, "sign in again").field("ticket");
-    if console
-        .tickets
-        .open(DOMAIN, &proof.ticket, now_ms)
-        .is_none()
-    {
+    if console.tickets.open(DOMAIN, &proof.ticket, now_ms).is_none() {
         return Err(spent(
             FailureCode::NotAuthorised,
             "the challenge has expired, or is not from this coordinator",
@@ -173,16 +157,9 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     let identified = identified.await?;
     let mut holder = identified.inspect_err(|problem| record::refused(&guest, problem))?;
     if !console.sessions.redeem(&proof.ticket, CHALLENGE_MS, now_ms) {
-        return Err(spent(
-            FailureCode::Replayed,
-            "the challenge has been answered before",
-        ));
+        return Err(spent(FailureCode::Replayed, "the challenge has been answered before"));
     }
-    match guest
-        .engine()
-        .note_sign_count(&holder.passkey, &assertion)
-        .await
-    {
+    match guest.engine().note_sign_count(&holder.passkey, &assertion).await {
         Ok(()) => {}
         Err(failure) if failure.code() != FailureCode::Replayed => return Err(failure.into()),
         Err(_) if proof.despite_counter => holder.maybe_copied = true,
@@ -199,24 +176,14 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
     let session = sessions::name(&token);
     console.sessions.begin(session, holder, now_ms);
     let (name, attributes) = guest.session_cookie();
-    let cookie = [(
-        header::SET_COOKIE,
-        format!("{name}={}; {attributes}", *token),
-    )];
-    Ok((
-        cookie,
-        json(&json!({"csrf_token": sessions::csrf_token(&session)})),
-    )
-        .into_response())
+    let cookie = [(header::SET_COOKIE, format!("{name}={}; {attributes}", *token))];
+    Ok((cookie, json(&json!({"csrf_token": sessions::csrf_token(&session)}))).into_response())
 }
 
 pub(super) async fn end(visit: Visit, _: Nothing) -> Outcome {
     visit.guest.console.sessions.end(&visit.session);
     record::session(&visit.guest, "signed-out", &visit.me);
     let (name, attributes) = visit.guest.session_cookie();
-    let cookie = [(
-        header::SET_COOKIE,
-        format!("{name}=; Max-Age=0; {attributes}"),
-    )];
+    let cookie = [(header::SET_COOKIE, format!("{name}=; Max-Age=0; {attributes}"))];
     Ok((cookie, json(&json!({"location": "/"}))).into_response())
 }

@@ -56,12 +56,7 @@ pub(super) async fn word(visit: Visit, wish: Wish) -> Outcome {
     let (engine, me) = (visit.engine(), &visit.me);
     let subject = || hexadecimal::array("subject", &wish.subject);
     let vote = |id, decision| {
-        engine.vote_text(
-            RequestId::from_bytes(id),
-            &me.person,
-            &me.credential,
-            decision,
-        )
+        engine.vote_text(RequestId::from_bytes(id), &me.person, &me.credential, decision)
     };
     let common = engine.common(&me.person, &me.credential)?;
     let rendered = |statement: Statement| String::from_utf8_lossy(&statement.render()).into_owned();
@@ -88,19 +83,14 @@ pub(super) async fn word(visit: Visit, wish: Wish) -> Outcome {
             rendered(consent(&visit, &quorum, common))
         }
     };
-    Ok(json(
-        &json!({"text": text, "credential_id": me.passkey.credential_id().map(hex::encode)}),
-    ))
+    Ok(json(&json!({"text": text, "credential_id": me.passkey.credential_id().map(hex::encode)})))
 }
 
 /// What somebody says who agrees to a matter.
 fn consent(visit: &Visit, quorum: &Quorum, common: Common) -> Statement {
     match &quorum.matter {
         Matter::Lift(freezes) if (1..=MAX_LIFTED).contains(&freezes.len()) => {
-            Statement::Lift(Lift {
-                common,
-                freezes: freezes.clone(),
-            })
+            Statement::Lift(Lift { common, freezes: freezes.clone() })
         }
         Matter::Lift(_) => Statement::Unfreeze(Unfreeze { common }),
         Matter::Policy(proposal) => Statement::Policy(PolicyConsent {
@@ -166,11 +156,7 @@ pub(super) async fn take(visit: Visit, given: Signed) -> Outcome {
             let quorum = open
                 .find(|quorum| consent(&visit, quorum, statement.common().clone()) == *statement)
                 .ok_or_else(gone)?;
-            if quorum.add(&visit, signed).await? {
-                "done.complete"
-            } else {
-                "done.signed"
-            }
+            if quorum.add(&visit, signed).await? { "done.complete" } else { "done.signed" }
         }
     };
     Ok(json(&json!({"message": visit.guest.t.say(message)})))

@@ -9,10 +9,8 @@ mod tests;
 
 const ENGLISH: &str = "en";
 
-const LANGUAGES: [(&str, &str); 2] = [
-    (ENGLISH, include_str!("text/en.toml")),
-    ("zh-Hans", include_str!("text/zh-Hans.toml")),
-];
+const LANGUAGES: [(&str, &str); 2] =
+    [(ENGLISH, include_str!("text/en.toml")), ("zh-Hans", include_str!("text/zh-Hans.toml"))];
 
 /// By `table.key`.
 type Sentences = BTreeMap<String, String>;
@@ -25,12 +23,7 @@ fn read(file: &str) -> Sentences {
     for (name, table) in DeTable::parse_recoverable(file).0.get_ref() {
         for (key, sentence) in table.get_ref().as_table().into_iter().flatten() {
             let key = format!("{}.{}", name.get_ref(), key.get_ref());
-            sentences.extend(
-                sentence
-                    .get_ref()
-                    .as_str()
-                    .map(|text| (key, text.to_owned())),
-            );
+            sentences.extend(sentence.get_ref().as_str().map(|text| (key, text.to_owned())));
         }
     }
     sentences
@@ -51,16 +44,11 @@ impl Text {
         let known = wishes.split(',').filter_map(|wish| {
             let (tag, weight) = wish.split_once(';').unwrap_or((wish, "q=1"));
             // Weights have one digit before the point, so they sort as text.
-            let weight = weight
-                .trim()
-                .strip_prefix("q=")?
-                .trim_end_matches(['0', '.']);
+            let weight = weight.trim().strip_prefix("q=")?.trim_end_matches(['0', '.']);
             let text = Self::all().find(|text| primary(text.0) == primary(tag))?;
             (!weight.is_empty()).then_some((weight, text))
         });
-        known
-            .min_by_key(|(weight, _)| Reverse(*weight))
-            .map_or(Self(ENGLISH), |(_, text)| text)
+        known.min_by_key(|(weight, _)| Reverse(*weight)).map_or(Self(ENGLISH), |(_, text)| text)
     }
 
     pub(super) const fn tag(self) -> &'static str {
@@ -84,10 +72,7 @@ impl Text {
     pub(super) fn fill(self, key: &str, values: &[&dyn Display]) -> String {
         let pieces = self.find(key).unwrap_or(key).split('{').map(|piece| {
             let filled = piece.split_once('}').and_then(|(number, rest)| {
-                Some(format!(
-                    "{}{rest}",
-                    values.get(number.parse::<usize>().ok()?)?
-                ))
+                Some(format!("{}{rest}", values.get(number.parse::<usize>().ok()?)?))
             });
             filled.unwrap_or_else(|| piece.to_owned())
         });

@@ -25,13 +25,8 @@ impl Tickets {
         let fresh = Zeroizing::new(random()?);
         let mac = Hmac::<Sha256>::new_from_slice(self.0.get_or_init(|| fresh).as_slice())
             .map_err(internal)?;
-        let seal = mac
-            .chain_update(format!("{purpose}~{content}~{expires_ms}"))
-            .finalize();
-        Ok(format!(
-            "{content}~{expires_ms}~{}",
-            hex::encode(seal.into_bytes())
-        ))
+        let seal = mac.chain_update(format!("{purpose}~{content}~{expires_ms}")).finalize();
+        Ok(format!("{content}~{expires_ms}~{}", hex::encode(seal.into_bytes())))
     }
 
     /// The content of a ticket that was issued here for this purpose and has not expired.
@@ -57,10 +52,7 @@ mod tests {
         assert_eq!(tickets.open("gate", &ticket, 99), None);
         assert_eq!(Tickets::default().open("door", &ticket, 99), None);
         for other in ["ben~100", "ann~900", "ann~0100", ""] {
-            assert_eq!(
-                tickets.open("door", &ticket.replace("ann~100", other), 99),
-                None
-            );
+            assert_eq!(tickets.open("door", &ticket.replace("ann~100", other), 99), None);
         }
     }
 }

@@ -87,19 +87,13 @@ impl Guest {
     }
 
     pub(super) fn header(&self, name: impl AsHeaderName) -> &str {
-        self.headers
-            .get(name)
-            .and_then(|value| value.to_str().ok())
-            .unwrap_or_default()
+        self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
     /// The name of the session's cookie, and what is said of it. With this prefix no neighbouring domain can set it.
     pub(super) fn session_cookie(&self) -> (&'static str, &'static str) {
         if self.console.site.origin.is_https() {
-            (
-                "__Host-quorate-session",
-                "Path=/; HttpOnly; SameSite=Strict; Secure",
-            )
+            ("__Host-quorate-session", "Path=/; HttpOnly; SameSite=Strict; Secure")
         } else {
             ("quorate-session", "Path=/; HttpOnly; SameSite=Strict")
         }
@@ -109,29 +103,17 @@ impl Guest {
     fn signed_in(self) -> Option<Result<Visit, Problem>> {
         let session = sessions::name(cookie(&self.headers, self.session_cookie().0)?);
         let active = self.header("x-background").is_empty();
-        let me = self
-            .console
-            .sessions
-            .find(&session, active, clock::now_ms())?;
+        let me = self.console.sessions.find(&session, active, clock::now_ms())?;
         let policy = self.engine().policy().ok()?;
         if !me.counts(policy.document()) {
             self.console.sessions.end(&session);
             return None;
         }
-        let calls = self
-            .console
-            .site
-            .api
-            .admit(&Caller::client(Account::Session(session), &me.person));
+        let calls =
+            self.console.site.api.admit(&Caller::client(Account::Session(session), &me.person));
         Some(
             calls
-                .map(|calls| Visit {
-                    guest: self,
-                    session,
-                    me,
-                    policy,
-                    calls,
-                })
+                .map(|calls| Visit { guest: self, session, me, policy, calls })
                 .map_err(Problem::from),
         )
     }
@@ -142,18 +124,11 @@ impl Guest {
             return Ok(());
         }
         let message = "the call does not come from the console's own pages";
-        Err(refuse(
-            FailureCode::NotAuthorised,
-            message,
-            &format!("open {origin}"),
-        )
-        .field("Origin"))
+        Err(refuse(FailureCode::NotAuthorised, message, &format!("open {origin}")).field("Origin"))
     }
 
     fn target(&self) -> &str {
-        self.uri
-            .path_and_query()
-            .map_or("/", |target| target.as_str())
+        self.uri.path_and_query().map_or("/", |target| target.as_str())
     }
 }
 
@@ -168,10 +143,7 @@ impl Visit {
 
     /// The id in a path such as `/console/requests/{id}`.
     pub(super) fn id(&self) -> Result<[u8; 32], Problem> {
-        hexadecimal::array(
-            "id",
-            self.guest.uri.path().split('/').nth(3).unwrap_or_default(),
-        )
+        hexadecimal::array("id", self.guest.uri.path().split('/').nth(3).unwrap_or_default())
     }
 
     pub(super) fn check_not_suspended(&self) -> Result<(), Problem> {
@@ -186,9 +158,7 @@ impl Visit {
     }
 
     pub(super) fn is_in(&self, group: &GroupId) -> bool {
-        self.document()
-            .voter(&self.me.person)
-            .is_some_and(|me| me.groups().contains(group))
+        self.document().voter(&self.me.person).is_some_and(|me| me.groups().contains(group))
     }
 }
 
@@ -200,30 +170,18 @@ pub(super) fn account(console: &Arc<Console>, request: &Request) -> Option<Signe
     let policy = guest.engine().policy().ok()?;
     holder.counts(policy.document()).then(|| SignedIn {
         session: Account::Session(session),
-        passkey: Account::Passkey(sessions::name(
-            &CredentialKey::from(&holder.passkey).material(),
-        )),
+        passkey: Account::Passkey(sessions::name(&CredentialKey::from(&holder.passkey).material())),
     })
 }
 
 fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
     let lines = headers.get_all(header::COOKIE).into_iter();
     let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-    pairs.find_map(|pair| {
-        str::from_utf8(pair)
-            .ok()?
-            .trim()
-            .strip_prefix(name)?
-            .strip_prefix('=')
-    })
+    pairs.find_map(|pair| str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
 pub(super) fn json(value: &serde_json::Value) -> Response {
-    (
-        [(header::CONTENT_TYPE, "application/json")],
-        value.to_string(),
-    )
-        .into_response()
+    ([(header::CONTENT_TYPE, "application/json")], value.to_string()).into_response()
 }
 
 /// Something to read, for people who are signed in.
@@ -271,7 +229,7 @@ pub(super) fn open_page(show: fn(&Guest) -> Outcome) -> Door {
         // Browsers have no passkeys for 127.0.0.1.
         if !origin.is_https() && !guest.header(header::HOST).starts_with(origin.host()) {
             return Ok(
-                Redirect::to(&format!("{}{}", origin.as_str(), guest.target())).into_response(),
+                Redirect::to(&format!("{}{}", origin.as_str(), guest.target())).into_response()
             );
         }
         show(&guest).or_else(|problem| guest.explain(problem))
@@ -307,13 +265,10 @@ where
         };
         let guest = Guest::new(console, &request);
         guest.check_origin()?;
-        let visit = guest
-            .signed_in()
-            .ok_or_else(|| refused("Cookie", "the session has ended"))??;
-        let (due, given) = (
-            sessions::csrf_token(&visit.session),
-            visit.guest.header("x-csrf-token"),
-        );
+        let visit =
+            guest.signed_in().ok_or_else(|| refused("Cookie", "the session has ended"))??;
+        let (due, given) =
+            (sessions::csrf_token(&visit.session), visit.guest.header("x-csrf-token"));
         if !bool::from(due.as_bytes().ct_eq(given.as_bytes())) {
             return Err(refused("X-CSRF-Token", "the token is not this session's"));
         }

@@ -31,10 +31,7 @@ pub(super) enum Tone {
 
 impl Tone {
     pub(super) fn says(self, text: impl Into<String>) -> Mark {
-        Mark {
-            tone: self,
-            text: text.into(),
-        }
+        Mark { tone: self, text: text.into() }
     }
 }
 
@@ -62,10 +59,7 @@ pub(super) struct Fact {
 
 impl Fact {
     pub(super) fn new(name: impl Display, value: impl Display) -> Self {
-        Self {
-            name: name.to_string(),
-            value: value.to_string(),
-        }
+        Self { name: name.to_string(), value: value.to_string() }
     }
 }
 
@@ -77,17 +71,11 @@ pub(super) struct Time {
 
 impl Time {
     pub(super) const fn at(ms: u64) -> Self {
-        Self {
-            ms,
-            counts_down: false,
-        }
+        Self { ms, counts_down: false }
     }
 
     pub(super) const fn until(ms: u64) -> Self {
-        Self {
-            ms,
-            counts_down: true,
-        }
+        Self { ms, counts_down: true }
     }
 }
 
@@ -97,11 +85,7 @@ impl Display for Time {
             write!(f, "<span role=\"timer\" data-until=\"{}\"></span>", self.ms)?;
         }
         let exact = format_utc(self.ms);
-        write!(
-            f,
-            "<time datetime=\"{exact}\">{:.16} UTC</time>",
-            exact.replace('T', " ")
-        )
+        write!(f, "<time datetime=\"{exact}\">{:.16} UTC</time>", exact.replace('T', " "))
     }
 }
 
@@ -145,11 +129,7 @@ pub(super) fn clause(t: Text, clause: &Clause) -> String {
 }
 
 pub(super) fn candidates(t: Text, people: &[String]) -> String {
-    if people.is_empty() {
-        String::new()
-    } else {
-        t.one("quorum.candidates", t.list(people))
-    }
+    if people.is_empty() { String::new() } else { t.one("quorum.candidates", t.list(people)) }
 }
 
 pub(super) fn asset(document: &Document, chain: Chain, asset: Asset) -> String {
@@ -164,10 +144,7 @@ pub(super) struct Summary {
 
 impl Summary {
     pub(super) fn unknown(t: Text) -> Self {
-        Self {
-            amount: t.say("payment.unknown").to_owned(),
-            recipient: String::new(),
-        }
+        Self { amount: t.say("payment.unknown").to_owned(), recipient: String::new() }
     }
 
     pub(super) fn of(t: Text, document: &Document, labels: &Labels<'_>, payment: &Payment) -> Self {
@@ -186,16 +163,12 @@ impl Summary {
         };
         let mut sums = BTreeMap::new();
         for transfer in transfers {
-            let sum = sums
-                .entry((transfer.kind, transfer.asset))
-                .or_insert(Amount::ZERO);
+            let sum = sums.entry((transfer.kind, transfer.asset)).or_insert(Amount::ZERO);
             *sum = sum.saturating_add(transfer.amount);
         }
         let amounts = sums.into_iter().map(|((kind, asset), sum)| {
-            let (amount, what) = (
-                amount_in_words(document, chain, asset, sum),
-                t.name("kind", kind.as_str()),
-            );
+            let (amount, what) =
+                (amount_in_words(document, chain, asset, sum), t.name("kind", kind.as_str()));
             match kind {
                 Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer => amount,
                 _ if sum.is_zero() => what.to_owned(),
@@ -211,10 +184,7 @@ impl Summary {
                 .map_or_else(|| first.to.to_string(), str::to_owned),
             count => t.one("payment.recipients", count),
         };
-        Self {
-            amount: t.list(amounts),
-            recipient,
-        }
+        Self { amount: t.list(amounts), recipient }
     }
 
     pub(super) fn sentence(&self, t: Text) -> String {

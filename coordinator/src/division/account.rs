@@ -59,25 +59,16 @@ impl Account<'_> {
         let spent = if complete.is_some_and(|complete| complete <= since_ms) {
             self.booked.since(EVERYBODY, since_ms)
         } else {
-            self.case
-                .books
-                .spent_by_payments(&self.asked.meter, self.version, since_ms)
+            self.case.books.spent_by_payments(&self.asked.meter, self.version, since_ms)
         };
         let limit = Part::of(self.asked.limit, 1);
         // What has no end is never used up, and nothing is left where what was spent has none.
-        if spent == Part::ENDLESS {
-            Amount::ZERO
-        } else {
-            limit.saturating_sub(spent).floor()
-        }
+        if spent == Part::ENDLESS { Amount::ZERO } else { limit.saturating_sub(spent).floor() }
     }
 
     /// The largest request that would pass if these nodes could be asked, and these members to sign.
     fn most(&self, up: &BTreeSet<u16>, vouching: &BTreeSet<u16>, since_ms: u64) -> Amount {
-        let vouched = passes(
-            self.rooms(vouching, since_ms).into_values(),
-            self.nodes.highest,
-        );
+        let vouched = passes(self.rooms(vouching, since_ms).into_values(), self.nodes.highest);
         let signers = self.nodes.committee.intersection(up).copied().collect();
         let mut alone: Vec<Part> = self.rooms(&signers, since_ms).into_values().collect();
         alone.sort_unstable_by(|one, other| other.cmp(one));

@@ -34,11 +34,7 @@ impl Books for Shelf {
     }
 
     fn spent(&self, _: &Meter, since_ms: u64) -> Part {
-        part(if since_ms <= NOW - HOUR {
-            self.spent
-        } else {
-            0
-        })
+        part(if since_ms <= NOW - HOUR { self.spent } else { 0 })
     }
 
     fn divide(&self, plan: Plan) {
@@ -70,10 +66,7 @@ fn nodes(up: &[u16]) -> Nodes {
 }
 
 fn metered(asked: u64, limit: u64) -> Metered {
-    let scope = ScopeKey::Asset {
-        chain: Chain::SolanaDevnet,
-        asset: Asset::Native,
-    };
+    let scope = ScopeKey::Asset { chain: Chain::SolanaDevnet, asset: Asset::Native };
     let day = Period::parse("1d").unwrap();
     Metered {
         meter: Meter::new(&scope, day, Counted::Amounts),
@@ -100,10 +93,7 @@ fn weigh(shelf: &Shelf, nodes: &Nodes, asked: &Metered) -> Weighed {
 }
 
 fn exceeds(message: &str, remedy: &str) -> Weighed {
-    Weighed::Exceeds {
-        message: message.to_owned(),
-        remedy: Some(remedy.to_owned()),
-    }
+    Weighed::Exceeds { message: message.to_owned(), remedy: Some(remedy.to_owned()) }
 }
 
 #[test]
@@ -131,19 +121,13 @@ fn what_would_pass_is_said_with_the_reason_why_it_is_not_more() {
 
 #[test]
 fn a_full_window_says_when_there_is_room_again() {
-    let shelf = Shelf {
-        nodes: BTreeMap::from([(1, 10), (2, 10), (3, 10)]),
-        spent: 30,
-        ..Shelf::default()
-    };
+    let shelf =
+        Shelf { nodes: BTreeMap::from([(1, 10), (2, 10), (3, 10)]), spent: 30, ..Shelf::default() };
     let Weighed::Exceeds { message, remedy } = weigh(&shelf, &nodes(&[1, 2, 3]), &metered(1, 30))
     else {
         panic!("there is no room");
     };
-    assert_eq!(
-        message,
-        "1d limit of native on solana:devnet has 0 left; this asks 1"
-    );
+    assert_eq!(message, "1d limit of native on solana:devnet has 0 left; this asks 1");
     let remedy = remedy.unwrap();
     assert!(remedy.starts_with("wait until 20"), "{remedy}");
     assert!(remedy.ends_with("while nothing else is signed"), "{remedy}");
@@ -151,55 +135,34 @@ fn a_full_window_says_when_there_is_room_again() {
 
 #[test]
 fn what_was_spent_counts_though_nodes_say_they_booked_nothing() {
-    let shelf = Shelf {
-        spent: 25,
-        ..Shelf::default()
-    };
+    let shelf = Shelf { spent: 25, ..Shelf::default() };
     let all = nodes(&[1, 2, 3]);
     assert_eq!(weigh(&shelf, &all, &metered(5, 30)), Weighed::Fits);
-    assert!(matches!(
-        weigh(&shelf, &all, &metered(6, 30)),
-        Weighed::Exceeds { .. }
-    ));
+    assert!(matches!(weigh(&shelf, &all, &metered(6, 30)), Weighed::Exceeds { .. }));
 }
 
 #[test]
 fn small_requests_need_no_vouchers_and_large_ones_take_from_all() {
     let all = nodes(&[1, 2, 3]);
     let shelf = Shelf::default();
-    let divide = |asked| {
-        with(&shelf, &all, |weigher| {
-            weigher.divide(&[metered(asked, 30)], &[])
-        })
-    };
+    let divide = |asked| with(&shelf, &all, |weigher| weigher.divide(&[metered(asked, 30)], &[]));
     let small = divide(2).unwrap();
     assert!(!small.vouched);
     assert_eq!(small.signers.len(), 3);
-    assert_eq!(
-        small.divisions[0].parts,
-        BTreeMap::from([(1, part(1)), (2, part(1))])
-    );
+    assert_eq!(small.divisions[0].parts, BTreeMap::from([(1, part(1)), (2, part(1))]));
     let large = divide(30).unwrap();
     assert!(large.vouched);
     let parts = &large.divisions[0].parts;
-    assert_eq!(
-        *parts,
-        BTreeMap::from([(1, part(10)), (2, part(10)), (3, part(10))])
-    );
+    assert_eq!(*parts, BTreeMap::from([(1, part(10)), (2, part(10)), (3, part(10))]));
     assert_eq!(divide(31), None);
 }
 
 #[test]
 fn nodes_that_do_not_vouch_sign_what_two_of_them_have_room_for() {
     let shelf = Shelf::default();
-    let old = Nodes {
-        mute: set(&[1, 2, 3]),
-        ..nodes(&[1, 2, 3])
-    };
+    let old = Nodes { mute: set(&[1, 2, 3]), ..nodes(&[1, 2, 3]) };
     assert_eq!(weigh(&shelf, &old, &metered(20, 30)), Weighed::Fits);
-    let plan = with(&shelf, &old, |weigher| {
-        weigher.divide(&[metered(20, 30)], &[]).unwrap()
-    });
+    let plan = with(&shelf, &old, |weigher| weigher.divide(&[metered(20, 30)], &[]).unwrap());
     assert!(!plan.vouched);
     assert_eq!(
         weigh(&shelf, &old, &metered(21, 30)),
@@ -212,18 +175,10 @@ fn nodes_that_do_not_vouch_sign_what_two_of_them_have_room_for() {
 
 #[test]
 fn near_signers_are_preferred_while_they_leave_the_rooms_even() {
-    let shelf = Shelf {
-        nodes: BTreeMap::from([(2, 1), (3, 1)]),
-        ..Shelf::default()
-    };
-    let near = Nodes {
-        signers: vec![set(&[2, 3]), set(&[1, 2, 3])],
-        ..nodes(&[1, 2, 3])
-    };
+    let shelf = Shelf { nodes: BTreeMap::from([(2, 1), (3, 1)]), ..Shelf::default() };
+    let near = Nodes { signers: vec![set(&[2, 3]), set(&[1, 2, 3])], ..nodes(&[1, 2, 3]) };
     let signers = |asked| {
-        let plan = with(&shelf, &near, |weigher| {
-            weigher.divide(&[metered(asked, 30)], &[])
-        });
+        let plan = with(&shelf, &near, |weigher| weigher.divide(&[metered(asked, 30)], &[]));
         let plan = plan.unwrap();
         let signers = plan.signers.into_iter().take(2);
         (signers.collect::<BTreeSet<u16>>(), plan.vouched)
@@ -238,26 +193,11 @@ fn who_is_new_or_knows_nothing_of_the_window_has_no_room() {
     let mut keepers = Keepers::default();
     keepers.change(0, set(&[1, 2]));
     keepers.change(NOW - HOUR, set(&[1, 2, 3]));
-    let new = Nodes {
-        keepers: Arc::new(keepers),
-        ..nodes(&[1, 2, 3])
-    };
+    let new = Nodes { keepers: Arc::new(keepers), ..nodes(&[1, 2, 3]) };
     // A third each of the two that have kept the limit for a day.
-    assert_eq!(
-        weigh(&Shelf::default(), &new, &metered(20, 30)),
-        Weighed::Fits
-    );
-    assert!(matches!(
-        weigh(&Shelf::default(), &new, &metered(21, 30)),
-        Weighed::Exceeds { .. }
-    ));
-    let restored = Shelf {
-        full_before: BTreeMap::from([(2, NOW - HOUR)]),
-        ..Shelf::default()
-    };
+    assert_eq!(weigh(&Shelf::default(), &new, &metered(20, 30)), Weighed::Fits);
+    assert!(matches!(weigh(&Shelf::default(), &new, &metered(21, 30)), Weighed::Exceeds { .. }));
+    let restored = Shelf { full_before: BTreeMap::from([(2, NOW - HOUR)]), ..Shelf::default() };
     let two = nodes(&[1, 2]);
-    assert!(matches!(
-        weigh(&restored, &two, &metered(1, 30)),
-        Weighed::Exceeds { .. }
-    ));
+    assert!(matches!(weigh(&restored, &two, &metered(1, 30)), Weighed::Exceeds { .. }));
 }

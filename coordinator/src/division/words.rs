@@ -37,25 +37,19 @@ pub(super) fn weigh(account: &Account<'_>) -> Weighed {
         let later = format_utc(ms);
         ways.push(format!("wait until {later} while nothing else is signed"));
     }
-    Weighed::Exceeds {
-        message,
-        remedy: (!ways.is_empty()).then(|| ways.join(", or ")),
-    }
+    Weighed::Exceeds { message, remedy: (!ways.is_empty()).then(|| ways.join(", or ")) }
 }
 
 fn amounts(account: &Account<'_>, left: Amount, now: Amount, why: Option<&Hindrance>) -> String {
     let (name, asked) = (&account.asked.name, account.asked.asked);
-    let hindered = why.map_or_else(String::new, |why| {
-        format!("; {why}, so at most {now} would pass now")
-    });
+    let hindered =
+        why.map_or_else(String::new, |why| format!("; {why}, so at most {now} would pass now"));
     format!("{name} has {left} left{hindered}; this asks {asked}")
 }
 
 fn requests(account: &Account<'_>, left: Amount, why: Option<&Hindrance>) -> String {
     let (name, limit) = (&account.asked.name, account.asked.limit);
-    let hindered = why.map_or_else(String::new, |why| {
-        format!("; {why}, so none would pass now")
-    });
+    let hindered = why.map_or_else(String::new, |why| format!("; {why}, so none would pass now"));
     format!("{name} is {limit} transactions and has {left} left{hindered}")
 }
 
@@ -70,11 +64,7 @@ struct Hindrance {
 impl Hindrance {
     fn of(account: &Account<'_>) -> Self {
         let nodes = account.nodes;
-        let keepers = nodes
-            .keepers
-            .at(account.now_ms())
-            .cloned()
-            .unwrap_or_default();
+        let keepers = nodes.keepers.at(account.now_ms()).cloned().unwrap_or_default();
         Self {
             away: keepers.difference(&nodes.up).copied().collect(),
             mute: keepers.intersection(&nodes.mute).copied().collect(),

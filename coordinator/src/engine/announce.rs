@@ -38,19 +38,12 @@ impl Engine {
         }
         let (engine, link, id) = (Arc::clone(self), Arc::clone(link), record.id);
         let intent = record.status.signed_intent.clone();
-        self.tasks
-            .spawn(async move { engine.ask_receipt(&link, id, intent).await });
+        self.tasks.spawn(async move { engine.ask_receipt(&link, id, intent).await });
     }
 
     async fn ask_receipt(&self, link: &Link, id: RequestId, signed_intent: Bytes) {
-        let announce = v1::Announce {
-            signed_intent,
-            ..v1::Announce::default()
-        };
-        let call = link.call(
-            coordinator_frame::Body::Announce(announce),
-            ANNOUNCE_TIMEOUT,
-        );
+        let announce = v1::Announce { signed_intent, ..v1::Announce::default() };
+        let call = link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT);
         match call.await {
             Ok(node_frame::Body::Receipt(receipt)) => self.take_receipt(link, id, receipt).await,
             Ok(_) => tracing::warn!(
@@ -106,10 +99,8 @@ impl Engine {
             tracing::warn!(request = %id, node = link.index(), "dropped a receipt that does not verify");
             return;
         }
-        if let Err(error) = self
-            .store
-            .add_receipt(id, link.index(), bytes.clone(), clock::now_ms())
-            .await
+        if let Err(error) =
+            self.store.add_receipt(id, link.index(), bytes.clone(), clock::now_ms()).await
         {
             tracing::warn!(request = %id, node = link.index(), %error, "a receipt was not stored");
             return;
@@ -145,16 +136,14 @@ impl Engine {
                 let (engine, link) = (Arc::clone(self), Arc::clone(link));
                 let id = RequestId::from_bytes(intent);
                 if self.peek(id).is_some() {
-                    self.tasks
-                        .spawn(async move { engine.take_receipt(&link, id, receipt).await });
+                    self.tasks.spawn(async move { engine.take_receipt(&link, id, receipt).await });
                 }
             }
             node_frame::Body::PoolEntries(list) => self.signing.note_entries(link, &list),
             node_frame::Body::PairAlarm(alarm) => {
                 let is_news = self.signing.note_alarm(link, &alarm);
                 if is_news {
-                    self.tasks
-                        .spawn(Arc::clone(self).store_alarm(link.index(), alarm));
+                    self.tasks.spawn(Arc::clone(self).store_alarm(link.index(), alarm));
                 }
             }
             node_frame::Body::Evidence(said) => {
@@ -182,23 +171,14 @@ impl Engine {
             "why": why,
             "session": hex::encode(&alarm.session),
         });
-        if let Err(error) = self
-            .store
-            .note("alert", None, detail, clock::now_ms())
-            .await
-        {
+        if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
             tracing::error!(%error, "an alert was not stored");
         }
     }
 
     /// A node has gone.
     pub(super) fn on_down(self: &Arc<Self>, link: &Link) {
-        tracing::warn!(
-            node = link.index(),
-            connected = self.links.count(),
-            "a node has gone"
-        );
-        self.tasks
-            .spawn(Arc::clone(self).end_lost_sessions_later(link.index()));
+        tracing::warn!(node = link.index(), connected = self.links.count(), "a node has gone");
+        self.tasks.spawn(Arc::clone(self).end_lost_sessions_later(link.index()));
     }
 }

@@ -38,19 +38,10 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure 
 pub(super) fn decode(bytes: &[u8]) -> Result<SignedStatement, Failure> {
     if bytes.len() > MAX_SIGNED {
         let message = format!("a signed statement has at most {MAX_SIGNED} bytes");
-        return Err(refuse(
-            FailureCode::Malformed,
-            message,
-            "do not send it again",
-        ));
+        return Err(refuse(FailureCode::Malformed, message, "do not send it again"));
     }
-    SignedStatement::decode(bytes).map_err(|error| {
-        refuse(
-            FailureCode::Malformed,
-            error.to_string(),
-            "do not send it again",
-        )
-    })
+    SignedStatement::decode(bytes)
+        .map_err(|error| refuse(FailureCode::Malformed, error.to_string(), "do not send it again"))
 }
 
 /// Whether the statement is by whom it says, by a credential that the policy has.
@@ -58,11 +49,7 @@ pub(super) fn verify(policy: &Installed, statement: &SignedStatement) -> Result<
     let stranger = || {
         let message =
             "the policy has no such person and credential, or the signature does not verify";
-        refuse(
-            FailureCode::NotAuthorised,
-            message,
-            "sign with an enrolled credential",
-        )
+        refuse(FailureCode::NotAuthorised, message, "sign with an enrolled credential")
     };
     let (_, key) = policy
         .document()
@@ -119,9 +106,7 @@ impl Engine {
             return Ok(record.status.clone());
         }
         if record.state != State::Announced {
-            return Err(from_store(StoreError::WrongState {
-                found: record.state,
-            }));
+            return Err(from_store(StoreError::WrongState { found: record.state }));
         }
         if decision == Decision::Approve.as_str() {
             readings::check_agreement(&self.readings(id).await?)?;
@@ -135,8 +120,7 @@ impl Engine {
             },
             statement: bytes,
         };
-        self.note_sign_counts(core::slice::from_ref(&statement))
-            .await?;
+        self.note_sign_counts(core::slice::from_ref(&statement)).await?;
         let (intake, judge) = self.rejudge(&record)?;
         let reach = self.reach(&intake.key);
         let decided = self
@@ -167,15 +151,8 @@ impl Engine {
             vote.check(intent, hash, details)
         };
         fits.map_err(|mismatch| {
-            let message = format!(
-                "the vote does not fit this request: {} differs",
-                mismatch.field
-            );
-            refuse(
-                FailureCode::Stale,
-                message,
-                "fetch the request again, look at it and sign anew",
-            )
+            let message = format!("the vote does not fit this request: {} differs", mismatch.field);
+            refuse(FailureCode::Stale, message, "fetch the request again, look at it and sign anew")
         })?;
         verify(policy, statement)?;
         vote.common
@@ -218,11 +195,7 @@ impl Engine {
         }
         let wanted = Code::BlockhashMissing.as_str();
         if record.state == State::Announced
-            && !record
-                .status
-                .reasons
-                .iter()
-                .any(|reason| reason.code == wanted)
+            && !record.status.reasons.iter().any(|reason| reason.code == wanted)
         {
             return Err(refuse(
                 FailureCode::NotYet,
@@ -278,11 +251,8 @@ impl Engine {
         if record.state == State::Cancelled {
             return Ok(record.status.clone());
         }
-        let moved = self
-            .store
-            .advance(id, Move::plain(Event::Cancel, now_ms))
-            .await
-            .map_err(from_store)?;
+        let moved =
+            self.store.advance(id, Move::plain(Event::Cancel, now_ms)).await.map_err(from_store)?;
         let record = self.put(moved);
         tracing::info!(request = %id, "request cancelled");
         self.withdraw(&record, "cancelled");

@@ -25,10 +25,7 @@ impl Engine {
             .and_then(|number| PartyIndex::new(number).ok())
             .filter(|index| self.links.roster().node_id(*index).is_some())
             .ok_or_else(unknown)?;
-        self.store
-            .set_drained(index.get(), drained, clock::now_ms())
-            .await
-            .map_err(from_store)?;
+        self.store.set_drained(index.get(), drained, clock::now_ms()).await.map_err(from_store)?;
         self.signing.drain(index.get(), drained);
         tracing::warn!(node = index.get(), drained, "choice of a node changed");
         Ok(index)

@@ -48,10 +48,7 @@ impl Archive {
         for row in rows.iter().filter(|row| !row.evidence.is_empty()) {
             known.add(row.node, &row.evidence);
         }
-        Self {
-            known: Mutex::new(known),
-            files,
-        }
+        Self { known: Mutex::new(known), files }
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut Known) -> T) -> T {
@@ -70,9 +67,7 @@ impl Known {
 
     fn is_worth_a_look(&self, from: Option<u16>, evidence: &[u8]) -> bool {
         let bad = from.and_then(|from| self.bad.get(&from)).copied();
-        let known = self
-            .digests
-            .contains(&<[u8; 32]>::from(Sha256::digest(evidence)));
+        let known = self.digests.contains(&<[u8; 32]>::from(Sha256::digest(evidence)));
         !known && bad.unwrap_or_default() < BAD
     }
 }

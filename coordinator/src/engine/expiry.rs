@@ -90,16 +90,8 @@ fn next_look(record: &Record, now_ms: u64) -> u64 {
 
 /// When a request may no longer be signed: its own end, or that of the rules if it is earlier.
 pub(super) fn expires_ms(record: &Record) -> u64 {
-    let by_rule = record
-        .status
-        .needs
-        .as_ref()
-        .map_or(0, |needs| needs.expires_ms);
-    if by_rule == 0 {
-        record.expires_ms
-    } else {
-        record.expires_ms.min(by_rule)
-    }
+    let by_rule = record.status.needs.as_ref().map_or(0, |needs| needs.expires_ms);
+    if by_rule == 0 { record.expires_ms } else { record.expires_ms.min(by_rule) }
 }
 
 impl Engine {
@@ -161,11 +153,7 @@ impl Engine {
     }
 
     async fn expire(&self, record: &Record) {
-        match self
-            .store
-            .advance(record.id, Move::plain(Event::Expire, clock::now_ms()))
-            .await
-        {
+        match self.store.advance(record.id, Move::plain(Event::Expire, clock::now_ms())).await {
             Ok(record) => {
                 let record = self.put(record);
                 tracing::info!(request = %record.id, "request expired");
@@ -175,10 +163,7 @@ impl Engine {
             Err(StoreError::Elsewhere) => self.look_again(record.id),
             Err(error) => {
                 tracing::error!(request = %record.id, %error, "a request could not be expired");
-                self.deadlines.add(
-                    clock::now_ms().saturating_add(1_000),
-                    Wake::Request(record.id),
-                );
+                self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(record.id));
             }
         }
     }

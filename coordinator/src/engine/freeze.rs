@@ -58,10 +58,7 @@ impl Engine {
         let (since_ms, lifts_ms) = match records.phase(&now) {
             Phase::Running => return v1::FreezeState::default(),
             Phase::Frozen { since_ms } => (since_ms, 0),
-            Phase::Thawing {
-                since_ms,
-                resumes_ms,
-            } => (since_ms, resumes_ms),
+            Phase::Thawing { since_ms, resumes_ms } => (since_ms, resumes_ms),
         };
         let standing = records.standing(&now);
         let by = standing.last().map(|last| last.by.clone());
@@ -129,14 +126,9 @@ impl Engine {
             let message = format!("an order has 1 to {STATEMENTS_BOUND} statements");
             return Err(malformed(message));
         }
-        let signed = statements
-            .iter()
-            .map(|bytes| approve::decode(bytes))
-            .collect::<Result<Vec<_>, _>>()?;
-        if signed
-            .iter()
-            .any(|signed| !kinds.contains(&signed.statement().kind()))
-        {
+        let signed =
+            statements.iter().map(|bytes| approve::decode(bytes)).collect::<Result<Vec<_>, _>>()?;
+        if signed.iter().any(|signed| !kinds.contains(&signed.statement().kind())) {
             return Err(malformed("a statement is of another kind".to_owned()));
         }
         let record = Record::order(signed.clone());
@@ -177,25 +169,18 @@ impl Engine {
 
     /// Brings a node that knows of no records to the same position of the switch.
     pub(super) async fn send_orders(&self, link: &Arc<Link>) {
-        let theirs = link
-            .status()
-            .and_then(|status| status.freeze.clone())
-            .unwrap_or_default();
+        let theirs = link.status().and_then(|status| status.freeze.clone()).unwrap_or_default();
         let records = self.policies.records();
         let phase = records.phase(&Moment::of_wall(clock::now_ms()));
         let latest = |kind: StatementKind| {
-            let orders = records
-                .records()
-                .filter_map(|(_, record, at)| match record {
-                    Record::Order(statements) if record.kind() == kind => Some((at, statements)),
-                    _ => None,
-                });
+            let orders = records.records().filter_map(|(_, record, at)| match record {
+                Record::Order(statements) if record.kind() == kind => Some((at, statements)),
+                _ => None,
+            });
             let latest = orders.max_by_key(|(at, _)| at.wall_ms);
             let statements = latest.map(|(_, statements)| statements.iter());
             let statements = statements.into_iter().flatten();
-            statements
-                .map(|one| one.encode().into())
-                .collect::<Vec<Bytes>>()
+            statements.map(|one| one.encode().into()).collect::<Vec<Bytes>>()
         };
         if !theirs.frozen && phase != Phase::Running {
             give_order(link, latest(StatementKind::Freeze)).await;

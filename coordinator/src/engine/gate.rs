@@ -79,12 +79,7 @@ impl Questions {
     }
 
     pub(super) fn report(&self, scrape: &mut Scrape) {
-        for answer in [
-            Some(Answer::Go),
-            Some(Answer::Ask),
-            Some(Answer::Refuse),
-            None,
-        ] {
+        for answer in [Some(Answer::Go), Some(Answer::Ask), Some(Answer::Refuse), None] {
             let word = answer.map_or("none", Answer::as_str);
             scrape.put(&ANSWERS, &[("answer", word)], self.answers.of(&answer));
         }
@@ -166,9 +161,7 @@ impl Engine {
         let (id, counts_as) = (gate.id().as_str(), gate.silence().as_str());
         tracing::warn!(request = %record.id, gate = id, why, counts_as, "no answer of the risk gate");
         let detail = serde_json::json!({"gate": id, "why": why, "counts_as": counts_as});
-        let noted = self
-            .store
-            .note("gate-silent", Some(record.id), detail, clock::now_ms());
+        let noted = self.store.note("gate-silent", Some(record.id), detail, clock::now_ms());
         if let Err(error) = noted.await {
             tracing::error!(%error, "that the risk gate did not answer was not stored");
         }
@@ -188,10 +181,7 @@ impl Engine {
         self.gate.answers.count(Some(said.answer));
         let statement = said.statement(gate, intent);
         Ok(NewApproval {
-            statement: statement
-                .map_err(|error| error.to_string())?
-                .encode()
-                .into(),
+            statement: statement.map_err(|error| error.to_string())?.encode().into(),
             info: v1::ApprovalInfo {
                 person: gate.id().to_string(),
                 decision: said.answer.to_string(),
@@ -205,9 +195,7 @@ impl Engine {
     async fn keep_answer(self: &Arc<Self>, record: &Record, answer: &NewApproval, until_ms: u64) {
         while let Ok((intake, judge)) = self.rejudge(record) {
             let (reach, now_ms) = (self.reach(&intake.key), clock::now_ms());
-            let kept = self
-                .store
-                .decide(record.id, Some(answer.clone()), judge, reach, now_ms);
+            let kept = self.store.decide(record.id, Some(answer.clone()), judge, reach, now_ms);
             match kept.await {
                 Ok(decided) => {
                     tracing::info!(request = %record.id, answer = answer.info.decision, "the risk gate has answered");
@@ -239,12 +227,7 @@ mod tests {
         };
         let said = read(body("refuse", 64).as_bytes());
         assert_eq!(said, Ok(Said::new(Answer::Refuse, "", [0xab; 64])));
-        for wrong in [
-            body("GO", 64),
-            body("go", 63),
-            "<html>".into(),
-            String::new(),
-        ] {
+        for wrong in [body("GO", 64), body("go", 63), "<html>".into(), String::new()] {
             assert!(read(wrong.as_bytes()).is_err(), "{wrong}");
         }
     }

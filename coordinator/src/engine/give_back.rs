@@ -122,11 +122,7 @@ impl Engine {
                 }
             }
         }
-        if all {
-            Said::Waived(waivers)
-        } else {
-            Said::Unknown
-        }
+        if all { Said::Waived(waivers) } else { Said::Unknown }
     }
 
     /// Whether a waiver is this node's, for this request and the active sharing of its key, and signed.
@@ -148,10 +144,8 @@ impl Engine {
 
     /// Shows all waivers to every connected node. Until when each of them keeps something booked, zero for nothing.
     async fn spread(&self, id: RequestId, waivers: Vec<Bytes>) -> BTreeMap<u16, u64> {
-        let give_back = v1::GiveBack {
-            intent_digest: Bytes::copy_from_slice(id.as_bytes()),
-            waivers,
-        };
+        let give_back =
+            v1::GiveBack { intent_digest: Bytes::copy_from_slice(id.as_bytes()), waivers };
         let links = self.links.all();
         let asked = links.iter().map(|link| {
             let body = coordinator_frame::Body::GiveBack(give_back.clone());

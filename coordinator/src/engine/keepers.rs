@@ -25,10 +25,7 @@ fn at<T>(all: &[(u64, T)], at_ms: u64) -> Option<&T> {
 impl History {
     /// No policies yet.
     pub(super) const fn new(nodes: Vec<(u64, Nodes)>) -> Self {
-        Self {
-            nodes,
-            named: Vec::new(),
-        }
+        Self { nodes, named: Vec::new() }
     }
 
     /// The same without the policies.

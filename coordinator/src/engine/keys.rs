@@ -52,10 +52,7 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure 
 }
 
 fn stage(name: &str) -> v1::DkgProgress {
-    v1::DkgProgress {
-        stage: name.to_owned(),
-        ..Default::default()
-    }
+    v1::DkgProgress { stage: name.to_owned(), ..Default::default() }
 }
 
 impl Engine {
@@ -110,11 +107,8 @@ impl Engine {
             ));
         }
         let numbers = self.committee(&row);
-        let absent: Vec<u16> = numbers
-            .iter()
-            .copied()
-            .filter(|index| self.links.get(*index).is_none())
-            .collect();
+        let absent: Vec<u16> =
+            numbers.iter().copied().filter(|index| self.links.get(*index).is_none()).collect();
         if !absent.is_empty() {
             let message =
                 format!("all its nodes must be connected to make a key; missing: {absent:?}");
@@ -132,14 +126,9 @@ impl Engine {
             "key generation begins"
         );
         self.ceremonies.note(row.clone());
-        let members: Vec<Arc<Link>> = numbers
-            .iter()
-            .filter_map(|index| self.links.get(*index))
-            .collect();
-        let boots = members
-            .iter()
-            .map(|link| (link.index(), *link.boot_id()))
-            .collect();
+        let members: Vec<Arc<Link>> =
+            numbers.iter().filter_map(|index| self.links.get(*index)).collect();
+        let boots = members.iter().map(|link| (link.index(), *link.boot_id())).collect();
         let heard = self.ceremonies.open(row.request_id, boots);
         let (out, progress) = mpsc::channel(PROGRESS);
         let deadline = self.config.links.dkg_timeout;
@@ -164,29 +153,17 @@ impl Engine {
             || request.name.len() > NAME_BYTES
             || !request.name.bytes().all(allowed)
         {
-            return Err(malformed(
-                "a key's name has 1 to 64 of a-z, 0-9, '.', '_', ':' and '-'",
-            ));
+            return Err(malformed("a key's name has 1 to 64 of a-z, 0-9, '.', '_', ':' and '-'"));
         }
         if Purpose::parse(&request.scheme).is_none() {
-            return Err(malformed(
-                "the scheme must be bip340, ecdsa, ecdsa-raw or ed25519",
-            ));
+            return Err(malformed("the scheme must be bip340, ecdsa, ecdsa-raw or ed25519"));
         }
         let nodes = self.read_nodes(&request.nodes)?;
-        let parties = if nodes.is_empty() {
-            self.links.roster().len()
-        } else {
-            nodes.len()
-        };
+        let parties = if nodes.is_empty() { self.links.roster().len() } else { nodes.len() };
         let parties = u16::try_from(parties).unwrap_or(u16::MAX);
         let asked = u16::try_from(request.threshold)
             .map_err(|_| malformed("the threshold is too large"))?;
-        let threshold = if asked == 0 {
-            self.cluster.threshold
-        } else {
-            asked
-        };
+        let threshold = if asked == 0 { self.cluster.threshold } else { asked };
         Params::new(threshold, parties)
             .map_err(|_| malformed("the threshold must be from 2 to the number of nodes"))?;
         let mut request_id = [0; 32];
@@ -211,10 +188,8 @@ impl Engine {
 
     /// Numbers of nodes to make a key on, ascending; empty for all of them.
     fn read_nodes(&self, asked: &[u32]) -> Result<Vec<u16>, Failure> {
-        let numbers: Option<BTreeSet<u16>> = asked
-            .iter()
-            .map(|number| u16::try_from(*number).ok())
-            .collect();
+        let numbers: Option<BTreeSet<u16>> =
+            asked.iter().map(|number| u16::try_from(*number).ok()).collect();
         let known = |number: &u16| {
             PartyIndex::new(*number).is_ok_and(|index| self.links.roster().node_id(index).is_some())
         };
@@ -252,18 +227,13 @@ impl Engine {
             .map(|(number, index)| {
                 let node = cluster.node_id(PartyIndex::new(number).ok()?)?;
                 let index = PartyIndex::new(index).ok()?;
-                Some(Member {
-                    index,
-                    ..*cluster.get(&node)?
-                })
+                Some(Member { index, ..*cluster.get(&node)? })
             })
             .collect::<Option<Vec<_>>>();
-        members
-            .and_then(|members| Roster::new(members).ok())
-            .ok_or_else(|| {
-                let message = "the nodes of the key are not in the cluster file";
-                refuse(FailureCode::Internal, message, "see the cluster file")
-            })
+        members.and_then(|members| Roster::new(members).ok()).ok_or_else(|| {
+            let message = "the nodes of the key are not in the cluster file";
+            refuse(FailureCode::Internal, message, "see the cluster file")
+        })
     }
 
     fn start_on(self: &Arc<Self>, link: Arc<Link>, row: &KeyRow, import: Option<v1::Import>) {
@@ -281,20 +251,16 @@ impl Engine {
         let (engine, request_id) = (Arc::clone(self), start.request_id.clone());
         self.tasks.spawn(async move {
             // The answer itself is heard like every other progress message.
-            if let Err(error) = link
-                .call(coordinator_frame::Body::StartDkg(start), NODE_TIMEOUT)
-                .await
+            if let Err(error) =
+                link.call(coordinator_frame::Body::StartDkg(start), NODE_TIMEOUT).await
             {
                 let failure = refuse(
                     FailureCode::Unavailable,
                     format!("node {}: {error}", link.index()),
                     "see its log",
                 );
-                let aborted = v1::DkgProgress {
-                    request_id,
-                    failure: Some(failure),
-                    ..stage("aborted")
-                };
+                let aborted =
+                    v1::DkgProgress { request_id, failure: Some(failure), ..stage("aborted") };
                 engine.ceremonies.hear(link.index(), aborted);
             }
         });
@@ -365,15 +331,10 @@ impl Engine {
             return Ok(());
         }
         if !progress.certificate_part.is_empty() {
-            ceremony
-                .parts
-                .entry(index)
-                .or_insert_with(|| progress.certificate_part.clone());
+            ceremony.parts.entry(index).or_insert_with(|| progress.certificate_part.clone());
         }
         if !progress.public_package.is_empty() {
-            ceremony
-                .packages
-                .insert(index, progress.public_package.clone());
+            ceremony.packages.insert(index, progress.public_package.clone());
         }
         if !progress.said.is_empty() {
             ceremony.tell(progress);
@@ -386,15 +347,11 @@ impl Engine {
             } else {
                 progress.stage.clone()
             };
-            ceremony.tell(v1::DkgProgress {
-                stage: shown,
-                ..Default::default()
-            });
+            ceremony.tell(v1::DkgProgress { stage: shown, ..Default::default() });
             return Ok(());
         }
         if !progress.evidence.is_empty() {
-            self.keep_evidence(Some(index), None, progress.evidence)
-                .await;
+            self.keep_evidence(Some(index), None, progress.evidence).await;
         }
         if ceremony.parts.contains_key(&index) {
             return Ok(());
@@ -471,18 +428,11 @@ impl Engine {
             reason = failure.message,
             "key generation ended without a key"
         );
-        match self
-            .store
-            .step_key(ceremony.row.request_id, KeyStep::Abort, clock::now_ms())
-            .await
-        {
+        match self.store.step_key(ceremony.row.request_id, KeyStep::Abort, clock::now_ms()).await {
             Ok(row) => self.ceremonies.note(row),
             Err(error) => tracing::error!(%error, "the end of a key generation was not stored"),
         }
-        ceremony.tell(v1::DkgProgress {
-            failure: Some(failure),
-            ..stage("aborted")
-        });
+        ceremony.tell(v1::DkgProgress { failure: Some(failure), ..stage("aborted") });
     }
 
     /// Gives a node all parts of a certificate. Its answer is heard like every other progress message.

@@ -12,10 +12,8 @@ use service::metrics::{Exporter, Figure, Milliseconds, Scrape, Tally, Timings, h
 use super::{Engine, readiness::PaymentBlocker};
 use crate::{clock, signing::Outcome, state::State, store::Record};
 
-const ENDED: Figure = Figure::counter(
-    "requests_ended",
-    "Requests that this process took in, by how they ended",
-);
+const ENDED: Figure =
+    Figure::counter("requests_ended", "Requests that this process took in, by how they ended");
 const LIVE: Figure = Figure::gauge("requests_live", "Requests that have not ended");
 const LIVE_LIMIT: Figure = Figure::gauge(
     "requests_live_limit",
@@ -38,10 +36,8 @@ const SIGNERS: Figure = Figure::counter(
     "How often a node was asked to sign a request, by what came of it",
 );
 const CONNECTED: Figure = Figure::gauge("node_connected", "1 while the node has a link here");
-const DRAINED: Figure = Figure::gauge(
-    "node_drained",
-    "1 while operators keep the node from signing",
-);
+const DRAINED: Figure =
+    Figure::gauge("node_drained", "1 while operators keep the node from signing");
 const BEHIND: Figure = Figure::gauge(
     "node_behind",
     "1 if the node follows another policy or freeze than this coordinator",
@@ -54,19 +50,15 @@ const OFFSET: Figure = Figure::gauge(
     "node_clock_offset_seconds",
     "How far the node's clock is ahead of this coordinator's",
 );
-const VERSION: Figure = Figure::gauge(
-    "node_frame_version",
-    "The version of frames on the node's link",
-);
+const VERSION: Figure =
+    Figure::gauge("node_frame_version", "The version of frames on the node's link");
 const SPARE: Figure = Figure::gauge(
     "spare_nodes",
     "How many more nodes may fail before some key cannot sign; negative once one cannot",
 );
 const READY: Figure = Figure::gauge("payments_ready", "1 if a payment could be signed now");
-const BLOCKED: Figure = Figure::gauge(
-    "payments_blocked",
-    "1 while this reason blocks all payments",
-);
+const BLOCKED: Figure =
+    Figure::gauge("payments_blocked", "1 while this reason blocks all payments");
 const STOPPED: Figure = Figure::gauge(
     "signer_sets_stopped",
     "Sets of signers that are not asked any more because their signatures did not verify",

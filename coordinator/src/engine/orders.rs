@@ -146,10 +146,7 @@ impl Orders {
     /// Takes in how orders stand that another coordinator has changed.
     pub(super) fn follow(&self, rows: Vec<KeyOrderRow>) {
         let mut fresh = Self::load(rows);
-        let fresh = fresh
-            .table
-            .get_mut()
-            .unwrap_or_else(PoisonError::into_inner);
+        let fresh = fresh.table.get_mut().unwrap_or_else(PoisonError::into_inner);
         let mut table = self.table();
         for (id, new) in core::mem::take(fresh) {
             let Some(known) = table.get(&id) else {
@@ -196,28 +193,19 @@ impl Orders {
 
     /// Reads a part of an order as it stands.
     fn look<T>(&self, id: &OrderId, read: impl FnOnce(&v1::OrderStatus) -> T) -> Option<T> {
-        self.table()
-            .get(id)
-            .map(|entry| read(&entry.status.borrow()))
+        self.table().get(id).map(|entry| read(&entry.status.borrow()))
     }
 
     /// How one key of an order stands.
     fn key(&self, id: &OrderId, name: &KeyName) -> Option<v1::OrderKey> {
-        self.look(id, |status| {
-            status
-                .keys
-                .iter()
-                .find(|one| one.key_id.as_ref() == name)
-                .cloned()
-        })?
+        self.look(id, |status| status.keys.iter().find(|one| one.key_id.as_ref() == name).cloned())?
     }
 
     /// Every order as it stands.
     fn statuses(&self) -> Vec<(OrderId, v1::OrderStatus)> {
         let table = self.table();
         let all = table.iter();
-        all.map(|(id, entry)| (*id, entry.status.borrow().clone()))
-            .collect()
+        all.map(|(id, entry)| (*id, entry.status.borrow().clone())).collect()
     }
 
     /// The keys that orders are at work on, with the order.
@@ -289,10 +277,7 @@ fn has_ended(key: &v1::OrderKey) -> bool {
 
 /// Whether nothing follows any more.
 pub(crate) fn is_over(status: &v1::OrderStatus) -> bool {
-    matches!(
-        status.state.as_str(),
-        "done" | "failed" | "cancelled" | "expired"
-    )
+    matches!(status.state.as_str(), "done" | "failed" | "cancelled" | "expired")
 }
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
@@ -308,29 +293,17 @@ struct Submitted {
 
 fn read(statements: &[Bytes]) -> Result<Submitted, Failure> {
     let malformed = |message: &str| refuse(FailureCode::Malformed, message, "do not send it again");
-    let signed = statements
-        .iter()
-        .map(|bytes| approve::decode(bytes))
-        .collect::<Result<Vec<_>, _>>()?;
-    let matters: Vec<Option<Matter>> = signed
-        .iter()
-        .map(|signed| Matter::of(signed.statement()))
-        .collect();
+    let signed =
+        statements.iter().map(|bytes| approve::decode(bytes)).collect::<Result<Vec<_>, _>>()?;
+    let matters: Vec<Option<Matter>> =
+        signed.iter().map(|signed| Matter::of(signed.statement())).collect();
     let Some(Some(matter)) = matters.first().cloned() else {
-        return Err(malformed(
-            "an order about keys has at least one statement about keys",
-        ));
+        return Err(malformed("an order about keys has at least one statement about keys"));
     };
     if matters.iter().any(|other| other.as_ref() != Some(&matter)) {
-        return Err(malformed(
-            "the statements of one order must be about the same matter",
-        ));
+        return Err(malformed("the statements of one order must be about the same matter"));
     }
-    Ok(Submitted {
-        matter,
-        statements: statements.to_vec(),
-        signed,
-    })
+    Ok(Submitted { matter, statements: statements.to_vec(), signed })
 }
 
 impl Engine {
@@ -444,10 +417,7 @@ impl Engine {
                 ));
             }
         }
-        let row = KeyOrderRow {
-            request_id: id,
-            status: status.clone(),
-        };
+        let row = KeyOrderRow { request_id: id, status: status.clone() };
         self.store.put_key_order(row).await.map_err(from_store)?;
         tracing::warn!(
             order = hex::encode(id),
@@ -545,11 +515,7 @@ impl Engine {
                 .collect(),
         };
         let known = self.orders.status(&id);
-        let state = if missing.is_empty() {
-            "running"
-        } else {
-            "waiting"
-        };
+        let state = if missing.is_empty() { "running" } else { "waiting" };
         v1::OrderStatus {
             request_id: Bytes::copy_from_slice(&id),
             kind: signed.matter.word().to_owned(),
@@ -578,12 +544,10 @@ impl Engine {
                     .spawn(async move { engine.run_reshares(id, Arc::new(plan), stop).await });
             }
             Some(Matter::Retire(matter)) => {
-                self.tasks
-                    .spawn(async move { engine.run_retirement(id, matter).await });
+                self.tasks.spawn(async move { engine.run_retirement(id, matter).await });
             }
             Some(Matter::Export(matter)) => {
-                self.tasks
-                    .spawn(async move { engine.run_export(id, matter, stop).await });
+                self.tasks.spawn(async move { engine.run_export(id, matter, stop).await });
             }
             None => {}
         }
@@ -638,17 +602,11 @@ impl Engine {
     /// # Errors
     /// [`StoreError`]; what follows from the change must not be done then.
     async fn store_order(&self, id: &OrderId) -> Result<(), StoreError> {
-        let writes = self
-            .orders
-            .table()
-            .get(id)
-            .map(|entry| Arc::clone(&entry.writes));
+        let writes = self.orders.table().get(id).map(|entry| Arc::clone(&entry.writes));
         let write = async {
             let status = self.orders.status(id).ok_or(StoreError::NotFound)?;
             let request_id = *id;
-            self.store
-                .put_key_order(KeyOrderRow { request_id, status })
-                .await
+            self.store.put_key_order(KeyOrderRow { request_id, status }).await
         };
         writes.ok_or(StoreError::NotFound)?.run(write).await
     }
@@ -705,10 +663,7 @@ impl Engine {
         let _one_at_a_time = self.admin.lock().await;
         let status = self.orders.status(&id).ok_or_else(unknown)?;
         let stoppable = status.state == "waiting"
-            || matches!(
-                status.kind.as_str(),
-                "refresh" | "reshare" | "export" | SCHEDULED
-            );
+            || matches!(status.kind.as_str(), "refresh" | "reshare" | "export" | SCHEDULED);
         if is_over(&status) || !stoppable {
             return Err(refuse(
                 FailureCode::Conflict,

@@ -58,12 +58,8 @@ impl Engine {
                 }
             };
             noted.map_err(|mut failure| {
-                failure.message = format!(
-                    "{} of {}: {}",
-                    signed.credential(),
-                    signed.person(),
-                    failure.message
-                );
+                failure.message =
+                    format!("{} of {}: {}", signed.credential(), signed.person(), failure.message);
                 failure
             })?;
         }
@@ -74,13 +70,9 @@ impl Engine {
     fn verified_answer(&self, signed: &SignedStatement) -> Option<(Passkey, Assertion)> {
         let assertion = signed.assertion()?;
         let policy = self.policy().ok()?;
-        let (_, key) = policy
-            .document()
-            .enrolled(signed.person(), signed.credential())?;
+        let (_, key) = policy.document().enrolled(signed.person(), signed.credential())?;
         let passkey = key.passkey()?;
-        passkey
-            .verify(&signed_hash(signed.body()), &assertion)
-            .ok()?;
+        passkey.verify(&signed_hash(signed.body()), &assertion).ok()?;
         Some((passkey, assertion))
     }
 

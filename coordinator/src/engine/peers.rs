@@ -46,10 +46,9 @@ impl Engine {
                 () = self.stopping.cancelled() => return,
             };
             let taken = match news {
-                News::Step {
-                    kind,
-                    request: Some(id),
-                } if kind != "alert" => self.follow_request(id).await,
+                News::Step { kind, request: Some(id) } if kind != "alert" => {
+                    self.follow_request(id).await
+                }
                 News::Step { kind, .. } => self.follow_step(&kind).await,
                 News::Gone => {
                     self.take_over().await;

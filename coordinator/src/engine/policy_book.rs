@@ -67,23 +67,14 @@ fn signed_document(document: &Bytes, signatures: &[Bytes]) -> Result<SignedDocum
         Failure::new(FailureCode::Malformed, message).hint("do not send it again")
     };
     if document.len() > MAX_DOCUMENT {
-        return Err(malformed(format!(
-            "a policy has at most {MAX_DOCUMENT} bytes"
-        )));
+        return Err(malformed(format!("a policy has at most {MAX_DOCUMENT} bytes")));
     }
     if signatures.len() > MAX_SIGNATURES {
-        return Err(malformed(format!(
-            "a policy has at most {MAX_SIGNATURES} signatures"
-        )));
+        return Err(malformed(format!("a policy has at most {MAX_SIGNATURES} signatures")));
     }
-    let signatures = signatures
-        .iter()
-        .map(|bytes| approve::decode(bytes))
-        .collect::<Result<_, _>>()?;
-    Ok(SignedDocument {
-        document: document.to_vec(),
-        signatures,
-    })
+    let signatures =
+        signatures.iter().map(|bytes| approve::decode(bytes)).collect::<Result<_, _>>()?;
+    Ok(SignedDocument { document: document.to_vec(), signatures })
 }
 
 /// What a refused record means to whoever handed it in.
@@ -169,11 +160,7 @@ impl Book {
                 return Err(RunError::Mismatch(message.to_owned()));
             }
             let (at, decision) = (Moment::of_wall(row.accepted_ms), acceptance(&row.state)?);
-            known.extend(
-                orders
-                    .into_iter()
-                    .map(|order| (order, at, decision.clone())),
-            );
+            known.extend(orders.into_iter().map(|order| (order, at, decision.clone())));
         }
         let records = records::Book::restore(cluster.clone(), known);
         // Who cannot read a document any more must not go on under the one before, which may permit more.
@@ -185,14 +172,10 @@ impl Book {
         if let Some((_, error)) = lost {
             return Err(mismatch(error.to_string()));
         }
-        let found = records
-            .newest()
-            .map(|newest| newest.document().cluster_id());
+        let found = records.newest().map(|newest| newest.document().cluster_id());
         if let Some(found) = found.filter(|found| **found != cluster.cluster_id) {
             let expected = &cluster.cluster_id;
-            return Err(mismatch(format!(
-                "they are for cluster {found}, this is {expected}"
-            )));
+            return Err(mismatch(format!("they are for cluster {found}, this is {expected}")));
         }
         let mut pages = Pages {
             records,
@@ -261,9 +244,7 @@ impl Book {
 
     /// One hash over them; nodes that agree have the same.
     pub(super) fn summary(&self) -> [u8; 32] {
-        self.pages()
-            .records
-            .digest(&Moment::of_wall(clock::now_ms()))
+        self.pages().records.digest(&Moment::of_wall(clock::now_ms()))
     }
 
     /// What the records would be with one that somebody hands in now.
@@ -279,9 +260,7 @@ impl Book {
     fn replace(&self, records: records::Book, rows: Vec<PolicyRow>) {
         let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
         pages.records = records;
-        pages
-            .rows
-            .retain(|old| rows.iter().all(|new| new.hash != old.hash));
+        pages.rows.retain(|old| rows.iter().all(|new| new.hash != old.hash));
         pages.rows.extend(rows);
         pages.follow();
     }
@@ -403,11 +382,7 @@ impl Engine {
             (pages.records.clone(), pages.rows.clone())
         };
         let active = policies.in_force(&now).ok_or_else(none_yet)?;
-        let wanted = if version == 0 {
-            active.document().version()
-        } else {
-            version
-        };
+        let wanted = if version == 0 { active.document().version() } else { version };
         let by_hash = |row: &&PolicyRow| row.hash.as_ref() == active.hash().as_bytes();
         let found = if version == 0 {
             rows.iter().find(by_hash)
@@ -549,11 +524,7 @@ impl Engine {
             let effective_ms = told.effective_ms;
             tracing::info!(version, effective_ms, "policy installed");
             self.deadlines.add(effective_ms, Wake::Everything);
-            v1::PolicyInfo {
-                change: told.change,
-                waits: told.waits,
-                ..self.policy_info(version)?
-            }
+            v1::PolicyInfo { change: told.change, waits: told.waits, ..self.policy_info(version)? }
         };
         info.nodes = self.give_policy(&request).await;
         Ok(info)
@@ -579,42 +550,21 @@ impl Engine {
                     (None, Some(failure))
                 }
             };
-            v1::NodePolicy {
-                index: u32::from(index),
-                state,
-                failure,
-            }
+            v1::NodePolicy { index: u32::from(index), state, failure }
         });
         told.collect()
     }
 
     /// Hands a node that knows of no records the documents that it does not have, oldest first.
     pub(super) async fn send_policies(&self, link: &Arc<Link>) {
-        let known = link
-            .status()
-            .and_then(|status| status.policy.clone())
-            .unwrap_or_default();
+        let known = link.status().and_then(|status| status.policy.clone()).unwrap_or_default();
         let have = known.version.max(known.pending_version);
-        let (rows, vetoed) = (
-            self.policies.pages().rows.clone(),
-            self.policies.records().vetoed(),
-        );
+        let (rows, vetoed) = (self.policies.pages().rows.clone(), self.policies.records().vetoed());
         let is_vetoed =
             |row: &PolicyRow| vetoed.iter().any(|id| row.hash.as_ref() == id.as_bytes());
-        for row in rows
-            .into_iter()
-            .filter(|row| row.version > have && !is_vetoed(row))
-        {
-            let install = v1::InstallPolicy {
-                document: row.document,
-                signatures: row.signatures,
-            };
-            match link
-                .call(
-                    coordinator_frame::Body::InstallPolicy(install),
-                    INSTALL_TIMEOUT,
-                )
-                .await
+        for row in rows.into_iter().filter(|row| row.version > have && !is_vetoed(row)) {
+            let install = v1::InstallPolicy { document: row.document, signatures: row.signatures };
+            match link.call(coordinator_frame::Body::InstallPolicy(install), INSTALL_TIMEOUT).await
             {
                 Ok(_) => {}
                 Err(error) => {

@@ -61,10 +61,9 @@ impl PaymentBlocker {
                 "the coordinator is shutting down",
                 "wait for its restart, or use another coordinator",
             ),
-            Self::Clock => (
-                "the coordinator does not trust its clock",
-                "correct the clock of its host",
-            ),
+            Self::Clock => {
+                ("the coordinator does not trust its clock", "correct the clock of its host")
+            }
             Self::Store => (
                 "writes to the coordinator's store fail or hang",
                 "check its log and its disk, or the PostgreSQL primary and synchronous standbys",
@@ -73,10 +72,9 @@ impl PaymentBlocker {
                 "signing is frozen",
                 "find out why; a quorum lifts the freeze with `quorate unfreeze`",
             ),
-            Self::NoPolicy => (
-                "no policy is in force",
-                "install one with `quorate policy activate`",
-            ),
+            Self::NoPolicy => {
+                ("no policy is in force", "install one with `quorate policy activate`")
+            }
             Self::NoWallet => (
                 "the policy has no wallet with an active key",
                 "run `quorate key create` and add a wallet to the policy",
@@ -135,10 +133,7 @@ impl Engine {
         let frozen = self.freeze_state().frozen;
         let is_full = self.live().len() >= self.config.limits.live_requests;
         let checks = [
-            (
-                self.draining.load(Ordering::Relaxed),
-                PaymentBlocker::ShuttingDown,
-            ),
+            (self.draining.load(Ordering::Relaxed), PaymentBlocker::ShuttingDown),
             (!trusts_clock, PaymentBlocker::Clock),
             (!self.store.is_writable(), PaymentBlocker::Store),
             (frozen, PaymentBlocker::Frozen),
@@ -164,9 +159,7 @@ impl Engine {
         let mut checked = BTreeSet::new();
         let can_sign = keys.any(|key| {
             checked.insert(key.id())
-                && self
-                    .signing
-                    .has_signer_set(&key, &self.available_holders(&key, &available))
+                && self.signing.has_signer_set(&key, &self.available_holders(&key, &available))
         });
         (!can_sign).then_some(PaymentBlocker::NoQuorum)
     }
@@ -209,9 +202,7 @@ impl Engine {
     fn available_holders(&self, key: &Key, available: &[u16]) -> Vec<u16> {
         let active = self.active_on(key);
         let nodes = available.iter().copied();
-        nodes
-            .filter(|node| active.contains(&u32::from(*node)))
-            .collect()
+        nodes.filter(|node| active.contains(&u32::from(*node))).collect()
     }
 }
 

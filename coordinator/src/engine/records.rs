@@ -55,9 +55,7 @@ fn keeps_records(status: &v1::NodeStatus) -> bool {
 
 impl Engine {
     fn heard(&self) -> std::sync::MutexGuard<'_, ReplicationState> {
-        self.heard
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.heard.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
     /// Looks again and again whether the nodes know the same as the coordinator.
@@ -121,24 +119,15 @@ impl Engine {
                 && is_fresh
                 && is_readable
         };
-        let mut due: Vec<_> = own
-            .records()
-            .filter(|(id, record, _)| is_due(id, record))
-            .collect();
+        let mut due: Vec<_> = own.records().filter(|(id, record, _)| is_due(id, record)).collect();
         due.sort_by_key(|(.., at)| at.wall_ms);
         for (id, record, _) in due {
-            let v1::Record {
-                document,
-                statements,
-            } = record.into();
+            let v1::Record { document, statements } = record.into();
             if document.is_empty() {
                 freeze::give_order(link, statements).await;
                 continue;
             }
-            let install = v1::InstallPolicy {
-                document,
-                signatures: statements,
-            };
+            let install = v1::InstallPolicy { document, signatures: statements };
             let frame = coordinator_frame::Body::InstallPolicy(install);
             if let Err(error) = link.call(frame, RECORDS_TIMEOUT).await {
                 tracing::warn!(node = link.index(), record = %id, %error, "policy not taken by the node");
@@ -172,10 +161,7 @@ impl Engine {
     /// Whether a node's newest attestation has every record that is applied here, and mentions those that wait.
     fn has_testified(&self, node: u16) -> bool {
         let (own, said) = (self.policies.records(), self.attestation_of(node));
-        let (applied, vetoed) = (
-            own.attestation(&Moment::of_wall(clock::now_ms())),
-            own.vetoed(),
-        );
+        let (applied, vetoed) = (own.attestation(&Moment::of_wall(clock::now_ms())), own.vetoed());
         let mut ids = own.records().map(|(id, ..)| id);
         said.is_some_and(|said| {
             ids.all(|id| match applied.contains_key(id) {
@@ -188,12 +174,8 @@ impl Engine {
     /// One question and one answer; what the node says of its records afterwards.
     async fn exchange_records(self: &Arc<Self>, link: &Arc<Link>) -> Result<Bytes, String> {
         let own = self.policies.records();
-        let have = own
-            .records()
-            .map(|(id, ..)| Bytes::copy_from_slice(id.as_bytes()));
-        let query = v1::RecordsQuery {
-            have: have.collect(),
-        };
+        let have = own.records().map(|(id, ..)| Bytes::copy_from_slice(id.as_bytes()));
+        let query = v1::RecordsQuery { have: have.collect() };
         let query = coordinator_frame::Body::RecordsQuery(query);
         let answer = link.call(query, RECORDS_TIMEOUT).await;
         let node_frame::Body::Records(told) = answer.map_err(|error| error.to_string())? else {
@@ -240,10 +222,7 @@ impl Engine {
             left = rest;
             records.push(record);
         }
-        v1::Records {
-            records,
-            testimonies,
-        }
+        v1::Records { records, testimonies }
     }
 
     /// Takes records that enough nodes testify to, as of the moment that they name. How many were new.
@@ -261,10 +240,7 @@ impl Engine {
         let attestations: Vec<Testimony> = {
             let newest = &mut self.heard().attestations;
             for (node, said) in &said {
-                if newest
-                    .get(node)
-                    .is_none_or(|known| known.said_ms <= said.said_ms)
-                {
+                if newest.get(node).is_none_or(|known| known.said_ms <= said.said_ms) {
                     newest.insert(*node, said.clone());
                 }
             }
@@ -274,10 +250,7 @@ impl Engine {
         let shown = told.records.iter().map(Record::try_from);
         let shown = shown.filter_map(|record| {
             let warn = |failure: &Failure| {
-                tracing::warn!(
-                    reason = failure.message,
-                    "a record that does not read is left out"
-                );
+                tracing::warn!(reason = failure.message, "a record that does not read is left out");
             };
             record.inspect_err(warn).ok()
         });
@@ -299,13 +272,7 @@ impl Engine {
         {
             let known = &mut self.heard().disagreements;
             let room = MAX_DISAGREEMENTS.saturating_sub(known.len());
-            known.extend(
-                result
-                    .disagreements
-                    .into_iter()
-                    .take(room)
-                    .map(|one| (one.record, one)),
-            );
+            known.extend(result.disagreements.into_iter().take(room).map(|one| (one.record, one)));
         }
         if result.accepted.is_empty() {
             return Ok(0);
@@ -316,8 +283,7 @@ impl Engine {
         }
         self.schedule_policy();
         self.deadlines.add(now_ms, Wake::Everything);
-        self.deadlines
-            .add(self.freeze_state().lifts_ms.max(now_ms), Wake::Everything);
+        self.deadlines.add(self.freeze_state().lifts_ms.max(now_ms), Wake::Everything);
         Ok(result.accepted.len())
     }
 
@@ -366,10 +332,7 @@ impl Engine {
     /// In which way a node differs from what is known here, and what to do; empty if it does not.
     pub(crate) fn behind(&self, status: &v1::NodeStatus) -> Vec<String> {
         let mut behind = Vec::new();
-        let (ours, theirs) = (
-            self.policy_state(),
-            status.policy.clone().unwrap_or_default(),
-        );
+        let (ours, theirs) = (self.policy_state(), status.policy.clone().unwrap_or_default());
         if ours.hash != theirs.hash {
             let message = match theirs.version {
                 0 => "it has no policy".to_owned(),
@@ -389,10 +352,7 @@ impl Engine {
             _ => {}
         }
         for ours in self.suspended() {
-            if status
-                .suspended
-                .iter()
-                .all(|theirs| theirs.record != ours.record)
+            if status.suspended.iter().all(|theirs| theirs.record != ours.record)
                 && keeps_records(status)
             {
                 behind.push(format!("it lacks a suspension of {}", ours.person));
@@ -410,12 +370,8 @@ impl Engine {
     fn disagreements_with(&self, node: u32) -> Vec<String> {
         let (own, now) = (self.policies.records(), Moment::of_wall(clock::now_ms()));
         let mut heard = self.heard();
-        heard
-            .disagreements
-            .retain(|_, one| !own.has_settled(one, &now));
-        let said = u16::try_from(node)
-            .ok()
-            .and_then(|node| heard.attestations.get(&node));
+        heard.disagreements.retain(|_, one| !own.has_settled(one, &now));
+        let said = u16::try_from(node).ok().and_then(|node| heard.attestations.get(&node));
         let all = heard.disagreements.values();
         all.filter(|one| said.is_some_and(|said| said.entries.contains_key(&one.record)))
             .take(MAX_NAMED)

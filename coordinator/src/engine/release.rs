@@ -31,8 +31,7 @@ impl Engine {
         if let Some(live) = self.live().get(&job.id) {
             timings_us.extend(live.reserve_us.map(|us| ("reserve".to_owned(), us)));
             timings_us.extend(
-                live.arrived
-                    .map(|arrived| ("total".to_owned(), clock::micros_since(arrived))),
+                live.arrived.map(|arrived| ("total".to_owned(), clock::micros_since(arrived))),
             );
         }
         let keys = PackageKeys(&job.key.package);
@@ -50,10 +49,7 @@ impl Engine {
             signers: signed.signers,
             timings_us,
         };
-        let step = Move {
-            release: Some(release),
-            ..Move::plain(Event::Release, clock::now_ms())
-        };
+        let step = Move { release: Some(release), ..Move::plain(Event::Release, clock::now_ms()) };
         match self.store.advance(job.id, step).await {
             Ok(record) => {
                 let record = self.put(record);
@@ -86,10 +82,8 @@ impl Engine {
         }
         let mut failure = failure;
         failure.set_code(FailureCode::TimedOut);
-        failure.message = format!(
-            "the request expired while it was being signed: {}",
-            failure.message
-        );
+        failure.message =
+            format!("the request expired while it was being signed: {}", failure.message);
         failure.hint =
             "nodes may have sent their shares; treat the payment as signed until the chain can no longer confirm it"
                 .into();
@@ -99,11 +93,7 @@ impl Engine {
     pub(super) async fn give_up(self: &Arc<Self>, record: &Record, failure: Failure) -> Tried {
         tracing::warn!(request = %record.id, code = ?failure.code(), reason = failure.message, "request failed");
         let alarm = failure.code() == FailureCode::SecurityAbort;
-        match self
-            .store
-            .advance(record.id, Move::failed(failure, clock::now_ms()))
-            .await
-        {
+        match self.store.advance(record.id, Move::failed(failure, clock::now_ms())).await {
             Ok(record) => {
                 self.put(record);
                 let engine = Arc::clone(self);
@@ -136,10 +126,8 @@ impl Engine {
     pub(super) async fn report_unexplained(&self, request: RequestId, sets: Vec<Vec<u16>>) {
         for nodes in sets {
             tracing::error!(request = %request, ?nodes, "alert: a signature does not verify");
-            if let Err(error) = self
-                .store
-                .count_failure(nodes, Some(request), clock::now_ms())
-                .await
+            if let Err(error) =
+                self.store.count_failure(nodes, Some(request), clock::now_ms()).await
             {
                 tracing::error!(%error, "that a signature does not verify was not stored");
             }
@@ -153,11 +141,7 @@ impl Engine {
         }
         tracing::error!(request = %request, ?nodes, "alert: security abort");
         let detail = serde_json::json!({ "what": "security abort", "nodes": nodes });
-        if let Err(error) = self
-            .store
-            .note("alert", Some(request), detail, clock::now_ms())
-            .await
-        {
+        if let Err(error) = self.store.note("alert", Some(request), detail, clock::now_ms()).await {
             tracing::error!(%error, "an alert was not stored");
         }
     }
@@ -167,8 +151,7 @@ impl Engine {
         for culprit in culprits {
             tracing::error!(node = culprit.index, fault = culprit.fault, request = %request, "alert: a node broke the protocol");
             if !culprit.evidence.is_empty() {
-                self.keep_evidence(None, Some(request), culprit.evidence)
-                    .await;
+                self.keep_evidence(None, Some(request), culprit.evidence).await;
                 continue;
             }
             let row = EvidenceRow {

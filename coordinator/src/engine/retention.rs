@@ -67,9 +67,7 @@ impl Engine {
             return Ok(0);
         };
         let before_ms = now_ms.saturating_sub(policy.document().names().as_ms());
-        self.store
-            .forget_archived(before_ms, STEP.into(), now_ms)
-            .await
+        self.store.forget_archived(before_ms, STEP.into(), now_ms).await
     }
 
     async fn archive_requests(

@@ -56,9 +56,8 @@ impl Engine {
     /// Asks every connected node. Returns those that did not say.
     pub(super) async fn ask_rooms(&self, meters: &[Meter]) -> BTreeSet<u16> {
         let links = self.links.all();
-        let asked = links
-            .iter()
-            .map(|link| async { (link.index(), self.ask_room(link, meters).await) });
+        let asked =
+            links.iter().map(|link| async { (link.index(), self.ask_room(link, meters).await) });
         let answers: BTreeMap<u16, bool> = join_all(asked).await.into_iter().collect();
         let silent = answers.into_iter().filter(|(_, said)| !said);
         silent.map(|(node, _)| node).collect()
@@ -67,9 +66,7 @@ impl Engine {
     /// Asks a node what it has booked, and keeps what it says. False if it does not say.
     pub(super) async fn ask_room(&self, link: &Arc<Link>, meters: &[Meter]) -> bool {
         for meters in meters.chunks(METERS) {
-            let query = v1::RoomQuery {
-                meters: meters.iter().map(meter_to_wire).collect(),
-            };
+            let query = v1::RoomQuery { meters: meters.iter().map(meter_to_wire).collect() };
             let body = coordinator_frame::Body::RoomQuery(query);
             let told = match link.call(body, self.config.signing.answer_timeout).await {
                 Ok(node_frame::Body::Booked(booked)) => {

@@ -46,10 +46,7 @@ impl WalletKeys for Key {
 fn assets(document: &Document) -> BTreeSet<Asset> {
     let named = document.assets().iter().map(|entry| &entry.asset);
     let listed = document.addresses().iter().flat_map(|entry| &entry.assets);
-    let ruled = document
-        .rules()
-        .iter()
-        .flat_map(|rule| rule.matches.assets.iter().flatten());
+    let ruled = document.rules().iter().flat_map(|rule| rule.matches.assets.iter().flatten());
     named.chain(listed).chain(ruled).copied().collect()
 }
 
@@ -65,10 +62,7 @@ impl Engine {
         })?;
         while self.index_some().await.map_err(from_store)? == Indexed::Behind {}
         let known = self.policy().map(|policy| assets(policy.document()));
-        self.store
-            .search(search, known.unwrap_or_default())
-            .await
-            .map_err(from_store)
+        self.store.search(search, known.unwrap_or_default()).await.map_err(from_store)
     }
 
     /// Keeps the index of payments up to date until shutdown.

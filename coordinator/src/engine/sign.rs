@@ -90,17 +90,14 @@ impl Engine {
             Tried::Ended => return,
         };
         let config = &self.config.signing;
-        let doubled = config
-            .retry_first_ms
-            .saturating_mul(1_u64.checked_shl(live.tries).unwrap_or(u64::MAX));
+        let doubled =
+            config.retry_first_ms.saturating_mul(1_u64.checked_shl(live.tries).unwrap_or(u64::MAX));
         let pause_ms = doubled.min(config.retry_max_ms);
         live.tries = live.tries.saturating_add(1).min(63);
         // Shown to whoever asks; the store keeps only how it ends.
-        live.status
-            .send_modify(|status| status.failure = Some(failure));
+        live.status.send_modify(|status| status.failure = Some(failure));
         drop(table);
-        self.deadlines
-            .add(clock::now_ms().saturating_add(pause_ms), Wake::Request(id));
+        self.deadlines.add(clock::now_ms().saturating_add(pause_ms), Wake::Request(id));
     }
 
     async fn try_once(self: &Arc<Self>, id: RequestId, go: Option<Go>) -> Tried {
@@ -267,9 +264,8 @@ impl Engine {
         let keepers = self.policies.keepers();
         let keepers = keepers.at(clock::now_ms());
         let planned = job.plan.divisions.iter();
-        let planned: BTreeSet<u16> = planned
-            .flat_map(|division| division.parts.keys().copied())
-            .collect();
+        let planned: BTreeSet<u16> =
+            planned.flat_map(|division| division.parts.keys().copied()).collect();
         let others = found.asked.difference(&found.refused).copied();
         let others: Vec<u16> = others
             .filter(|node| !planned.contains(node))

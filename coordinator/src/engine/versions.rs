@@ -68,10 +68,7 @@ fn annotate(status: &mut v1::RequestStatus, conflicts: &[ConflictingRequest]) {
     };
     // Their usual remedy is a new request, which could pay a second time.
     for reason in &mut status.reasons {
-        if [Code::Expired, Code::Rejected]
-            .map(Code::as_str)
-            .contains(&reason.code.as_str())
-        {
+        if [Code::Expired, Code::Rejected].map(Code::as_str).contains(&reason.code.as_str()) {
             REMEDY.clone_into(&mut reason.remedy);
         }
     }

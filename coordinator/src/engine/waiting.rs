@@ -59,9 +59,7 @@ impl LedgerView for Overheard<'_> {
 
     fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
         // Whoever asked may have gone away.
-        let _gone = self
-            .listener
-            .send((asked.clone(), self.weigher.left(asked, uses)));
+        let _gone = self.listener.send((asked.clone(), self.weigher.left(asked, uses)));
         Some(Weighed::Fits)
     }
 }
@@ -71,10 +69,7 @@ impl Engine {
     pub(crate) fn waiting(&self) -> Vec<Arc<Record>> {
         let table = self.live();
         let records = table.values().map(|live| &live.record);
-        records
-            .filter(|record| record.state == State::Announced)
-            .cloned()
-            .collect()
+        records.filter(|record| record.state == State::Announced).cloned().collect()
     }
 
     /// The limits over time that a waiting request would count in, each with what it has left now.
@@ -95,34 +90,17 @@ impl Engine {
                 now_ms: case.now_ms,
                 first_seen_ms: Some(case.first_seen_ms),
                 frozen: false,
-                ledger: &Overheard {
-                    weigher: Weigher::new(case, &nodes),
-                    listener: &listener,
-                },
+                ledger: &Overheard { weigher: Weigher::new(case, &nodes), listener: &listener },
                 share_of_limit: Fraction::WHOLE,
             };
             let keys = PackageKeys(&intake.key.package);
-            let _verdict = explain(
-                policy.document(),
-                policy.hash(),
-                &keys,
-                &intake.signed,
-                &[],
-                &facts,
-            );
-            Judgement {
-                decision: Decision::Wait(Vec::new(), v1::Needs::default()),
-                token: None,
-            }
+            let _verdict =
+                explain(policy.document(), policy.hash(), &keys, &intake.signed, &[], &facts);
+            Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
         });
-        self.store
-            .weigh(record.id, judge, clock::now_ms())
-            .await
-            .map_err(from_store)?;
+        self.store.weigh(record.id, judge, clock::now_ms()).await.map_err(from_store)?;
         // Several rules may have the same limit.
-        let distinct = heard
-            .try_iter()
-            .map(|it| ((it.0.meter.clone(), it.0.limit), it));
+        let distinct = heard.try_iter().map(|it| ((it.0.meter.clone(), it.0.limit), it));
         Ok(BTreeMap::from_iter(distinct).into_values().collect())
     }
 
@@ -135,10 +113,7 @@ impl Engine {
         base: &PolicyHash,
         now_ms: u64,
     ) -> Result<(Vec<Proposal>, Vec<Consent>), Failure> {
-        self.store
-            .proposals(*base.as_bytes(), now_ms)
-            .await
-            .map_err(from_store)
+        self.store.proposals(*base.as_bytes(), now_ms).await.map_err(from_store)
     }
 
     /// The text of a proposal.
@@ -154,9 +129,6 @@ impl Engine {
     /// # Errors
     /// `LIMIT`, `UNAVAILABLE`.
     pub(crate) async fn gather_consent(&self, step: Step) -> Result<(), Failure> {
-        self.store
-            .gather_consent(step, clock::now_ms())
-            .await
-            .map_err(from_store)
+        self.store.gather_consent(step, clock::now_ms()).await.map_err(from_store)
     }
 }

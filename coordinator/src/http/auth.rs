@@ -29,10 +29,7 @@ impl Authenticated {
 }
 
 pub(super) fn authenticate(site: &Site, request: &Request) -> Result<Authenticated, Problem> {
-    let connection = request
-        .extensions()
-        .get::<Arc<Connection>>()
-        .ok_or_else(nobody)?;
+    let connection = request.extensions().get::<Arc<Connection>>().ok_or_else(nobody)?;
     let found = match request.headers().get(header::AUTHORIZATION) {
         Some(value) => by_token(site, request, value),
         // A browser shows its certificate whichever page makes it call.
@@ -45,41 +42,25 @@ pub(super) fn authenticate(site: &Site, request: &Request) -> Result<Authenticat
 
 fn by_token(site: &Site, request: &Request, value: &HeaderValue) -> Result<Authenticated, Problem> {
     let parts = value.to_str().ok().and_then(|text| text.split_once(' '));
-    let (_, text) = parts
-        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME))
-        .ok_or_else(nobody)?;
+    let (_, text) =
+        parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME)).ok_or_else(nobody)?;
     let token: Token = text.trim_start().parse().map_err(bad_token)?;
     let call = Call {
         cluster_id: site.engine.cluster.cluster_id.as_str(),
         method: request.method().as_str(),
-        target: request
-            .uri()
-            .path_and_query()
-            .map_or("", |target| target.as_str()),
+        target: request.uri().path_and_query().map_or("", |target| target.as_str()),
     };
-    let policy = site
-        .engine
-        .policy()
-        .map_err(|failure| refuse(failure.message).hint(failure.hint))?;
+    let policy =
+        site.engine.policy().map_err(|failure| refuse(failure.message).hint(failure.hint))?;
     let mut keys = policy.document().initiator_keys(token.name());
     keys.extend(policy.document().guardian_key(token.name()));
-    let key = token
-        .verify(&call, &keys, clock::now_ms())
-        .map_err(bad_token)?;
-    let mut operators = site
-        .engine
-        .config
-        .http
-        .iter()
-        .flat_map(|http| &http.operators);
+    let key = token.verify(&call, &keys, clock::now_ms()).map_err(bad_token)?;
+    let mut operators = site.engine.config.http.iter().flat_map(|http| &http.operators);
     let mut caller = Caller::client(Account::Key(key), token.name());
     if operators.any(|name| name == token.name()) {
         caller = caller.into_operator();
     }
-    Ok(Authenticated {
-        caller,
-        token: Some(token),
-    })
+    Ok(Authenticated { caller, token: Some(token) })
 }
 
 fn by_certificate(connection: &Connection) -> Result<Authenticated, Problem> {
@@ -88,14 +69,9 @@ fn by_certificate(connection: &Connection) -> Result<Authenticated, Problem> {
     let holder = presented.holder();
     let leaf = presented.admitted().map_err(|why| {
         let problem = refuse(format!("the certificate is no longer admitted: {why:?}"));
-        problem
-            .field("certificate")
-            .hint("ask the cluster's operator, then connect again")
+        problem.field("certificate").hint("ask the cluster's operator, then connect again")
     })?;
-    Ok(Authenticated {
-        caller: Caller::certified(leaf.role, leaf.pin, holder),
-        token: None,
-    })
+    Ok(Authenticated { caller: Caller::certified(leaf.role, leaf.pin, holder), token: None })
 }
 
 fn refuse(detail: impl Into<String>) -> Problem {

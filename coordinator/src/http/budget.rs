@@ -33,12 +33,7 @@ impl Budget {
         timeout: Duration,
     ) -> Arc<Allowance> {
         let call = self.calls.fetch_add(1, Ordering::Relaxed);
-        Arc::new(Allowance {
-            budget: Arc::clone(self),
-            call,
-            connection,
-            timeout,
-        })
+        Arc::new(Allowance { budget: Arc::clone(self), call, connection, timeout })
     }
 
     fn bodies(&self) -> MutexGuard<'_, BTreeMap<u64, (Account, usize)>> {

@@ -35,10 +35,7 @@ const PENALTY: Duration = Duration::from_secs(1);
 /// Of every answer that does not have its own.
 const SECURITY_HEADERS: [(&str, &str); 7] = [
     ("cache-control", "no-store"),
-    (
-        "content-security-policy",
-        "default-src 'none'; frame-ancestors 'none'",
-    ),
+    ("content-security-policy", "default-src 'none'; frame-ancestors 'none'"),
     ("cross-origin-opener-policy", "same-origin"),
     ("cross-origin-resource-policy", "same-origin"),
     ("referrer-policy", "same-origin"),
@@ -48,10 +45,7 @@ const SECURITY_HEADERS: [(&str, &str); 7] = [
 
 /// What a page of `cors_origins` may send. Never credentials: it signs tokens.
 const PREFLIGHT_HEADERS: [(&str, &str); 3] = [
-    (
-        "access-control-allow-headers",
-        "authorization, content-type",
-    ),
+    ("access-control-allow-headers", "authorization, content-type"),
     ("access-control-allow-methods", "GET, POST"),
     ("access-control-max-age", "600"),
 ];
@@ -70,11 +64,7 @@ impl Guard {
     pub(super) fn new(site: Site, config: Http, unread: &Arc<Unread>) -> Self {
         Self {
             api: route::router(site.clone(), unread),
-            pages: if config.console {
-                console::pages(&site)
-            } else {
-                Pages::none()
-            },
+            pages: if config.console { console::pages(&site) } else { Pages::none() },
             bodies: Arc::default(),
             unsigned: CallLimit::new(UNSIGNED.0, UNSIGNED.1),
             site,
@@ -99,16 +89,11 @@ impl Guard {
             .is_https()
             .then_some(("strict-transport-security", "max-age=31536000"));
         for (name, value) in SECURITY_HEADERS.into_iter().chain(strict) {
-            headers
-                .entry(name)
-                .or_insert_with(|| HeaderValue::from_static(value));
+            headers.entry(name).or_insert_with(|| HeaderValue::from_static(value));
         }
         if let Some(origin) = cors_origin {
             headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-            headers.insert(
-                header::ACCESS_CONTROL_EXPOSE_HEADERS,
-                header::RETRY_AFTER.into(),
-            );
+            headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, header::RETRY_AFTER.into());
             headers.append(header::VARY, header::ORIGIN.into());
         }
         answer
@@ -137,9 +122,7 @@ impl Guard {
             return Ok((StatusCode::NO_CONTENT, PREFLIGHT_HEADERS).into_response());
         }
         // Held until the answer, as what was read of the body is.
-        let allowance = self
-            .bodies
-            .allowance(Arc::clone(&connection), self.config.client_timeout);
+        let allowance = self.bodies.allowance(Arc::clone(&connection), self.config.client_timeout);
         let extensions = request.extensions_mut();
         extensions.insert(remote);
         extensions.insert(Arc::clone(&connection));
@@ -173,9 +156,8 @@ impl Guard {
 
     async fn run(&self, router: &Router, request: Request) -> Result<Response, Problem> {
         let patience = self.site.engine.config.limits.call_timeout;
-        let Ok(answer) = timeout(patience, router.clone().oneshot(request))
-            .await
-            .map_err(|_| {
+        let Ok(answer) =
+            timeout(patience, router.clone().oneshot(request)).await.map_err(|_| {
                 Failure::new(
                     FailureCode::TimedOut,
                     "the call took too long, and may still take effect",
@@ -231,10 +213,7 @@ impl Guard {
     }
 
     fn check_own_origin(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        if headers
-            .get(header::ORIGIN)
-            .is_none_or(|origin| origin == self.site.origin.as_str())
-        {
+        if headers.get(header::ORIGIN).is_none_or(|origin| origin == self.site.origin.as_str()) {
             return Ok(());
         }
         let problem = Problem::new(
@@ -250,11 +229,7 @@ impl Guard {
     /// The origin of a call of the API, if it is one of `cors_origins`.
     fn cors_origin<'r>(&self, request: &'r Request) -> Option<&'r HeaderValue> {
         let origin = request.headers().get(header::ORIGIN)?;
-        let is_listed = self
-            .config
-            .cors_origins
-            .iter()
-            .any(|listed| origin == listed.as_str());
+        let is_listed = self.config.cors_origins.iter().any(|listed| origin == listed.as_str());
         (is_listed && is_api(request)).then_some(origin)
     }
 }
@@ -266,9 +241,7 @@ fn is_api(request: &Request) -> bool {
 /// An entry of `X-Forwarded-For`; some proxies add the port.
 fn forwarded(entry: &[u8]) -> Option<IpAddr> {
     let text = str::from_utf8(entry).ok()?.trim();
-    text.parse()
-        .or_else(|_| text.parse().map(|both: SocketAddr| both.ip()))
-        .ok()
+    text.parse().or_else(|_| text.parse().map(|both: SocketAddr| both.ip())).ok()
 }
 
 /// Another site may link here and nothing more. Refused before anything is counted: its page would use up the calls of its reader.
@@ -278,39 +251,23 @@ fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
     if !is_foreign || says("sec-fetch-dest", "document") {
         return Ok(());
     }
-    let failure = Failure::new(
-        FailureCode::NotAuthorised,
-        "pages of other sites may not load this",
-    );
+    let failure =
+        Failure::new(FailureCode::NotAuthorised, "pages of other sites may not load this");
     Err(Problem::from(failure.hint("open it by a link")).field("Sec-Fetch-Site"))
 }
 
 fn check_size(request: &Request) -> Result<(), Problem> {
-    let target = request
-        .uri()
-        .path_and_query()
-        .map_or(0, |target| target.as_str().len());
-    let headers = request
-        .headers()
-        .iter()
-        .flat_map(|(name, value)| [name.as_str().len(), value.len()]);
+    let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
+    let headers =
+        request.headers().iter().flat_map(|(name, value)| [name.as_str().len(), value.len()]);
     for (field, size, status) in [
         ("target", target, StatusCode::URI_TOO_LONG),
-        (
-            "headers",
-            headers.sum(),
-            StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
-        ),
+        ("headers", headers.sum(), StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE),
     ] {
         if size > HEAD_BYTES {
-            let problem = Problem::new(
-                status,
-                FailureCode::Malformed,
-                format!("{size} bytes of {field}"),
-            );
-            return Err(problem
-                .field(field)
-                .hint(format!("send at most {HEAD_BYTES}")));
+            let problem =
+                Problem::new(status, FailureCode::Malformed, format!("{size} bytes of {field}"));
+            return Err(problem.field(field).hint(format!("send at most {HEAD_BYTES}")));
         }
     }
     Ok(())
@@ -320,11 +277,9 @@ fn check_size(request: &Request) -> Result<(), Problem> {
 fn explained(answer: Response) -> Response {
     let (code, detail, hint) = match answer.status() {
         _ if answer.headers().contains_key(header::CONTENT_TYPE) => return answer,
-        StatusCode::NOT_FOUND => (
-            FailureCode::Unknown,
-            "nothing is at this path",
-            "/v1/openapi.json lists the calls",
-        ),
+        StatusCode::NOT_FOUND => {
+            (FailureCode::Unknown, "nothing is at this path", "/v1/openapi.json lists the calls")
+        }
         StatusCode::METHOD_NOT_ALLOWED => (
             FailureCode::Malformed,
             "this path does not take this method",
@@ -332,9 +287,7 @@ fn explained(answer: Response) -> Response {
         ),
         _ => return answer,
     };
-    let mut problem = Problem::new(answer.status(), code, detail)
-        .hint(hint)
-        .into_response();
+    let mut problem = Problem::new(answer.status(), code, detail).hint(hint).into_response();
     if let Some(allowed) = answer.headers().get(header::ALLOW) {
         problem.headers_mut().insert(header::ALLOW, allowed.clone());
     }

@@ -28,27 +28,14 @@ pub(crate) async fn json<T: DeserializeOwned>(request: Request, most: usize) -> 
 /// Whether a body is said to be JSON in UTF-8, uncompressed.
 pub(super) fn check_json(headers: &HeaderMap) -> Result<(), Problem> {
     let refuse = |field, detail, hint| {
-        let problem = Problem::new(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            FailureCode::Malformed,
-            detail,
-        );
+        let problem =
+            Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, FailureCode::Malformed, detail);
         Err(problem.field(field).hint(hint))
     };
-    if headers
-        .get_all(header::CONTENT_ENCODING)
-        .iter()
-        .any(|coding| coding != "identity")
-    {
-        return refuse(
-            "Content-Encoding",
-            "compressed bodies are not read",
-            "send it as it is",
-        );
+    if headers.get_all(header::CONTENT_ENCODING).iter().any(|coding| coding != "identity") {
+        return refuse("Content-Encoding", "compressed bodies are not read", "send it as it is");
     }
-    let said = headers
-        .get(header::CONTENT_TYPE)
-        .and_then(|value| value.to_str().ok());
+    let said = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let said = said.unwrap_or_default().to_ascii_lowercase();
     let mut parts = said.split(';').map(str::trim);
     let is_json = parts.next() == Some(JSON);
@@ -111,9 +98,7 @@ pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     let mut json =
         serde_json::Deserializer::from_str(text.strip_prefix('\u{feff}').unwrap_or(text));
     let mut track = serde_path_to_error::Track::new();
-    let read = object(serde_path_to_error::Deserializer::new(
-        &mut json, &mut track,
-    ));
+    let read = object(serde_path_to_error::Deserializer::new(&mut json, &mut track));
     read.and_then(|value| json.end().map(|()| value))
         .map_err(|error| refused(&track.path().to_string(), &error))
 }
@@ -189,15 +174,10 @@ impl Query {
 
 /// A whole number in decimal digits.
 pub(super) fn number(field: &str, text: &str, range: RangeInclusive<u64>) -> Result<u64, Problem> {
-    let number = text
-        .parse()
-        .ok()
-        .filter(|number| range.contains(number) && !text.starts_with('+'));
+    let number =
+        text.parse().ok().filter(|number| range.contains(number) && !text.starts_with('+'));
     number.ok_or_else(|| {
         let (least, most) = range.into_inner();
-        Problem::malformed(
-            field,
-            format!("{field} must be a whole number from {least} to {most}"),
-        )
+        Problem::malformed(field, format!("{field} must be a whole number from {least} to {most}"))
     })
 }

@@ -84,37 +84,20 @@ impl Listener {
         let Some(http) = &config.http else {
             return Ok(None);
         };
-        let asks = matches!(
-            http.tls,
-            HttpTls::Files {
-                client_certificates: true,
-                ..
-            }
-        );
-        let tls = config
-            .http_files()
-            .map(|files| WebAcceptor::load(files, asks.then_some(members)));
-        let tls = tls
-            .transpose()
-            .map_err(|error| RunError::Tls(format!("http: {error}")))?;
+        let asks = matches!(http.tls, HttpTls::Files { client_certificates: true, .. });
+        let tls =
+            config.http_files().map(|files| WebAcceptor::load(files, asks.then_some(members)));
+        let tls = tls.transpose().map_err(|error| RunError::Tls(format!("http: {error}")))?;
         let address = http.listen;
         let socket = TcpListener::bind(address).await;
         let socket = socket.map_err(|source| RunError::Listen { address, source })?;
         tracing::info!(%address, origin = http.origin.as_str(), "listening for http");
-        Ok(Some(Self {
-            socket,
-            tls: tls.map(Arc::new),
-            config: http.clone(),
-        }))
+        Ok(Some(Self { socket, tls: tls.map(Arc::new), config: http.clone() }))
     }
 
     /// Serves until `stopping`, then finishes the calls under way.
     pub(crate) async fn serve(self, api: Api, unread: Arc<Unread>, stopping: CancellationToken) {
-        let Self {
-            socket,
-            tls,
-            config,
-        } = self;
+        let Self { socket, tls, config } = self;
         let site = Site {
             engine: Arc::clone(&api.engine),
             api,
@@ -142,12 +125,7 @@ impl Listener {
                 certificate: OnceLock::new(),
                 account: Mutex::new(Remote::of(address).into()),
             });
-            let served = converse(
-                tcp,
-                tls.clone(),
-                Arc::clone(&connection),
-                Arc::clone(&guard),
-            );
+            let served = converse(tcp, tls.clone(), Arc::clone(&connection), Arc::clone(&guard));
             let task = tasks.spawn(async move {
                 if let Err(error) = served.await {
                     tracing::debug!(%address, %error, "http connection ended");
@@ -179,9 +157,8 @@ impl Open {
         }
         let mut groups = BTreeMap::new();
         for (position, (connection, _)) in self.0.iter().enumerate() {
-            let (count, _oldest) = groups
-                .entry(*connection.account())
-                .or_insert((0_usize, position));
+            let (count, _oldest) =
+                groups.entry(*connection.account()).or_insert((0_usize, position));
             *count = count.saturating_add(1);
         }
         let is_stranger = |account: &Account| matches!(account, Account::Address(_));
@@ -189,9 +166,8 @@ impl Open {
         if strangers.map(|(_, (count, _))| count).sum::<usize>() > most / 2 {
             groups.retain(|account, _| is_stranger(account));
         }
-        let crowded = groups
-            .into_iter()
-            .max_by_key(|(_, (count, oldest))| (*count, Reverse(*oldest)));
+        let crowded =
+            groups.into_iter().max_by_key(|(_, (count, oldest))| (*count, Reverse(*oldest)));
         if let Some((_, (_, oldest))) = crowded {
             self.0.remove(oldest).1.abort();
         }
@@ -224,9 +200,7 @@ async fn converse(
             answer.map(Ok::<_, Infallible>).boxed()
         });
         let mut http = http1::Builder::new();
-        http.timer(TokioTimer::new())
-            .header_read_timeout(patience)
-            .max_buf_size(BUFFER);
+        http.timer(TokioTimer::new()).header_read_timeout(patience).max_buf_size(BUFFER);
         let mut served = pin!(http.serve_connection(TokioIo::new(&mut stream), service));
         let Some(ended) = stopping.run_until_cancelled(served.as_mut()).await else {
             served.as_mut().graceful_shutdown();

@@ -29,15 +29,8 @@ fn document() -> Value {
     let mut schemas = Schemas::new();
     let mut paths: BTreeMap<&str, BTreeMap<&str, Value>> = BTreeMap::new();
     for route in route::all() {
-        let method = if route.method == MethodFilter::GET {
-            "get"
-        } else {
-            "post"
-        };
-        paths
-            .entry(route.path)
-            .or_default()
-            .insert(method, operation(&route, &mut schemas));
+        let method = if route.method == MethodFilter::GET { "get" } else { "post" };
+        paths.entry(route.path).or_default().insert(method, operation(&route, &mut schemas));
     }
     let refusal = reference(route::shape::<problem::Document>, &mut schemas);
     let mut document = json!({
@@ -80,18 +73,12 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
     let (tag, security) = match route.access {
         Access::Anybody(_) => ("anybody", json!([])),
         Access::Admitted { operators_only, .. } => (
-            if operators_only {
-                "operators"
-            } else {
-                "clients"
-            },
+            if operators_only { "operators" } else { "clients" },
             json!([{ "token": [] }, { "certificate": [] }]),
         ),
     };
-    let answer = route.answer.map_or_else(
-        || json!({ "type": "object" }),
-        |shape| reference(shape, schemas),
-    );
+    let answer =
+        route.answer.map_or_else(|| json!({ "type": "object" }), |shape| reference(shape, schemas));
     let mut operation = json!({
         "operationId": route.id, "summary": route.summary, "tags": [tag], "security": security, "parameters": parameters,
         "responses": {

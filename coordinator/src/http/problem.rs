@@ -27,19 +27,13 @@ pub(crate) struct Problem {
 
 impl Problem {
     pub(crate) fn new(status: StatusCode, code: FailureCode, detail: impl Into<String>) -> Self {
-        Self {
-            status,
-            failure: Box::new(Failure::new(code, detail)),
-            field: None,
-        }
+        Self { status, failure: Box::new(Failure::new(code, detail)), field: None }
     }
 
     /// A member of the body, a parameter or a header is not what it must be.
     pub(crate) fn malformed(field: &str, detail: impl Into<String>) -> Self {
         let problem = Self::new(StatusCode::BAD_REQUEST, FailureCode::Malformed, detail);
-        problem
-            .field(field)
-            .hint(format!("correct `{field}`; the same will never work"))
+        problem.field(field).hint(format!("correct `{field}`; the same will never work"))
     }
 
     /// Of a call that was given one thing: if something is malformed, it is that.
@@ -71,11 +65,7 @@ impl Problem {
 
 impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
-        Self {
-            status: meaning(failure.code()).0,
-            failure: Box::new(failure),
-            field: None,
-        }
+        Self { status: meaning(failure.code()).0, failure: Box::new(failure), field: None }
     }
 }
 
@@ -116,9 +106,7 @@ const fn meaning(code: FailureCode) -> (StatusCode, Action) {
 
 /// A code as JSON has it.
 pub(super) fn word(code: FailureCode) -> String {
-    code.as_str_name()
-        .trim_start_matches("FAILURE_CODE_")
-        .to_ascii_lowercase()
+    code.as_str_name().trim_start_matches("FAILURE_CODE_").to_ascii_lowercase()
 }
 
 /// Why a call was refused (RFC 9457).
@@ -163,10 +151,7 @@ impl IntoResponse for Problem {
             code,
             action,
             hint: (!failure.hint.is_empty()).then(|| shown(&failure.hint)),
-            field: holder
-                .map(|_| "intent.idempotency_key")
-                .or(self.field.as_deref())
-                .map(shown),
+            field: holder.map(|_| "intent.idempotency_key").or(self.field.as_deref()).map(shown),
             request: holder.map(|id| Hex::of(&id)),
             reasons: failure.reasons.iter().map(|reason| shown(reason)).collect(),
             culprits: failure.culprits.clone(),

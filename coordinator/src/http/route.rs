@@ -70,10 +70,7 @@ type Handler = dyn Fn(Call, Vec<u8>) -> BoxFuture<'static, Answer> + Send + Sync
 /// Who is answered, and by what.
 pub(super) enum Access {
     Anybody(fn(&Site) -> Answer),
-    Admitted {
-        operators_only: bool,
-        handler: Box<Handler>,
-    },
+    Admitted { operators_only: bool, handler: Box<Handler> },
 }
 
 pub(super) struct Route {
@@ -103,14 +100,8 @@ impl Route {
     }
 
     fn admitted(path: &'static str, answer: Shape, handler: Box<Handler>) -> Self {
-        let access = Access::Admitted {
-            operators_only: false,
-            handler,
-        };
-        Self {
-            answer: Some(answer),
-            ..Self::new(path, access)
-        }
+        let access = Access::Admitted { operators_only: false, handler };
+        Self { answer: Some(answer), ..Self::new(path, access) }
     }
 
     pub(super) fn get<A, F>(path: &'static str, handler: fn(Call) -> F) -> Self
@@ -140,11 +131,7 @@ impl Route {
     }
 
     pub(super) fn named(self, id: &'static str, summary: &'static str) -> Self {
-        Self {
-            id,
-            summary,
-            ..self
-        }
+        Self { id, summary, ..self }
     }
 
     pub(super) fn with(self, parameters: &'static [Parameter]) -> Self {
@@ -192,10 +179,7 @@ impl Route {
                 self.arguments(request).await?;
                 handler(&site)?.into()
             }
-            Access::Admitted {
-                operators_only,
-                handler,
-            } => {
+            Access::Admitted { operators_only, handler } => {
                 let who = authenticate(&site, &request)?;
                 let calls = site.api.admit(&who.caller)?;
                 if *operators_only {
@@ -207,15 +191,7 @@ impl Route {
                 }
                 let body = input::body(request, self.body.map_or(0, |_| BODY_BYTES)).await?;
                 who.check_body(&body)?;
-                let answer = handler(
-                    Call {
-                        calls,
-                        site,
-                        arguments,
-                    },
-                    body,
-                )
-                .await?;
+                let answer = handler(Call { calls, site, arguments }, body).await?;
                 unread.hold(who.caller.account, answer.into())?
             }
         };
@@ -234,10 +210,7 @@ pub(super) struct Call {
 
 impl Call {
     pub(super) fn text(&self, parameter: &Parameter) -> Option<&str> {
-        let given = self
-            .arguments
-            .iter()
-            .find(|(name, _)| *name == parameter.name);
+        let given = self.arguments.iter().find(|(name, _)| *name == parameter.name);
         given.map(|(_, text)| text.as_str())
     }
 
@@ -258,9 +231,7 @@ impl Call {
         let (Some(text), Form::Number(least, most)) = (self.text(parameter), parameter.form) else {
             return Ok(None);
         };
-        Ok(input::number(parameter.name, text, least..=most)?
-            .try_into()
-            .ok())
+        Ok(input::number(parameter.name, text, least..=most)?.try_into().ok())
     }
 
     /// Ends when a long poll has to answer: after its time, before that of the call is over, or at shutdown.
@@ -300,10 +271,8 @@ pub(super) fn all() -> Vec<Route> {
     routes.extend([
         Route::new(HEALTH, Access::Anybody(payment_health))
             .named("getHealth", "Whether a payment could be signed now"),
-        Route::new(ADMIN_HEALTH, Access::Anybody(admin_health)).named(
-            "getAdminHealth",
-            "Whether this coordinator accepts administration",
-        ),
+        Route::new(ADMIN_HEALTH, Access::Anybody(admin_health))
+            .named("getAdminHealth", "Whether this coordinator accepts administration"),
         Route::new(DESCRIPTION, Access::Anybody(|_| Ok(openapi::text().into())))
             .named("getOpenApi", "This document"),
     ]);

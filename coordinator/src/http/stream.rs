@@ -26,11 +26,7 @@ pub(super) struct TimedStream {
 
 impl TimedStream {
     pub(super) fn new(transport: Pin<Box<dyn Transport>>, timeout: Duration) -> Self {
-        Self {
-            transport,
-            timeout,
-            deadline: None,
-        }
+        Self { transport, timeout, deadline: None }
     }
 
     fn timed<T>(
@@ -41,9 +37,7 @@ impl TimedStream {
         if polled.is_ready() {
             return polled;
         }
-        let deadline = self
-            .deadline
-            .get_or_insert_with(|| Box::pin(sleep(self.timeout)));
+        let deadline = self.deadline.get_or_insert_with(|| Box::pin(sleep(self.timeout)));
         ready!(deadline.as_mut().poll(cx));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }

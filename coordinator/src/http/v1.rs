@@ -43,11 +43,8 @@ pub(super) fn routes() -> Vec<Route> {
 /// Of the name of anything in a policy.
 const NAME: Form = Form::Pattern("^[a-z0-9._:-]{1,64}$");
 
-const ID: Parameter = Parameter {
-    name: "id",
-    about: "32 bytes.",
-    form: Form::Pattern("^[0-9a-fA-F]{64}$"),
-};
+const ID: Parameter =
+    Parameter { name: "id", about: "32 bytes.", form: Form::Pattern("^[0-9a-fA-F]{64}$") };
 
 const LIMIT: Parameter = Parameter {
     name: "limit",

@@ -64,11 +64,7 @@ impl<K: Clone + Eq + Hash> CallLimit<K> {
     /// # Errors
     /// `LIMIT`, with how long to wait.
     pub(crate) fn check(&self, caller: &K) -> Result<(), Failure> {
-        if self
-            .calls
-            .fetch_add(1, Ordering::Relaxed)
-            .is_multiple_of(SWEEP_EVERY)
-        {
+        if self.calls.fetch_add(1, Ordering::Relaxed).is_multiple_of(SWEEP_EVERY) {
             self.buckets.retain_recent();
         }
         self.buckets.check_key(caller).map_err(|not_until| {

@@ -79,11 +79,7 @@ impl Unread {
         table.total = table.total.saturating_add(bytes.len());
         table.callers.insert(caller, after);
         drop(table);
-        Ok(Bytes::from_owner(Held {
-            unread: Arc::clone(self),
-            caller,
-            bytes,
-        }))
+        Ok(Bytes::from_owner(Held { unread: Arc::clone(self), caller, bytes }))
     }
 
     fn release(&self, caller: &Account, bytes: usize) {
@@ -156,17 +152,8 @@ where
             return future::ready(Ok(Status::from(failure).into_http())).boxed();
         }
         let (answer, unread) = (self.services.call(request), Arc::clone(&self.unread));
-        let counted = move |body| {
-            Body::new(Answer {
-                body,
-                caller,
-                unread,
-                refused: false,
-            })
-        };
-        answer
-            .map(|answer| answer.map(|answer| answer.map(counted)))
-            .boxed()
+        let counted = move |body| Body::new(Answer { body, caller, unread, refused: false });
+        answer.map(|answer| answer.map(|answer| answer.map(counted))).boxed()
     }
 }
 
@@ -236,9 +223,7 @@ mod tests {
     #[test]
     fn answers_count_until_their_last_part_is_gone() {
         let (unread, caller) = (unread(), Account::Key([1; 32]));
-        let mut held: Vec<Bytes> = (0..4)
-            .map(|_| unread.hold(caller, answer()).unwrap())
-            .collect();
+        let mut held: Vec<Bytes> = (0..4).map(|_| unread.hold(caller, answer()).unwrap()).collect();
         assert_eq!(held[0], answer());
         let refused = unread.hold(caller, answer()).unwrap_err();
         assert_eq!(refused.code(), FailureCode::Limit);

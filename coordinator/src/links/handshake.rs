@@ -31,13 +31,8 @@ fn refuse(code: FailureCode, message: &str, hint: &str) -> Status {
 }
 
 async fn next(stream: &mut Streaming<NodeFrame>) -> Result<node_frame::Body, Status> {
-    let gone = || {
-        refuse(
-            FailureCode::Unavailable,
-            "the link ended during the greeting",
-            "dial again",
-        )
-    };
+    let gone =
+        || refuse(FailureCode::Unavailable, "the link ended during the greeting", "dial again");
     let frame = stream.message().await?.ok_or_else(gone)?;
     if frame.version != GREETING {
         let message = format!(
@@ -47,11 +42,7 @@ async fn next(stream: &mut Streaming<NodeFrame>) -> Result<node_frame::Body, Sta
         return Err(refuse(FailureCode::Version, &message, "greet in version 1"));
     }
     proto::limits::node_frame(&frame).map_err(|error| {
-        refuse(
-            FailureCode::Malformed,
-            &error.to_string(),
-            "do not send it again",
-        )
+        refuse(FailureCode::Malformed, &error.to_string(), "do not send it again")
     })?;
     frame.body.ok_or_else(gone)
 }
@@ -78,23 +69,13 @@ pub(super) async fn greet(
     stream: &mut Streaming<NodeFrame>,
     out: &Outgoing,
 ) -> Result<Proved, Status> {
-    let expected = |what| {
-        refuse(
-            FailureCode::Malformed,
-            what,
-            "greet with hello, then answer the challenge",
-        )
-    };
+    let expected =
+        |what| refuse(FailureCode::Malformed, what, "greet with hello, then answer the challenge");
     let node_frame::Body::Hello(hello) = next(stream).await? else {
         return Err(expected("the first frame is not a hello"));
     };
-    let stranger = |message| {
-        refuse(
-            FailureCode::NotAuthorised,
-            message,
-            "compare cluster.toml on both sides",
-        )
-    };
+    let stranger =
+        |message| refuse(FailureCode::NotAuthorised, message, "compare cluster.toml on both sides");
     if hello.cluster_id != links.cluster_id {
         return Err(stranger("the hello names another cluster"));
     }
@@ -113,11 +94,7 @@ pub(super) async fn greet(
     let version = agree(links, index, versions)?;
     let mut nonce = [0; 32];
     getrandom::fill(&mut nonce).map_err(|_| {
-        refuse(
-            FailureCode::Unavailable,
-            "no randomness for a challenge",
-            "dial again",
-        )
+        refuse(FailureCode::Unavailable, "no randomness for a challenge", "dial again")
     })?;
     let challenge = coordinator_frame::Body::Challenge(Challenge {
         nonce: Bytes::copy_from_slice(&nonce),
@@ -131,27 +108,12 @@ pub(super) async fn greet(
     };
     let signature = array("hello_proof.signature", &proof.signature)?;
     let digest = hello_digest(&links.cluster_id, node.as_bytes(), &boot_id, &nonce);
-    let member = links
-        .roster
-        .get(&node)
-        .ok_or_else(|| stranger("the node is not in the roster"))?;
+    let member =
+        links.roster.get(&node).ok_or_else(|| stranger("the node is not in the roster"))?;
     if !member.identity.verify(&digest, &signature) {
-        return Err(stranger(
-            "the proof does not verify under the roster's identity key",
-        ));
+        return Err(stranger("the proof does not verify under the roster's identity key"));
     }
-    let software = hello
-        .software
-        .chars()
-        .filter(char::is_ascii_graphic)
-        .take(SOFTWARE_BYTES)
-        .collect();
-    Ok(Proved {
-        index,
-        node,
-        boot_id,
-        software,
-        versions,
-        version,
-    })
+    let software =
+        hello.software.chars().filter(char::is_ascii_graphic).take(SOFTWARE_BYTES).collect();
+    Ok(Proved { index, node, boot_id, software, versions, version })
 }

@@ -170,10 +170,7 @@ impl Link {
 
     /// The latest status it has given.
     pub(crate) fn status(&self) -> Option<Arc<v1::NodeStatus>> {
-        self.status
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Looks at what the latest status says of a key.
@@ -251,10 +248,7 @@ impl Link {
         let (sender, receiver) = oneshot::channel();
         self.table().insert(call_id, sender);
         self.in_flight.fetch_add(1, Ordering::Relaxed);
-        let _waiting = Waiting {
-            link: self,
-            call_id,
-        };
+        let _waiting = Waiting { link: self, call_id };
         self.send(frame(self.version, call_id, body))?;
         tokio::select! {
             answer = receiver => match answer {
@@ -275,9 +269,7 @@ impl Link {
 
     /// Keeps a status that the node sent.
     pub(crate) fn note_status(&self, mut status: v1::NodeStatus) {
-        status
-            .keys
-            .sort_by(|one, other| one.key_id.cmp(&other.key_id));
+        status.keys.sort_by(|one, other| one.key_id.cmp(&other.key_id));
         *self.status.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(status));
     }
 

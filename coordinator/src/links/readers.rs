@@ -43,11 +43,7 @@ pub(crate) struct Streams<C, A> {
 
 impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
     pub(crate) fn new(tasks: TaskTracker, stopping: CancellationToken) -> Self {
-        Self {
-            streams: Arc::default(),
-            tasks,
-            stopping,
-        }
+        Self { streams: Arc::default(), tasks, stopping }
     }
 
     /// Asks the node of a link; `None` at once for an older build. The caller puts a deadline around it.
@@ -71,10 +67,8 @@ impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
         let peer = request.extensions().get::<Peer>();
         let node = peer.filter(|peer| peer.role.kind() == RoleKind::Node);
         let Some(connection) = node.map(|peer| peer.addr) else {
-            let failure = Failure::new(
-                FailureCode::NotAuthorised,
-                format!("only nodes give {what}"),
-            );
+            let failure =
+                Failure::new(FailureCode::NotAuthorised, format!("only nodes give {what}"));
             return Err(failure.hint("use a node's certificate").into());
         };
         let (stream, questions) = mpsc::channel(QUEUE);

@@ -46,23 +46,14 @@ impl NodeLink for LinkService {
             let failure = Failure::new(FailureCode::NotAuthorised, "only nodes may open a link");
             return Err(failure.hint("use a node's certificate").into());
         };
-        let permit = Arc::clone(&self.links.handshakes)
-            .try_acquire_owned()
-            .map_err(|_| {
-                let failure =
-                    Failure::new(FailureCode::Unavailable, "too many greetings are under way");
-                Status::from(failure.hint("dial again in a second"))
-            })?;
+        let permit = Arc::clone(&self.links.handshakes).try_acquire_owned().map_err(|_| {
+            let failure =
+                Failure::new(FailureCode::Unavailable, "too many greetings are under way");
+            Status::from(failure.hint("dial again in a second"))
+        })?;
         let (out, outgoing) = mpsc::channel(self.links.config.queue);
         let links = Arc::clone(&self.links);
-        self.tasks.spawn(run(
-            links,
-            certificate,
-            connection,
-            request.into_inner(),
-            out,
-            permit,
-        ));
+        self.tasks.spawn(run(links, certificate, connection, request.into_inner(), out, permit));
         Ok(Response::new(ReceiverStream::new(outgoing)))
     }
 }
@@ -130,11 +121,7 @@ async fn listen(links: &Links, link: &Arc<Link>, stream: &mut Streaming<NodeFram
             }
             Ok(None) => return,
             Err(status) => {
-                tracing::info!(
-                    node = link.index(),
-                    reason = status.message(),
-                    "the link broke"
-                );
+                tracing::info!(node = link.index(), reason = status.message(), "the link broke");
                 return;
             }
         }
@@ -161,9 +148,7 @@ async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &
             // Progress of a key generation matters beyond the call that it may answer.
             if let node_frame::Body::DkgProgress(progress) = &body {
                 let said = node_frame::Body::DkgProgress(progress.clone());
-                links
-                    .report(Report::Said(Arc::clone(link), Box::new(said)))
-                    .await;
+                links.report(Report::Said(Arc::clone(link), Box::new(said))).await;
             }
             if frame.call_id != 0 {
                 if !link.answer(frame.call_id, body) {
@@ -176,9 +161,7 @@ async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &
             } else if let node_frame::Body::Status(status) = body {
                 link.note_status(status);
             } else if !matches!(body, node_frame::Body::DkgProgress(_)) {
-                links
-                    .report(Report::Said(Arc::clone(link), Box::new(body)))
-                    .await;
+                links.report(Report::Said(Arc::clone(link), Box::new(body))).await;
             }
         }
     }

@@ -22,9 +22,7 @@ impl Signing {
     pub(super) fn members(&self, key: &Key) -> Vec<Arc<Link>> {
         let links = key.package.nodes().values();
         let links = links.filter_map(|node| self.links.by_node(node));
-        links
-            .filter(|link| !self.is_drained(link.index()))
-            .collect()
+        links.filter(|link| !self.is_drained(link.index())).collect()
     }
 
     /// Whether enough members of a key are connected.
@@ -72,11 +70,7 @@ impl Signing {
         let nodes = Nodes {
             keepers,
             up: links.iter().map(number).collect(),
-            mute: links
-                .iter()
-                .filter(|link| link.is_mute())
-                .map(number)
-                .collect(),
+            mute: links.iter().filter(|link| link.is_mute()).map(number).collect(),
             full: links
                 .iter()
                 .map(number)
@@ -91,11 +85,7 @@ impl Signing {
             threshold,
             highest: threshold.max(cluster_threshold),
         };
-        if self.has_quorum(key) {
-            nodes
-        } else {
-            nodes.all_up(now_ms)
-        }
+        if self.has_quorum(key) { nodes } else { nodes.all_up(now_ms) }
     }
 
     /// The connected members of a key, best first: unsuspected, with room, near, idle; turns decide between equals.
@@ -111,10 +101,8 @@ impl Signing {
             .into_iter()
             .enumerate()
             .map(|(position, link)| {
-                let place = position
-                    .wrapping_add(turn)
-                    .checked_rem(members.len())
-                    .unwrap_or_default();
+                let place =
+                    position.wrapping_add(turn).checked_rem(members.len()).unwrap_or_default();
                 let room = planned.iter().position(|node| *node == link.index());
                 let rank = (
                     self.is_convicted(link.index()),
@@ -134,10 +122,7 @@ impl Signing {
     }
 
     pub(super) fn is_convicted(&self, index: u16) -> bool {
-        self.convicted
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .contains(&index)
+        self.convicted.lock().unwrap_or_else(PoisonError::into_inner).contains(&index)
     }
 
     fn is_crowded(&self, wallet: &str, index: u16, now_ms: u64) -> bool {
@@ -157,11 +142,7 @@ impl Signing {
     pub(crate) fn note_crowded(&self, wallet: &str, nodes: &BTreeSet<u16>) {
         let until_ms = clock::now_ms().saturating_add(CROWDED_MS);
         let mut crowded = self.crowded.lock().unwrap_or_else(PoisonError::into_inner);
-        crowded.extend(
-            nodes
-                .iter()
-                .map(|node| ((wallet.to_owned(), *node), until_ms)),
-        );
+        crowded.extend(nodes.iter().map(|node| ((wallet.to_owned(), *node), until_ms)));
     }
 }
 
@@ -169,8 +150,5 @@ impl Signing {
 fn far_us(links: &[Arc<Link>]) -> u64 {
     let measured = links.iter().map(|link| link.rtt_us());
     let nearest = measured.filter(|rtt| *rtt > 0).min();
-    nearest
-        .unwrap_or_default()
-        .saturating_mul(4)
-        .saturating_add(FAR_US)
+    nearest.unwrap_or_default().saturating_mul(4).saturating_add(FAR_US)
 }

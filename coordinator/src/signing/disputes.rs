@@ -93,20 +93,14 @@ impl Disputes {
 
     /// Takes in what an earlier start had counted.
     pub(super) fn remember(&self, set: FailedSet) {
-        let failures = Failures {
-            count: set.failures,
-            at_ms: set.at_ms,
-        };
+        let failures = Failures { count: set.failures, at_ms: set.at_ms };
         self.with(|known| known.failures.insert(set.signers, failures));
     }
 
     /// The sets that are not asked any more.
     pub(super) fn stopped(&self) -> Vec<FailedSet> {
         self.with(|known| {
-            let stopped = known
-                .failures
-                .iter()
-                .filter(|(_, failures)| failures.count >= FAILURES);
+            let stopped = known.failures.iter().filter(|(_, failures)| failures.count >= FAILURES);
             stopped
                 .map(|(set, failures)| FailedSet {
                     signers: set.clone(),
@@ -144,20 +138,10 @@ impl Disputes {
             known
                 .accused
                 .retain(|(accuser, accused), generation| !settled(*accuser, *accused, *generation));
-            pairs.extend(
-                known
-                    .accused
-                    .keys()
-                    .map(|(accuser, accused)| ordered(*accuser, *accused)),
-            );
-            let stopped = known
-                .failures
-                .iter()
-                .filter(|(_, failures)| failures.count >= FAILURES);
-            Edges {
-                pairs,
-                stopped: stopped.map(|(set, _)| set.clone()).collect(),
-            }
+            pairs
+                .extend(known.accused.keys().map(|(accuser, accused)| ordered(*accuser, *accused)));
+            let stopped = known.failures.iter().filter(|(_, failures)| failures.count >= FAILURES);
+            Edges { pairs, stopped: stopped.map(|(set, _)| set.clone()).collect() }
         })
     }
 }
@@ -174,10 +158,7 @@ impl Edges {
 
     /// Whether these may be asked together. `set` is ascending.
     pub(super) fn allow(&self, set: &[u16]) -> bool {
-        let apart = self
-            .pairs
-            .iter()
-            .any(|(one, other)| set.contains(one) && set.contains(other));
+        let apart = self.pairs.iter().any(|(one, other)| set.contains(one) && set.contains(other));
         !apart && !self.stopped.contains(set)
     }
 
@@ -202,9 +183,7 @@ impl Edges {
         }
         let mut rest = rest;
         while let Some((next, later)) = rest.split_first() {
-            let fits = chosen
-                .iter()
-                .all(|index| !self.pairs.contains(&ordered(*index, *next)));
+            let fits = chosen.iter().all(|index| !self.pairs.contains(&ordered(*index, *next)));
             if fits {
                 chosen.push(*next);
                 let found = self.extend(chosen, later, size, budget);
@@ -234,19 +213,10 @@ mod tests {
     fn the_best_set_without_a_dispute_is_asked() {
         assert_eq!(edges(&[], &[]).pick(&[3, 1, 2], 2), Some(vec![1, 3]));
         assert_eq!(edges(&[(1, 3)], &[]).pick(&[3, 1, 2], 2), Some(vec![2, 3]));
-        assert_eq!(
-            edges(&[(1, 3), (2, 3)], &[]).pick(&[3, 1, 2], 2),
-            Some(vec![1, 2])
-        );
-        assert_eq!(
-            edges(&[(1, 2), (1, 3), (2, 3)], &[]).pick(&[1, 2, 3], 2),
-            None
-        );
+        assert_eq!(edges(&[(1, 3), (2, 3)], &[]).pick(&[3, 1, 2], 2), Some(vec![1, 2]));
+        assert_eq!(edges(&[(1, 2), (1, 3), (2, 3)], &[]).pick(&[1, 2, 3], 2), None);
         assert_eq!(edges(&[], &[&[1, 3]]).pick(&[3, 1, 2], 2), Some(vec![2, 3]));
-        assert_eq!(
-            edges(&[(1, 2)], &[]).pick(&[1, 2, 3, 4], 3),
-            Some(vec![1, 3, 4])
-        );
+        assert_eq!(edges(&[(1, 2)], &[]).pick(&[1, 2, 3, 4], 3), Some(vec![1, 3, 4]));
         assert_eq!(edges(&[], &[]).pick(&[1, 2], 3), None);
     }
 

@@ -105,10 +105,7 @@ impl<'a> Run<'a> {
     /// Runs to the end.
     pub(super) async fn finish(mut self) -> TaskOutcome {
         let result = self.work().await;
-        TaskOutcome {
-            result,
-            found: self.tally.found,
-        }
+        TaskOutcome { result, found: self.tally.found }
     }
 
     async fn work(&mut self) -> Result<TaskSigned, NoSignature> {
@@ -140,17 +137,10 @@ impl<'a> Run<'a> {
     /// The signers to ask: a set with an entry ready if there is one, else the best.
     fn choose(&self) -> Option<Set> {
         let size = usize::from(self.job.key.package.params().threshold());
-        let free: Vec<u16> = self
-            .ranked
-            .iter()
-            .copied()
-            .filter(|index| !self.out.contains(index))
-            .collect();
-        let trusted: Vec<u16> = free
-            .iter()
-            .copied()
-            .filter(|index| !self.signing.is_convicted(*index))
-            .collect();
+        let free: Vec<u16> =
+            self.ranked.iter().copied().filter(|index| !self.out.contains(index)).collect();
+        let trusted: Vec<u16> =
+            free.iter().copied().filter(|index| !self.signing.is_convicted(*index)).collect();
         let dissents = |index: &u16| {
             let link = self.links.get(index);
             link.is_some_and(|link| self.signing.dissenters.contains(link))
@@ -166,9 +156,7 @@ impl<'a> Run<'a> {
         let mut edges = self.signing.disputes.edges(&self.links);
         edges.bar(&self.barred);
         let rank = |set: &Set| -> Option<usize> {
-            let places = set
-                .iter()
-                .map(|index| free.iter().position(|other| other == index));
+            let places = set.iter().map(|index| free.iter().position(|other| other == index));
             places.sum()
         };
         let ready = self
@@ -192,9 +180,7 @@ impl<'a> Run<'a> {
             }
             return Some(entry);
         }
-        let members = set
-            .iter()
-            .filter_map(|index| self.links.get(index).cloned());
+        let members = set.iter().filter_map(|index| self.links.get(index).cloned());
         let asked = members.map(|link| async move {
             let answer = signing.ask_entries(&link, set).await;
             (link, answer)
@@ -238,11 +224,8 @@ impl<'a> Run<'a> {
         let path = DerivationPath::new(self.task.path.as_slice())
             .map_err(|error| NoSignature::internal(error.to_string()))?;
         let package = &self.job.key.package;
-        let signers: BTreeSet<NodeId> = set
-            .iter()
-            .filter_map(|index| self.links.get(index))
-            .map(|link| link.node())
-            .collect();
+        let signers: BTreeSet<NodeId> =
+            set.iter().filter_map(|index| self.links.get(index)).map(|link| link.node()).collect();
         SigningRequest::new(package, &signers, &path, &payload, self.job.id)
             .map_err(|error| NoSignature::internal(error.to_string()))
     }
@@ -289,19 +272,14 @@ impl<'a> Run<'a> {
             }
         };
         let opened_us = clock::micros_since(self.start);
-        let finish = v1::EcdsaFinish {
-            entry: name(entry),
-            round1: openings.clone(),
-        };
+        let finish = v1::EcdsaFinish { entry: name(entry), round1: openings.clone() };
         let body = |_| coordinator_frame::Body::EcdsaFinish(finish.clone());
         let Ok(responses) = self.round(set, entry, body, Kind::EcdsaRespond).await else {
             return Tried::Burned;
         };
         let answered_us = clock::micros_since(self.start);
-        self.timings_us
-            .insert("open".into(), opened_us.saturating_sub(begin_us));
-        self.timings_us
-            .insert("respond".into(), answered_us.saturating_sub(opened_us));
+        self.timings_us.insert("open".into(), opened_us.saturating_sub(begin_us));
+        self.timings_us.insert("respond".into(), answered_us.saturating_sub(opened_us));
         let plain = |envelopes: Vec<Bytes>| -> Vec<Vec<u8>> {
             envelopes.into_iter().map(|bytes| bytes.to_vec()).collect()
         };
@@ -314,10 +292,7 @@ impl<'a> Run<'a> {
                 Hash::DoubleSha256 | Hash::None => signature.to_bytes().to_vec(),
             }),
             Err(error) => {
-                if !self
-                    .is_explained(set, entry, request, &rounds, &error)
-                    .await
-                {
+                if !self.is_explained(set, entry, request, &rounds, &error).await {
                     self.failed(set, &error);
                 }
                 Tried::Burned
@@ -334,16 +309,13 @@ impl<'a> Run<'a> {
         kind: Kind,
     ) -> Result<Vec<Bytes>, Incomplete> {
         let deadline = self.signing.config.answer_timeout;
-        let calls = set
-            .iter()
-            .filter_map(|index| self.links.get(index))
-            .map(|link| {
-                let (link, body) = (Arc::clone(link), body(link.index()));
-                async move {
-                    let answer = link.call(body, deadline).await;
-                    (link, answer)
-                }
-            });
+        let calls = set.iter().filter_map(|index| self.links.get(index)).map(|link| {
+            let (link, body) = (Arc::clone(link), body(link.index()));
+            async move {
+                let answer = link.call(body, deadline).await;
+                (link, answer)
+            }
+        });
         let answers = join_all(calls).await;
         let mut envelopes = Vec::with_capacity(set.len());
         // A node that lost the entry or opened it before keeps it from being offered again.
@@ -361,11 +333,7 @@ impl<'a> Run<'a> {
                 Err(error) => self.lost(set, &link, &error),
             }
         }
-        if envelopes.len() == set.len() {
-            Ok(envelopes)
-        } else {
-            Err(Incomplete { untouched })
-        }
+        if envelopes.len() == set.len() { Ok(envelopes) } else { Err(Incomplete { untouched }) }
     }
 
     /// Whether an envelope is of this round and signed by the node whose link it came on.
@@ -377,8 +345,7 @@ impl<'a> Run<'a> {
         if !good {
             self.out.insert(link.index());
             let fault = "answered with an envelope that is not its own".to_owned();
-            self.tally
-                .caught(self.signing, link.index(), fault, Bytes::new());
+            self.tally.caught(self.signing, link.index(), fault, Bytes::new());
         }
         good
     }
@@ -403,9 +370,7 @@ impl<'a> Run<'a> {
             let parties = self.signing.links.roster().len();
             let mut parted = false;
             for peer in peers {
-                self.signing
-                    .disputes
-                    .accuse(link.index(), peer, u32::MAX, parties);
+                self.signing.disputes.accuse(link.index(), peer, u32::MAX, parties);
                 parted = true;
             }
             if failure.code() == FailureCode::Aborted && parted {
@@ -446,8 +411,7 @@ impl<'a> Run<'a> {
             };
             self.out.insert(index.get());
             let fault = abort.fault.to_string();
-            self.tally
-                .caught(self.signing, index.get(), fault, evidence.clone());
+            self.tally.caught(self.signing, index.get(), fault, evidence.clone());
         }
     }
 }
@@ -522,9 +486,7 @@ impl Signing {
     /// if it is news that is to be stored.
     pub(crate) fn note_alarm(&self, link: &Link, alarm: &v1::PairAlarm) -> bool {
         let parties = self.links.roster().len();
-        u16::try_from(alarm.peer).is_ok_and(|peer| {
-            self.disputes
-                .accuse(link.index(), peer, alarm.generation, parties)
-        })
+        u16::try_from(alarm.peer)
+            .is_ok_and(|peer| self.disputes.accuse(link.index(), peer, alarm.generation, parties))
     }
 }

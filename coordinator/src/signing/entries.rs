@@ -75,46 +75,28 @@ impl Entries {
 
     /// Keeps a node's list of one set in the place of its earlier one; false if it is none that this node can give.
     pub(super) fn note(&self, link: &Link, parties: usize, list: &v1::PoolEntries) -> bool {
-        let set: Option<Set> = list
-            .signers
-            .iter()
-            .map(|index| u16::try_from(*index).ok())
-            .collect();
-        let entries: Option<BTreeSet<[u8; 32]>> = list
-            .entries
-            .iter()
-            .map(|entry| entry.as_ref().try_into().ok())
-            .collect();
+        let set: Option<Set> =
+            list.signers.iter().map(|index| u16::try_from(*index).ok()).collect();
+        let entries: Option<BTreeSet<[u8; 32]>> =
+            list.entries.iter().map(|entry| entry.as_ref().try_into().ok()).collect();
         let (Some(set), Some(entries)) = (set, entries) else {
             return false;
         };
         let ascending = set.is_sorted_by(|left, right| left < right);
-        let members = set
-            .iter()
-            .all(|index| (1..=parties).contains(&usize::from(*index)));
+        let members = set.iter().all(|index| (1..=parties).contains(&usize::from(*index)));
         let own = set.contains(&link.index()) && list.boot_id.as_ref() == link.boot_id().as_slice();
         if !ascending || !members || !own || set.len() < 2 {
             return false;
         }
         let mut table = self.lock();
-        let known = table
-            .told
-            .values()
-            .filter(|told| told.contains_key(&link.index()));
-        let is_new = !table
-            .told
-            .get(&set)
-            .is_some_and(|told| told.contains_key(&link.index()));
+        let known = table.told.values().filter(|told| told.contains_key(&link.index()));
+        let is_new = !table.told.get(&set).is_some_and(|told| told.contains_key(&link.index()));
         if is_new && known.count() >= SETS_PER_NODE {
             return false;
         }
         let boot_id = *link.boot_id();
         let told = Told { boot_id, entries };
-        table
-            .told
-            .entry(set)
-            .or_default()
-            .insert(link.index(), told);
+        table.told.entry(set).or_default().insert(link.index(), told);
         drop(table);
         self.changed.notify_waiters();
         true
@@ -135,11 +117,7 @@ impl Entries {
     ) -> Option<SessionId> {
         let mut table = self.lock();
         let mut shared = table.shared(set, links);
-        let entry = if leads {
-            shared.pop_first()?
-        } else {
-            shared.pop_last()?
-        };
+        let entry = if leads { shared.pop_first()? } else { shared.pop_last()? };
         table.taken.insert(entry);
         table.order.push_back(entry);
         if table.order.len() > REMEMBERED

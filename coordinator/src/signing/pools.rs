@@ -84,11 +84,7 @@ impl Pools {
         let pool = pools.entry((key.id(), link.index())).or_default();
         let sharing = Some(key.sharing());
         if pool.boot_id != *link.boot_id() || pool.sharing != sharing {
-            *pool = Pool {
-                boot_id: *link.boot_id(),
-                sharing,
-                ..Pool::default()
-            };
+            *pool = Pool { boot_id: *link.boot_id(), sharing, ..Pool::default() };
         }
         pool.drop_old(Instant::now());
         work(pool)
@@ -149,11 +145,7 @@ impl Pools {
 pub(super) fn open(roster: &Roster, key: &Key, link: &Link, envelope: Bytes) -> Option<Ready> {
     let published = wire::open_commitment(roster, &key.package, &envelope).ok()?;
     let own = published.node == link.node() && published.boot_id == *link.boot_id();
-    own.then_some(Ready {
-        commitment: published.commitment,
-        envelope,
-        came: Instant::now(),
-    })
+    own.then_some(Ready { commitment: published.commitment, envelope, came: Instant::now() })
 }
 
 #[cfg(test)]
@@ -175,10 +167,7 @@ mod tests {
             envelope: Bytes::new(),
             came: begin + minute * minutes,
         };
-        let mut pool = Pool {
-            ready: [ready(0), ready(5)].into(),
-            ..Pool::default()
-        };
+        let mut pool = Pool { ready: [ready(0), ready(5)].into(), ..Pool::default() };
         pool.drop_old(begin + minute * 9);
         assert_eq!(pool.ready.len(), 2);
         pool.drop_old(begin + minute * 10);

@@ -31,18 +31,11 @@ use crate::{
 /// What a run waits for.
 enum Heard {
     /// A node answered, or did not.
-    Answer {
-        index: u16,
-        attempt: Attempt,
-        result: Box<Result<node_frame::Body, CallError>>,
-    },
+    Answer { index: u16, attempt: Attempt, result: Box<Result<node_frame::Body, CallError>> },
     /// An attempt has taken longer than it should.
     Late { attempt: Attempt },
     /// A node without a stock was asked for a commitment.
-    Stocked {
-        index: u16,
-        result: Box<Result<Ready, CallError>>,
-    },
+    Stocked { index: u16, result: Box<Result<Ready, CallError>> },
 }
 
 struct Asked {
@@ -101,10 +94,8 @@ impl<'a> Run<'a> {
             .into_iter()
             .filter_map(|link| Some((job.key.package.index_of(&link.node())?.get(), link)))
             .collect();
-        let links: BTreeMap<_, _> = order
-            .iter()
-            .map(|(index, link)| (*index, Arc::clone(link)))
-            .collect();
+        let links: BTreeMap<_, _> =
+            order.iter().map(|(index, link)| (*index, Arc::clone(link))).collect();
         Self {
             signing,
             job,
@@ -112,10 +103,7 @@ impl<'a> Run<'a> {
             task,
             base,
             start: Instant::now(),
-            standing: links
-                .keys()
-                .map(|index| (*index, Standing::Spare))
-                .collect(),
+            standing: links.keys().map(|index| (*index, Standing::Spare)).collect(),
             order: order.iter().map(|(index, _)| *index).collect(),
             links,
             offered: BTreeMap::new(),
@@ -137,10 +125,7 @@ impl<'a> Run<'a> {
             Err(error) => Err(NoSignature::internal(error.to_string())),
         };
         self.tidy();
-        TaskOutcome {
-            result,
-            found: self.tally.found,
-        }
+        TaskOutcome { result, found: self.tally.found }
     }
 
     async fn work(&mut self) -> Result<(), Error> {
@@ -179,11 +164,7 @@ impl<'a> Run<'a> {
                 }
             }
             Heard::Late { attempt } => self.late(robust, attempt),
-            Heard::Answer {
-                index,
-                attempt,
-                result,
-            } => {
+            Heard::Answer { index, attempt, result } => {
                 self.open = self.open.saturating_sub(1);
                 match *result {
                     Ok(node_frame::Body::Share(share)) => self.share(robust, index, attempt, share),
@@ -248,9 +229,7 @@ impl<'a> Run<'a> {
 
     fn ask(&mut self, attempt: Attempt, package: Package) {
         let elapsed_us = clock::micros_since(self.start);
-        self.timings_us
-            .entry("commitments".into())
-            .or_insert(elapsed_us);
+        self.timings_us.entry("commitments".into()).or_insert(elapsed_us);
         let signers: Vec<u16> = package.signers().keys().map(|index| index.get()).collect();
         let commitments = package
             .signers()
@@ -279,20 +258,13 @@ impl<'a> Run<'a> {
             };
             self.tally.found.asked.insert(link.index());
             self.standing.insert(*index, Standing::Owing);
-            let sign = v1::Sign {
-                vouchers: self.job.vouchers_for(link.index()),
-                ..sign.clone()
-            };
+            let sign = v1::Sign { vouchers: self.job.vouchers_for(link.index()), ..sign.clone() };
             let (index, frame) = (*index, coordinator_frame::Body::Sign(sign));
             self.open = self.open.saturating_add(1);
             self.heard.push(
                 async move {
                     let result = Box::new(link.call(frame, deadline).await);
-                    Heard::Answer {
-                        index,
-                        attempt,
-                        result,
-                    }
+                    Heard::Answer { index, attempt, result }
                 }
                 .boxed(),
             );
@@ -334,15 +306,9 @@ impl<'a> Run<'a> {
                 }
                 if self.done.is_some() {
                     let after = clock::micros_since(self.start);
-                    let asked_us = self
-                        .timings_us
-                        .get("commitments")
-                        .copied()
-                        .unwrap_or_default();
-                    self.timings_us
-                        .insert("shares".into(), before.saturating_sub(asked_us));
-                    self.timings_us
-                        .insert("aggregate".into(), after.saturating_sub(before));
+                    let asked_us = self.timings_us.get("commitments").copied().unwrap_or_default();
+                    self.timings_us.insert("shares".into(), before.saturating_sub(asked_us));
+                    self.timings_us.insert("aggregate".into(), after.saturating_sub(before));
                     return Ok(());
                 }
                 if self.standing.get(&index) == Some(&Standing::Out) || !self.is_hopeful() {
@@ -351,17 +317,11 @@ impl<'a> Run<'a> {
                     Ok(())
                 }
             }
-            Ok(_) => self.accuse(
-                robust,
-                index,
-                "answered in another node's name".into(),
-                Bytes::new(),
-            ),
+            Ok(_) => {
+                self.accuse(robust, index, "answered in another node's name".into(), Bytes::new())
+            }
             Err(Error::Aborted(abort)) => {
-                let evidence = abort
-                    .evidence
-                    .map(|evidence| evidence.encode())
-                    .unwrap_or_default();
+                let evidence = abort.evidence.map(|evidence| evidence.encode()).unwrap_or_default();
                 self.accuse(robust, index, abort.fault.to_string(), evidence.into())
             }
             // A node of another build has done nothing wrong.
@@ -381,42 +341,25 @@ impl<'a> Run<'a> {
     fn is_hopeful(&self) -> bool {
         self.asked.values().any(|asked| {
             asked.signers.iter().all(|index| {
-                matches!(
-                    self.standing.get(index),
-                    Some(Standing::Owing | Standing::Answered)
-                )
+                matches!(self.standing.get(index), Some(Standing::Owing | Standing::Answered))
             })
         })
     }
 
     fn exclude(&mut self, index: u16, attempt: Attempt) {
         self.standing.insert(index, Standing::Out);
-        let convicted = self
-            .asked
-            .get(&attempt)
-            .zip(self.shares.get(&(attempt, index)))
-            .map(|(asked, envelope)| {
+        let convicted = self.asked.get(&attempt).zip(self.shares.get(&(attempt, index))).map(
+            |(asked, envelope)| {
                 let roster = self.signing.links.roster();
-                wire::convict(
-                    roster,
-                    &asked.package,
-                    self.job.id,
-                    self.on_wire(attempt),
-                    envelope,
-                )
-            });
+                wire::convict(roster, &asked.package, self.job.id, self.on_wire(attempt), envelope)
+            },
+        );
         let (fault, evidence) = match convicted {
             Some(Ok(abort)) => {
-                let evidence = abort
-                    .evidence
-                    .map(|evidence| evidence.encode())
-                    .unwrap_or_default();
+                let evidence = abort.evidence.map(|evidence| evidence.encode()).unwrap_or_default();
                 (abort.fault.to_string(), Bytes::from(evidence))
             }
-            Some(Err(_)) | None => (
-                "its signature share does not verify".to_owned(),
-                Bytes::new(),
-            ),
+            Some(Err(_)) | None => ("its signature share does not verify".to_owned(), Bytes::new()),
         };
         self.caught(index, fault, evidence);
     }
@@ -488,11 +431,7 @@ impl<'a> Run<'a> {
             let actions = robust.on_silence(PartyIndex::new(*index)?);
             self.follow(actions)?;
         }
-        if owing.is_empty() {
-            Ok(())
-        } else {
-            self.widen(robust)
-        }
+        if owing.is_empty() { Ok(()) } else { self.widen(robust) }
     }
 
     /// Offers everybody who is free: those not asked yet, and those who have answered.
@@ -505,10 +444,7 @@ impl<'a> Run<'a> {
             .iter()
             .copied()
             .filter(|index| {
-                matches!(
-                    self.standing.get(index),
-                    Some(Standing::Spare | Standing::Answered)
-                )
+                matches!(self.standing.get(index), Some(Standing::Spare | Standing::Answered))
             })
             .collect();
         for index in free {
@@ -522,17 +458,10 @@ impl<'a> Run<'a> {
             return Err(self.tally.conclude(self.job.key.package.params()));
         };
         let complete = self.asked.iter().rev().find(|(attempt, asked)| {
-            asked
-                .signers
-                .iter()
-                .all(|index| self.shares.contains_key(&(**attempt, *index)))
+            asked.signers.iter().all(|index| self.shares.contains_key(&(**attempt, *index)))
         });
         let signers = complete.map(|(_, asked)| {
-            asked
-                .signers
-                .iter()
-                .map(|index| u32::from(self.number_of(*index)))
-                .collect()
+            asked.signers.iter().map(|index| u32::from(self.number_of(*index))).collect()
         });
         Ok(TaskSigned {
             signature: signature.to_vec(),

@@ -62,11 +62,7 @@ impl Tally {
     /// A node broke the protocol.
     pub(super) fn caught(&mut self, signing: &Signing, index: u16, fault: String, evidence: Bytes) {
         signing.convict(index);
-        self.found.culprits.push(Culprit {
-            index,
-            fault,
-            evidence,
-        });
+        self.found.culprits.push(Culprit { index, fault, evidence });
     }
 
     /// Why there is no signature: whether enough nodes are left that may still give one.
@@ -83,27 +79,16 @@ impl Tally {
                     | FailureCode::Internal
             )
         };
-        let final_nos: Vec<&Failure> = self
-            .refusals
-            .values()
-            .filter(|failure| lost(failure.code()))
-            .collect();
-        let liars: BTreeSet<u32> = self
-            .found
-            .culprits
-            .iter()
-            .map(|culprit| u32::from(culprit.index))
-            .collect();
+        let final_nos: Vec<&Failure> =
+            self.refusals.values().filter(|failure| lost(failure.code())).collect();
+        let liars: BTreeSet<u32> =
+            self.found.culprits.iter().map(|culprit| u32::from(culprit.index)).collect();
         let gone = final_nos.len().saturating_add(liars.len());
         let left = usize::from(params.parties()).saturating_sub(gone);
         let reasons = self.refusals.iter().flat_map(|(index, failure)| {
             let first = format!("node {index}: {}", failure.message);
-            core::iter::once(first).chain(
-                failure
-                    .reasons
-                    .iter()
-                    .map(move |reason| format!("node {index}: {reason}")),
-            )
+            core::iter::once(first)
+                .chain(failure.reasons.iter().map(move |reason| format!("node {index}: {reason}")))
         });
         let never = left < usize::from(params.threshold());
         // Another run would ask the nodes that raised the alarm again, so there is none.

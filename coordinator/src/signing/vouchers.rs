@@ -104,11 +104,7 @@ impl Signing {
                 }
             }
         }
-        if lacking.reasons.is_empty() {
-            Ok(vouchers)
-        } else {
-            Err(lacking)
-        }
+        if lacking.reasons.is_empty() { Ok(vouchers) } else { Err(lacking) }
     }
 
     fn note_refusal(
@@ -223,15 +219,10 @@ impl Signing {
         let name = key.id();
         let confirmations = self.links.all().into_iter().filter_map(|link| {
             let status = link.status()?;
-            let state = status
-                .keys
-                .iter()
-                .find(|state| state.key_id.as_ref() == name)?;
+            let state = status.keys.iter().find(|state| state.key_id.as_ref() == name)?;
             let signature = state.confirmation.clone();
-            (!signature.is_empty()).then(|| v1::Confirmation {
-                node: link.index().into(),
-                signature,
-            })
+            (!signature.is_empty())
+                .then(|| v1::Confirmation { node: link.index().into(), signature })
         });
         v1::KeyRecord {
             name: key.row.name.clone(),

@@ -115,15 +115,9 @@ impl Plan {
     pub fn of_others(&self, nodes: &[u16], threshold: u16) -> Self {
         let division = |division: &Division| {
             let part = Part::of(division.asked, threshold);
-            Division {
-                parts: nodes.iter().map(|node| (*node, part)).collect(),
-                ..division.clone()
-            }
+            Division { parts: nodes.iter().map(|node| (*node, part)).collect(), ..division.clone() }
         };
-        Self {
-            divisions: self.divisions.iter().map(division).collect(),
-            ..self.clone()
-        }
+        Self { divisions: self.divisions.iter().map(division).collect(), ..self.clone() }
     }
 }
 

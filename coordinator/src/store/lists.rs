@@ -81,10 +81,7 @@ mod tests {
 
     #[test]
     fn a_place_is_sixteen_bytes_and_nothing_else_is_one() {
-        let place = Place {
-            created_ms: 1,
-            number: 258,
-        };
+        let place = Place { created_ms: 1, number: 258 };
         let bytes = [0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, 2];
         assert_eq!(place.to_bytes(), bytes);
         assert_eq!(Place::from_bytes(&bytes), Some(place));

@@ -83,11 +83,7 @@ impl Search {
             ("text", "is longer than 256 bytes")
         } else if terms::words(text).len() > MAX_WORDS {
             ("text", "has more than 32 words")
-        } else if self
-            .wallet
-            .iter()
-            .any(|name| WalletId::parse(name).is_err())
-        {
+        } else if self.wallet.iter().any(|name| WalletId::parse(name).is_err()) {
             ("wallet", "is not 1 to 64 characters of a-z 0-9 . _ : -")
         } else if self.until_ms.is_some() && self.until_ms < self.from_ms {
             ("until_ms", "is before the earliest time")

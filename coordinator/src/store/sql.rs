@@ -199,9 +199,7 @@ impl Row {
     pub(super) fn take<T: Column>(&mut self, place: usize) -> Result<T, StoreError> {
         let value = self.0.get_mut(place);
         let value = value.map(|value| core::mem::replace(value, Value::Null));
-        value
-            .and_then(T::read)
-            .ok_or(StoreError::Damaged("a column is of another kind"))
+        value.and_then(T::read).ok_or(StoreError::Damaged("a column is of another kind"))
     }
 
     /// As [`Row::take`], for a number that is never negative.

@@ -70,10 +70,7 @@ impl Sqlite {
             connection.busy_timeout(Duration::from_secs(5))?;
             Ok(Box::new(connection))
         })?;
-        Ok(Self {
-            runner,
-            _lock: lock,
-        })
+        Ok(Self { runner, _lock: lock })
     }
 }
 
@@ -142,9 +139,7 @@ impl Database for Connection {
     }
 
     fn change(&self, sql: &str, values: &[Param<'_>]) -> Result<usize, StoreError> {
-        Ok(self
-            .prepare_cached(sql)?
-            .execute(params_from_iter(values))?)
+        Ok(self.prepare_cached(sql)?.execute(params_from_iter(values))?)
     }
 
     fn rows(&self, sql: &str, values: &[Param<'_>]) -> Result<Vec<Row>, StoreError> {
@@ -200,10 +195,7 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     let done: i64 = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;
     let done = usize::try_from(done).map_err(|_| StoreError::Damaged("its version is negative"))?;
     if done > MIGRATIONS.len() {
-        return Err(StoreError::Newer {
-            found: done,
-            known: MIGRATIONS.len(),
-        });
+        return Err(StoreError::Newer { found: done, known: MIGRATIONS.len() });
     }
     if (1..MIGRATIONS.len()).contains(&done) {
         tracing::info!(

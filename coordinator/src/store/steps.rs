@@ -85,9 +85,7 @@ impl<S: Runs + fmt::Debug> Store for S {
         reach: Reach,
         now_ms: u64,
     ) -> Answer<'_, Decided> {
-        self.runner()
-            .write(move |db| requests::submit(db, &new, &judge, reach, now_ms))
-            .boxed()
+        self.runner().write(move |db| requests::submit(db, &new, &judge, reach, now_ms)).boxed()
     }
 
     fn decide(
@@ -104,63 +102,43 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn advance(&self, id: RequestId, step: Move) -> Answer<'_, Record> {
-        self.runner()
-            .write(move |db| requests::advance(db, id, step))
-            .boxed()
+        self.runner().write(move |db| requests::advance(db, id, step)).boxed()
     }
 
     fn weigh(&self, id: RequestId, judge: Judge, now_ms: u64) -> Answer<'_, Judgement> {
-        self.runner()
-            .read(move |db| requests::weigh(db, id, &judge, now_ms))
-            .boxed()
+        self.runner().read(move |db| requests::weigh(db, id, &judge, now_ms)).boxed()
     }
 
     fn divide(&self, id: RequestId, judge: Judge, now_ms: u64) -> Answer<'_, Divided> {
-        self.runner()
-            .write(move |db| requests::divide(db, id, &judge, now_ms))
-            .boxed()
+        self.runner().write(move |db| requests::divide(db, id, &judge, now_ms)).boxed()
     }
 
     fn book(&self, id: RequestId, plan: Plan, now_ms: u64) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| bookings::book(db, id, &plan, now_ms))
-            .boxed()
+        self.runner().write(move |db| bookings::book(db, id, &plan, now_ms)).boxed()
     }
 
     fn unbook(&self, id: RequestId, nodes: Vec<u16>) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| bookings::unbook(db, id, Some(&nodes)))
-            .boxed()
+        self.runner().write(move |db| bookings::unbook(db, id, Some(&nodes))).boxed()
     }
 
     fn learn(&self, node: u16, told: Vec<Told>, full_before_ms: u64) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| bookings::learn(db, node, &told, full_before_ms))
-            .boxed()
+        self.runner().write(move |db| bookings::learn(db, node, &told, full_before_ms)).boxed()
     }
 
     fn forget(&self, now_ms: u64) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| bookings::forget(db, now_ms))
-            .boxed()
+        self.runner().write(move |db| bookings::forget(db, now_ms)).boxed()
     }
 
     fn owed(&self, now_ms: u64) -> Answer<'_, Vec<RequestId>> {
-        self.runner()
-            .read(move |db| returns::owed(db, now_ms))
-            .boxed()
+        self.runner().read(move |db| returns::owed(db, now_ms)).boxed()
     }
 
     fn give_back(&self, id: RequestId, kept: BTreeMap<u16, u64>, now_ms: u64) -> Answer<'_, bool> {
-        self.runner()
-            .write(move |db| returns::give_back(db, id, &kept, now_ms))
-            .boxed()
+        self.runner().write(move |db| returns::give_back(db, id, &kept, now_ms)).boxed()
     }
 
     fn keep(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| returns::keep(db, id, now_ms))
-            .boxed()
+        self.runner().write(move |db| returns::keep(db, id, now_ms)).boxed()
     }
 
     fn node_sets(
@@ -168,9 +146,7 @@ impl<S: Runs + fmt::Debug> Store for S {
         today: BTreeSet<u16>,
         now_ms: u64,
     ) -> Answer<'_, Vec<(u64, BTreeSet<u16>)>> {
-        self.runner()
-            .write(move |db| rows::node_sets(db, today, now_ms))
-            .boxed()
+        self.runner().write(move |db| rows::node_sets(db, today, now_ms)).boxed()
     }
 
     fn request(&self, id: RequestId) -> Answer<'_, Record> {
@@ -184,15 +160,11 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn list(&self, filter: Filter) -> Answer<'_, Vec<Record>> {
-        self.runner()
-            .read(move |db| pages::list(db, &filter))
-            .boxed()
+        self.runner().read(move |db| pages::list(db, &filter)).boxed()
     }
 
     fn page(&self, query: Query) -> Answer<'_, Page> {
-        self.runner()
-            .read(move |db| pages::page(db, &query))
-            .boxed()
+        self.runner().read(move |db| pages::page(db, &query)).boxed()
     }
 
     fn index_payments(&self, keys: KeyFinder) -> Answer<'_, Indexed> {
@@ -200,27 +172,19 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn search(&self, search: Search, known: BTreeSet<Asset>) -> Answer<'_, Found> {
-        self.runner()
-            .read(move |db| search::search(db, &search, &known))
-            .boxed()
+        self.runner().read(move |db| search::search(db, &search, &known)).boxed()
     }
 
     fn ended(&self, before_ms: u64, limit: u32, bytes: usize) -> Answer<'_, Vec<Record>> {
-        self.runner()
-            .read(move |db| archive::ended(db, before_ms, limit, bytes))
-            .boxed()
+        self.runner().read(move |db| archive::ended(db, before_ms, limit, bytes)).boxed()
     }
 
     fn archive(&self, records: Vec<Record>, now_ms: u64) -> Answer<'_, usize> {
-        self.runner()
-            .write(move |db| archive::archive(db, &records, now_ms))
-            .boxed()
+        self.runner().write(move |db| archive::archive(db, &records, now_ms)).boxed()
     }
 
     fn forget_archived(&self, before_ms: u64, limit: u32, now_ms: u64) -> Answer<'_, usize> {
-        self.runner()
-            .write(move |db| archive::forget(db, before_ms, limit, now_ms))
-            .boxed()
+        self.runner().write(move |db| archive::forget(db, before_ms, limit, now_ms)).boxed()
     }
 
     fn live(&self) -> Answer<'_, Vec<Record>> {
@@ -228,9 +192,7 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn add_receipt(&self, id: RequestId, node: u16, receipt: Bytes, now_ms: u64) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| requests::add_receipt(db, id, node, &receipt, now_ms))
-            .boxed()
+        self.runner().write(move |db| requests::add_receipt(db, id, node, &receipt, now_ms)).boxed()
     }
 
     fn add_policy(&self, row: PolicyRow) -> Answer<'_, ()> {
@@ -239,15 +201,11 @@ impl<S: Runs + fmt::Debug> Store for S {
 
     fn policies(&self) -> Answer<'_, Vec<PolicyRow>> {
         let without_acceptance = |rows: Vec<_>| rows.into_iter().map(|(row, _)| row).collect();
-        self.runner()
-            .read(move |db| rows::policies(db).map(without_acceptance))
-            .boxed()
+        self.runner().read(move |db| rows::policies(db).map(without_acceptance)).boxed()
     }
 
     fn accept_policy(&self, row: PolicyRow, acceptance: Bytes) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| rows::add_policy(db, row, acceptance))
-            .boxed()
+        self.runner().write(move |db| rows::add_policy(db, row, acceptance)).boxed()
     }
 
     fn accepted_policies(&self) -> Answer<'_, Vec<(PolicyRow, Bytes)>> {
@@ -255,27 +213,19 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn gather_consent(&self, step: Step, now_ms: u64) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| proposals::step(db, &step, now_ms))
-            .boxed()
+        self.runner().write(move |db| proposals::step(db, &step, now_ms)).boxed()
     }
 
     fn proposals(&self, base: [u8; 32], now_ms: u64) -> Answer<'_, (Vec<Proposal>, Vec<Consent>)> {
-        self.runner()
-            .read(move |db| proposals::open(db, base, now_ms))
-            .boxed()
+        self.runner().read(move |db| proposals::open(db, base, now_ms)).boxed()
     }
 
     fn proposed(&self, id: [u8; 32]) -> Answer<'_, String> {
-        self.runner()
-            .read(move |db| proposals::document(db, id))
-            .boxed()
+        self.runner().read(move |db| proposals::document(db, id)).boxed()
     }
 
     fn add_order(&self, row: OrderRow, kind: &'static str) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| rows::add_order(db, row, kind))
-            .boxed()
+        self.runner().write(move |db| rows::add_order(db, row, kind)).boxed()
     }
 
     fn orders(&self) -> Answer<'_, Vec<OrderRow>> {
@@ -283,15 +233,11 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn add_key(&self, row: KeyRow) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| rows::add_key(db, &row))
-            .boxed()
+        self.runner().write(move |db| rows::add_key(db, &row)).boxed()
     }
 
     fn step_key(&self, request_id: [u8; 32], step: KeyStep, now_ms: u64) -> Answer<'_, KeyRow> {
-        self.runner()
-            .write(move |db| rows::step_key(db, &request_id, &step, now_ms))
-            .boxed()
+        self.runner().write(move |db| rows::step_key(db, &request_id, &step, now_ms)).boxed()
     }
 
     fn keys(&self) -> Answer<'_, Vec<KeyRow>> {
@@ -311,9 +257,7 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn add_evidence(&self, row: EvidenceRow) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| rows::add_evidence(db, &row))
-            .boxed()
+        self.runner().write(move |db| rows::add_evidence(db, &row)).boxed()
     }
 
     fn evidence(&self) -> Answer<'_, Vec<EvidenceRow>> {
@@ -321,21 +265,15 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn put_key_order(&self, row: KeyOrderRow) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| lifecycle::put_order(db, &row))
-            .boxed()
+        self.runner().write(move |db| lifecycle::put_order(db, &row)).boxed()
     }
 
     fn key_orders(&self, limit: u32) -> Answer<'_, Vec<KeyOrderRow>> {
-        self.runner()
-            .read(move |db| lifecycle::orders(db, limit))
-            .boxed()
+        self.runner().read(move |db| lifecycle::orders(db, limit)).boxed()
     }
 
     fn add_sharing(&self, row: SharingRow) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| lifecycle::add_sharing(db, &row))
-            .boxed()
+        self.runner().write(move |db| lifecycle::add_sharing(db, &row)).boxed()
     }
 
     fn sharings(&self) -> Answer<'_, Vec<SharingRow>> {
@@ -343,9 +281,7 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn set_drained(&self, node: u16, drained: bool, now_ms: u64) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| lifecycle::set_drained(db, node, drained, now_ms))
-            .boxed()
+        self.runner().write(move |db| lifecycle::set_drained(db, node, drained, now_ms)).boxed()
     }
 
     fn drained(&self) -> Answer<'_, Vec<u16>> {
@@ -362,9 +298,7 @@ impl<S: Runs + fmt::Debug> Store for S {
         request: Option<RequestId>,
         now_ms: u64,
     ) -> Answer<'_, u32> {
-        self.runner()
-            .write(move |db| rows::count_failure(db, &signers, request, now_ms))
-            .boxed()
+        self.runner().write(move |db| rows::count_failure(db, &signers, request, now_ms)).boxed()
     }
 
     fn failed_sets(&self) -> Answer<'_, Vec<FailedSet>> {
@@ -378,26 +312,18 @@ impl<S: Runs + fmt::Debug> Store for S {
         detail: serde_json::Value,
         now_ms: u64,
     ) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| trail::append(db, kind, request, &detail, now_ms))
-            .boxed()
+        self.runner().write(move |db| trail::append(db, kind, request, &detail, now_ms)).boxed()
     }
 
     fn events(&self, after: u64, limit: u32) -> Answer<'_, Vec<EventRow>> {
-        self.runner()
-            .read(move |db| trail::list(db, after, limit))
-            .boxed()
+        self.runner().read(move |db| trail::list(db, after, limit)).boxed()
     }
 
     fn cut_trail(&self, last: EventRow, now_ms: u64) -> Answer<'_, ()> {
-        self.runner()
-            .write(move |db| trail::cut(db, &last, now_ms))
-            .boxed()
+        self.runner().write(move |db| trail::cut(db, &last, now_ms)).boxed()
     }
 
     fn begin(&self, now_ms: u64) -> Answer<'_, u64> {
-        self.runner()
-            .write(move |db| rows::begin(db, now_ms))
-            .boxed()
+        self.runner().write(move |db| rows::begin(db, now_ms)).boxed()
     }
 }

@@ -86,11 +86,7 @@ fn run_group(
     while let Some(job) = next {
         run_one(db, job, group)?;
         monitor.progress();
-        next = if group.len() < GROUP {
-            jobs.try_recv().ok()
-        } else {
-            None
-        };
+        next = if group.len() < GROUP { jobs.try_recv().ok() } else { None };
     }
     Ok(())
 }

@@ -20,10 +20,7 @@ async fn the_whole_limit_passes_in_one_payment_and_two_thirds_with_a_node_away()
     let refused = world.pay_much(&key, LIMIT / 3 * 2 + 1).await;
     assert_eq!(refused.state(), RequestState::Denied, "{refused:?}");
     let why = &refused.reasons[0].message;
-    assert!(
-        why.contains("node 3 is away, so at most 1333333333 would pass now"),
-        "{why}"
-    );
+    assert!(why.contains("node 3 is away, so at most 1333333333 would pass now"), "{why}");
 
     world.start_node(3);
     world.until_connected(3).await;
@@ -50,9 +47,7 @@ async fn nodes_without_a_share_vouch_and_a_lost_store_frees_nothing() {
     world.lose_store();
     world.start_coordinator().await;
     world.until_connected(4).await;
-    world
-        .until("hot", "the key is known", |key| key.state == "active")
-        .await;
+    world.until("hot", "the key is known", |key| key.state == "active").await;
     world.install_policy(&key, "").await;
     world.until_room(&key, LIMIT / 4 - FEE).await;
     let refused = world.pay_much(&key, LIMIT / 4).await;

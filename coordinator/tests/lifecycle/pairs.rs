@@ -11,22 +11,16 @@ use crate::world::{World, now_ms};
 async fn pair(world: &World) -> v1::PairState {
     let nodes = world.nodes().await;
     let statuses = nodes.iter().filter(|node| node.index == 1);
-    let mut pairs = statuses
-        .filter_map(|node| node.status.as_ref())
-        .flat_map(|status| &status.pairs);
-    pairs
-        .find(|pair| pair.peer == 2)
-        .cloned()
-        .unwrap_or_default()
+    let mut pairs =
+        statuses.filter_map(|node| node.status.as_ref()).flat_map(|status| &status.pairs);
+    pairs.find(|pair| pair.peer == 2).cloned().unwrap_or_default()
 }
 
 /// The entries that node 1 has for signatures with node 2.
 async fn entries(world: &World) -> u32 {
     let nodes = world.nodes().await;
     let statuses = nodes.iter().filter(|node| node.index == 1);
-    let pools = statuses
-        .filter_map(|node| node.status.as_ref())
-        .flat_map(|status| &status.pools);
+    let pools = statuses.filter_map(|node| node.status.as_ref()).flat_map(|status| &status.pools);
     let shared = pools.filter(|pool| pool.signers == [1, 2]);
     shared.map(|pool| pool.entries).sum()
 }
@@ -88,10 +82,7 @@ async fn a18_two_nodes_that_fell_out_work_together_again_when_people_order_it() 
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     let said = pair(&world).await;
-    assert_eq!(
-        (said.status.as_str(), said.generation, said.strikes),
-        ("active", 2, 1)
-    );
+    assert_eq!((said.status.as_str(), said.generation, said.strikes), ("active", 2, 1));
     until_entries(&world).await;
     let key = world.key("eth").await;
     assert_eq!((key.epoch, &key.public_key), (1, &made.public_key));

@@ -77,9 +77,7 @@ impl Service {
             .build()
             .expect("a runtime");
         runtime.spawn(work);
-        Self {
-            runtime: Some(runtime),
-        }
+        Self { runtime: Some(runtime) }
     }
 
     /// Ends it like a crash: nothing is finished that was not finished.
@@ -128,11 +126,7 @@ impl World {
             .map(|index| {
                 let store = base.join(format!("node-{index}.db"));
                 let made = create_store(&store, &unlock, &cluster).expect("a store");
-                NodeEntry {
-                    index,
-                    identity: made.identity,
-                    exchange: made.exchange,
-                }
+                NodeEntry { index, identity: made.identity, exchange: made.exchange }
             })
             .collect();
         let port = TcpSocket::new_v4().expect("a socket");
@@ -155,10 +149,7 @@ impl World {
                 pins: vec![*pin.as_bytes()],
             },
             nodes: entries,
-            genesis: GenesisEntry {
-                min: 2,
-                governors: governors.to_vec(),
-            },
+            genesis: GenesisEntry { min: 2, governors: governors.to_vec() },
         };
         write(&base.join("cluster.toml"), &file.render());
         let tls = "[tls]\nca = \"ca.pem\"\ncrl = \"crl.pem\"";
@@ -167,13 +158,7 @@ impl World {
         );
         write(&base.join("coordinator.toml"), &config);
         for index in 1..=nodes {
-            issue(
-                &authority,
-                &base,
-                &format!("tls-{index}"),
-                Role::Node(index),
-                &[],
-            );
+            issue(&authority, &base, &format!("tls-{index}"), Role::Node(index), &[]);
             let config = format!(
                 "schema = 1\nindex = {index}\ncluster = \"cluster.toml\"\nstore = \"node-{index}.db\"\n[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n{tls}\ncert = \"tls-{index}.pem\"\nkey = \"tls-{index}.key\"\n[link]\nheartbeat = \"300ms\"\n"
             );
@@ -289,10 +274,7 @@ impl World {
             if infos.iter().filter(up).count() == nodes {
                 return;
             }
-            assert!(
-                tokio::time::Instant::now() < end,
-                "not connected: {infos:?}"
-            );
+            assert!(tokio::time::Instant::now() < end, "not connected: {infos:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -322,11 +304,7 @@ impl World {
         let why = "a check in a test";
         let length = u32::try_from(why.len()).expect("short").to_be_bytes();
         let body = [&key, &at_ms.to_be_bytes()[..], &length, why.as_bytes()].concat();
-        let row = Change::Append {
-            table: Table::Pairs,
-            key,
-            body,
-        };
+        let row = Change::Append { table: Table::Pairs, key, body };
         let written = store.commit(vec![row], contents.mark.expect("it has run"));
         written.durable().await.expect("is written");
         drop(store);
@@ -341,13 +319,8 @@ impl World {
             threshold: 2,
             nodes: nodes.to_vec(),
         };
-        let mut stream = self
-            .operator()
-            .await
-            .create_key(request)
-            .await
-            .expect("begins")
-            .into_inner();
+        let mut stream =
+            self.operator().await.create_key(request).await.expect("begins").into_inner();
         let mut last = v1::DkgProgress::default();
         while let Some(progress) = stream.message().await.expect("goes on") {
             last = progress;
@@ -405,12 +378,7 @@ impl World {
                 .iter()
                 .zip(&packages)
                 .map(|(key, package)| {
-                    (
-                        key.name.as_str(),
-                        package,
-                        key.next_attempt,
-                        key.next_attempt + 3,
-                    )
+                    (key.name.as_str(), package, key.next_attempt, key.next_attempt + 3)
                 })
                 .collect(),
             members: members.iter().copied().collect(),
@@ -428,10 +396,7 @@ impl World {
             let signed = SignedStatement::sign(&statement, &person_key(name));
             signed.expect("signs").encode().into()
         };
-        v1::KeyOrderRequest {
-            statements: people.iter().map(sign).collect(),
-            dry_run: false,
-        }
+        v1::KeyOrderRequest { statements: people.iter().map(sign).collect(), dry_run: false }
     }
 
     pub(crate) async fn submit(
@@ -450,17 +415,10 @@ impl World {
 
     /// Follows an order to its end.
     pub(crate) async fn ended(&self, request: [u8; 32]) -> v1::OrderStatus {
-        let query = v1::OrderQuery {
-            request_id: request.to_vec().into(),
-        };
+        let query = v1::OrderQuery { request_id: request.to_vec().into() };
         let follow = async {
-            let mut stream = self
-                .operator()
-                .await
-                .watch_order(query)
-                .await
-                .expect("there")
-                .into_inner();
+            let mut stream =
+                self.operator().await.watch_order(query).await.expect("there").into_inner();
             let mut keys: BTreeMap<Vec<u8>, v1::OrderKey> = BTreeMap::new();
             let mut last = v1::OrderStatus::default();
             while let Some(status) = stream.message().await.expect("goes on") {
@@ -472,9 +430,7 @@ impl World {
             last.keys = keys.into_values().collect();
             last
         };
-        tokio::time::timeout(PATIENCE, follow)
-            .await
-            .expect("it ends")
+        tokio::time::timeout(PATIENCE, follow).await.expect("it ends")
     }
 
     pub(crate) async fn done(&self, plan: Plan) -> v1::OrderStatus {
@@ -533,9 +489,7 @@ impl World {
             for asked in [lamports, lamports + 1] {
                 let intent = transfer(key, asked, self.payments + 1);
                 let signed = SignedIntent::sign(intent, &person_key("svc:payout")).expect("signs");
-                let request = v1::SubmitRequest {
-                    signed_intent: signed.encode().into(),
-                };
+                let request = v1::SubmitRequest { signed_intent: signed.encode().into() };
                 let status = client.explain(request).await.expect("answers").into_inner();
                 denied.push(status.state() == v1::RequestState::Denied);
             }
@@ -562,23 +516,15 @@ impl World {
         let message = intent.raw_tx.clone();
         let signed = SignedIntent::sign(intent, &person_key("svc:payout")).expect("signs");
         let mut client = QuorateClient::new(self.channel(Role::Client).await);
-        let submit = v1::SubmitRequest {
-            signed_intent: signed.encode().into(),
-        };
+        let submit = v1::SubmitRequest { signed_intent: signed.encode().into() };
         let end = tokio::time::Instant::now() + PATIENCE;
         loop {
-            let status = client
-                .submit(submit.clone())
-                .await
-                .expect("is taken")
-                .into_inner();
+            let status = client.submit(submit.clone()).await.expect("is taken").into_inner();
             match status.state() {
                 v1::RequestState::Released => {
                     let signature = Signature::from_slice(&status.signature).expect("64 bytes");
                     let public = VerifyingKey::from_bytes(&public).expect("a point");
-                    public
-                        .verify_strict(&message, &signature)
-                        .expect("the key's signature");
+                    public.verify_strict(&message, &signature).expect("the key's signature");
                     return status;
                 }
                 v1::RequestState::Reserved

@@ -114,15 +114,10 @@ impl Books {
     }
 
     pub(crate) fn rooms(&self, query: &v1::RoomQuery) -> v1::Booked {
-        let sum = v1::BookedAt {
-            at_ms: now_ms(),
-            part: self.total().to_be_bytes().to_vec().into(),
-        };
+        let sum =
+            v1::BookedAt { at_ms: now_ms(), part: self.total().to_be_bytes().to_vec().into() };
         let meter = v1::MeterBooked { sums: vec![sum] };
-        v1::Booked {
-            meters: vec![meter; query.meters.len()],
-            since_ms: 0,
-        }
+        v1::Booked { meters: vec![meter; query.meters.len()], since_ms: 0 }
     }
 
     pub(crate) fn waive(

@@ -27,11 +27,7 @@ async fn a75_a_flood_is_shed_per_certificate_and_others_are_served() {
     assert_eq!(status.code(), Code::ResourceExhausted);
     let failure = Failure::from(&status);
     assert_eq!(failure.code(), FailureCode::Limit);
-    assert!(
-        failure.hint.starts_with("call again in "),
-        "{}",
-        failure.hint
-    );
+    assert!(failure.hint.starts_with("call again in "), "{}", failure.hint);
     let mut other =
         v1::quorate_client::QuorateClient::new(cluster.channel(Role::Operator, &running).await);
     assert!(other.get_cluster(v1::ClusterQuery {}).await.is_ok());
@@ -42,25 +38,13 @@ async fn a75_a_huge_message_is_refused_and_the_next_call_is_answered() {
     let (cluster, running) = start("");
     cluster.install_policy(&running).await;
     let mut client = cluster.client(&running).await;
-    let huge = v1::SubmitRequest {
-        signed_intent: vec![0; 8 << 20].into(),
-    };
+    let huge = v1::SubmitRequest { signed_intent: vec![0; 8 << 20].into() };
     let status = client.submit(huge).await.expect_err("too large");
-    assert!(
-        matches!(status.code(), Code::OutOfRange | Code::ResourceExhausted),
-        "{status:?}"
-    );
-    let large = v1::SubmitRequest {
-        signed_intent: vec![0; 200 << 10].into(),
-    };
-    let status = client
-        .submit(large)
-        .await
-        .expect_err("no intent is so large");
+    assert!(matches!(status.code(), Code::OutOfRange | Code::ResourceExhausted), "{status:?}");
+    let large = v1::SubmitRequest { signed_intent: vec![0; 200 << 10].into() };
+    let status = client.submit(large).await.expect_err("no intent is so large");
     assert_eq!(Failure::from(&status).code(), FailureCode::Malformed);
-    let garbage = v1::SubmitRequest {
-        signed_intent: vec![0xFF; 300].into(),
-    };
+    let garbage = v1::SubmitRequest { signed_intent: vec![0xFF; 300].into() };
     let status = client.submit(garbage).await.expect_err("garbage");
     assert_eq!(Failure::from(&status).code(), FailureCode::Malformed);
     assert!(client.get_cluster(v1::ClusterQuery {}).await.is_ok());
@@ -74,38 +58,20 @@ async fn a75_live_requests_and_watchers_are_bounded() {
     let mut ids = Vec::new();
     for number in 1..=2 {
         let request = submission(cluster.intent(number, 5_000_000));
-        ids.push(
-            client
-                .submit(request)
-                .await
-                .expect("answers")
-                .into_inner()
-                .request_id,
-        );
+        ids.push(client.submit(request).await.expect("answers").into_inner().request_id);
     }
-    let third = client
-        .submit(submission(cluster.intent(3, 5_000_000)))
-        .await
-        .expect_err("full");
+    let third = client.submit(submission(cluster.intent(3, 5_000_000))).await.expect_err("full");
     assert_eq!(Failure::from(&third).code(), FailureCode::Limit);
-    let watch = |id: &prost::bytes::Bytes| v1::RequestQuery {
-        request_id: id.clone(),
-    };
+    let watch = |id: &prost::bytes::Bytes| v1::RequestQuery { request_id: id.clone() };
     let first = client.watch_request(watch(&ids[0])).await.expect("follows");
-    let second = client
-        .watch_request(watch(&ids[1]))
-        .await
-        .expect_err("one at a time");
+    let second = client.watch_request(watch(&ids[1])).await.expect_err("one at a time");
     assert_eq!(Failure::from(&second).code(), FailureCode::Limit);
     drop(first);
     for attempt in 0..LOOKS {
         if client.watch_request(watch(&ids[1])).await.is_ok() {
             return;
         }
-        assert!(
-            attempt < LOOKS - 1,
-            "the place of a watcher that left is not given back"
-        );
+        assert!(attempt < LOOKS - 1, "the place of a watcher that left is not given back");
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
 }
@@ -119,27 +85,16 @@ async fn a96_the_same_key_with_another_body_is_refused_and_changes_nothing() {
     let first = cluster.intent(1, 1_000);
     let mut other = cluster.intent(2, 2_000);
     other.idempotency_key.clone_from(&first.idempotency_key);
-    let released = client
-        .submit(submission(first.clone()))
-        .await
-        .expect("answers")
-        .into_inner();
+    let released = client.submit(submission(first.clone())).await.expect("answers").into_inner();
     assert_eq!(released.state(), RequestState::Released);
-    let refused = client
-        .submit(submission(other))
-        .await
-        .expect_err("conflict");
+    let refused = client.submit(submission(other)).await.expect_err("conflict");
     assert_eq!(
         (refused.code(), Failure::from(&refused).code()),
         (Code::AlreadyExists, FailureCode::Conflict)
     );
     let mut same_transaction = first;
     same_transaction.idempotency_key = "another".into();
-    let twin = client
-        .submit(submission(same_transaction))
-        .await
-        .expect("answers")
-        .into_inner();
+    let twin = client.submit(submission(same_transaction)).await.expect("answers").into_inner();
     assert_eq!(twin.state(), RequestState::Denied);
     assert_eq!(twin.reasons[0].code, "conflict");
 }
@@ -170,9 +125,7 @@ async fn a75_whoever_does_not_read_its_answers_is_given_no_more() {
     assert_eq!(whole.into_inner().requests.len(), 100);
 
     let mut idle = cluster.channel(Role::Client, &running).await;
-    std::future::poll_fn(|cx| idle.poll_ready(cx))
-        .await
-        .expect("connected");
+    std::future::poll_fn(|cx| idle.poll_ready(cx)).await.expect("connected");
     let (mut unread, mut refused) = (Vec::new(), None);
     while refused.is_none() && unread.len() < 20 {
         unread.push(idle.call(list()).await.expect("an answer begins"));

@@ -91,9 +91,7 @@ fn with_times(options: &str) -> String {
 }
 
 pub(crate) fn now_ms() -> u64 {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .expect("after 1970");
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
     u64::try_from(since.as_millis()).expect("fits")
 }
 
@@ -142,27 +140,16 @@ impl Cluster {
         let committee = Committee::new(3, COMMITTEE_SEED);
         let mut simulator = Simulator::start_with(committee, Purpose::Ed25519, 2, 7);
         simulator.run();
-        let order: Vec<_> = (1..=3)
-            .map(|index| simulator.committee.node(index))
-            .collect();
+        let order: Vec<_> = (1..=3).map(|index| simulator.committee.node(index)).collect();
         let outputs: Vec<_> = order
             .iter()
-            .map(|node| {
-                simulator
-                    .results
-                    .remove(node)
-                    .expect("ended")
-                    .expect("made a key")
-            })
+            .map(|node| simulator.results.remove(node).expect("ended").expect("made a key"))
             .collect();
         let parts: BTreeMap<u16, _> = (1_u16..)
             .zip(&order)
             .map(|(index, node)| (index, outputs[0].certificate.parts()[node].clone().into()))
             .collect();
-        let shares: Vec<_> = outputs
-            .into_iter()
-            .map(|output| Arc::new(output.share))
-            .collect();
+        let shares: Vec<_> = outputs.into_iter().map(|output| Arc::new(output.share)).collect();
 
         Self::with_key(options, &simulator.committee, shares, parts, None)
     }
@@ -171,21 +158,13 @@ impl Cluster {
     pub(crate) fn ecdsa(options: &str) -> Self {
         let signers = Signers::deal(Purpose::Ecdsa, 2, 3, COMMITTEE_SEED);
         let shares = (1..=3).map(|index| {
-            let bytes = signers
-                .share(&signers.committee.node(index))
-                .dangerous_to_bytes();
+            let bytes = signers.share(&signers.committee.node(index)).dangerous_to_bytes();
             Arc::new(KeyShare::dangerous_from_bytes(&bytes).expect("a share"))
         });
         // The store keeps parts of certificates; whoever reads a key that is active does not look at them.
         let parts = (1..=3).map(|index| (index, vec![1].into())).collect();
         let committee = Committee::new(3, COMMITTEE_SEED);
-        Self::with_key(
-            options,
-            &committee,
-            shares.collect(),
-            parts,
-            Some(Arc::new(signers)),
-        )
+        Self::with_key(options, &committee, shares.collect(), parts, Some(Arc::new(signers)))
     }
 
     fn with_key(
@@ -195,19 +174,11 @@ impl Cluster {
         parts: BTreeMap<u16, prost::bytes::Bytes>,
         signers: Option<Arc<Signers>>,
     ) -> Self {
-        let identities: Vec<_> = (1..=3)
-            .map(|index| Arc::clone(committee.identity(index)))
-            .collect();
+        let identities: Vec<_> =
+            (1..=3).map(|index| Arc::clone(committee.identity(index))).collect();
         let nodes = (1..=3).map(|index| {
-            let member = *committee
-                .roster
-                .get(&committee.node(index))
-                .expect("member");
-            NodeEntry {
-                index,
-                identity: *member.identity.as_bytes(),
-                exchange: member.exchange,
-            }
+            let member = *committee.roster.get(&committee.node(index)).expect("member");
+            NodeEntry { index, identity: *member.identity.as_bytes(), exchange: member.exchange }
         });
         let nodes: Vec<NodeEntry> = nodes.collect();
         let folder = tempfile::tempdir().expect("folder");
@@ -215,9 +186,7 @@ impl Cluster {
         let authority =
             make_ca(&cluster_id(), Validity::days(now_ms() / 1_000, 30)).expect("authority");
         write(&base.join("ca.pem"), authority.cert_pem());
-        let crl = authority
-            .crl(&[], 1, Validity::days(now_ms() / 1_000, 30))
-            .expect("list");
+        let crl = authority.crl(&[], 1, Validity::days(now_ms() / 1_000, 30)).expect("list");
         write(&base.join("crl.pem"), &crl);
         let pin = issue(&authority, &base, "coordinator", Role::Coordinator, &[NAME]);
         let file = ClusterFile {
@@ -246,15 +215,7 @@ impl Cluster {
             "schema = 1\ncluster = \"cluster.toml\"\nlisten = \"127.0.0.1:0\"\n[tls]\nca = \"ca.pem\"\ncrl = \"crl.pem\"\ncert = \"coordinator.pem\"\nkey = \"coordinator.key\"\n{options}"
         );
         write(&config, &text);
-        let cluster = Self {
-            folder,
-            authority,
-            identities,
-            shares,
-            signers,
-            file,
-            config,
-        };
+        let cluster = Self { folder, authority, identities, shares, signers, file, config };
         cluster.store_key(parts);
         cluster
     }
@@ -276,14 +237,8 @@ impl Cluster {
         let package = self.shares[0].public().encode();
         Runtime::new().expect("runtime").block_on(async {
             store.add_key(row).await.expect("stored");
-            store
-                .step_key([1; 32], KeyStep::Certify(parts), 1)
-                .await
-                .expect("stored");
-            store
-                .step_key([1; 32], KeyStep::Activate(package.into()), 2)
-                .await
-                .expect("stored");
+            store.step_key([1; 32], KeyStep::Certify(parts), 1).await.expect("stored");
+            store.step_key([1; 32], KeyStep::Activate(package.into()), 2).await.expect("stored");
         });
     }
 
@@ -337,9 +292,7 @@ impl Cluster {
 
     /// Moves what the store has of keys into a database that coordinators share.
     pub(crate) fn share_keys(&self, database: &str) {
-        let rows = Runtime::new()
-            .expect("runtime")
-            .block_on(self.store().keys());
+        let rows = Runtime::new().expect("runtime").block_on(self.store().keys());
         let address = Postgres::address(database, None).expect("an address");
         let shared = Postgres::open(&address).expect("opens");
         Runtime::new().expect("runtime").block_on(async {
@@ -388,12 +341,7 @@ impl Cluster {
             let _dropped = stopped.await;
         }));
         let address = runtime.block_on(async { address.await.expect("starts") });
-        Running {
-            address,
-            runtime: Some(runtime),
-            stop: Some(stop),
-            ended: Some(ended),
-        }
+        Running { address, runtime: Some(runtime), stop: Some(stop), ended: Some(ended) }
     }
 
     /// Certificate files of a role, made at first use.
@@ -418,10 +366,7 @@ impl Cluster {
     /// Connects with a client certificate that is issued to `holder`.
     pub(crate) async fn channel_of(&self, holder: &str, running: &Running) -> Channel {
         let validity = Validity::days(now_ms() / 1_000, 30);
-        let issued = self
-            .authority
-            .issue_client(holder, validity)
-            .expect("issues");
+        let issued = self.authority.issue_client(holder, validity).expect("issues");
         let files = Files {
             cert: self.folder.path().join(format!("holder-{holder}.pem")),
             key: self.folder.path().join(format!("holder-{holder}.key")),
@@ -433,13 +378,7 @@ impl Cluster {
     }
 
     async fn connect(&self, files: Files, running: &Running) -> Channel {
-        let pins = self
-            .file
-            .coordinator
-            .pins
-            .iter()
-            .map(|pin| SpkiPin::from_bytes(*pin))
-            .collect();
+        let pins = self.file.coordinator.pins.iter().map(|pin| SpkiPin::from_bytes(*pin)).collect();
         let address = running.address.to_string();
         dial::connect(Target::new(files, cluster_id(), &address, NAME, pins))
             .await
@@ -460,8 +399,7 @@ impl Cluster {
         let before = PolicyHash::of(self.policy().as_bytes());
         let version = format!("version = 2\nprev_hash = \"{before}\"");
         let text = self.policy().replace("version = 1", &version);
-        self.install(running, text.replace("\"hot\"", "\"cold\""), 2)
-            .await;
+        self.install(running, text.replace("\"hot\"", "\"cold\""), 2).await;
     }
 
     pub(crate) async fn install(
@@ -485,22 +423,12 @@ impl Cluster {
             document: text.into_bytes().into(),
             signatures: vec![signed.encode().into()],
         };
-        let proposed = operator
-            .propose_policy(install.clone())
-            .await
-            .expect("acceptable")
-            .into_inner();
+        let proposed =
+            operator.propose_policy(install.clone()).await.expect("acceptable").into_inner();
         assert_eq!((proposed.version, proposed.active), (version, false));
-        let info = operator
-            .install_policy(install.clone())
-            .await
-            .expect("installed")
-            .into_inner();
+        let info = operator.install_policy(install.clone()).await.expect("installed").into_inner();
         assert_eq!((info.version, info.active), (version, true));
-        operator
-            .install_policy(install)
-            .await
-            .expect("again is no error");
+        operator.install_policy(install).await.expect("again is no error");
         hash
     }
 
@@ -526,20 +454,11 @@ impl Cluster {
     }
 
     fn chain(&self) -> &'static str {
-        if self.signers.is_some() {
-            "ethereum:1"
-        } else {
-            "solana:devnet"
-        }
+        if self.signers.is_some() { "ethereum:1" } else { "solana:devnet" }
     }
 
     pub(crate) fn wallet_key(&self) -> [u8; 32] {
-        self.shares[0]
-            .public()
-            .public_key()
-            .as_slice()
-            .try_into()
-            .expect("32 bytes")
+        self.shares[0].public().public_key().as_slice().try_into().expect("32 bytes")
     }
 
     /// A transfer; `number` makes it and its idempotency key different from others.
@@ -565,14 +484,8 @@ impl Cluster {
 
     fn solana_transfer(&self, number: u8, lamports: u64) -> Vec<u8> {
         let from = Address::from_bytes(self.wallet_key());
-        build::transfer(
-            from,
-            Address::from_bytes([9; 32]),
-            lamports,
-            [number; 32],
-            Version::V0,
-        )
-        .expect("builds")
+        build::transfer(from, Address::from_bytes([9; 32]), lamports, [number; 32], Version::V0)
+            .expect("builds")
     }
 }
 
@@ -606,9 +519,7 @@ pub(crate) fn signed(intent: Intent) -> SignedIntent {
 }
 
 pub(crate) fn submission(intent: Intent) -> v1::SubmitRequest {
-    v1::SubmitRequest {
-        signed_intent: signed(intent).encode().into(),
-    }
+    v1::SubmitRequest { signed_intent: signed(intent).encode().into() }
 }
 
 pub(crate) fn common(name: &str) -> Common {
@@ -628,10 +539,7 @@ pub(crate) fn common(name: &str) -> Common {
 
 pub(crate) fn sign(statement: &Statement) -> prost::bytes::Bytes {
     let key = person_key(&statement.common().person);
-    SignedStatement::sign(statement, &key)
-        .expect("signs")
-        .encode()
-        .into()
+    SignedStatement::sign(statement, &key).expect("signs").encode().into()
 }
 
 /// A vote of `name` on what the coordinator shows.
@@ -642,27 +550,17 @@ pub(crate) fn vote(
     decision: Decision,
     lines: &[String],
 ) -> prost::bytes::Bytes {
-    let approval = Approval::new(
-        common(name),
-        intent,
-        *policy.as_bytes(),
-        decision,
-        lines.to_vec(),
-    );
+    let approval =
+        Approval::new(common(name), intent, *policy.as_bytes(), decision, lines.to_vec());
     sign(&Statement::Approval(approval))
 }
 
 pub(crate) fn cancellation(name: &str, request: [u8; 32]) -> prost::bytes::Bytes {
-    sign(&Statement::Cancel(Cancel {
-        common: common(name),
-        request,
-    }))
+    sign(&Statement::Cancel(Cancel { common: common(name), request }))
 }
 
 pub(crate) fn freeze(name: &str) -> prost::bytes::Bytes {
-    sign(&Statement::Freeze(Freeze {
-        common: common(name),
-    }))
+    sign(&Statement::Freeze(Freeze { common: common(name) }))
 }
 
 pub(crate) fn issue(
@@ -672,9 +570,8 @@ pub(crate) fn issue(
     role: Role,
     names: &[&str],
 ) -> SpkiPin {
-    let issued = authority
-        .issue(role, names, Validity::days(now_ms() / 1_000, 30))
-        .expect("issues");
+    let issued =
+        authority.issue(role, names, Validity::days(now_ms() / 1_000, 30)).expect("issues");
     write(&base.join(format!("{name}.pem")), &issued.cert_pem);
     write(&base.join(format!("{name}.key")), &issued.key_pem);
     issued.leaf.pin

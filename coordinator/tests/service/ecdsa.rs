@@ -65,9 +65,8 @@ impl Peers {
         let nodes = self.signers.set(set);
         let mut entries = self.entries.lock().expect("lock");
         let held = |entries: &BTreeMap<(u16, [u8; 32]), PoolEntry>, by: u16| -> Vec<[u8; 32]> {
-            let own = entries
-                .iter()
-                .filter(|((of, _), entry)| *of == by && *entry.signers() == nodes);
+            let own =
+                entries.iter().filter(|((of, _), entry)| *of == by && *entry.signers() == nodes);
             own.map(|((_, name), _)| *name).collect()
         };
         let shared = held(&entries, index).into_iter().any(|name| {
@@ -77,12 +76,7 @@ impl Peers {
         if !shared {
             let seed = self.made.fetch_add(1, Ordering::Relaxed);
             for (node, entry) in self.signers.preprocess(&nodes, seed) {
-                let of = self
-                    .signers
-                    .committee
-                    .roster
-                    .index(&node)
-                    .expect("a member");
+                let of = self.signers.committee.roster.index(&node).expect("a member");
                 entries.insert((of.get(), *entry.name().as_bytes()), entry);
             }
         }
@@ -205,20 +199,12 @@ impl Actor {
     fn open(&mut self, open: &v1::EcdsaOpen) -> Answer {
         let signers = &self.peers.signers;
         let name: [u8; 32] = open.entry.as_ref().try_into().expect("32 bytes");
-        let entry = self
-            .peers
-            .entries
-            .lock()
-            .expect("lock")
-            .remove(&(self.index, name));
+        let entry = self.peers.entries.lock().expect("lock").remove(&(self.index, name));
         let Some(entry) = entry else {
             return no(FailureCode::Replayed, Vec::new());
         };
-        let set: Vec<u16> = open
-            .signers
-            .iter()
-            .map(|index| u16::try_from(*index).expect("small"))
-            .collect();
+        let set: Vec<u16> =
+            open.signers.iter().map(|index| u16::try_from(*index).expect("small")).collect();
         let intent = SignedIntent::decode(&open.signed_intent).expect("decodes");
         let request = SigningRequest::new(
             &signers.public,
@@ -229,9 +215,8 @@ impl Actor {
         );
         let node = signers.committee.node(self.index);
         let mut source = rng(u64::from_be_bytes(name[..8].try_into().expect("8 bytes")));
-        let (state, envelope) = signers
-            .open(&node, entry, &request.expect("valid"), &mut source)
-            .expect("opens");
+        let (state, envelope) =
+            signers.open(&node, entry, &request.expect("valid"), &mut source).expect("opens");
         self.states.insert(name, state);
         Answer::EcdsaRound1(v1::EcdsaRound1 {
             entry: open.entry.clone(),
@@ -245,9 +230,8 @@ impl Actor {
         let state = self.states.remove(&name).expect("opened before");
         let openings: Vec<Vec<u8>> = finish.round1.iter().map(|bytes| bytes.to_vec()).collect();
         let identity = committee.identity(self.index);
-        let (mut envelope, responded) = state
-            .respond_accountably(&committee.roster, identity, &openings)
-            .expect("responds");
+        let (mut envelope, responded) =
+            state.respond_accountably(&committee.roster, identity, &openings).expect("responds");
         self.answered.insert(name, responded);
         if lies {
             envelope = committee.reseal(&envelope, |_, body| body[31] ^= 1);
@@ -292,9 +276,8 @@ async fn connect(
     for (index, script) in (1_u16..).zip(scripts) {
         let boot_id = [u8::try_from(index).expect("small"); 16];
         let identity = Arc::clone(&cluster.identities[usize::from(index) - 1]);
-        let (out, mut stream) = greet(cluster, running, index, &identity, boot_id)
-            .await
-            .expect("greets");
+        let (out, mut stream) =
+            greet(cluster, running, index, &identity, boot_id).await.expect("greets");
         let (script, opened) = (Arc::new(Mutex::new(script)), Arc::<AtomicUsize>::default());
         let shown = Arc::default();
         let mut actor = Actor {
@@ -321,11 +304,7 @@ async fn connect(
                 let Some(answer) = answer.filter(|_| frame.call_id != 0) else {
                     continue;
                 };
-                let answer = NodeFrame {
-                    version: 1,
-                    call_id: frame.call_id,
-                    body: Some(answer),
-                };
+                let answer = NodeFrame { version: 1, call_id: frame.call_id, body: Some(answer) };
                 if out.send(answer).await.is_err() {
                     return;
                 }
@@ -333,13 +312,7 @@ async fn connect(
         });
         // A new node is shown all evidence and then asked what it has booked: what comes up before that, it may be shown twice.
         until("the welcome", || welcomed.load(Ordering::Relaxed)).await;
-        nodes.push(Node {
-            script,
-            opened,
-            shown,
-            say,
-            task,
-        });
+        nodes.push(Node { script, opened, shown, say, task });
     }
     wait_connected(cluster, running, 3).await;
     nodes
@@ -354,21 +327,14 @@ fn peers(cluster: &Cluster) -> Arc<Peers> {
 }
 
 fn opened(nodes: &[Node]) -> Vec<usize> {
-    nodes
-        .iter()
-        .map(|node| node.opened.load(Ordering::Relaxed))
-        .collect()
+    nodes.iter().map(|node| node.opened.load(Ordering::Relaxed)).collect()
 }
 
 /// Signs one payment; the signature is verified by a library under the key of the wallet.
 async fn pay(cluster: &Cluster, running: &Running, number: u8) -> v1::RequestStatus {
     let intent = cluster.intent(number, 1_000);
     let mut client = cluster.client(running).await;
-    let status = client
-        .submit(submission(intent.clone()))
-        .await
-        .expect("answers")
-        .into_inner();
+    let status = client.submit(submission(intent.clone())).await.expect("answers").into_inner();
     if status.state() == RequestState::Released {
         let signature = status.signatures[0].as_ref();
         assert_eq!((status.signatures.len(), signature.len()), (1, 65));
@@ -380,11 +346,7 @@ async fn pay(cluster: &Cluster, running: &Running, number: u8) -> v1::RequestSta
             &Payload::Keccak256(&intent.raw_tx),
         );
         let both = signature[..64].try_into().expect("64 bytes");
-        assert!(verify::ecdsa_verify(
-            &signers.public.public_key(),
-            request.digest(),
-            both
-        ));
+        assert!(verify::ecdsa_verify(&signers.public.public_key(), request.digest(), both));
         assert_eq!(status.signed_tx[0], 0x02);
         assert_eq!(status.signers.len(), 2);
     }
@@ -420,42 +382,23 @@ async fn two_of_three_sign_for_ethereum_and_the_answer_survives_a_crash() {
     let first = pay(&cluster, &running, 1).await;
     assert_eq!(first.state(), RequestState::Released, "{:?}", first.failure);
     let second = pay(&cluster, &running, 2).await;
-    assert_eq!(
-        second.state(),
-        RequestState::Released,
-        "{:?}",
-        second.failure
-    );
+    assert_eq!(second.state(), RequestState::Released, "{:?}", second.failure);
     for phase in ["entry", "open", "respond", "total"] {
-        assert!(
-            first.timings_us.contains_key(phase),
-            "{phase} is not measured"
-        );
+        assert!(first.timings_us.contains_key(phase), "{phase} is not measured");
     }
     let before = opened(&nodes);
-    assert_eq!(
-        before.iter().sum::<usize>(),
-        4,
-        "two openings per signature"
-    );
+    assert_eq!(before.iter().sum::<usize>(), 4, "two openings per signature");
     drop(nodes);
-    tokio::task::spawn_blocking(move || running.crash())
-        .await
-        .expect("ends");
+    tokio::task::spawn_blocking(move || running.crash()).await.expect("ends");
     let running = start_again(&cluster);
     let intent = first.signed_intent.clone();
     let mut client = cluster.client(&running).await;
     let again = client
-        .submit(v1::SubmitRequest {
-            signed_intent: intent,
-        })
+        .submit(v1::SubmitRequest { signed_intent: intent })
         .await
         .expect("answers")
         .into_inner();
-    assert_eq!(
-        (again.signatures, again.signed_tx),
-        (first.signatures, first.signed_tx)
-    );
+    assert_eq!((again.signatures, again.signed_tx), (first.signatures, first.signed_tx));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -471,11 +414,7 @@ async fn the_last_of_a_limit_is_signed_with_vouchers_of_all_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_silent_or_refusing_signer_costs_an_entry_and_another_set_signs() {
-    for script in [
-        Script::Silent,
-        Script::SpeaksLater,
-        Script::Refuses(FailureCode::Unavailable),
-    ] {
+    for script in [Script::Silent, Script::SpeaksLater, Script::Refuses(FailureCode::Unavailable)] {
         let impatient = "[signing]\nanswer_timeout = \"3s\"\nlate_after = \"400ms\"\n";
         let options = QUICK.replace("[signing]\n", impatient);
         let (cluster, running) = start_with(&options, Cluster::ecdsa);
@@ -485,12 +424,7 @@ async fn a_silent_or_refusing_signer_costs_an_entry_and_another_set_signs() {
         *nodes[0].script.lock().expect("lock") = script;
         for number in 1..=3 {
             let status = pay(&cluster, &running, number).await;
-            assert_eq!(
-                status.state(),
-                RequestState::Released,
-                "{:?}",
-                status.failure
-            );
+            assert_eq!(status.state(), RequestState::Released, "{:?}", status.failure);
             assert_eq!(status.signers, [2, 3]);
         }
         let mut client = cluster.client(&running).await;
@@ -516,17 +450,9 @@ async fn an_accusation_parts_two_nodes_for_good_and_both_go_on_with_others() {
         session: vec![7; 32].into(),
         at_ms: now_ms(),
     };
-    let say = |body| NodeFrame {
-        version: 1,
-        call_id: 0,
-        body: Some(body),
-    };
+    let say = |body| NodeFrame { version: 1, call_id: 0, body: Some(body) };
     for _ in 0..40 {
-        nodes[0]
-            .say
-            .send(say(Answer::PairAlarm(alarm.clone())))
-            .await
-            .expect("open");
+        nodes[0].say.send(say(Answer::PairAlarm(alarm.clone()))).await.expect("open");
     }
     wait_alarm(&cluster).await;
     for node in &nodes {
@@ -534,26 +460,13 @@ async fn an_accusation_parts_two_nodes_for_good_and_both_go_on_with_others() {
     }
     for number in 1..=6 {
         let status = pay(&cluster, &running, number).await;
-        assert_eq!(
-            status.state(),
-            RequestState::Released,
-            "{:?}",
-            status.failure
-        );
-        assert!(
-            status.signers == [1, 3] || status.signers == [2, 3],
-            "{:?}",
-            status.signers
-        );
+        assert_eq!(status.state(), RequestState::Released, "{:?}", status.failure);
+        assert!(status.signers == [1, 3] || status.signers == [2, 3], "{:?}", status.signers);
     }
     drop(nodes);
     running.stop().await;
     let alerts = alerts(&cluster).await;
-    assert_eq!(
-        alerts.matches("pair alarm").count(),
-        1,
-        "said often, stored once: {alerts}"
-    );
+    assert_eq!(alerts.matches("pair alarm").count(), 1, "said often, stored once: {alerts}");
     assert!(alerts.contains("a multiplication check failed"), "{alerts}");
 }
 
@@ -568,11 +481,7 @@ async fn an_accusation_in_the_second_round_is_followed_by_another_set() {
     for number in 1..=3 {
         let status = pay(&cluster, &running, number).await;
         if status.signers.contains(&1) {
-            assert_ne!(
-                status.signers,
-                [1, 2],
-                "the disputed pair is never asked again"
-            );
+            assert_ne!(status.signers, [1, 2], "the disputed pair is never asked again");
         }
         released += usize::from(status.state() == RequestState::Released);
     }
@@ -587,21 +496,11 @@ async fn a_signature_that_does_not_verify_is_an_alert_and_never_leaves() {
     let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
-    let nodes = connect(
-        &cluster,
-        &running,
-        &peers,
-        [Script::Lies, Script::Honest, Script::Honest],
-    )
-    .await;
+    let nodes =
+        connect(&cluster, &running, &peers, [Script::Lies, Script::Honest, Script::Honest]).await;
     for number in 1..=8 {
         let status = pay(&cluster, &running, number).await;
-        assert_eq!(
-            status.state(),
-            RequestState::Released,
-            "{:?}",
-            status.failure
-        );
+        assert_eq!(status.state(), RequestState::Released, "{:?}", status.failure);
         assert_eq!(status.signers, [2, 3]);
     }
     // Three failures of a set stop it, so the liar is soon asked no more.
@@ -610,11 +509,7 @@ async fn a_signature_that_does_not_verify_is_an_alert_and_never_leaves() {
     drop(nodes);
     running.stop().await;
     let alerts = alerts(&cluster).await;
-    assert_eq!(
-        alerts.matches("signature does not verify").count(),
-        before,
-        "{alerts}"
-    );
+    assert_eq!(alerts.matches("signature does not verify").count(), before, "{alerts}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -624,34 +519,17 @@ async fn without_a_quorum_a_request_waits_and_is_signed_when_there_is_one() {
     cluster.install_policy(&running).await;
     let peers = peers(&cluster);
     let refuses = Script::Refuses(FailureCode::Unavailable);
-    let nodes = connect(
-        &cluster,
-        &running,
-        &peers,
-        [Script::Honest, refuses, refuses],
-    )
-    .await;
+    let nodes = connect(&cluster, &running, &peers, [Script::Honest, refuses, refuses]).await;
     let status = pay(&cluster, &running, 1).await;
-    assert_eq!(
-        status.state(),
-        RequestState::Signing,
-        "{:?}",
-        status.failure
-    );
+    assert_eq!(status.state(), RequestState::Signing, "{:?}", status.failure);
     for node in &nodes {
         *node.script.lock().expect("lock") = Script::Honest;
     }
     let mut client = cluster.client(&running).await;
     let mut last = status.clone();
     for _ in 0..LOOKS {
-        let query = v1::RequestQuery {
-            request_id: status.request_id.clone(),
-        };
-        let now = client
-            .get_request(query)
-            .await
-            .expect("answers")
-            .into_inner();
+        let query = v1::RequestQuery { request_id: status.request_id.clone() };
+        let now = client.get_request(query).await.expect("answers").into_inner();
         if now.state() == RequestState::Released {
             return;
         }

@@ -19,23 +19,10 @@ const IMPATIENT: &str =
     "[signing]\nanswer_timeout = \"500ms\"\nlate_after = \"100ms\"\nretry_first = \"50ms\"\n";
 
 fn assert_released(cluster: &Cluster, status: &v1::RequestStatus, raw_tx: &[u8]) {
-    assert_eq!(
-        status.state(),
-        RequestState::Released,
-        "{:?} {:?}",
-        status.failure,
-        status.reasons
-    );
+    assert_eq!(status.state(), RequestState::Released, "{:?} {:?}", status.failure, status.reasons);
     let signature: [u8; 64] = status.signature.as_ref().try_into().expect("64 bytes");
-    assert!(verify::ed25519_verify_strict(
-        &cluster.wallet_key(),
-        raw_tx,
-        &signature
-    ));
-    assert_eq!(
-        status.signed_tx.as_ref(),
-        solana::assemble(raw_tx, &signature)
-    );
+    assert!(verify::ed25519_verify_strict(&cluster.wallet_key(), raw_tx, &signature));
+    assert_eq!(status.signed_tx.as_ref(), solana::assemble(raw_tx, &signature));
     assert_eq!(status.signers.len(), 2);
 }
 
@@ -55,31 +42,18 @@ async fn three_honest_nodes_sign_and_the_answer_never_changes() {
         assert!(number < 200, "the load is not spread: {:?}", asked());
         let intent = cluster.intent(number, 1_000);
         let request = submission(intent.clone());
-        let status = client
-            .submit(request.clone())
-            .await
-            .expect("answers")
-            .into_inner();
+        let status = client.submit(request.clone()).await.expect("answers").into_inner();
         assert_released(&cluster, &status, &intent.raw_tx);
         for phase in ["reserve", "commitments", "shares", "aggregate", "total"] {
-            assert!(
-                status.timings_us.contains_key(phase),
-                "{phase} is not measured"
-            );
+            assert!(status.timings_us.contains_key(phase), "{phase} is not measured");
         }
         first.push((request, status));
     }
     let before = asked();
-    assert!(
-        before.iter().sum::<usize>() >= 2 * first.len(),
-        "two shares per signature"
-    );
+    assert!(before.iter().sum::<usize>() >= 2 * first.len(), "two shares per signature");
     for (request, status) in first {
         let again = client.submit(request).await.expect("answers").into_inner();
-        assert_eq!(
-            (again.signature, again.signed_tx),
-            (status.signature, status.signed_tx)
-        );
+        assert_eq!((again.signature, again.signed_tx), (status.signature, status.signed_tx));
     }
     assert_eq!(asked(), before, "nothing was signed again");
 }
@@ -93,39 +67,23 @@ async fn one_silent_node_delays_at_most_the_first_requests() {
     nodes[0].play(Script::Silent);
     for number in 1..=6 {
         let intent = cluster.intent(number, 1_000);
-        let status = client
-            .submit(submission(intent.clone()))
-            .await
-            .expect("answers")
-            .into_inner();
+        let status = client.submit(submission(intent.clone())).await.expect("answers").into_inner();
         assert_released(&cluster, &status, &intent.raw_tx);
         assert_eq!(status.signers, [2, 3]);
     }
-    assert!(
-        nodes[0].times_asked() <= 3,
-        "a silent node is asked last: {}",
-        nodes[0].times_asked()
-    );
+    assert!(nodes[0].times_asked() <= 3, "a silent node is asked last: {}", nodes[0].times_asked());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lying_node_is_named_with_evidence_and_the_signature_comes() {
     let (cluster, running) = start(QUICK);
     cluster.install_policy(&running).await;
-    let nodes = connect_all(
-        &cluster,
-        &running,
-        [Script::Honest, Script::Lies, Script::Honest],
-    )
-    .await;
+    let nodes =
+        connect_all(&cluster, &running, [Script::Honest, Script::Lies, Script::Honest]).await;
     let mut client = cluster.client(&running).await;
     for number in 1..=6 {
         let intent = cluster.intent(number, 1_000);
-        let status = client
-            .submit(submission(intent.clone()))
-            .await
-            .expect("answers")
-            .into_inner();
+        let status = client.submit(submission(intent.clone())).await.expect("answers").into_inner();
         assert_released(&cluster, &status, &intent.raw_tx);
         assert_eq!(status.signers, [1, 3]);
     }
@@ -138,12 +96,8 @@ async fn a_lying_node_is_named_with_evidence_and_the_signature_comes() {
     let (culprit, _) =
         evidence::verify(&roster(&cluster), &rows[0].evidence).expect("holds for anybody");
     assert_eq!(culprit, cluster.identities[1].public().node_id());
-    let alerts = store
-        .events(0, 1_000)
-        .await
-        .expect("read")
-        .into_iter()
-        .filter(|row| row.kind == "alert");
+    let alerts =
+        store.events(0, 1_000).await.expect("read").into_iter().filter(|row| row.kind == "alert");
     assert_eq!(alerts.count(), 1);
 }
 
@@ -156,20 +110,13 @@ async fn one_node_without_room_is_replaced_and_two_end_the_request() {
     nodes[2].play(Script::Refuses(FailureCode::Limit));
     for number in 1..=4 {
         let intent = cluster.intent(number, 1_000);
-        let status = client
-            .submit(submission(intent.clone()))
-            .await
-            .expect("answers")
-            .into_inner();
+        let status = client.submit(submission(intent.clone())).await.expect("answers").into_inner();
         assert_released(&cluster, &status, &intent.raw_tx);
         assert_eq!(status.signers, [1, 2]);
     }
     nodes[1].play(Script::Refuses(FailureCode::Limit));
-    let status = client
-        .submit(submission(cluster.intent(9, 1_000)))
-        .await
-        .expect("answers")
-        .into_inner();
+    let status =
+        client.submit(submission(cluster.intent(9, 1_000))).await.expect("answers").into_inner();
     assert_eq!(status.state(), RequestState::Failed);
     assert_eq!(status.failure.expect("a reason").code(), FailureCode::Limit);
     assert!(status.signature.is_empty() && status.signed_tx.is_empty());
@@ -179,24 +126,14 @@ async fn one_node_without_room_is_replaced_and_two_end_the_request() {
 async fn a36_two_liars_get_no_signature_out() {
     let (cluster, running) = start(QUICK);
     cluster.install_policy(&running).await;
-    let _nodes = connect_all(
-        &cluster,
-        &running,
-        [Script::Lies, Script::Lies, Script::Honest],
-    )
-    .await;
+    let _nodes =
+        connect_all(&cluster, &running, [Script::Lies, Script::Lies, Script::Honest]).await;
     let mut client = cluster.client(&running).await;
-    let status = client
-        .submit(submission(cluster.intent(1, 1_000)))
-        .await
-        .expect("answers")
-        .into_inner();
+    let status =
+        client.submit(submission(cluster.intent(1, 1_000))).await.expect("answers").into_inner();
     assert_eq!(status.state(), RequestState::Failed);
     let failure = status.failure.expect("a reason");
-    assert_eq!(
-        (failure.code(), failure.culprits),
-        (FailureCode::Aborted, vec![1, 2])
-    );
+    assert_eq!((failure.code(), failure.culprits), (FailureCode::Aborted, vec![1, 2]));
     assert!(status.signature.is_empty() && status.signed_tx.is_empty());
 }
 
@@ -204,29 +141,15 @@ async fn a36_two_liars_get_no_signature_out() {
 async fn a18_a_security_abort_is_shown_and_never_tried_again() {
     let (cluster, running) = start(QUICK);
     cluster.install_policy(&running).await;
-    let nodes = connect_all(
-        &cluster,
-        &running,
-        [Script::Refuses(FailureCode::SecurityAbort); 3],
-    )
-    .await;
+    let nodes =
+        connect_all(&cluster, &running, [Script::Refuses(FailureCode::SecurityAbort); 3]).await;
     let mut client = cluster.client(&running).await;
     let request = submission(cluster.intent(1, 1_000));
-    let status = client
-        .submit(request.clone())
-        .await
-        .expect("answers")
-        .into_inner();
+    let status = client.submit(request.clone()).await.expect("answers").into_inner();
     assert_eq!(status.state(), RequestState::Failed);
-    assert_eq!(
-        status.failure.expect("a reason").code(),
-        FailureCode::SecurityAbort
-    );
+    assert_eq!(status.failure.expect("a reason").code(), FailureCode::SecurityAbort);
     let asked = || nodes.iter().map(Node::times_asked).sum::<usize>();
-    assert!(
-        nodes.iter().all(|node| node.times_asked() <= 1),
-        "nobody is asked twice"
-    );
+    assert!(nodes.iter().all(|node| node.times_asked() <= 1), "nobody is asked twice");
     for node in &nodes {
         node.play(Script::Honest);
     }
@@ -246,11 +169,7 @@ async fn a18_one_node_cannot_veto_by_crying_wolf_but_it_is_heard() {
     let mut client = cluster.client(&running).await;
     for number in 1..=3 {
         let intent = cluster.intent(number, 1_000);
-        let status = client
-            .submit(submission(intent.clone()))
-            .await
-            .expect("answers")
-            .into_inner();
+        let status = client.submit(submission(intent.clone())).await.expect("answers").into_inner();
         assert_released(&cluster, &status, &intent.raw_tx);
         assert_eq!(status.signers, [2, 3]);
     }
@@ -258,10 +177,7 @@ async fn a18_one_node_cannot_veto_by_crying_wolf_but_it_is_heard() {
     assert!(cries >= 1);
     running.stop().await;
     let events = cluster.store().events(0, 1_000).await.expect("read");
-    assert_eq!(
-        events.iter().filter(|row| row.kind == "alert").count(),
-        cries
-    );
+    assert_eq!(events.iter().filter(|row| row.kind == "alert").count(), cries);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -283,9 +199,7 @@ async fn a96_a_request_that_was_being_signed_at_a_crash_goes_on_and_is_debited_o
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     drop(nodes);
-    tokio::task::spawn_blocking(move || running.crash())
-        .await
-        .expect("ends");
+    tokio::task::spawn_blocking(move || running.crash()).await.expect("ends");
     drop(waiting);
 
     let running = start_again(&cluster);
@@ -297,14 +211,8 @@ async fn a96_a_request_that_was_being_signed_at_a_crash_goes_on_and_is_debited_o
             break;
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
-        let query = v1::RequestQuery {
-            request_id: status.request_id.clone(),
-        };
-        status = client
-            .get_request(query)
-            .await
-            .expect("answers")
-            .into_inner();
+        let query = v1::RequestQuery { request_id: status.request_id.clone() };
+        status = client.get_request(query).await.expect("answers").into_inner();
     }
     assert_released(&cluster, &status, &intent.raw_tx);
     drop(nodes);
@@ -326,20 +234,10 @@ async fn a_request_without_a_quorum_waits_reserved_and_is_signed_when_nodes_come
     wait_connected(&cluster, &running, 1).await;
     let mut client = cluster.client(&running).await;
     let intent = cluster.intent(1, 1_000);
-    let status = client
-        .submit(submission(intent.clone()))
-        .await
-        .expect("answers")
-        .into_inner();
+    let status = client.submit(submission(intent.clone())).await.expect("answers").into_inner();
     assert_eq!(status.state(), RequestState::Reserved);
-    let query = v1::RequestQuery {
-        request_id: status.request_id,
-    };
-    let mut changes = client
-        .watch_request(query)
-        .await
-        .expect("follows")
-        .into_inner();
+    let query = v1::RequestQuery { request_id: status.request_id };
+    let mut changes = client.watch_request(query).await.expect("follows").into_inner();
     let _two = Node::connect(&cluster, &running, 2, Script::Honest).await;
     let mut last = None;
     while let Some(status) = changes.message().await.expect("goes on") {
@@ -381,21 +279,14 @@ async fn a96_the_same_bytes_have_the_same_answer_though_the_policy_knows_the_wal
     let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
     let mut client = cluster.client(&running).await;
     let request = submission(cluster.intent(1, 1_000));
-    let first = client
-        .submit(request.clone())
-        .await
-        .expect("answers")
-        .into_inner();
+    let first = client.submit(request.clone()).await.expect("answers").into_inner();
     assert_eq!(first.state(), RequestState::Released);
     cluster.rename_wallet(&running).await;
     let again = client.submit(request).await.expect("answers").into_inner();
     assert_eq!(again.signature, first.signature);
     // Anything new for the old name is refused.
     let fresh = client.submit(submission(cluster.intent(2, 1_000))).await;
-    assert_eq!(
-        Failure::from(&fresh.expect_err("no such wallet")).code(),
-        FailureCode::Unknown
-    );
+    assert_eq!(Failure::from(&fresh.expect_err("no such wallet")).code(), FailureCode::Unknown);
 }
 
 /// No request is tried a second time while this test runs, and no node can be spared.
@@ -405,11 +296,7 @@ async fn requests_that_find_the_pools_empty_do_not_take_each_others_commitments(
         "[signing]\nnonces_low = 1\nnonces_high = 2\nretry_first = \"60s\"\nretry_max = \"60s\"\n";
     let (cluster, running) = start(options);
     cluster.install_policy(&running).await;
-    let scripts = [
-        Script::Honest,
-        Script::Honest,
-        Script::Refuses(FailureCode::Unavailable),
-    ];
+    let scripts = [Script::Honest, Script::Honest, Script::Refuses(FailureCode::Unavailable)];
     let _nodes = connect_all(&cluster, &running, scripts).await;
     let client = cluster.client(&running).await;
     let pay = |number| {

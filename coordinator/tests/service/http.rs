@@ -41,11 +41,7 @@ fn serve(options: &str) -> Served {
     claim.bind(([127, 0, 0, 1], 0).into()).expect("a port");
     let address = claim.local_addr().expect("bound");
     let (cluster, running) = start(&format!("[http]\nlisten = \"{address}\"\n{options}\n"));
-    Served {
-        cluster,
-        running,
-        address,
-    }
+    Served { cluster, running, address }
 }
 
 impl Served {
@@ -62,14 +58,7 @@ impl Served {
     }
 
     async fn post(&self, name: &str, target: &str, body: &Value) -> Answer {
-        self.send(&call(
-            name,
-            "POST",
-            target,
-            JSON,
-            body.to_string().as_bytes(),
-        ))
-        .await
+        self.send(&call(name, "POST", target, JSON, body.to_string().as_bytes())).await
     }
 }
 
@@ -92,28 +81,12 @@ impl Connection {
     async fn read(&mut self) -> Option<Answer> {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
-            self.0
-                .read_line(&mut head)
-                .await
-                .ok()
-                .filter(|read| *read > 0)?;
+            self.0.read_line(&mut head).await.ok().filter(|read| *read > 0)?;
         }
         let status = head.split(' ').nth(1)?.parse().ok()?;
-        let mut answer = Answer {
-            status,
-            head,
-            body: String::new(),
-        };
-        let length = answer
-            .header("content-length")
-            .unwrap_or("0")
-            .parse()
-            .ok()?;
-        (&mut self.0)
-            .take(length)
-            .read_to_string(&mut answer.body)
-            .await
-            .ok()?;
+        let mut answer = Answer { status, head, body: String::new() };
+        let length = answer.header("content-length").unwrap_or("0").parse().ok()?;
+        (&mut self.0).take(length).read_to_string(&mut answer.body).await.ok()?;
         Some(answer)
     }
 
@@ -132,9 +105,7 @@ struct Answer {
 
 impl Answer {
     fn header(&self, name: &str) -> Option<&str> {
-        self.head
-            .lines()
-            .find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
+        self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
     }
 
     #[track_caller]
@@ -153,20 +124,14 @@ impl Answer {
         );
         let problem: Value = serde_json::from_str(&self.body).expect("json");
         assert_eq!(problem["field"].as_str().unwrap_or(""), field, "{problem}");
-        assert!(
-            problem["status"] == status && problem["hint"].is_string(),
-            "{problem}"
-        );
+        assert!(problem["status"] == status && problem["hint"].is_string(), "{problem}");
         problem
     }
 }
 
 /// The header, made as docs/http-api.md says and without the code under test.
 fn token([cluster, name, method, target]: [&str; 4], expires_ms: u64, body: &[u8]) -> String {
-    let (tag, body) = (
-        Sha256::digest("quorate/policy/v1/http-token"),
-        Sha256::digest(body),
-    );
+    let (tag, body) = (Sha256::digest("quorate/policy/v1/http-token"), Sha256::digest(body));
     let mut hash = Sha256::new().chain_update(tag).chain_update(tag);
     for field in [
         cluster.as_bytes(),
@@ -180,10 +145,7 @@ fn token([cluster, name, method, target]: [&str; 4], expires_ms: u64, body: &[u8
         hash.update(field);
     }
     let signature = hex::encode(person_key(name).sign(&hash.finalize()).to_bytes());
-    format!(
-        "Authorization: Quorate {name}.{expires_ms}.{}.{signature}\r\n",
-        hex::encode(body)
-    )
+    format!("Authorization: Quorate {name}.{expires_ms}.{}.{signature}\r\n", hex::encode(body))
 }
 
 fn anonymous(method: &str, target: &str, headers: &str, body: &[u8]) -> Vec<u8> {

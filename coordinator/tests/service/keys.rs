@@ -89,11 +89,7 @@ async fn ask(
         nodes: nodes.to_vec(),
         import,
     };
-    operator
-        .create_key(request)
-        .await
-        .expect("begins")
-        .into_inner()
+    operator.create_key(request).await.expect("begins").into_inner()
 }
 
 async fn last(mut progress: Streaming<DkgProgress>) -> DkgProgress {
@@ -106,16 +102,8 @@ async fn last(mut progress: Streaming<DkgProgress>) -> DkgProgress {
 
 async fn key(cluster: &Cluster, running: &Running) -> v1::KeyInfo {
     let mut operator = OperatorClient::new(cluster.channel(Role::Operator, running).await);
-    let keys = operator
-        .list_keys(v1::ListKeysQuery {})
-        .await
-        .expect("answers")
-        .into_inner()
-        .keys;
-    keys.into_iter()
-        .rev()
-        .find(|key| key.name == "new")
-        .expect("listed")
+    let keys = operator.list_keys(v1::ListKeysQuery {}).await.expect("answers").into_inner().keys;
+    keys.into_iter().rev().find(|key| key.name == "new").expect("listed")
 }
 
 async fn until_active(cluster: &Cluster, running: &Running, nodes: &[u32]) {
@@ -150,10 +138,7 @@ async fn the_last_word_of_an_importing_dealer_may_come_when_the_key_is_made() {
     let _nodes = connect(&cluster, &running, &memories).await;
     let mut operator = OperatorClient::new(cluster.channel(Role::Operator, &running).await);
     let mut say = async |request_id| {
-        let message = v1::ImportMessage {
-            request_id,
-            ..Default::default()
-        };
+        let message = v1::ImportMessage { request_id, ..Default::default() };
         operator.import_message(message).await.map(|_| ())
     };
     let import = Some(v1::Import::default());
@@ -208,11 +193,7 @@ async fn a_generation_that_a_crash_interrupted_is_completed_from_what_the_nodes_
     let progress = create(&cluster, &running).await;
     for _ in 0..LOOKS {
         if memories.iter().all(|memory| {
-            memory
-                .lock()
-                .expect("lock")
-                .as_ref()
-                .is_some_and(|all| all.request_id.is_some())
+            memory.lock().expect("lock").as_ref().is_some_and(|all| all.request_id.is_some())
         }) {
             break;
         }
@@ -220,9 +201,7 @@ async fn a_generation_that_a_crash_interrupted_is_completed_from_what_the_nodes_
     }
     assert_eq!(key(&cluster, &running).await.state, "running");
     drop((progress, nodes));
-    tokio::task::spawn_blocking(move || running.crash())
-        .await
-        .expect("ends");
+    tokio::task::spawn_blocking(move || running.crash()).await.expect("ends");
 
     let running = start_again(&cluster);
     let _nodes = connect(&cluster, &running, &memories).await;
@@ -256,9 +235,7 @@ async fn a_node_that_leaves_ends_a_generation_soon() {
     let mut nodes = connect(&cluster, &running, &memories).await;
     let progress = create(&cluster, &running).await;
     drop(nodes.pop());
-    let end = tokio::time::timeout(Duration::from_secs(20), last(progress))
-        .await
-        .expect("soon");
+    let end = tokio::time::timeout(Duration::from_secs(20), last(progress)).await.expect("soon");
     assert_eq!(end.stage, "aborted");
 }
 
@@ -345,12 +322,8 @@ async fn a_lost_store_learns_a_key_of_some_of_the_nodes() {
 async fn until_listed(cluster: &Cluster, running: &Running) {
     let mut operator = OperatorClient::new(cluster.channel(Role::Operator, running).await);
     for _ in 0..LOOKS {
-        let keys = operator
-            .list_keys(v1::ListKeysQuery {})
-            .await
-            .expect("answers")
-            .into_inner()
-            .keys;
+        let keys =
+            operator.list_keys(v1::ListKeysQuery {}).await.expect("answers").into_inner().keys;
         if keys.iter().any(|key| key.name == "new") {
             return;
         }

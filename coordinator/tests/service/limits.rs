@@ -22,9 +22,7 @@ async fn submit(client: &mut QuorateClient<Channel>, intent: &Intent) -> v1::Req
 }
 
 async fn get(client: &mut QuorateClient<Channel>, of: &v1::RequestStatus) -> v1::RequestStatus {
-    let query = v1::RequestQuery {
-        request_id: of.request_id.clone(),
-    };
+    let query = v1::RequestQuery { request_id: of.request_id.clone() };
     let answer = client.get_request(query).await;
     answer.expect("answers").into_inner()
 }
@@ -56,33 +54,20 @@ async fn pay(
     let mut client = cluster.client(running).await;
     let status = submit(&mut client, intent).await;
     if status.state() == RequestState::Announced {
-        let vote = vote(
-            "alice",
-            intent,
-            policy,
-            Decision::Approve,
-            &status.intent_lines,
-        );
-        let request = v1::ApproveRequest {
-            request_id: status.request_id.clone(),
-            signed_statement: vote,
-        };
+        let vote = vote("alice", intent, policy, Decision::Approve, &status.intent_lines);
+        let request =
+            v1::ApproveRequest { request_id: status.request_id.clone(), signed_statement: vote };
         client.approve(request).await.expect("counts");
     }
     until(&mut client, &status, "it ends", |status| {
         let state = status.state();
-        !matches!(
-            state,
-            RequestState::Announced | RequestState::Reserved | RequestState::Signing
-        )
+        !matches!(state, RequestState::Announced | RequestState::Reserved | RequestState::Signing)
     })
     .await
 }
 
 fn total(nodes: &[Node]) -> Part {
-    let booked = nodes
-        .iter()
-        .map(|node| node.books.lock().expect("lock").total());
+    let booked = nodes.iter().map(|node| node.books.lock().expect("lock").total());
     booked.fold(Part::ZERO, Part::saturating_add)
 }
 
@@ -129,17 +114,8 @@ async fn with_one_node_away_two_thirds_pass_and_the_refusal_says_so() {
             most + FEE
         )
     );
-    assert_eq!(
-        reason.remedy,
-        "ask for at most 13333333, or wait until node 3 is back"
-    );
-    let paid = pay(
-        &cluster,
-        &running,
-        &policy,
-        &cluster.intent(2, 13_333_333 - FEE),
-    )
-    .await;
+    assert_eq!(reason.remedy, "ask for at most 13333333, or wait until node 3 is back");
+    let paid = pay(&cluster, &running, &policy, &cluster.intent(2, 13_333_333 - FEE)).await;
     assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
 }
 
@@ -154,23 +130,12 @@ async fn an_approved_payment_waits_for_the_node_that_has_its_room() {
     assert_eq!(status.state(), RequestState::Announced, "{status:?}");
     drop(nodes.pop());
     wait_connected(&cluster, &running, 2).await;
-    let vote = vote(
-        "alice",
-        &intent,
-        &policy,
-        Decision::Approve,
-        &status.intent_lines,
-    );
-    let request = v1::ApproveRequest {
-        request_id: status.request_id.clone(),
-        signed_statement: vote,
-    };
+    let vote = vote("alice", &intent, &policy, Decision::Approve, &status.intent_lines);
+    let request =
+        v1::ApproveRequest { request_id: status.request_id.clone(), signed_statement: vote };
     let waits = client.approve(request).await.expect("counts").into_inner();
     assert_eq!(waits.state(), RequestState::Announced, "{waits:?}");
-    assert!(
-        waits.reasons[0].message.contains("node 3 is away"),
-        "{waits:?}"
-    );
+    assert!(waits.reasons[0].message.contains("node 3 is away"), "{waits:?}");
     nodes.push(Node::connect(&cluster, &running, 3, Script::Keeps).await);
     let paid = until(&mut client, &status, "it is signed", |status| {
         status.state() == RequestState::Released
@@ -216,13 +181,7 @@ async fn a_node_that_refuses_has_booked_nothing() {
     let refuses = Script::KeepsAndRefuses(FailureCode::Denied);
     let _nodes = connect_all(&cluster, &running, [refuses, Script::Keeps, Script::Keeps]).await;
     for number in 1..=4 {
-        let paid = pay(
-            &cluster,
-            &running,
-            &policy,
-            &cluster.intent(number, 900_000),
-        )
-        .await;
+        let paid = pay(&cluster, &running, &policy, &cluster.intent(number, 900_000)).await;
         assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
         assert_eq!(paid.signers, [2, 3]);
     }
@@ -233,11 +192,7 @@ async fn a_node_that_refuses_has_booked_nothing() {
         let answer = client.explain(request).await;
         answer.expect("answers").into_inner().state()
     };
-    assert_eq!(
-        explain(rest).await,
-        RequestState::Announced,
-        "it needs a vote and nothing else"
-    );
+    assert_eq!(explain(rest).await, RequestState::Announced, "it needs a vote and nothing else");
     assert_eq!(explain(rest + 1).await, RequestState::Denied);
 }
 
@@ -258,16 +213,9 @@ async fn what_cannot_pass_at_all_ends_with_what_would() {
         failure.message,
         "1d limit of wallet hot for native has 2000000 left; this asks 3005000"
     );
-    assert!(
-        failure.hint.starts_with("ask for at most 2000000"),
-        "{}",
-        failure.hint
-    );
+    assert!(failure.hint.starts_with("ask for at most 2000000"), "{}", failure.hint);
     let mut client = cluster.client(&running).await;
-    until(&mut client, &failed, "it is given back", |status| {
-        status.booked_until_ms == 0
-    })
-    .await;
+    until(&mut client, &failed, "it is given back", |status| status.booked_until_ms == 0).await;
     let paid = pay(&cluster, &running, &policy, &cluster.intent(2, 1_900_000)).await;
     assert_eq!(paid.state(), RequestState::Released, "{paid:?}");
 }
@@ -290,11 +238,7 @@ async fn what_failed_is_given_back_when_the_last_member_is_back_and_can_be_asked
     again.idempotency_key = "another".to_owned();
     let mut client = cluster.client(&running).await;
     let twin = submit(&mut client, &again).await;
-    assert_eq!(
-        twin.state(),
-        RequestState::Denied,
-        "the same bytes may be signed"
-    );
+    assert_eq!(twin.state(), RequestState::Denied, "the same bytes may be signed");
 
     // The coordinator has not forgotten it when the third node is back.
     drop(nodes);
@@ -308,10 +252,7 @@ async fn what_failed_is_given_back_when_the_last_member_is_back_and_can_be_asked
     let parts = (Arc::default(), books);
     nodes.push(Node::connect_as(&cluster, &running, 3, Script::Keeps, parts).await);
     let mut client = cluster.client(&running).await;
-    until(&mut client, &failed, "it is given back", |status| {
-        status.booked_until_ms == 0
-    })
-    .await;
+    until(&mut client, &failed, "it is given back", |status| status.booked_until_ms == 0).await;
     again.idempotency_key = "a third".to_owned();
     let paid = pay(&cluster, &running, &policy, &again).await;
     assert_eq!(paid.state(), RequestState::Released, "{paid:?}");

@@ -60,10 +60,7 @@ pub(crate) enum Script {
 
 impl Script {
     const fn keeps(self) -> bool {
-        matches!(
-            self,
-            Self::Keeps | Self::KeepsAndRefuses(_) | Self::KeepsAndForges
-        )
+        matches!(self, Self::Keeps | Self::KeepsAndRefuses(_) | Self::KeepsAndForges)
     }
 }
 
@@ -118,16 +115,12 @@ impl Drop for Node {
 }
 
 pub(crate) fn roster(cluster: &Cluster) -> Roster {
-    let members = cluster
-        .shares
-        .iter()
-        .zip(&cluster.identities)
-        .map(|(share, identity)| Member {
-            index: share.index(),
-            identity: identity.public(),
-            exchange: mpc_core::identity::ExchangeKey::generate(&mut UnwrapErr(getrandom::SysRng))
-                .public(),
-        });
+    let members = cluster.shares.iter().zip(&cluster.identities).map(|(share, identity)| Member {
+        index: share.index(),
+        identity: identity.public(),
+        exchange: mpc_core::identity::ExchangeKey::generate(&mut UnwrapErr(getrandom::SysRng))
+            .public(),
+    });
     Roster::new(members).expect("valid")
 }
 
@@ -163,43 +156,23 @@ pub(crate) async fn greet_with(
     running: &Running,
     identity: &IdentityKey,
     hello: v1::Hello,
-) -> Result<
-    (
-        v1::Challenge,
-        mpsc::Sender<NodeFrame>,
-        Streaming<CoordinatorFrame>,
-    ),
-    tonic::Status,
-> {
+) -> Result<(v1::Challenge, mpsc::Sender<NodeFrame>, Streaming<CoordinatorFrame>), tonic::Status> {
     let index = u16::try_from(hello.index).expect("small");
     let node: [u8; 32] = hello.node_id.as_ref().try_into().expect("32 bytes");
     let boot_id: [u8; 16] = hello.boot_id.as_ref().try_into().expect("16 bytes");
     let mut client = NodeLinkClient::new(cluster.channel(Role::Node(index), running).await);
     let (out, outgoing) = mpsc::channel(256);
-    let frame = |body| NodeFrame {
-        version: 1,
-        call_id: 0,
-        body: Some(body),
-    };
-    out.send(frame(node_frame::Body::Hello(hello)))
-        .await
-        .expect("open");
-    let mut stream = client
-        .link(ReceiverStream::new(outgoing))
-        .await?
-        .into_inner();
+    let frame = |body| NodeFrame { version: 1, call_id: 0, body: Some(body) };
+    out.send(frame(node_frame::Body::Hello(hello))).await.expect("open");
+    let mut stream = client.link(ReceiverStream::new(outgoing)).await?.into_inner();
     let first = stream.message().await?.expect("a challenge");
     let Some(coordinator_frame::Body::Challenge(challenge)) = first.body else {
         panic!("no challenge: {first:?}")
     };
     let nonce = challenge.nonce.as_ref().try_into().expect("32 bytes");
     let signature = identity.sign(&hello_digest("c-test", &node, &boot_id, &nonce));
-    let proof = v1::HelloProof {
-        signature: signature.to_vec().into(),
-    };
-    out.send(frame(node_frame::Body::HelloProof(proof)))
-        .await
-        .expect("open");
+    let proof = v1::HelloProof { signature: signature.to_vec().into() };
+    out.send(frame(node_frame::Body::HelloProof(proof))).await.expect("open");
     Ok((challenge, out, stream))
 }
 
@@ -236,9 +209,8 @@ impl Node {
         let mut boot_id = [0; 16];
         getrandom::fill(&mut boot_id).expect("random");
         let identity = Arc::clone(&cluster.identities[position]);
-        let (out, stream) = greet(cluster, running, index, &identity, boot_id)
-            .await
-            .expect("greets");
+        let (out, stream) =
+            greet(cluster, running, index, &identity, boot_id).await.expect("greets");
         let script = Arc::new(Mutex::new(script));
         let (asked, announced) = (Arc::default(), Arc::default());
         let actor = Actor {
@@ -255,13 +227,7 @@ impl Node {
             books: Arc::clone(&books),
         };
         let task = tokio::spawn(actor.run(out, stream));
-        Self {
-            script,
-            asked,
-            announced,
-            books,
-            task,
-        }
+        Self { script, asked, announced, books, task }
     }
 
     pub(crate) fn play(&self, script: Script) {
@@ -305,11 +271,7 @@ pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
 pub(crate) async fn wait_connected(cluster: &Cluster, running: &Running, count: usize) {
     let mut client = cluster.client(running).await;
     for _ in 0..LOOKS {
-        let info = client
-            .get_cluster(v1::ClusterQuery {})
-            .await
-            .expect("answers")
-            .into_inner();
+        let info = client.get_cluster(v1::ClusterQuery {}).await.expect("answers").into_inner();
         let is_up = |node: &&v1::NodeInfo| node.connected && node.status.is_some();
         let up = info.nodes.iter().filter(is_up);
         let rtts_us: Vec<u64> = up.map(|node| node.rtt_us).collect();
@@ -338,11 +300,7 @@ impl Actor {
         while let Ok(Some(frame)) = stream.message().await {
             let Some(body) = frame.body else { continue };
             if let Some(body) = self.answer(body) {
-                let answer = NodeFrame {
-                    version: 1,
-                    call_id: frame.call_id,
-                    body: Some(body),
-                };
+                let answer = NodeFrame { version: 1, call_id: frame.call_id, body: Some(body) };
                 if frame.call_id != 0 && out.send(answer).await.is_err() {
                     return;
                 }
@@ -381,10 +339,7 @@ impl Actor {
             }
             Call::RoomQuery(_) | Call::Waive(_) | Call::GiveBack(_) if !script.keeps() => {
                 let message = "a frame without a known body";
-                Some(Answer::Failure(Failure::new(
-                    FailureCode::Malformed,
-                    message,
-                )))
+                Some(Answer::Failure(Failure::new(FailureCode::Malformed, message)))
             }
             Call::RoomQuery(query) => {
                 let mut books = self.books.lock().expect("lock");
@@ -395,9 +350,7 @@ impl Actor {
                 let mut books = self.books.lock().expect("lock");
                 let waived = books.waive(&self.identity, self.share.public(), &waive);
                 Some(match waived {
-                    Ok(waiver) => Answer::Waiver(v1::Waiver {
-                        waiver: waiver.into(),
-                    }),
+                    Ok(waiver) => Answer::Waiver(v1::Waiver { waiver: waiver.into() }),
                     Err(failure) => Answer::Failure(failure),
                 })
             }
@@ -433,33 +386,27 @@ impl Actor {
                     Script::SpeaksLater => Some(later(self.sign(&sign, false))),
                 }
             }
-            Call::ChainQuery(_) if self.says_imported() => Some(Answer::Chain(v1::Chain {
-                imported: true,
-                ..Default::default()
-            })),
-            Call::ChainQuery(_) => Some(Answer::Failure(Failure::new(
-                FailureCode::Version,
-                "no history here",
-            ))),
+            Call::ChainQuery(_) if self.says_imported() => {
+                Some(Answer::Chain(v1::Chain { imported: true, ..Default::default() }))
+            }
+            Call::ChainQuery(_) => {
+                Some(Answer::Failure(Failure::new(FailureCode::Version, "no history here")))
+            }
             _ => None,
         }
     }
 
     fn says_imported(&self) -> bool {
         let generation = self.generation.lock().expect("lock");
-        generation
-            .as_ref()
-            .is_some_and(|generation| generation.imported)
+        generation.as_ref().is_some_and(|generation| generation.imported)
     }
 
     fn generate(&self, start: &v1::StartDkg) -> v1::DkgProgress {
         let mut generation = self.generation.lock().expect("lock");
         let generation = generation.as_mut().expect("a script for key generations");
         generation.request_id = Some(start.request_id.to_vec());
-        let mut progress = v1::DkgProgress {
-            request_id: start.request_id.clone(),
-            ..Default::default()
-        };
+        let mut progress =
+            v1::DkgProgress { request_id: start.request_id.clone(), ..Default::default() };
         if generation.aborts {
             progress.stage = "aborted".into();
             let mut failure = Failure::new(FailureCode::Aborted, "a bad share");
@@ -499,9 +446,8 @@ impl Actor {
             ..Default::default()
         }];
         let generation = self.generation.lock().expect("lock");
-        if let Some((generation, request_id)) = generation
-            .as_ref()
-            .and_then(|all| Some((all, all.request_id.clone()?)))
+        if let Some((generation, request_id)) =
+            generation.as_ref().and_then(|all| Some((all, all.request_id.clone()?)))
         {
             let package = PublicKeyPackage::decode(&generation.package).expect("a package");
             keys.push(v1::KeyState {
@@ -510,12 +456,7 @@ impl Actor {
                 } else {
                     Vec::new().into()
                 },
-                state: if generation.active {
-                    "active"
-                } else {
-                    "pending"
-                }
-                .into(),
+                state: if generation.active { "active" } else { "pending" }.into(),
                 request_id: request_id.into(),
                 certificate_part: generation.part.clone().into(),
                 name: "new".into(),
@@ -526,10 +467,9 @@ impl Actor {
             });
         }
         let policy = match *self.script.lock().expect("lock") {
-            Script::ReportsPolicy(hash) => Some(v1::PolicyState {
-                hash: hash.to_vec().into(),
-                ..Default::default()
-            }),
+            Script::ReportsPolicy(hash) => {
+                Some(v1::PolicyState { hash: hash.to_vec().into(), ..Default::default() })
+            }
             _ => None,
         };
         v1::NodeStatus {
@@ -542,23 +482,13 @@ impl Actor {
     }
 
     fn receipt(&self, signed_intent: &[u8]) -> v1::Receipt {
-        let intent = SignedIntent::decode(signed_intent)
-            .expect("decodes")
-            .digest();
+        let intent = SignedIntent::decode(signed_intent).expect("decodes").digest();
         let node_id = *self.identity.public().node_id().as_bytes();
         let first_seen_ms = now_ms();
         let signature =
-            self.identity
-                .sign(&Receipt::digest("c-test", &intent, &node_id, first_seen_ms));
+            self.identity.sign(&Receipt::digest("c-test", &intent, &node_id, first_seen_ms));
         v1::Receipt {
-            signed_receipt: Receipt {
-                intent,
-                node_id,
-                first_seen_ms,
-                signature,
-            }
-            .encode()
-            .into(),
+            signed_receipt: Receipt { intent, node_id, first_seen_ms, signature }.encode().into(),
             ..Default::default()
         }
     }
@@ -569,16 +499,9 @@ impl Actor {
             .generate(&self.share, count, &mut UnwrapErr(getrandom::SysRng))
             .expect("makes");
         let seal = |commitment| {
-            wire::seal_commitment(
-                &self.identity,
-                self.share.public(),
-                &self.boot_id,
-                commitment,
-            )
+            wire::seal_commitment(&self.identity, self.share.public(), &self.boot_id, commitment)
         };
-        made.iter()
-            .map(|commitment| seal(commitment).into())
-            .collect()
+        made.iter().map(|commitment| seal(commitment).into()).collect()
     }
 
     fn sign(&mut self, sign: &v1::Sign, lies: bool) -> node_frame::Body {
@@ -594,12 +517,9 @@ impl Actor {
         let Some(nonces) = self.pool.take(&own) else {
             return node_frame::Body::Failure(Failure::new(FailureCode::Stale, "no such nonces"));
         };
-        let request = SigningRequest::new(
-            Purpose::Ed25519,
-            intent.intent().raw_tx.clone(),
-            Tweak::None,
-        )
-        .expect("valid");
+        let request =
+            SigningRequest::new(Purpose::Ed25519, intent.intent().raw_tx.clone(), Tweak::None)
+                .expect("valid");
         let package = Package::new(public, commitments, &request).expect("valid");
         let mut share = frost::sign(nonces, &self.share, &package).expect("signs");
         if lies {
@@ -608,13 +528,8 @@ impl Actor {
             share = SignatureShare::decode(Purpose::Ed25519, &bytes).expect("still a scalar");
         }
         let request = RequestId::from_bytes(intent.digest());
-        let envelope = wire::seal_share(
-            &self.identity,
-            &package,
-            request,
-            Attempt(sign.attempt),
-            &share,
-        );
+        let envelope =
+            wire::seal_share(&self.identity, &package, request, Attempt(sign.attempt), &share);
         node_frame::Body::Share(v1::Share {
             envelope: envelope.expect("seals").into(),
             next_commitments: self.commitments(1),

@@ -29,23 +29,15 @@ fn phone() -> SoftwareAuthenticator {
 
 /// The usual policy and Heidi, who approves and governs with a passkey.
 fn policy(cluster: &Cluster) -> String {
-    let pairs = CredentialKey::from(phone().passkey())
-        .toml_pairs()
-        .join("\n");
+    let pairs = CredentialKey::from(phone().passkey()).toml_pairs().join("\n");
     let heidi = "[[person]]\nid = \"heidi\"\ngroups = [\"treasury\", \"security\"]\n";
-    format!(
-        "{}{heidi}[[person.credential]]\nid = \"laptop\"\n{pairs}\n",
-        cluster.policy()
-    )
+    format!("{}{heidi}[[person.credential]]\nid = \"laptop\"\n{pairs}\n", cluster.policy())
 }
 
 fn touch(device: &SoftwareAuthenticator, statement: &Statement, count: u32) -> Bytes {
     let body = statement.render();
     let answer = device.assert(&signed_hash(&body), count).expect("answers");
-    SignedStatement::with_assertion(body, &answer)
-        .expect("a statement")
-        .encode()
-        .into()
+    SignedStatement::with_assertion(body, &answer).expect("a statement").encode().into()
 }
 
 fn consent(text: &str, version: u64, common: Common) -> Statement {
@@ -70,10 +62,7 @@ async fn install(
     let mut operator = OperatorClient::new(cluster.channel(Role::Operator, running).await);
     outcome(
         operator
-            .install_policy(v1::InstallPolicy {
-                document: text.to_owned().into(),
-                signatures,
-            })
+            .install_policy(v1::InstallPolicy { document: text.to_owned().into(), signatures })
             .await,
     )
 }
@@ -81,10 +70,7 @@ async fn install(
 #[track_caller]
 fn refused(outcome: Result<(), Failure>, code: FailureCode, words: &str) {
     let failure = outcome.expect_err("refused");
-    assert!(
-        failure.code() == code && failure.message.contains(words),
-        "{failure:?}"
-    );
+    assert!(failure.code() == code && failure.message.contains(words), "{failure:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -92,22 +78,13 @@ async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
     let (cluster, running) = start("");
     let (text, phone) = (policy(&cluster), phone());
     let hash = PolicyHash::of(text.as_bytes());
-    install(
-        &cluster,
-        &running,
-        &text,
-        vec![sign(&consent(&text, 1, common("erin")))],
-    )
-    .await
-    .expect("installed");
+    install(&cluster, &running, &text, vec![sign(&consent(&text, 1, common("erin")))])
+        .await
+        .expect("installed");
     let vote = async |running: &Running, number, decision, count| {
         let mut client = cluster.client(running).await;
         let intent = cluster.intent(number, 2_000_000);
-        let status = client
-            .submit(submission(intent.clone()))
-            .await
-            .expect("waits")
-            .into_inner();
+        let status = client.submit(submission(intent.clone())).await.expect("waits").into_inner();
         let vote = Approval::new(
             common("heidi"),
             &intent,
@@ -118,54 +95,30 @@ async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
         let signed_statement = touch(&phone, &Statement::Approval(vote), count);
         outcome(
             client
-                .approve(v1::ApproveRequest {
-                    request_id: status.request_id,
-                    signed_statement,
-                })
+                .approve(v1::ApproveRequest { request_id: status.request_id, signed_statement })
                 .await,
         )
     };
     let behind = |outcome| {
-        refused(
-            outcome,
-            FailureCode::Replayed,
-            "laptop of heidi: the sign counter",
-        );
+        refused(outcome, FailureCode::Replayed, "laptop of heidi: the sign counter");
     };
-    vote(&running, 1, Decision::Approve, 7)
-        .await
-        .expect("counts");
+    vote(&running, 1, Decision::Approve, 7).await.expect("counts");
     running.stop().await;
     let running = start_again(&cluster);
     behind(vote(&running, 2, Decision::Approve, 6).await);
-    vote(&running, 3, Decision::Reject, 6)
-        .await
-        .expect("a no always counts");
+    vote(&running, 3, Decision::Reject, 6).await.expect("a no always counts");
 
     // A consent may be lower, or the owner of a copied passkey could not replace it, and a forged one moves nothing.
-    let next = text.replace(
-        "version = 1",
-        &format!("version = 2\nprev_hash = \"{hash}\""),
-    );
-    let fresh = || Common {
-        issued_ms: now_ms(),
-        ..common("heidi")
-    };
+    let next = text.replace("version = 1", &format!("version = 2\nprev_hash = \"{hash}\""));
+    let fresh = || Common { issued_ms: now_ms(), ..common("heidi") };
     let late = consent(&next, 2, fresh());
     let forged = touch(&device(2, "https://example.org"), &late, u32::MAX);
     let alone = install(&cluster, &running, &next, vec![forged.clone()]).await;
     assert!(alone.is_err());
-    vote(&running, 4, Decision::Approve, 8)
+    vote(&running, 4, Decision::Approve, 8).await.expect("counts");
+    install(&cluster, &running, &next, vec![touch(&phone, &late, 5), forged])
         .await
-        .expect("counts");
-    install(
-        &cluster,
-        &running,
-        &next,
-        vec![touch(&phone, &late, 5), forged],
-    )
-    .await
-    .expect("installed");
+        .expect("installed");
 
     let mut client = cluster.client(&running).await;
     let order = |device: &SoftwareAuthenticator, statement: &Statement, count| v1::OrderRequest {
@@ -178,19 +131,13 @@ async fn a95_a_counter_that_has_not_risen_permits_nothing_and_may_still_stop() {
         FailureCode::NotAuthorised,
         "(client_data_json): it was made at an origin",
     );
-    let frozen = client
-        .freeze(order(&phone, &stop, 1))
-        .await
-        .expect("a freeze always counts")
-        .into_inner();
+    let frozen =
+        client.freeze(order(&phone, &stop, 1)).await.expect("a freeze always counts").into_inner();
     while now_ms() <= frozen.since_ms {
         tokio::task::yield_now().await;
     }
     let resume = Statement::Unfreeze(Unfreeze { common: fresh() });
-    client
-        .unfreeze(order(&phone, &resume, 7))
-        .await
-        .expect("resumes");
+    client.unfreeze(order(&phone, &resume, 7)).await.expect("resumes");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -198,13 +145,9 @@ async fn the_first_policy_with_a_passkey_is_refused_while_a_node_is_older() {
     let (cluster, running) = start("");
     let text = policy(&cluster);
     let link = async |highest_version| {
-        let hello = v1::Hello {
-            highest_version,
-            ..hello(&cluster, 1, [7; 16])
-        };
-        let link = greet_with(&cluster, &running, &cluster.identities[0], hello)
-            .await
-            .expect("greets");
+        let hello = v1::Hello { highest_version, ..hello(&cluster, 1, [7; 16]) };
+        let link =
+            greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
         connected(&cluster, &running, true).await;
         link
     };
@@ -232,19 +175,12 @@ async fn the_first_policy_with_a_passkey_is_refused_while_a_node_is_older() {
     propose(&text, 1).await.expect("every node reads it");
     drop(upgraded);
     connected(&cluster, &running, false).await;
-    install(&cluster, &running, &text, signatures(&text, 1))
-        .await
-        .expect("installed");
+    install(&cluster, &running, &text, signatures(&text, 1)).await.expect("installed");
 
     let older = link(2).await;
-    let next = format!(
-        "version = 2\nprev_hash = \"{}\"",
-        PolicyHash::of(text.as_bytes())
-    );
+    let next = format!("version = 2\nprev_hash = \"{}\"", PolicyHash::of(text.as_bytes()));
     let next = text.replace("version = 1", &next);
-    propose(&next, 2)
-        .await
-        .expect("later changes are not held up");
+    propose(&next, 2).await.expect("later changes are not held up");
 
     let strict = next + "[[group]]\nid = \"treasury\"\npasskeys = false\n";
     drop(older);

@@ -51,14 +51,8 @@ async fn until(
     state: RequestState,
 ) {
     let mut client = cluster.client(running).await;
-    let query = RequestQuery {
-        request_id: id.clone(),
-    };
-    let mut seen = client
-        .watch_request(query)
-        .await
-        .expect("known")
-        .into_inner();
+    let query = RequestQuery { request_id: id.clone() };
+    let mut seen = client.watch_request(query).await.expect("known").into_inner();
     let end = async {
         while let Some(status) = seen.message().await.expect("goes on") {
             if status.state() == state {
@@ -85,13 +79,7 @@ async fn what_one_coordinator_is_told_both_know() {
     assert_eq!(announced.state(), RequestState::Announced);
 
     // The vote goes to the other one, which then has it signed; both say how it ends.
-    let statement = vote(
-        "alice",
-        &intent,
-        &policy,
-        Decision::Approve,
-        &announced.intent_lines,
-    );
+    let statement = vote("alice", &intent, &policy, Decision::Approve, &announced.intent_lines);
     let approve = v1::ApproveRequest {
         request_id: announced.request_id.clone(),
         signed_statement: statement,
@@ -99,13 +87,7 @@ async fn what_one_coordinator_is_told_both_know() {
     let mut at_two = cluster.client(&two).await;
     at_two.approve(approve).await.expect("counts");
     for running in [&one, &two] {
-        until(
-            &cluster,
-            running,
-            &announced.request_id,
-            RequestState::Released,
-        )
-        .await;
+        until(&cluster, running, &announced.request_id, RequestState::Released).await;
     }
     // Each copies the whole trail into a log of its own.
     for name in ["one", "two"] {
@@ -123,9 +105,7 @@ async fn what_one_coordinator_is_told_both_know() {
     let again = at_two.submit(submission(intent)).await.expect("known");
     assert_eq!(again.into_inner().request_id, announced.request_id);
 
-    let order = v1::OrderRequest {
-        statements: vec![freeze("erin")],
-    };
+    let order = v1::OrderRequest { statements: vec![freeze("erin")] };
     at_two.freeze(order).await.expect("stops");
     for _ in 0..LOOKS {
         let info = at_one.get_cluster(v1::ClusterQuery {}).await;
@@ -153,9 +133,7 @@ async fn a_request_of_a_coordinator_that_died_is_finished_by_the_other() {
     assert_eq!(begun.state(), RequestState::Signing);
     let asked = |nodes: &[Node]| nodes.iter().map(Node::times_asked).sum::<usize>();
     assert_eq!(asked(&at_two), 0, "it is in the hands of the first");
-    tokio::task::spawn_blocking(move || one.crash())
-        .await
-        .expect("ends");
+    tokio::task::spawn_blocking(move || one.crash()).await.expect("ends");
     until(&cluster, &two, &begun.request_id, RequestState::Released).await;
     assert!(asked(&at_two) >= 2);
 }

@@ -69,9 +69,7 @@ async fn what_ended_long_ago_is_in_the_archive_and_nowhere_else() {
     assert_eq!(line["idempotency_key"], "pay-1");
     assert_eq!(line["signed_intent"], "010203");
     let mut client = cluster.client(&running).await;
-    let query = v1::RequestQuery {
-        request_id: OLD.to_vec().into(),
-    };
+    let query = v1::RequestQuery { request_id: OLD.to_vec().into() };
     let gone = client.get_request(query).await.expect_err("gone");
     assert_eq!(Failure::from(&gone).code(), FailureCode::Unknown);
 }

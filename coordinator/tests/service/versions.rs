@@ -52,9 +52,7 @@ async fn a_link_speaks_the_highest_version_that_both_sides_know() {
             ..hello(&cluster, 1, [7; 16])
         };
         let (challenge, out, mut stream) =
-            greet_with(&cluster, &running, &cluster.identities[0], hello)
-                .await
-                .expect("greets");
+            greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
         assert_eq!(challenge.version, chosen);
         let asked = stream.message().await.expect("open").expect("a frame");
         assert_eq!(asked.version, chosen, "after the greeting");

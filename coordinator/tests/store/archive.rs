@@ -38,30 +38,17 @@ pub(super) async fn only_what_is_over_is_archived(place: &impl Place) {
     waiting.await.expect("stored");
     let asked = store.submit(new(3), approve(1), Reach::Sign, 10);
     asked.await.expect("stored");
-    store
-        .advance(id(3), Move::plain(Event::Fail, 11))
-        .await
-        .expect("stored");
+    store.advance(id(3), Move::plain(Event::Fail, 11)).await.expect("stored");
     pay(&store, 4, 1, 30).await;
-    store
-        .add_receipt(id(0), 2, vec![4; 137].into(), 12)
-        .await
-        .expect("stored");
+    store.add_receipt(id(0), 2, vec![4; 137].into(), 12).await.expect("stored");
     let over = ended(&store, 25).await;
     assert_eq!(ids(&over), [id(0), id(1)]);
     assert_eq!(over[0], store.request(id(0)).await.expect("read"));
     let one = store.ended(25, 100, 0).await.expect("read");
-    assert_eq!(
-        ids(&one),
-        [id(0)],
-        "there is room for one whatever its size"
-    );
+    assert_eq!(ids(&one), [id(0)], "there is room for one whatever its size");
 
     // What has changed since it was read is not what was written down.
-    store
-        .add_receipt(id(1), 3, vec![5; 137].into(), 40)
-        .await
-        .expect("stored");
+    store.add_receipt(id(1), 3, vec![5; 137].into(), 40).await.expect("stored");
     assert_eq!(store.archive(over.clone(), 50).await, Ok(1));
     assert_eq!(ids(&ended(&store, 25).await), [id(1)]);
     assert_eq!(store.archive(over, 51).await, Ok(0), "once is enough");
@@ -78,20 +65,11 @@ pub(super) async fn an_archived_request_goes_on_counting(place: &impl Place) {
 
     let store = place.open();
     let state = State::Released;
-    assert_eq!(
-        store.request(id(0)).await,
-        Err(StoreError::Archived { state })
-    );
+    assert_eq!(store.request(id(0)).await, Err(StoreError::Archived { state }));
     let receipt = store.add_receipt(id(0), 2, vec![4].into(), 101).await;
     assert_eq!(receipt, Err(StoreError::NotFound));
-    let used = StoreError::Used {
-        existing: id(0),
-        state,
-    };
-    let other = NewRequest {
-        idempotency_key: "key-0".into(),
-        ..new(1)
-    };
+    let used = StoreError::Used { existing: id(0), state };
+    let other = NewRequest { idempotency_key: "key-0".into(), ..new(1) };
     for request in [new(0), other] {
         let refused = store.submit(request, approve(1), Reach::Sign, 102).await;
         assert_eq!(refused.map(|_| ()), Err(used.clone()));
@@ -111,14 +89,8 @@ pub(super) async fn an_archived_request_goes_on_counting(place: &impl Place) {
 
 pub(super) async fn a_name_is_free_once_nothing_counts_any_more(place: &impl Place) {
     let store = place.open();
-    let lasting = NewRequest {
-        expires_ms: 20,
-        ..new(0)
-    };
-    store
-        .submit(lasting, approve(600), Reach::Sign, 10)
-        .await
-        .expect("stored");
+    let lasting = NewRequest { expires_ms: 20, ..new(0) };
+    store.submit(lasting, approve(600), Reach::Sign, 10).await.expect("stored");
     store.advance(id(0), release(11)).await.expect("stored");
     let forget = async |before_ms, now_ms| store.forget_archived(before_ms, 10, now_ms).await;
     assert_eq!(forget(100, 500 * DAY).await, Ok(0), "it is not archived");
@@ -139,10 +111,7 @@ pub(super) async fn a_name_is_free_once_nothing_counts_any_more(place: &impl Pla
 pub(super) async fn what_a_freeze_refused_leaves_no_name_behind(place: &impl Place) {
     let store = place.open();
     let frozen: Judge = Arc::new(|_: &Case<'_>| judgement(Decision::Deny(vec![reason("frozen")])));
-    store
-        .submit(new(0), frozen, Reach::Sign, 10)
-        .await
-        .expect("stored");
+    store.submit(new(0), frozen, Reach::Sign, 10).await.expect("stored");
     let over = ended(&store, 100).await;
     assert_eq!(store.archive(over, 100).await, Ok(1));
     pay(&store, 0, 1, 200).await;
@@ -153,10 +122,7 @@ pub(super) async fn the_trail_goes_on_where_it_was_cut(place: &impl Place) {
     pay(&store, 0, 1, 10).await;
     let rows = store.events(0, 100).await.expect("read");
     assert_eq!(rows.len(), 5);
-    let changed = EventRow {
-        hash: [0; 32],
-        ..rows[2].clone()
-    };
+    let changed = EventRow { hash: [0; 32], ..rows[2].clone() };
     assert!(store.cut_trail(changed, 20).await.is_err());
     store.cut_trail(rows[2].clone(), 20).await.expect("stored");
     drop(store);

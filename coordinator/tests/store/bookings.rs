@@ -29,17 +29,9 @@ fn units(number: u64) -> Part {
 /// Of a request for `asked`, so much is booked at each node.
 fn plan(asked: u64, parts: &[(u16, u64)]) -> Plan {
     let parts = parts.iter().map(|(node, part)| (*node, units(*part)));
-    let division = Division {
-        meter: meter(),
-        asked: Amount::from_u64(asked),
-        parts: parts.collect(),
-    };
-    Plan {
-        signers: vec![1, 2],
-        vouched: false,
-        divisions: vec![division],
-        version: None,
-    }
+    let division =
+        Division { meter: meter(), asked: Amount::from_u64(asked), parts: parts.collect() };
+    Plan { signers: vec![1, 2], vouched: false, divisions: vec![division], version: None }
 }
 
 fn approve_as(plan: Plan, conflicts: Vec<[u8; 32]>) -> Judge {
@@ -87,44 +79,21 @@ async fn sum(store: &Arc<dyn Store>, own: RequestId) -> (Option<u64>, u64, Optio
 async fn submit(store: &Arc<dyn Store>, number: u32, judge: Judge, reach: Reach) {
     let decided = store.submit(new(number), judge, reach, NOW).await;
     let decided = decided.expect("stored");
-    assert!(matches!(
-        decided.record.state,
-        State::Reserved | State::Signing
-    ));
+    assert!(matches!(decided.record.state, State::Reserved | State::Signing));
     assert!(decided.plan.is_some());
 }
 
 pub(crate) async fn bookings_count_for_others_and_stay_after_a_release(place: &impl Place) {
     let store = place.open();
-    submit(
-        &store,
-        0,
-        approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]),
-        Reach::Sign,
-    )
-    .await;
-    submit(
-        &store,
-        1,
-        approve_as(plan(4, &[(1, 2), (3, 2)]), vec![]),
-        Reach::Sign,
-    )
-    .await;
+    submit(&store, 0, approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]), Reach::Sign).await;
+    submit(&store, 1, approve_as(plan(4, &[(1, 2), (3, 2)]), vec![]), Reach::Sign).await;
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [10, 5, 3, 2]);
     assert_eq!(at_nodes(&seen(&store, id(0), None).await), [4, 2, 0, 2]);
-    let until_ms = store
-        .request(id(0))
-        .await
-        .expect("read")
-        .status
-        .booked_until_ms;
+    let until_ms = store.request(id(0)).await.expect("read").status.booked_until_ms;
     assert!((NOW + 24 * HOUR..NOW + 25 * HOUR).contains(&until_ms));
 
     // Another signer stepped in; one that was asked has booked nothing.
-    store
-        .book(id(0), plan(6, &[(3, 3)]), NOW)
-        .await
-        .expect("stored");
+    store.book(id(0), plan(6, &[(3, 3)]), NOW).await.expect("stored");
     store.unbook(id(0), vec![2]).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [10, 5, 0, 5]);
     store.advance(id(0), release(NOW)).await.expect("stored");
@@ -149,22 +118,12 @@ pub(crate) async fn a_reserved_request_that_ends_leaves_nothing_behind(place: &i
         let ended = store.advance(id(number), Move::plain(event, NOW)).await;
         assert_eq!(ended.expect("stored").status.booked_until_ms, 0);
     }
-    store
-        .advance(id(3), Move::failed(v1::Failure::default(), NOW))
-        .await
-        .expect("stored");
+    store.advance(id(3), Move::failed(v1::Failure::default(), NOW)).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [10, 5, 5, 0]);
     assert_eq!(sum(&store, id(9)).await, (Some(10), 1, None));
-    assert_eq!(
-        store.owed(NOW).await,
-        Ok(Vec::new()),
-        "nobody had been asked"
-    );
+    assert_eq!(store.owed(NOW).await, Ok(Vec::new()), "nobody had been asked");
     // The same bytes can be asked for again.
-    let twin = NewRequest {
-        transaction: new(0).transaction,
-        ..new(4)
-    };
+    let twin = NewRequest { transaction: new(0).transaction, ..new(4) };
     let again = store
         .submit(twin, approve_as(plan(1, &[]), vec![name]), Reach::Sign, NOW)
         .await
@@ -174,13 +133,7 @@ pub(crate) async fn a_reserved_request_that_ends_leaves_nothing_behind(place: &i
 
 pub(crate) async fn a_division_moves_with_a_new_one(place: &impl Place) {
     let store = place.open();
-    submit(
-        &store,
-        0,
-        approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]),
-        Reach::Reserve,
-    )
-    .await;
+    submit(&store, 0, approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]), Reach::Reserve).await;
     // Nobody was asked, so nothing stays at node 1.
     let anew = |parts: &[(u16, u64)]| {
         let judge = approve_as(plan(6, parts), vec![]);
@@ -189,10 +142,7 @@ pub(crate) async fn a_division_moves_with_a_new_one(place: &impl Place) {
     let divided = anew(&[(2, 3), (3, 3)]).await.expect("stored");
     assert_eq!(divided.plan, plan(6, &[(2, 3), (3, 3)]));
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 0, 3, 3]);
-    store
-        .advance(id(0), Move::plain(Event::Sign, NOW + HOUR))
-        .await
-        .expect("stored");
+    store.advance(id(0), Move::plain(Event::Sign, NOW + HOUR)).await.expect("stored");
     // Now each keeps the larger part that it was asked for.
     anew(&[(1, 4), (2, 2)]).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 4, 3, 3]);
@@ -207,20 +157,8 @@ pub(crate) async fn a_division_moves_with_a_new_one(place: &impl Place) {
 
 pub(crate) async fn a_nodes_word_replaces_what_was_thought(place: &impl Place) {
     let store = place.open();
-    submit(
-        &store,
-        0,
-        approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]),
-        Reach::Sign,
-    )
-    .await;
-    submit(
-        &store,
-        1,
-        approve_as(plan(2, &[(1, 1), (2, 1)]), vec![]),
-        Reach::Reserve,
-    )
-    .await;
+    submit(&store, 0, approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]), Reach::Sign).await;
+    submit(&store, 1, approve_as(plan(2, &[(1, 1), (2, 1)]), vec![]), Reach::Reserve).await;
     let told = vec![(meter(), vec![(NOW - HOUR, units(7)), (NOW, units(3))])];
     store.learn(1, told, NOW - 30 * HOUR).await.expect("stored");
     // What nobody was asked for yet the node cannot know.
@@ -228,41 +166,20 @@ pub(crate) async fn a_nodes_word_replaces_what_was_thought(place: &impl Place) {
     assert_eq!(at_nodes(&booked), [8, 11, 4, 0]);
     assert_eq!(booked.full_before, BTreeMap::from([(1, NOW - 30 * HOUR)]));
     assert_eq!(at_nodes(&seen(&store, id(0), None).await), [2, 8, 1, 0]);
-    store
-        .advance(id(1), Move::plain(Event::Cancel, NOW))
-        .await
-        .expect("stored");
+    store.advance(id(1), Move::plain(Event::Cancel, NOW)).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 10, 3, 0]);
 }
 
 pub(crate) async fn requests_that_exclude_each_other_count_once(place: &impl Place) {
     let store = place.open();
     let version = Some([0xaa; 32]);
-    let of = |asked, parts: &[(u16, u64)]| Plan {
-        version,
-        ..plan(asked, parts)
-    };
-    submit(
-        &store,
-        0,
-        approve_as(of(6, &[(1, 3), (2, 3)]), vec![]),
-        Reach::Sign,
-    )
-    .await;
+    let of = |asked, parts: &[(u16, u64)]| Plan { version, ..plan(asked, parts) };
+    submit(&store, 0, approve_as(of(6, &[(1, 3), (2, 3)]), vec![]), Reach::Sign).await;
     store.advance(id(0), release(NOW)).await.expect("stored");
-    submit(
-        &store,
-        1,
-        approve_as(of(8, &[(1, 4), (3, 4)]), vec![]),
-        Reach::Reserve,
-    )
-    .await;
+    submit(&store, 1, approve_as(of(8, &[(1, 4), (3, 4)]), vec![]), Reach::Reserve).await;
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [8, 4, 3, 4]);
     assert_eq!(at_nodes(&seen(&store, id(8), version).await), [0, 0, 0, 0]);
-    store
-        .advance(id(1), Move::plain(Event::Cancel, NOW))
-        .await
-        .expect("stored");
+    store.advance(id(1), Move::plain(Event::Cancel, NOW)).await.expect("stored");
     assert_eq!(at_nodes(&seen(&store, id(9), None).await), [6, 3, 3, 0]);
 }
 
@@ -271,17 +188,11 @@ pub(crate) async fn what_failed_is_given_back_once_nobody_can_have_signed_it(pla
     for number in 0..3 {
         let judge = approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]);
         submit(&store, number, judge, Reach::Sign).await;
-        store
-            .advance(id(number), Move::failed(v1::Failure::default(), NOW))
-            .await
-            .expect("stored");
+        store.advance(id(number), Move::failed(v1::Failure::default(), NOW)).await.expect("stored");
     }
     let owed: BTreeSet<_> = store.owed(NOW).await.expect("read").into_iter().collect();
     assert_eq!(owed, BTreeSet::from([id(0), id(1), id(2)]));
-    assert_eq!(
-        sum(&store, id(9)).await,
-        (Some(18), 3, Some(*id(0).as_bytes()))
-    );
+    assert_eq!(sum(&store, id(9)).await, (Some(18), 3, Some(*id(0).as_bytes())));
     let until_ms = async |number| {
         let record = store.request(id(number)).await.expect("read");
         record.status.booked_until_ms
@@ -339,9 +250,7 @@ async fn a_released_store_opens_with_all_that_was_spent() {
     for tables in RELEASED {
         database.execute_batch(tables).expect("makes them");
     }
-    database
-        .pragma_update(None, "user_version", 4)
-        .expect("is told");
+    database.pragma_update(None, "user_version", 4).expect("is told");
     let amount = Amount::from_u64(40).to_be_bytes();
     database
         .execute(
@@ -360,30 +269,19 @@ async fn a_released_store_opens_with_all_that_was_spent() {
 
     let store = place.open();
     let record = store.request(id(0)).await.expect("read");
-    assert_eq!(
-        (record.state, record.status.booked_until_ms),
-        (State::Failed, 0)
-    );
+    assert_eq!((record.state, record.status.booked_until_ms), (State::Failed, 0));
     let spent = |seen: &Arc<Mutex<Spent>>| -> Judge {
         let seen = Arc::clone(seen);
         Arc::new(move |case: &Case<'_>| {
             let booked = case.books.booked(&meter(), None, 0);
             let spent = case.books.spent(&meter(), 0);
-            seen.lock()
-                .expect("lock")
-                .push((spent, booked.complete_since));
+            seen.lock().expect("lock").push((spent, booked.complete_since));
             judgement(Decision::Deny(Vec::new()))
         })
     };
     let seen = Arc::default();
     store.weigh(id(9), spent(&seen), NOW).await.expect("read");
-    submit(
-        &store,
-        1,
-        approve_as(plan(2, &[(1, 1)]), vec![]),
-        Reach::Sign,
-    )
-    .await;
+    submit(&store, 1, approve_as(plan(2, &[(1, 1)]), vec![]), Reach::Sign).await;
     store.weigh(id(9), spent(&seen), NOW).await.expect("read");
     // Sums begin with the first booking; before that the debits count.
     let expected = [(units(40), None), (units(42), Some(NOW))];
@@ -459,10 +357,7 @@ fn nonce_of(sender: u8) -> ConflictKey {
 }
 
 fn approve_version(asked: u64, version: [u8; 32]) -> Judge {
-    let plan = Plan {
-        version: Some(version),
-        ..plan(asked, &[(1, 1)])
-    };
+    let plan = Plan { version: Some(version), ..plan(asked, &[(1, 1)]) };
     approve_as(plan, vec![version])
 }
 
@@ -478,9 +373,7 @@ async fn rows_of_earlier_builds_refuse_duplicates_of_the_same_sender_only() {
         }
         for (number, sender) in [(0, 1), (1, 1), (0, 2), (1, 2)] {
             let raw = new(number).transaction;
-            let found = read(&store, move |case| {
-                case.ledger.duplicate(&raw, &[nonce_of(sender)])
-            });
+            let found = read(&store, move |case| case.ledger.duplicate(&raw, &[nonce_of(sender)]));
             let expected = (sender == 1).then(|| *id(number).as_bytes());
             assert_eq!(found.await, expected, "request {number}, sender {sender}");
         }
@@ -493,27 +386,16 @@ async fn the_ledger_counts_the_largest_version_of_each_payment() {
     for store in stores(&lite) {
         let requests = [(5, 1), (7, 1), (6, 1), (100, 2), (9, 1)];
         for (number, (asked, version)) in (0..).zip(requests) {
-            submit(
-                &store,
-                number,
-                approve_version(asked, [version; 32]),
-                Reach::Reserve,
-            )
-            .await;
+            submit(&store, number, approve_version(asked, [version; 32]), Reach::Reserve).await;
         }
         let cancel = Move::plain(Event::Cancel, NOW);
         store.advance(id(4), cancel).await.expect("stored");
         let count = Meter::new(&scope(), Period::from_ms(24 * HOUR), Counted::Requests);
-        for (own, sum, payments) in [
-            (None, 107, 2),
-            (Some([1; 32]), 100, 1),
-            (Some([2; 32]), 7, 1),
-        ] {
+        for (own, sum, payments) in [(None, 107, 2), (Some([1; 32]), 100, 1), (Some([2; 32]), 7, 1)]
+        {
             let meters = [meter(), count.clone()];
             let spent = read(&store, move |case| {
-                meters
-                    .each_ref()
-                    .map(|meter| case.books.spent_by_payments(meter, own, 0))
+                meters.each_ref().map(|meter| case.books.spent_by_payments(meter, own, 0))
             });
             assert_eq!(spent.await, [units(sum), units(payments)], "{own:?}");
         }
@@ -532,9 +414,7 @@ async fn conflicting_requests_are_found_in_every_state_and_after_their_expiry() 
             })
         };
         let deny: Judge = Arc::new(|_: &Case<'_>| judgement(Decision::Deny(Vec::new())));
-        let denied = store
-            .submit(new(0), reporting(deny), Reach::Sign, NOW)
-            .await;
+        let denied = store.submit(new(0), reporting(deny), Reach::Sign, NOW).await;
         denied.expect("stored");
         // All of them expired long before `NOW`.
         for (number, reach) in [(1, Reach::Reserve), (2, Reach::Sign), (3, Reach::Sign)] {
@@ -544,10 +424,7 @@ async fn conflicting_requests_are_found_in_every_state_and_after_their_expiry() 
         store.advance(id(2), failed).await.expect("stored");
         store.advance(id(3), release(NOW)).await.expect("stored");
 
-        let queries = vec![
-            ConflictQuery::Stored(id(0)),
-            ConflictQuery::DryRun(id(9), vec![key]),
-        ];
+        let queries = vec![ConflictQuery::Stored(id(0)), ConflictQuery::DryRun(id(9), vec![key])];
         let found = store.conflicting(queries).await.expect("read");
         let seen =
             |query: usize| Vec::from_iter(found[query].iter().map(|one| (one.id, one.signature)));

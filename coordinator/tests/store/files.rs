@@ -18,10 +18,7 @@ fn pages(path: &Path) -> u32 {
 
 async fn pay(store: &dyn Store, numbers: std::ops::Range<u32>) {
     for number in numbers {
-        let request = NewRequest {
-            signed_intent: vec![1; 10_000].into(),
-            ..new(number)
-        };
+        let request = NewRequest { signed_intent: vec![1; 10_000].into(), ..new(number) };
         let stored = store.submit(request, approve(1), Reach::Sign, number.into());
         stored.await.expect("stored");
         let released = store.advance(id(number), release(number.into()));
@@ -59,10 +56,7 @@ async fn a_store_that_was_closed_is_one_file() {
     let copy = place.0.path().join("copy.db");
     std::fs::copy(place.path(), &copy).expect("copies");
     let copy = Sqlite::open(&copy).expect("opens");
-    assert_eq!(
-        copy.request(id(2)).await.expect("read").state,
-        State::Released
-    );
+    assert_eq!(copy.request(id(2)).await.expect("read").state, State::Released);
 }
 
 #[tokio::test]
@@ -94,21 +88,14 @@ fn a_store_of_a_newer_build_says_what_it_needs() {
     drop(database);
     until_released(&place.path());
     let refused = Sqlite::open(&place.path()).expect_err("newer");
-    assert!(
-        matches!(refused, StoreError::Newer { found: 1_000, .. }),
-        "{refused}"
-    );
+    assert!(matches!(refused, StoreError::Newer { found: 1_000, .. }), "{refused}");
 }
 
 #[tokio::test]
 async fn the_released_builds_store_opens_whole() {
     let folder = tempfile::tempdir().expect("folder");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/store-layout-4.tar.gz");
-    let unpacked = Command::new("tar")
-        .arg("xzf")
-        .arg(archive)
-        .current_dir(folder.path())
-        .status();
+    let unpacked = Command::new("tar").arg("xzf").arg(archive).current_dir(folder.path()).status();
     assert!(unpacked.expect("tar runs").success());
     for round in 0..2 {
         let path = folder.path().join("coordinator.db");
@@ -134,17 +121,11 @@ async fn the_released_builds_store_opens_whole() {
         assert_eq!(live.len(), 1);
         assert_eq!(live[0].status.idempotency_key, "big");
 
-        let again = NewRequest {
-            initiator: "backend".into(),
-            idempotency_key: "p1".into(),
-            ..new(round)
-        };
+        let again =
+            NewRequest { initiator: "backend".into(), idempotency_key: "p1".into(), ..new(round) };
         let refused = store.submit(again, approve(1), Reach::Sign, 1_900_000_000_000);
         let first = <[u8; 32]>::try_from(requests[2].request_id.as_ref()).expect("32 bytes");
         let existing = RequestId::from_bytes(first);
-        assert_eq!(
-            refused.await.map(|_| ()),
-            Err(StoreError::Conflict { existing })
-        );
+        assert_eq!(refused.await.map(|_| ()), Err(StoreError::Conflict { existing }));
     }
 }

@@ -18,10 +18,7 @@ const COUNT: u32 = 12;
 async fn fill(store: &Arc<dyn Store>) {
     for number in 0..COUNT {
         let wallet = wallet_of(number).into();
-        let request = NewRequest {
-            wallet,
-            ..new(number)
-        };
+        let request = NewRequest { wallet, ..new(number) };
         let judge = if waits(number) { wait() } else { approve(1) };
         let stored = store.submit(request, judge, Reach::Sign, at_ms(number));
         stored.await.expect("stored");
@@ -33,11 +30,7 @@ fn at_ms(number: u32) -> u64 {
 }
 
 fn wallet_of(number: u32) -> &'static str {
-    if number.is_multiple_of(2) {
-        "cold"
-    } else {
-        "hot"
-    }
+    if number.is_multiple_of(2) { "cold" } else { "hot" }
 }
 
 fn waits(number: u32) -> bool {
@@ -91,21 +84,12 @@ pub(super) async fn pages_show_every_request_once_whatever_is_asked_for(place: &
 pub(super) async fn a_page_has_room_for_one_request_and_does_not_move(place: &impl Place) {
     let store = place.open();
     fill(&store).await;
-    let first = Query {
-        bytes: 0,
-        ..Query::default()
-    };
+    let first = Query { bytes: 0, ..Query::default() };
     let page = store.page(first.clone()).await.expect("read");
     assert_eq!(ids(&page), [id(11)]);
     assert_eq!(page.requests[0].wallet, "hot");
-    store
-        .submit(new(20), approve(1), Reach::Sign, 900)
-        .await
-        .expect("stored");
-    let next = Query {
-        after: page.next,
-        ..first
-    };
+    store.submit(new(20), approve(1), Reach::Sign, 900).await.expect("stored");
+    let next = Query { after: page.next, ..first };
     let page = store.page(next).await.expect("read");
     assert_eq!(ids(&page), [id(10)], "what came later changes nothing");
     let all = store.page(Query::default()).await.expect("read");

@@ -26,12 +26,7 @@ const WALLET: [u8; 32] = [1; 32];
 const MINT: [u8; 32] = [40; 32];
 
 fn keys() -> KeyFinder {
-    Arc::new(|_| {
-        Some(Arc::new(RootKey {
-            scheme: Scheme::Ed25519,
-            public_key: WALLET.to_vec(),
-        }))
-    })
+    Arc::new(|_| Some(Arc::new(RootKey { scheme: Scheme::Ed25519, public_key: WALLET.to_vec() })))
 }
 
 fn payee(byte: u8) -> Address {
@@ -93,10 +88,7 @@ async fn open(place: &impl Place) -> Arc<dyn Store> {
 }
 
 async fn submit(store: &dyn Store, request: NewRequest, judge: Judge, at_ms: u64) {
-    store
-        .submit(request, judge, Reach::Sign, at_ms)
-        .await
-        .expect("stored");
+    store.submit(request, judge, Reach::Sign, at_ms).await.expect("stored");
 }
 
 async fn index(store: &dyn Store) {
@@ -114,11 +106,7 @@ fn text(text: &str) -> Search {
 }
 
 fn number(payment: &Payment) -> u32 {
-    payment
-        .idempotency_key
-        .trim_start_matches("key-")
-        .parse()
-        .expect("a number")
+    payment.idempotency_key.trim_start_matches("key-").parse().expect("a number")
 }
 
 /// The numbers of the payments on all pages, and how many pages were partial.
@@ -131,12 +119,7 @@ async fn pages(store: &dyn Store, mut search: Search) -> (Vec<u32>, usize) {
         let Some(next) = found.next else {
             return (numbers, partial);
         };
-        assert!(
-            search
-                .after
-                .replace(next)
-                .is_none_or(|before| next < before)
-        );
+        assert!(search.after.replace(next).is_none_or(|before| next < before));
     }
 }
 
@@ -145,12 +128,7 @@ pub(super) async fn payments_are_found_by_all_that_can_be_asked(place: &impl Pla
     let requests = [
         request(0, "hot-sol", "Miete für März", &[coins(10, 255)]),
         request(1, "cold-sol", "三月工资 INV-77", &[coins(11, 256)]),
-        request(
-            2,
-            "hot-sol",
-            "100% o'clock",
-            &[coins(10, 70_000), coins(11, 5), coins(11, 6)],
-        ),
+        request(2, "hot-sol", "100% o'clock", &[coins(10, 70_000), coins(11, 5), coins(11, 6)]),
         request(3, "hot-sol", "Miete April", &[tokens(MINT, 10, 256)]),
         new(4),
     ];
@@ -177,65 +155,29 @@ pub(super) async fn payments_are_found_by_all_that_can_be_asked(place: &impl Pla
         (text(&hex::encode(id(2).as_bytes())), &[2]),
         (text(&payee(10).to_string()), &[3, 2, 0]),
         (asking(|s| s.recipient = Some(payee(11))), &[2, 1]),
-        (
-            asking(|s| (s.recipient, s.asset) = (Some(payee(10)), token)),
-            &[3],
-        ),
-        (
-            asking(|s| (s.recipient, s.text) = (Some(payee(10)), Some("miete".into()))),
-            &[3, 0],
-        ),
-        (
-            asking(|s| (s.recipient, s.min_amount) = (Some(payee(11)), Some(7.into()))),
-            &[1],
-        ),
+        (asking(|s| (s.recipient, s.asset) = (Some(payee(10)), token)), &[3]),
+        (asking(|s| (s.recipient, s.text) = (Some(payee(10)), Some("miete".into()))), &[3, 0]),
+        (asking(|s| (s.recipient, s.min_amount) = (Some(payee(11)), Some(7.into()))), &[1]),
         (asking(|s| s.min_amount = Some(256.into())), &[3, 2, 1]),
         (asking(|s| s.max_amount = Some(255.into())), &[2, 0]),
-        (
-            asking(|s| (s.asset, s.min_amount) = (Some(Asset::Native), Some(256.into()))),
-            &[2, 1],
-        ),
-        (
-            asking(|s| s.chain = Some(Chain::SolanaMainnet)),
-            &[3, 2, 1, 0],
-        ),
+        (asking(|s| (s.asset, s.min_amount) = (Some(Asset::Native), Some(256.into()))), &[2, 1]),
+        (asking(|s| s.chain = Some(Chain::SolanaMainnet)), &[3, 2, 1, 0]),
         (asking(|s| s.wallet = Some("cold-sol".into())), &[1]),
-        (
-            asking(|s| (s.state, s.text) = (Some(State::Released), Some("miete".into()))),
-            &[0],
-        ),
-        (
-            asking(|s| (s.state, s.wallet) = (Some(State::Signing), Some("hot-sol".into()))),
-            &[3, 2],
-        ),
-        (
-            asking(|s| (s.from_ms, s.until_ms) = (Some(101), Some(102))),
-            &[3, 2],
-        ),
+        (asking(|s| (s.state, s.text) = (Some(State::Released), Some("miete".into()))), &[0]),
+        (asking(|s| (s.state, s.wallet) = (Some(State::Signing), Some("hot-sol".into()))), &[3, 2]),
+        (asking(|s| (s.from_ms, s.until_ms) = (Some(101), Some(102))), &[3, 2]),
         (asking(|s| s.from_ms = Some(u64::MAX)), &[]),
     ];
     for (mut search, expected) in cases {
         assert_eq!(search.check(), Ok(()));
         for limit in [0, 1, 2] {
             search.limit = limit;
-            assert_eq!(
-                pages(store, search.clone()).await,
-                (expected.to_vec(), 0),
-                "{search:?}"
-            );
+            assert_eq!(pages(store, search.clone()).await, (expected.to_vec(), 0), "{search:?}");
         }
     }
-    let batch = &store
-        .search(text("clock"), [].into())
-        .await
-        .expect("read")
-        .payments[0];
+    let batch = &store.search(text("clock"), [].into()).await.expect("read").payments[0];
     assert_eq!((batch.id, batch.note.as_str()), (id(2), "100% o'clock"));
-    let moved: Vec<_> = batch
-        .transfers
-        .iter()
-        .map(|one| (one.to, one.amount))
-        .collect();
+    let moved: Vec<_> = batch.transfers.iter().map(|one| (one.to, one.amount)).collect();
     assert_eq!(
         moved,
         [(10, 70_000), (11, 5), (11, 6)].map(|(to, amount)| (payee(to), amount.into()))
@@ -258,10 +200,7 @@ pub(super) async fn the_index_follows_what_comes_and_goes(place: &impl Place) {
 
     submit(store, noted(2, "late"), wait(), 60).await;
     let last = store.events(0, 100).await.expect("read").pop();
-    store
-        .cut_trail(last.expect("a row"), 70)
-        .await
-        .expect("stored");
+    store.cut_trail(last.expect("a row"), 70).await.expect("stored");
     index(store).await;
     assert_eq!(pages(store, text("late")).await.0, [2, 0, 1]);
 
@@ -283,20 +222,12 @@ pub(super) async fn invented_tokens_hide_no_payment(place: &impl Place) {
         // Their texts begin with the first digit there is.
         let mut mint = [number; 32];
         mint[0] = 0;
-        submit(
-            store,
-            request(number.into(), "hot-sol", "", &[tokens(mint, 11, 1)]),
-            wait(),
-            2,
-        )
+        submit(store, request(number.into(), "hot-sol", "", &[tokens(mint, 11, 1)]), wait(), 2)
     });
     futures_util::future::join_all(invented).await;
     index(store).await;
     let token = Asset::SplMint(MINT);
-    for mut search in [
-        asking(|s| s.recipient = Some(payee(10))),
-        text(&payee(10).to_string()),
-    ] {
+    for mut search in [asking(|s| s.recipient = Some(payee(10))), text(&payee(10).to_string())] {
         let found = store.search(search.clone(), [token].into()).await;
         assert_eq!(found.expect("read").payments[0].id, id(0));
         let refused = store.search(search.clone(), [].into()).await;
@@ -314,14 +245,8 @@ async fn a_page_that_ends_early_says_so_and_nothing_is_lost() {
     let common = "a b c d e f g h i j k l m n o p q r s t u v w x y z aa bb cc dd";
     let submitted = (0..1_200).map(|number| {
         let is_even = number % 2 == 0;
-        let note = format!(
-            "{common} {}",
-            if is_even || number % 400 == 1 {
-                "rent"
-            } else {
-                "wages"
-            }
-        );
+        let note =
+            format!("{common} {}", if is_even || number % 400 == 1 { "rent" } else { "wages" });
         let wallet = if is_even { "hot-sol" } else { "cold-sol" };
         submit(
             store,
@@ -340,11 +265,7 @@ async fn a_page_that_ends_early_says_so_and_nothing_is_lost() {
     search.wallet = Some("cold-sol".into());
     assert_eq!(pages(store, search.clone()).await, (vec![801, 401, 1], 1));
     search.max_amount = Some(10.into());
-    assert_eq!(
-        pages(store, search).await,
-        (vec![1], 0),
-        "a rare condition leads"
-    );
+    assert_eq!(pages(store, search).await, (vec![1], 0), "a rare condition leads");
 }
 
 #[test]
@@ -354,14 +275,8 @@ fn a_search_that_cannot_be_meant_names_its_field() {
         (text(&"a".repeat(257)), "text"),
         (text(&words), "text"),
         (asking(|s| s.wallet = Some("hot\0".into())), "wallet"),
-        (
-            asking(|s| (s.from_ms, s.until_ms) = (Some(2), Some(1))),
-            "until_ms",
-        ),
-        (
-            asking(|s| (s.min_amount, s.max_amount) = (Some(2.into()), Some(1.into()))),
-            "max_amount",
-        ),
+        (asking(|s| (s.from_ms, s.until_ms) = (Some(2), Some(1))), "until_ms"),
+        (asking(|s| (s.min_amount, s.max_amount) = (Some(2.into()), Some(1.into()))), "max_amount"),
     ] {
         assert_eq!(search.check().map_err(|bad| bad.field), Err(field));
     }
@@ -371,20 +286,11 @@ fn a_search_that_cannot_be_meant_names_its_field() {
 pub(super) async fn finds_the_released_builds_payments(store: &dyn Store) {
     let package = &store.keys().await.expect("read")[0].package;
     let package = mpc_core::keys::PublicKeyPackage::decode(package).expect("a key");
-    let key = RootKey {
-        scheme: Scheme::Ed25519,
-        public_key: package.public_key(),
-    };
+    let key = RootKey { scheme: Scheme::Ed25519, public_key: package.public_key() };
     let keys: KeyFinder = Arc::new(move |_| Some(Arc::new(key.clone())));
     assert_eq!(store.index_payments(keys).await, Ok(Indexed::All));
-    let found = store
-        .search(asking(|s| s.asset = Some(Asset::Native)), [].into())
-        .await
-        .expect("read");
-    let names: Vec<_> = found
-        .payments
-        .iter()
-        .map(|one| &one.idempotency_key)
-        .collect();
+    let found =
+        store.search(asking(|s| s.asset = Some(Asset::Native)), [].into()).await.expect("read");
+    let names: Vec<_> = found.payments.iter().map(|one| &one.idempotency_key).collect();
     assert_eq!(names, ["big", "p2", "p1"]);
 }

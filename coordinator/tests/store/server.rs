@@ -15,11 +15,7 @@ pub(crate) fn database() -> Option<String> {
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     let name = format!("quorate_{}_{number}", std::process::id());
     let made = std::process::Command::new("psql")
-        .args([
-            &format!("{server}/postgres"),
-            "-qc",
-            &format!("CREATE DATABASE {name}"),
-        ])
+        .args([&format!("{server}/postgres"), "-qc", &format!("CREATE DATABASE {name}")])
         .status()
         .expect("psql");
     assert!(made.success(), "the server makes databases");

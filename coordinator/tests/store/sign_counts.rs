@@ -23,17 +23,10 @@ pub(super) async fn a_sign_counter_only_rises(place: &dyn Place) {
         let device = SoftwareAuthenticator::new(&[secret; 32], "localhost", "http://localhost")
             .expect("valid");
         let answer = device.assert(&[challenge; 32], count).expect("answers");
-        let passed = store
-            .advance_sign_count(device.passkey().clone(), answer, issued_ms, 100)
-            .await;
+        let passed =
+            store.advance_sign_count(device.passkey().clone(), answer, issued_ms, 100).await;
         assert_eq!(passed, Ok(passes), "{step:?}");
     }
     let trail = store.events(0, 100).await.expect("reads");
-    assert_eq!(
-        trail
-            .iter()
-            .filter(|row| row.kind == "sign-count-behind")
-            .count(),
-        4
-    );
+    assert_eq!(trail.iter().filter(|row| row.kind == "sign-count-behind").count(), 4);
 }

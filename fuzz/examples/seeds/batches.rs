@@ -40,10 +40,7 @@ pub fn certificate() -> Seeds {
         ("evidence-two-forms", vec![3, 0, 0, 2, 0, 2, 0, 0, 0, 2, 8]),
         ("evidence-round1", vec![3, 1, 0, 1, 0, 2, 1, 2, 1]),
         ("evidence-round2", vec![3, 2, 1, 0, 1, 1, 2, 1, 0, 0, 40, 1]),
-        (
-            "evidence-vote",
-            vec![3, 3, 2, 0, 0, 1, 2, 2, 1, 0, 0, 40, 1],
-        ),
+        ("evidence-vote", vec![3, 3, 2, 0, 0, 1, 2, 2, 1, 0, 0, 40, 1]),
         ("evidence-honest-vote", vec![3, 3, 2, 0, 0, 1, 2, 0]),
         ("dkg-sealed", vec![4, 0]),
         ("dkg-bare", vec![4, 2]),

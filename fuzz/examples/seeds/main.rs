@@ -120,9 +120,7 @@ fn is_current(committed: &[u8], generated: &[u8]) -> bool {
 }
 
 fn seeds<const N: usize>(list: [(&str, Vec<u8>); N]) -> Seeds {
-    list.into_iter()
-        .map(|(name, bytes)| (name.to_owned(), bytes))
-        .collect()
+    list.into_iter().map(|(name, bytes)| (name.to_owned(), bytes)).collect()
 }
 
 /// What member 3 does to a message before it leaves.
@@ -147,10 +145,7 @@ fn with_a_lie(purpose: Purpose, seed: u64, lie: Lie<'_>) -> Simulator {
 }
 
 fn body(flight: &Flight) -> Vec<u8> {
-    Envelope::open(&committee().roster, &flight.bytes)
-        .expect("a genuine message")
-        .body()
-        .to_vec()
+    Envelope::open(&committee().roster, &flight.bytes).expect("a genuine message").body().to_vec()
 }
 
 fn flipped(mut bytes: Vec<u8>, at: usize) -> Vec<u8> {
@@ -159,14 +154,9 @@ fn flipped(mut bytes: Vec<u8>, at: usize) -> Vec<u8> {
 }
 
 fn evidence_of(run: &Simulator) -> Vec<u8> {
-    let Error::Aborted(abort) = run.error(1) else {
-        panic!("{:?}", run.error(1))
-    };
+    let Error::Aborted(abort) = run.error(1) else { panic!("{:?}", run.error(1)) };
     let bytes = abort.evidence.as_ref().expect("evidence").encode();
-    assert_eq!(
-        evidence::verify(&committee().roster, &bytes),
-        Ok((cheat(), abort.fault.clone()))
-    );
+    assert_eq!(evidence::verify(&committee().roster, &bytes), Ok((cheat(), abort.fault.clone())));
     bytes
 }
 
@@ -214,21 +204,14 @@ fn evidences() -> Seeds {
 
         let (key, signing, (request, attempt)) = (Key::of(purpose), Signing::of(purpose), SIGNED);
         let wrong = committee().reseal(&signing.share, |_, body| *body = flipped(body.clone(), 16));
-        let abort = wire::convict(
-            &committee().roster,
-            &signing.package,
-            request,
-            attempt,
-            &wrong,
-        )
-        .expect("a fault");
+        let abort = wire::convict(&committee().roster, &signing.package, request, attempt, &wrong)
+            .expect("a fault");
         out.insert(
             format!("{}-wrong-share", purpose.as_str()),
             abort.evidence.expect("evidence").encode(),
         );
-        let short = committee().reseal(&signing.commitments[1], |_, body| {
-            body.truncate(body.len() - 1)
-        });
+        let short =
+            committee().reseal(&signing.commitments[1], |_, body| body.truncate(body.len() - 1));
         let short = forge::sign(&short, None).expect("member 3's");
         let Err(Error::Aborted(abort)) =
             wire::open_commitment(&committee().roster, key.public(), &short)
@@ -263,17 +246,12 @@ fn peer_message() -> Seeds {
     let mut out = Seeds::new();
     for purpose in PURPOSES {
         let (key, signing, scheme) = (Key::of(purpose), Signing::of(purpose), purpose.as_str());
-        for (kind, name) in [
-            (Kind::DkgRound1, "round1"),
-            (Kind::DkgRound2, "round2"),
-            (Kind::DkgRound3, "round3"),
-        ] {
+        for (kind, name) in
+            [(Kind::DkgRound1, "round1"), (Kind::DkgRound2, "round2"), (Kind::DkgRound3, "round3")]
+        {
             out.insert(format!("{scheme}-{name}"), key.said_by_cheat(kind));
         }
-        out.insert(
-            format!("{scheme}-commitment"),
-            signing.commitments[1].clone(),
-        );
+        out.insert(format!("{scheme}-commitment"), signing.commitments[1].clone());
         out.insert(format!("{scheme}-share"), signing.share.clone());
         // With a context that does not decode, the target would never reach the checks of evidence.
         let empty = committee().reseal(&key.said_by_cheat(Kind::DkgRound1), |_, body| body.clear());
@@ -325,10 +303,7 @@ fn peer_message() -> Seeds {
             Envelope::seal(committee().identity(CHEAT), third.header(), &body),
         );
     }
-    out.insert(
-        "honest".to_owned(),
-        Key::of(Purpose::Ed25519).round(Kind::DkgRound1)[0].clone(),
-    );
+    out.insert("honest".to_owned(), Key::of(Purpose::Ed25519).round(Kind::DkgRound1)[0].clone());
     for bytes in out.values() {
         Envelope::open(&committee().roster, bytes).expect("a message that opens");
     }
@@ -337,21 +312,9 @@ fn peer_message() -> Seeds {
 
 fn key_package() -> Seeds {
     let mut out = seeds([
-        (
-            "point-ed25519",
-            Point::<Ed25519>::generator().encode().as_slice().to_vec(),
-        ),
-        (
-            "point-ristretto255",
-            Point::<Ristretto255>::generator()
-                .encode()
-                .as_slice()
-                .to_vec(),
-        ),
-        (
-            "point-secp256k1",
-            Point::<Secp256k1>::generator().encode().as_slice().to_vec(),
-        ),
+        ("point-ed25519", Point::<Ed25519>::generator().encode().as_slice().to_vec()),
+        ("point-ristretto255", Point::<Ristretto255>::generator().encode().as_slice().to_vec()),
+        ("point-secp256k1", Point::<Secp256k1>::generator().encode().as_slice().to_vec()),
     ]);
     for purpose in PURPOSES {
         let (key, signing, scheme) = (Key::of(purpose), Signing::of(purpose), purpose.as_str());
@@ -367,10 +330,7 @@ fn key_package() -> Seeds {
             .to_vec();
         assert!(SignatureShare::decode(purpose, &share).is_ok());
         out.insert(format!("{scheme}-package"), key.public().encode());
-        out.insert(
-            format!("{scheme}-key-share"),
-            key.share(1).dangerous_to_bytes().to_vec(),
-        );
+        out.insert(format!("{scheme}-key-share"), key.share(1).dangerous_to_bytes().to_vec());
         out.insert(format!("{scheme}-pending"), key.stored[1].bytes.clone());
         out.insert(format!("{scheme}-certificate"), key.certificate().encode());
         out.insert(format!("{scheme}-commitment"), commitment);
@@ -391,10 +351,7 @@ fn lies(choice: &[u8], rounds: usize) -> Seeds {
         ("end", flip(0, 1, 16)),
         ("before-end", flip(0, 1, 48)),
         ("for-one", flip(1, 0, 40)),
-        (
-            "echo-and-originals",
-            [&flip(0, 0, 1), next_round, &flip(0, 1, 16)].concat(),
-        ),
+        ("echo-and-originals", [&flip(0, 0, 1), next_round, &flip(0, 1, 16)].concat()),
     ];
     let mut out = Seeds::new();
     for round in 1..=rounds {
@@ -411,30 +368,15 @@ fn dkg_session() -> Seeds {
     let mut out = seeds([
         ("ed25519-plain", vec![0]),
         ("bip340-plain", vec![1]),
-        (
-            "reordered",
-            vec![0, 0, 5, 0, 3, 0, 7, 0, 2, 0, 1, 0, 9, 0, 4, 0, 3, 0, 8],
-        ),
-        (
-            "repeated",
-            vec![
-                1, 3, 0, 3, 1, 3, 2, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3, 2,
-            ],
-        ),
+        ("reordered", vec![0, 0, 5, 0, 3, 0, 7, 0, 2, 0, 1, 0, 9, 0, 4, 0, 3, 0, 8]),
+        ("repeated", vec![1, 3, 0, 3, 1, 3, 2, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 3, 2]),
         ("lost", vec![0, 4, 2]),
         ("late", vec![0, 0, 0, 7, 0, 200, 0, 0]),
         (
             "changed-on-the-way",
-            vec![
-                0, 5, 0, 0, 0, 60, 1, 5, 1, 2, 9, 0, 0, 6, 0, 0, 1, 4, 1, 2, 3, 4,
-            ],
+            vec![0, 5, 0, 0, 0, 60, 1, 5, 1, 2, 9, 0, 0, 6, 0, 0, 1, 4, 1, 2, 3, 4],
         ),
-        (
-            "invented",
-            vec![
-                0, 9, 0, 0, 1, 0, 1, 1, 3, 1, 2, 3, 9, 0, 1, 0, 0, 1, 1, 2, 9, 9,
-            ],
-        ),
+        ("invented", vec![0, 9, 0, 0, 1, 0, 1, 1, 3, 1, 2, 3, 9, 0, 1, 0, 0, 1, 1, 2, 9, 9]),
     ]);
     out.extend(lies(&[0], 3));
     out
@@ -488,18 +430,12 @@ fn ecdsa_session() -> Seeds {
         ("three", vec![1]),
         ("lost", script(0, 2, &[1])),
         ("repeated", script(1, 0, &[2; 18])),
-        (
-            "changed-on-the-way",
-            script(0, 0, &[3, 0, 0, 90, 1].repeat(6)),
-        ),
+        ("changed-on-the-way", script(0, 0, &[3, 0, 0, 90, 1].repeat(6))),
         ("lie-in-the-commitment", script(0, 2, &flip)),
         ("lie-in-the-extension", script(0, 3, &flip)),
         ("lie-in-the-multiplication", script(0, 5, &flip)),
         ("lie-in-the-opening", script(0, 6 + 1, &flip)),
-        (
-            "lie-in-the-response",
-            script(0, 6 + 4 + 2 + 1, &flip_response),
-        ),
+        ("lie-in-the-response", script(0, 6 + 4 + 2 + 1, &flip_response)),
         ("lie-among-three", script(1, 18 + 9 + 3 + 2, &flip_response)),
     ])
 }
@@ -507,12 +443,7 @@ fn ecdsa_session() -> Seeds {
 /// A key, a signature and a message, or a script: key, its encoding, nonce, its small-order component, its encoding, message, response.
 fn ed25519_verify() -> Seeds {
     let (identity, message) = (committee().identity(1), [7; 32]);
-    let signed = [
-        &identity.public().as_bytes()[..],
-        &identity.sign(&message),
-        &message,
-    ]
-    .concat();
+    let signed = [&identity.public().as_bytes()[..], &identity.sign(&message), &message].concat();
     seeds([
         ("valid", [&[0], &signed[..]].concat()),
         ("valid-with-table", [&[1], &signed[..]].concat()),
@@ -549,10 +480,8 @@ fn pair_record() -> Seeds {
 
 /// A file of each curve, and a script: where the genuine file is changed (two bytes), by what, and how much of it is gone.
 fn backup_file() -> Seeds {
-    let mut out = seeds([
-        ("changed-here", vec![1, 200, 1, b'x', 1]),
-        ("cut", vec![0, 100, 0, 255]),
-    ]);
+    let mut out =
+        seeds([("changed-here", vec![1, 200, 1, b'x', 1]), ("cut", vec![0, 100, 0, 255])]);
     for purpose in PURPOSES {
         let file = backups::genuine(purpose);
         let verified = file.verify(backups::cluster()).expect("a genuine file");
@@ -567,10 +496,7 @@ fn backup_file() -> Seeds {
         let share = Key::of(purpose).share(CHEAT);
         let recovery = backups::recovery().public();
         let share = mpc_core::backup::create(share, &recovery, &mut rng(800));
-        out.insert(
-            format!("{scheme}-share"),
-            share.expect("a recovery key").encode(),
-        );
+        out.insert(format!("{scheme}-share"), share.expect("a recovery key").encode());
     }
     let params = Params::new(2, 3).expect("parameters");
     let parts = mpc_core::backup::split(backups::recovery(), params, &mut rng(801));
@@ -604,10 +530,7 @@ fn reshare_certificate() -> Seeds {
         ("climb", vec![0, 0, 0, 2, 0, 0, 0, 2, 1, 0, 1, 0, 3, 0, 2]),
         ("leap", vec![1, 2, 2, 0, 3, 0, 1, 0, 3, 3, 1, 0, 0]),
         ("composed", vec![0, 1, 2, 0, 2, 1, 1, 1, 2, 0, 1, 3, 0]),
-        (
-            "composed-twice",
-            vec![1, 1, 1, 1, 2, 0, 0, 2, 0, 0, 0, 1, 1],
-        ),
+        ("composed-twice", vec![1, 1, 1, 1, 2, 0, 0, 2, 0, 0, 0, 1, 1]),
     ]);
     for purpose in PURPOSES {
         let (tree, scheme) = (Tree::of(purpose), purpose.as_str());
@@ -617,10 +540,7 @@ fn reshare_certificate() -> Seeds {
             let request = certificate.request();
             assert_eq!(Request::decode(&request.encode()).as_ref(), Ok(request));
             out.insert(format!("{scheme}-request{number}"), request.encode());
-            out.insert(
-                format!("{scheme}-certificate{number}"),
-                certificate.encode(),
-            );
+            out.insert(format!("{scheme}-certificate{number}"), certificate.encode());
         }
         // Up the lower attempt, over to the higher one, and a signature for an attempt that nothing came of.
         for at in [0, 1, 3] {
@@ -643,22 +563,11 @@ fn reshare_session() -> Seeds {
         ("newcomer", vec![3]),
         ("leaver", vec![4]),
         ("higher-threshold", vec![7]),
-        (
-            "reordered",
-            vec![0, 0, 5, 0, 3, 0, 7, 0, 2, 0, 1, 0, 9, 0, 4],
-        ),
-        (
-            "repeated",
-            vec![2, 3, 0, 3, 1, 3, 2, 0, 0, 3, 0, 0, 0, 3, 2],
-        ),
+        ("reordered", vec![0, 0, 5, 0, 3, 0, 7, 0, 2, 0, 1, 0, 9, 0, 4]),
+        ("repeated", vec![2, 3, 0, 3, 1, 3, 2, 0, 0, 3, 0, 0, 0, 3, 2]),
         ("lost", vec![0, 4, 2]),
         ("late", vec![1, 0, 0, 7, 0, 200, 0, 0]),
-        (
-            "invented",
-            vec![
-                0, 9, 0, 0, 1, 0, 1, 1, 3, 1, 2, 3, 9, 0, 1, 0, 0, 1, 1, 2, 9, 9,
-            ],
-        ),
+        ("invented", vec![0, 9, 0, 0, 1, 0, 1, 1, 3, 1, 2, 3, 9, 0, 1, 0, 0, 1, 1, 2, 9, 9]),
     ]);
     out.extend(lies(&[0], 3));
     out
@@ -667,42 +576,19 @@ fn reshare_session() -> Seeds {
 /// Scripts: scheme, tree or none, message, then decisions as the target reads them.
 fn frost_session() -> Seeds {
     seeds([
-        (
-            "ed25519-plain",
-            vec![0, 0, 2, b'h', b'i', 0, 0, 0, 1, 2, 0, 0, 2, 1, 0],
-        ),
-        (
-            "bip340-plain",
-            vec![1, 0, 2, b'h', b'i', 0, 0, 0, 1, 2, 0, 0, 2, 1, 0],
-        ),
+        ("ed25519-plain", vec![0, 0, 2, b'h', b'i', 0, 0, 0, 1, 2, 0, 0, 2, 1, 0]),
+        ("bip340-plain", vec![1, 0, 2, b'h', b'i', 0, 0, 0, 1, 2, 0, 0, 2, 1, 0]),
         ("bip340-tree", vec![1, 1, 0, 0, 1, 0, 2, 2, 1, 0, 2, 2, 0]),
-        (
-            "silent",
-            vec![0, 0, 0, 0, 0, 0, 2, 6, 0, 0, 1, 2, 1, 0, 2, 0, 0],
-        ),
-        (
-            "silent-with-a-full-buffer",
-            [vec![0; 3 + 2 * 16], vec![6, 0]].concat(),
-        ),
+        ("silent", vec![0, 0, 0, 0, 0, 0, 2, 6, 0, 0, 1, 2, 1, 0, 2, 0, 0]),
+        ("silent-with-a-full-buffer", [vec![0; 3 + 2 * 16], vec![6, 0]].concat()),
         ("lie", vec![0, 0, 0, 0, 1, 0, 2, 8, 0, 0, 0, 0, 4, 1, 0, 0]),
-        (
-            "lie-of-another-length",
-            vec![1, 0, 0, 0, 1, 0, 2, 8, 0, 0, 2, 1, 8, 0, 0, 4, 32],
-        ),
-        (
-            "repeated",
-            vec![0, 0, 0, 0, 0, 0, 1, 4, 0, 0, 2, 0, 0, 5, 0, 0, 5, 0, 0],
-        ),
+        ("lie-of-another-length", vec![1, 0, 0, 0, 1, 0, 2, 8, 0, 0, 2, 1, 8, 0, 0, 4, 32]),
+        ("repeated", vec![0, 0, 0, 0, 0, 0, 1, 4, 0, 0, 2, 0, 0, 5, 0, 0, 5, 0, 0]),
         (
             "changed-on-the-way",
-            vec![
-                1, 0, 0, 0, 0, 0, 1, 2, 0, 0, 7, 0, 0, 0, 0, 200, 1, 0, 0, 0, 190, 4,
-            ],
+            vec![1, 0, 0, 0, 0, 0, 1, 2, 0, 0, 7, 0, 0, 0, 0, 200, 1, 0, 0, 0, 190, 4],
         ),
-        (
-            "foreign-share",
-            vec![0, 0, 0, 0, 0, 0, 1, 9, 0, 3, 4, 9, 0, 0, 3],
-        ),
+        ("foreign-share", vec![0, 0, 0, 0, 0, 0, 1, 9, 0, 3, 4, 9, 0, 0, 3]),
     ])
 }
 
@@ -710,12 +596,7 @@ fn frost_session() -> Seeds {
 fn tunnel() -> Seeds {
     seeds([
         ("plain", vec![]),
-        (
-            "talk",
-            vec![
-                5, 3, b'o', b'n', b'e', 1, 0, 1, 4, 3, b't', b'w', b'o', 5, 0, 0, 1,
-            ],
-        ),
+        ("talk", vec![5, 3, b'o', b'n', b'e', 1, 0, 1, 4, 3, b't', b'w', b'o', 5, 0, 0, 1]),
         ("cut", vec![7, 100, 1, 1, 6, 200, 0, 0, 1]),
         ("changed", vec![9, 0, 0, 9, 1, 1, 0, 1]),
         ("dropped", vec![1, 10, 5, 2, 9, 9, 0]),
@@ -813,10 +694,7 @@ fn store_record(folder: &Path) -> Seeds {
         (
             "clock-mark",
             record(&|out| {
-                out.u64(1_700_000_000_000)
-                    .u64(1_699_999_999_000)
-                    .u64(5_000)
-                    .bytes(&[6; 16]);
+                out.u64(1_700_000_000_000).u64(1_699_999_999_000).u64(5_000).bytes(&[6; 16]);
             }),
         ),
         (
@@ -830,12 +708,7 @@ fn store_record(folder: &Path) -> Seeds {
         (
             "intent-announced",
             record(&|out| {
-                out.u8(1)
-                    .bytes(&[1; 32])
-                    .u64(1)
-                    .u64(2)
-                    .u64(3)
-                    .bytes(&[4; 32]);
+                out.u8(1).bytes(&[1; 32]).u64(1).u64(2).u64(3).bytes(&[4; 32]);
             }),
         ),
         (
@@ -878,18 +751,11 @@ fn store_record(folder: &Path) -> Seeds {
         (
             "order",
             record(&|out| {
-                out.u64(1)
-                    .u64(2)
-                    .u32(1)
-                    .var(&statement)
-                    .var(&FreezeState::new().encode());
+                out.u64(1).u64(2).u32(1).var(&statement).var(&FreezeState::new().encode());
             }),
         ),
         ("note-keep", [&[6, 1][..], &[7; 32], &[0; 7], &[3]].concat()),
-        (
-            "note-kept",
-            [&[6, 2][..], &[7; 16], &[0; 7], &[2], &[8; 64]].concat(),
-        ),
+        ("note-kept", [&[6, 2][..], &[7; 16], &[0; 7], &[2], &[8; 64]].concat()),
         (
             "peer-message",
             record(&|out| {
@@ -907,11 +773,7 @@ fn store_record(folder: &Path) -> Seeds {
             "sharing-prepared",
             record(&|out| {
                 out.u8(2).bytes(&[1; 32]).u32(1).u32(0).bytes(&[2; 32]);
-                out.bytes(&[3; 32])
-                    .u8(1)
-                    .var(b"part")
-                    .bytes(&[4; 32])
-                    .bytes(&[5; 32]);
+                out.bytes(&[3; 32]).u8(1).var(b"part").bytes(&[4; 32]).bytes(&[5; 32]);
             }),
         ),
         (
@@ -964,31 +826,15 @@ fn store_record(folder: &Path) -> Seeds {
     let stale = out.iter().filter(|(_, bytes)| !is_record(bytes));
     let stale: Vec<_> = stale.map(|(name, _)| name).collect();
     assert!(stale.is_empty(), "{stale:?} do not decode; update them");
-    out.insert(
-        "data-key".to_owned(),
-        fs::read(&path).expect("the data key"),
-    );
+    out.insert("data-key".to_owned(), fs::read(&path).expect("the data key"));
     out
 }
 
 fn wire_messages() -> Seeds {
     let id = |byte: u8| vec![byte; 32].into();
-    let node = |body| {
-        v1::NodeFrame {
-            version: 1,
-            call_id: 7,
-            body: Some(body),
-        }
-        .encode_to_vec()
-    };
-    let coordinator = |body| {
-        v1::CoordinatorFrame {
-            version: 1,
-            call_id: 7,
-            body: Some(body),
-        }
-        .encode_to_vec()
-    };
+    let node = |body| v1::NodeFrame { version: 1, call_id: 7, body: Some(body) }.encode_to_vec();
+    let coordinator =
+        |body| v1::CoordinatorFrame { version: 1, call_id: 7, body: Some(body) }.encode_to_vec();
     let failure = v1::Failure {
         code: v1::FailureCode::Limit.into(),
         message: "no room".to_owned(),
@@ -1030,12 +876,8 @@ fn wire_messages() -> Seeds {
         signers: vec![1, 2],
         ..Default::default()
     };
-    let receipt = Receipt {
-        intent: [1; 32],
-        node_id: [2; 32],
-        first_seen_ms: 3,
-        signature: [4; 64],
-    };
+    let receipt =
+        Receipt { intent: [1; 32], node_id: [2; 32], first_seen_ms: 3, signature: [4; 64] };
     seeds([
         (
             "node-hello",
@@ -1050,14 +892,9 @@ fn wire_messages() -> Seeds {
         ),
         (
             "node-proof",
-            node(node_frame::Body::HelloProof(v1::HelloProof {
-                signature: vec![1; 64].into(),
-            })),
+            node(node_frame::Body::HelloProof(v1::HelloProof { signature: vec![1; 64].into() })),
         ),
-        (
-            "node-tunnel",
-            node(node_frame::Body::Tunnel(tunnel.clone())),
-        ),
+        ("node-tunnel", node(node_frame::Body::Tunnel(tunnel.clone()))),
         (
             "node-receipt",
             node(node_frame::Body::Receipt(v1::Receipt {
@@ -1092,10 +929,7 @@ fn wire_messages() -> Seeds {
             })),
         ),
         ("node-status", node(node_frame::Body::Status(status))),
-        (
-            "node-failure",
-            node(node_frame::Body::Failure(failure.clone())),
-        ),
+        ("node-failure", node(node_frame::Body::Failure(failure.clone()))),
         (
             "coordinator-challenge",
             coordinator(coordinator_frame::Body::Challenge(v1::Challenge {
@@ -1103,10 +937,7 @@ fn wire_messages() -> Seeds {
                 ..Default::default()
             })),
         ),
-        (
-            "coordinator-tunnel",
-            coordinator(coordinator_frame::Body::Tunnel(tunnel)),
-        ),
+        ("coordinator-tunnel", coordinator(coordinator_frame::Body::Tunnel(tunnel))),
         (
             "coordinator-announce",
             coordinator(coordinator_frame::Body::Announce(v1::Announce {
@@ -1167,19 +998,12 @@ fn wire_messages() -> Seeds {
         ("receipt", receipt.encode()),
         (
             "request-list",
-            v1::RequestList {
-                requests: vec![request],
-                ..Default::default()
-            }
-            .encode_to_vec(),
+            v1::RequestList { requests: vec![request], ..Default::default() }.encode_to_vec(),
         ),
         (
             "approve",
-            v1::ApproveRequest {
-                request_id: id(1),
-                signed_statement: vec![2; 9].into(),
-            }
-            .encode_to_vec(),
+            v1::ApproveRequest { request_id: id(1), signed_statement: vec![2; 9].into() }
+                .encode_to_vec(),
         ),
     ])
 }

@@ -10,27 +10,14 @@ use policy::statement::{
 use crate::Seeds;
 
 pub fn texts() -> Seeds {
-    let late = LateBlockhash {
-        common: common(),
-        request: [1; 32],
-        blockhash: [2; 32],
-    };
-    let lift = Lift {
-        common: common(),
-        freezes: [[1; 32], [2; 32]].map(RecordId::from_bytes).into(),
-    };
-    let suspend = Suspend {
-        common: common(),
-        holder: "bob".to_owned(),
-        suspended: "phone".to_owned(),
-    };
+    let late = LateBlockhash { common: common(), request: [1; 32], blockhash: [2; 32] };
+    let lift =
+        Lift { common: common(), freezes: [[1; 32], [2; 32]].map(RecordId::from_bytes).into() };
+    let suspend =
+        Suspend { common: common(), holder: "bob".to_owned(), suspended: "phone".to_owned() };
     let retire = Retire {
         common: common(),
-        matter: Retirement {
-            request: [1; 32],
-            key: key(),
-            reason: "replaced".to_owned(),
-        },
+        matter: Retirement { request: [1; 32], key: key(), reason: "replaced".to_owned() },
     };
     let export = Export {
         common: common(),
@@ -81,18 +68,10 @@ fn key() -> KeyRef {
 }
 
 fn reshare(members: &[u8], new_threshold: u16) -> Statement {
-    let seat = |(index, node): (u16, &u8)| Seat {
-        index,
-        node: u16::from(*node),
-        id: [*node; 32],
-    };
+    let seat = |(index, node): (u16, &u8)| Seat { index, node: u16::from(*node), id: [*node; 32] };
     let plan = Plan {
         request: [1; 32],
-        keys: vec![ReshareKey {
-            key: key(),
-            first: 1,
-            last: 3,
-        }],
+        keys: vec![ReshareKey { key: key(), first: 1, last: 3 }],
         holders: (1..).zip(&[1, 2, 3]).map(seat).collect(),
         threshold: 2,
         dealers: vec![1, 2],
@@ -100,8 +79,5 @@ fn reshare(members: &[u8], new_threshold: u16) -> Statement {
         new_threshold,
         fresh_pairs: new_threshold > 2,
     };
-    Statement::Reshare(Reshare {
-        common: common(),
-        plan,
-    })
+    Statement::Reshare(Reshare { common: common(), plan })
 }

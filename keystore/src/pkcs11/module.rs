@@ -62,9 +62,7 @@ fn worker(token: &Token) -> Result<Worker, DeviceError> {
         }
     };
     let thread = std::thread::Builder::new().name("pkcs11".to_owned());
-    thread
-        .spawn(serve)
-        .map_err(|error| Cause::Failed.error(format_args!("no thread: {error}")))?;
+    thread.spawn(serve).map_err(|error| Cause::Failed.error(format_args!("no thread: {error}")))?;
     Ok(workers.entry(path).or_insert(Worker { jobs, busy }).clone())
 }
 
@@ -157,11 +155,7 @@ impl Module {
     ) -> Result<T, DeviceError> {
         let library = self.library(token)?;
         let end = self.login(&library, token).and_then(|login| {
-            let open = Open {
-                library: &library,
-                slot: login.slot,
-                session: &login.session,
-            };
+            let open = Open { library: &library, slot: login.slot, session: &login.session };
             let end = work(token, &open);
             self.sessions.insert(token.label.clone(), login);
             end
@@ -210,11 +204,7 @@ impl Module {
         let session = library.open_ro_session(slot);
         let session = session.map_err(|error| token.failed(&error))?;
         pin::login(token, &info, &session)?;
-        Ok(Login {
-            slot,
-            session,
-            pin: token.pin.clone(),
-        })
+        Ok(Login { slot, session, pin: token.pin.clone() })
     }
 }
 

@@ -44,10 +44,7 @@ impl Token {
     /// The public half of the pair with this label, which is made if there is none.
     pub(crate) fn pair(&self, curve: Curve) -> Result<PublicKey, DeviceError> {
         module::call(self, move |token, open| {
-            if token
-                .find(open.session, ObjectClass::PRIVATE_KEY)?
-                .is_none()
-            {
+            if token.find(open.session, ObjectClass::PRIVATE_KEY)?.is_none() {
                 let (public, private) = token.halves(curve);
                 let mechanism = match curve {
                     Curve::Ed25519 => Mechanism::EccEdwardsKeyPairGen,
@@ -88,10 +85,7 @@ impl Token {
     pub(crate) fn import(&self, seed: Key, public: &PublicKey) -> Result<(), DeviceError> {
         let point = [&[OCTET_STRING, 32][..], public.as_bytes()].concat();
         module::call(self, move |token, open| {
-            if token
-                .find(open.session, ObjectClass::PRIVATE_KEY)?
-                .is_some()
-            {
+            if token.find(open.session, ObjectClass::PRIVATE_KEY)?.is_some() {
                 return Ok(());
             }
             let (mut public, mut private) = token.halves(Curve::Ed25519);

@@ -53,10 +53,7 @@ enum Held {
 }
 
 fn mark(salt: &str, pin: &str) -> String {
-    let digest: [u8; 32] = Sha256::new_with_prefix(salt)
-        .chain_update(pin)
-        .finalize()
-        .into();
+    let digest: [u8; 32] = Sha256::new_with_prefix(salt).chain_update(pin).finalize().into();
     hex::encode(&digest[..2])
 }
 
@@ -206,18 +203,9 @@ mod tests {
     #[test]
     fn a_pin_is_shown_only_where_it_cannot_be_the_one_that_locks() {
         let clean = Flags::default();
-        let failed = Flags {
-            has_failed: true,
-            ..clean
-        };
-        let last = Flags {
-            is_final_try: true,
-            ..failed
-        };
-        let locked = Flags {
-            is_locked: true,
-            ..failed
-        };
+        let failed = Flags { has_failed: true, ..clean };
+        let last = Flags { is_final_try: true, ..failed };
+        let locked = Flags { is_locked: true, ..failed };
         let refusal = |pin| format!("\nasked\nrefused 5a {}", mark("5a", pin));
         let two = refusal("1111") + &refusal("2222");
         let allowed = format!("{two}\nallowed");
@@ -236,11 +224,7 @@ mod tests {
             (&allowed, "1111", locked, Some(Held::Locked)),
             (&spent, "1111", clean, Some(Held::Refused)),
         ] {
-            assert_eq!(
-                held(notes, pin, flags),
-                expected,
-                "{notes:?} {pin} {flags:?}"
-            );
+            assert_eq!(held(notes, pin, flags), expected, "{notes:?} {pin} {flags:?}");
         }
     }
 }

@@ -27,12 +27,7 @@ impl Channels {
             all.insert(node, channel);
             inboxes.push((node, inbox));
         }
-        let end = |(me, inbox)| Self {
-            me,
-            inbox,
-            all: all.clone(),
-            begun: Instant::now(),
-        };
+        let end = |(me, inbox)| Self { me, inbox, all: all.clone(), begun: Instant::now() };
         inboxes.into_iter().map(end).collect()
     }
 }

@@ -67,10 +67,7 @@ impl Recipient {
         sent: &PointBytes<Ristretto255>,
         agreed: &Point<Ristretto255>,
     ) -> Scalar<G> {
-        let hash = transcript::wide(Tag::PVE_PAD)
-            .field(self.encoded())
-            .field(sent)
-            .point(agreed);
+        let hash = transcript::wide(Tag::PVE_PAD).field(self.encoded()).field(sent).point(agreed);
         label.absorb(hash).scalar()
     }
 
@@ -101,15 +98,8 @@ pub(super) struct Ciphertext {
 impl Ciphertext {
     pub(super) fn encode(&self) -> [u8; BYTES] {
         let mut out = [0; BYTES];
-        let all = self
-            .sent
-            .as_slice()
-            .iter()
-            .chain(&self.padded)
-            .chain(&self.mac);
-        out.iter_mut()
-            .zip(all)
-            .for_each(|(slot, byte)| *slot = *byte);
+        let all = self.sent.as_slice().iter().chain(&self.padded).chain(&self.mac);
+        out.iter_mut().zip(all).for_each(|(slot, byte)| *slot = *byte);
         out
     }
 

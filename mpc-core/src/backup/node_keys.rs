@@ -70,10 +70,7 @@ impl Shared<'_> {
 
 /// Adds the pad, or takes it off.
 fn mask(bytes: &mut [u8], pad: &[u8; 64]) {
-    bytes
-        .iter_mut()
-        .zip(pad)
-        .for_each(|(byte, pad)| *byte ^= pad);
+    bytes.iter_mut().zip(pad).for_each(|(byte, pad)| *byte ^= pad);
 }
 
 /// Encrypts a node's keys to the recovery key whose public half is `recipient`. Constant time in the keys.
@@ -86,19 +83,12 @@ pub fn seal_node_keys(
     recipient: &[u8; 32],
     rng: &mut impl CryptoRng,
 ) -> Result<Vec<u8>, BackupError> {
-    let context = NodeKeys {
-        identity: identity.public(),
-        exchange: exchange.public(),
-    };
+    let context = NodeKeys { identity: identity.public(), exchange: exchange.public() };
     let recipient = EncodedPoint::new(exchange_point(recipient)?);
     let (seed, scalar) = (identity.dangerous_to_seed(), exchange.dangerous_to_bytes());
     let public = [recipient.as_slice(), &context.exchange];
-    let rng = &mut HedgedRng::new(
-        "backup/node",
-        &SecretBytes::random(rng),
-        seed.as_slice(),
-        &public,
-    );
+    let rng =
+        &mut HedgedRng::new("backup/node", &SecretBytes::random(rng), seed.as_slice(), &public);
     let coins = SecretScalar::<Ristretto255>::random(rng);
     let shared = Shared {
         sent: coins.mul_base().encode(),
@@ -139,10 +129,7 @@ pub fn open_node_keys(
     }
     let pad = shared.pad();
     mask(seed.as_mut_slice(), &pad);
-    scalar
-        .iter_mut()
-        .zip(pad.iter().skip(32))
-        .for_each(|(byte, pad)| *byte ^= pad);
+    scalar.iter_mut().zip(pad.iter().skip(32)).for_each(|(byte, pad)| *byte ^= pad);
     let identity = IdentityKey::from_seed(seed);
     let exchange = ExchangeKey::dangerous_from_bytes(&scalar)?;
     if identity.public() == context.identity && exchange.public() == context.exchange {
@@ -159,35 +146,25 @@ mod tests {
 
     fn keys(seed: u64) -> (IdentityKey, ExchangeKey) {
         let mut rng = rng(seed);
-        (
-            IdentityKey::generate(&mut rng),
-            ExchangeKey::generate(&mut rng),
-        )
+        (IdentityKey::generate(&mut rng), ExchangeKey::generate(&mut rng))
     }
 
     fn public(keys: &(IdentityKey, ExchangeKey)) -> NodeKeys {
-        NodeKeys {
-            identity: keys.0.public(),
-            exchange: keys.1.public(),
-        }
+        NodeKeys { identity: keys.0.public(), exchange: keys.1.public() }
     }
 
     #[test]
     fn a_nodes_keys_come_back_and_to_nobody_else() {
         let (node, other) = (keys(1), keys(2));
-        let (mine, foreign) = (
-            ExchangeKey::generate(&mut rng(3)),
-            ExchangeKey::generate(&mut rng(4)),
-        );
+        let (mine, foreign) =
+            (ExchangeKey::generate(&mut rng(3)), ExchangeKey::generate(&mut rng(4)));
         let sealed = seal_node_keys(&node.0, &node.1, &mine.public(), &mut rng(5)).unwrap();
         assert_eq!(sealed.len(), NODE_KEYS_BYTES);
         let (identity, exchange) = open_node_keys(&sealed, &public(&node), &mine).unwrap();
         assert_eq!(identity.dangerous_to_seed(), node.0.dangerous_to_seed());
         assert_eq!(exchange.dangerous_to_bytes(), node.1.dangerous_to_bytes());
         let refused = |sealed: &[u8], context: &NodeKeys, key: &ExchangeKey| {
-            open_node_keys(sealed, context, key)
-                .map(|_| ())
-                .unwrap_err()
+            open_node_keys(sealed, context, key).map(|_| ()).unwrap_err()
         };
         let wrong = BackupError::WrongRecoveryKey;
         assert_eq!(refused(&sealed, &public(&node), &foreign), wrong);

@@ -66,13 +66,9 @@ pub enum PartsError {
 
 /// The name of the parts of a key.
 fn set_name(key: &ExchangeKey) -> [u8; 8] {
-    let digest = transcript::hash(Tag::PVE_PARTS)
-        .field(key.public())
-        .digest();
+    let digest = transcript::hash(Tag::PVE_PARTS).field(key.public()).digest();
     let mut name = [0; 8];
-    name.iter_mut()
-        .zip(digest)
-        .for_each(|(slot, byte)| *slot = byte);
+    name.iter_mut().zip(digest).for_each(|(slot, byte)| *slot = byte);
     name
 }
 
@@ -82,12 +78,8 @@ pub fn split(key: &ExchangeKey, params: Params, rng: &mut impl CryptoRng) -> Vec
     let set = set_name(key);
     let (fresh, secret) = (SecretBytes::random(rng), key.dangerous_to_bytes());
     let [threshold, parties] = [params.threshold(), params.parties()].map(u16::to_be_bytes);
-    let rng = &mut HedgedRng::new(
-        "backup/parts",
-        &fresh,
-        secret.as_slice(),
-        &[&threshold, &parties],
-    );
+    let rng =
+        &mut HedgedRng::new("backup/parts", &fresh, secret.as_slice(), &[&threshold, &parties]);
     let polynomial = SecretPolynomial::with_constant(key.secret(), params.threshold(), rng);
     params
         .indices()
@@ -110,31 +102,20 @@ pub fn join(parts: &[RecoveryPart]) -> Result<ExchangeKey, PartsError> {
     };
     let same = |part: &&RecoveryPart| part.set == first.set && part.threshold == first.threshold;
     if let Some(other) = parts.iter().find(|part| !same(part)) {
-        return Err(PartsError::Mixed {
-            index: other.index.get(),
-        });
+        return Err(PartsError::Mixed { index: other.index.get() });
     }
     let by_index: BTreeMap<_, _> = parts.iter().map(|part| (part.index, part)).collect();
     let need = usize::from(first.threshold);
     if by_index.len() < need {
-        return Err(PartsError::TooFew {
-            have: by_index.len(),
-            need,
-        });
+        return Err(PartsError::TooFew { have: by_index.len(), need });
     }
     let chosen: BTreeSet<_> = by_index.keys().copied().take(need).collect();
     let coefficients = lagrange_at_zero(&chosen).map_err(|_: Misuse| PartsError::Wrong)?;
     let terms = coefficients.into_iter().filter_map(|(index, coefficient)| {
-        by_index
-            .get(&index)
-            .map(|part| coefficient * *part.value.expose_secret())
+        by_index.get(&index).map(|part| coefficient * *part.value.expose_secret())
     });
     let key = ExchangeKey::from_secret(SecretScalar::keep(terms.sum()));
-    if set_name(&key) == first.set {
-        Ok(key)
-    } else {
-        Err(PartsError::Wrong)
-    }
+    if set_name(&key) == first.set { Ok(key) } else { Err(PartsError::Wrong) }
 }
 
 impl RecoveryPart {
@@ -189,10 +170,6 @@ impl RecoveryPart {
 
 impl fmt::Debug for RecoveryPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "RecoveryPart({} of at least {})",
-            self.index, self.threshold
-        )
+        write!(f, "RecoveryPart({} of at least {})", self.index, self.threshold)
     }
 }

@@ -49,11 +49,7 @@ impl<G: KeyGroup> Halves<G> {
         let [seed, _] = &seeds;
         let first = first_half(label, row, seed.expose_secret());
         let second = SecretScalar::keep(*secret.expose_secret() - *first.expose_secret());
-        Self {
-            row,
-            seeds,
-            values: [first, second],
-        }
+        Self { row, seeds, values: [first, second] }
     }
 
     pub(super) fn encrypt(&self, label: &Label<'_, G>, recipient: &Recipient) -> Pair<G> {
@@ -80,11 +76,7 @@ impl<G: KeyGroup> Halves<G> {
                 half: Some(second.expose_secret().encode()),
             }
         } else {
-            Opened {
-                seed: *seed_0.expose_secret(),
-                other: sealed_1,
-                half: None,
-            }
+            Opened { seed: *seed_0.expose_secret(), other: sealed_1, half: None }
         }
     }
 }
@@ -98,10 +90,7 @@ pub(super) struct Pair<G: KeyGroup> {
 impl<G: KeyGroup> Pair<G> {
     pub(super) fn absorb(&self, hash: Transcript<1>) -> Transcript<1> {
         let ([sealed_0, sealed_1], [first, second]) = (&self.sealed, &self.commitments);
-        hash.field(sealed_0.encode())
-            .field(sealed_1.encode())
-            .point(first)
-            .point(second)
+        hash.field(sealed_0.encode()).field(sealed_1.encode()).point(first).point(second)
     }
 }
 
@@ -151,15 +140,9 @@ impl Opened {
         let commitment = Point::mul_base(&value);
         let rest = label.share - commitment;
         Some(if side {
-            Pair {
-                sealed: [self.other, sealed],
-                commitments: [rest, commitment],
-            }
+            Pair { sealed: [self.other, sealed], commitments: [rest, commitment] }
         } else {
-            Pair {
-                sealed: [sealed, self.other],
-                commitments: [commitment, rest],
-            }
+            Pair { sealed: [sealed, self.other], commitments: [commitment, rest] }
         })
     }
 

@@ -31,15 +31,9 @@ fn a_backup_of_every_curve_verifies_and_restores_the_share() {
             assert!(bytes.len() <= MAX_BACKUP);
             let backup = Backup::decode(&bytes).unwrap();
             assert_eq!(backup.encode(), bytes);
-            assert_eq!(
-                backup.verify(public, index(number), &recovery.public()),
-                Ok(())
-            );
+            assert_eq!(backup.verify(public, index(number), &recovery.public()), Ok(()));
             let restored = backup.restore(public, index(number), &recovery).unwrap();
-            assert_eq!(
-                restored.dangerous_to_bytes(),
-                output.share.dangerous_to_bytes()
-            );
+            assert_eq!(restored.dangerous_to_bytes(), output.share.dangerous_to_bytes());
         }
     }
 }
@@ -52,33 +46,19 @@ fn a_backup_for_another_recipient_index_or_key_is_unproven() {
         run.run();
         run
     };
-    let (mine, foreign) = (
-        ExchangeKey::generate(&mut rng(1)),
-        ExchangeKey::generate(&mut rng(2)),
-    );
+    let (mine, foreign) = (ExchangeKey::generate(&mut rng(1)), ExchangeKey::generate(&mut rng(2)));
     let backup = made(run.output(1), &mine, 3);
     let public = run.output(1).share.public();
     let unproven = Err(BackupError::Unproven);
     assert_eq!(backup.verify(public, index(1), &foreign.public()), unproven);
     assert_eq!(backup.verify(public, index(2), &mine.public()), unproven);
-    assert_eq!(
-        backup.verify(other.output(1).share.public(), index(1), &mine.public()),
-        unproven
-    );
-    assert_eq!(
-        backup.restore(public, index(1), &foreign).unwrap_err(),
-        BackupError::Unproven
-    );
+    assert_eq!(backup.verify(other.output(1).share.public(), index(1), &mine.public()), unproven);
+    assert_eq!(backup.restore(public, index(1), &foreign).unwrap_err(), BackupError::Unproven);
     assert_eq!(
         backup.verify(public, index(4), &mine.public()),
-        Err(BackupError::Misuse(Misuse::InvalidKey(
-            "the index is not a member"
-        )))
+        Err(BackupError::Misuse(Misuse::InvalidKey("the index is not a member")))
     );
-    assert!(matches!(
-        backup.verify(public, index(1), &[0; 32]),
-        Err(BackupError::Malformed(_))
-    ));
+    assert!(matches!(backup.verify(public, index(1), &[0; 32]), Err(BackupError::Malformed(_))));
 }
 
 /// The last byte of every row of a backup and everything before the rows: any change is noticed.
@@ -95,10 +75,7 @@ fn no_changed_byte_passes() {
             .map_err(BackupError::from)
             .and_then(|backup| backup.verify(public, index(1), &recovery.public()));
         assert!(
-            matches!(
-                judged,
-                Err(BackupError::Unproven | BackupError::Malformed(_))
-            ),
+            matches!(judged, Err(BackupError::Unproven | BackupError::Malformed(_))),
             "byte {at}: {judged:?}"
         );
     }
@@ -107,10 +84,7 @@ fn no_changed_byte_passes() {
     }
     let mut longer = bytes;
     longer.push(0);
-    assert_eq!(
-        Backup::decode(&longer),
-        Err(DecodeError::new("backup", Problem::Trailing))
-    );
+    assert_eq!(Backup::decode(&longer), Err(DecodeError::new("backup", Problem::Trailing)));
 }
 
 /// A dealer of false backups encrypts noise on one side of every row: half of the rows give it away.
@@ -128,14 +102,8 @@ fn a_backup_with_worthless_halves_is_unproven() {
         .zip(honest.challenge.sides().zip(noise.challenge.sides()))
         .map(|((row, foreign), (side, other))| if side == other { foreign } else { row }.clone())
         .collect();
-    let spliced = Backup {
-        challenge: honest.challenge,
-        rows,
-    };
-    assert_eq!(
-        spliced.verify(public, index(1), &recovery.public()),
-        Err(BackupError::Unproven)
-    );
+    let spliced = Backup { challenge: honest.challenge, rows };
+    assert_eq!(spliced.verify(public, index(1), &recovery.public()), Err(BackupError::Unproven));
 }
 
 #[test]
@@ -158,10 +126,7 @@ fn any_two_of_three_parts_give_the_recovery_key_and_one_does_not() {
     assert_eq!(join(&[]).unwrap_err(), too_few(0));
     let others = split(&ExchangeKey::generate(&mut rng(3)), params, &mut rng(4));
     let foreign = RecoveryPart::dangerous_from_bytes(&others[1].dangerous_to_bytes()).unwrap();
-    assert_eq!(
-        join(&[part(0), foreign]).unwrap_err(),
-        PartsError::Mixed { index: 2 }
-    );
+    assert_eq!(join(&[part(0), foreign]).unwrap_err(), PartsError::Mixed { index: 2 });
 }
 
 #[test]

@@ -1,8 +1,5 @@
 //! Round 3: what participants sign at the end, or the complaint they send instead.
-#![expect(
-    clippy::arithmetic_side_effects,
-    reason = "lengths of a few small numbers"
-)]
+#![expect(clippy::arithmetic_side_effects, reason = "lengths of a few small numbers")]
 
 use super::complaint::Complaint;
 use super::plan::{Plan, Seat, Slot};
@@ -252,24 +249,11 @@ fn read_certificate(
         return Ok(Certificate::bare(transcript, pairs));
     }
     let holding = match expected.holding {
-        Some(_) => Some(Holding {
-            pairs,
-            signature: reader.array("signature")?,
-        }),
+        Some(_) => Some(Holding { pairs, signature: reader.array("signature")? }),
         None => None,
     };
-    let dealing = if expected.dealing {
-        Some(reader.array("dealer_signature")?)
-    } else {
-        None
-    };
-    Ok(Certificate {
-        transcript,
-        holding,
-        dealing,
-        bare: None,
-        possession: None,
-    })
+    let dealing = if expected.dealing { Some(reader.array("dealer_signature")?) } else { None };
+    Ok(Certificate { transcript, holding, dealing, bare: None, possession: None })
 }
 
 /// What a certificate keeps of a bare vote.

@@ -38,10 +38,7 @@ pub(super) enum Insert {
 
 impl<M> Collect<M> {
     pub(super) const fn new(expected: usize) -> Self {
-        Self {
-            slots: BTreeMap::new(),
-            expected,
-        }
+        Self { slots: BTreeMap::new(), expected }
     }
 
     /// Keeps the message of a sender that has none yet.
@@ -59,8 +56,7 @@ impl<M> Collect<M> {
         }
         match decode(envelope.body()) {
             Ok(message) => {
-                self.slots
-                    .insert(envelope.header().from, Signed { envelope, message });
+                self.slots.insert(envelope.header().from, Signed { envelope, message });
                 Insert::New
             }
             Err(error) => Insert::Malformed(error),
@@ -96,25 +92,18 @@ impl<M> Collect<M> {
 
     /// The encoded envelopes held, by node.
     pub(super) fn encoded(&self) -> Vec<Vec<u8>> {
-        self.slots
-            .values()
-            .map(|signed| signed.envelope.as_bytes().to_vec())
-            .collect()
+        self.slots.values().map(|signed| signed.envelope.as_bytes().to_vec()).collect()
     }
 
     /// The full round.
     pub(super) fn complete(&self, plan: &Plan) -> Result<Complete<'_, M>, Error> {
         let entry = |(node, seat): (&NodeId, &Seat)| {
-            self.slots.get(node).map(|signed| Entry {
-                node: *node,
-                seat: *seat,
-                signed,
-            })
+            self.slots.get(node).map(|signed| Entry { node: *node, seat: *seat, signed })
         };
         let entries: Option<Vec<_>> = plan.seats.iter().map(entry).collect();
-        entries.map(Complete::new).ok_or(Error::Unreachable(
-            "a round was closed before it was complete",
-        ))
+        entries
+            .map(Complete::new)
+            .ok_or(Error::Unreachable("a round was closed before it was complete"))
     }
 }
 
@@ -146,11 +135,7 @@ impl<'a, M> Complete<'a, M> {
             let place = |(at, entry): (usize, &Entry<'a, M>)| Some((index(&entry.seat)?, at));
             entries.iter().enumerate().filter_map(place).collect()
         };
-        Self {
-            dealers: by(|seat| seat.dealer),
-            receivers: by(|seat| seat.receiver),
-            entries,
-        }
+        Self { dealers: by(|seat| seat.dealer), receivers: by(|seat| seat.receiver), entries }
     }
 
     /// Everybody's, by node.
@@ -172,9 +157,7 @@ impl<'a, M> Complete<'a, M> {
 
     pub(super) fn of(&self, node: &NodeId) -> Result<&'a M, Error> {
         let entry = self.entries.iter().find(|entry| entry.node == *node);
-        entry
-            .map(Entry::message)
-            .ok_or(Error::Unreachable("a participant is not in the round"))
+        entry.map(Entry::message).ok_or(Error::Unreachable("a participant is not in the round"))
     }
 
     /// The message of the receiver with this index.
@@ -195,10 +178,8 @@ impl<'a, M> Complete<'a, M> {
 
     /// The echo of the round: `H("echo"; ssid, u8 round, (nid_i || envh_i) list by node)`.
     pub(super) fn echo(&self, session: SessionId, round: u8) -> [u8; 32] {
-        let digests = self
-            .entries
-            .iter()
-            .map(|entry| (entry.node, *entry.signed.envelope.digest()));
+        let digests =
+            self.entries.iter().map(|entry| (entry.node, *entry.signed.envelope.digest()));
         echo(session, round, digests)
     }
 }

@@ -42,36 +42,21 @@ impl Complaint {
         let shared = *lane.sending_key.point() * receiving.expose_secret();
         let fields: [&[u8]; 2] = [session.as_bytes(), accused.as_bytes()];
         let statement = statement(lane, &shared);
-        let proof = EqualityProof::prove(
-            &context(&fields, accuser),
-            &dealt.hedge,
-            receiving,
-            &statement,
-        );
-        Ok(Self {
-            accused,
-            shared,
-            proof,
-        })
+        let proof =
+            EqualityProof::prove(&context(&fields, accuser), &dealt.hedge, receiving, &statement);
+        Ok(Self { accused, shared, proof })
     }
 
     pub(super) fn write(&self, out: &mut Writer) {
-        out.bytes(self.accused.as_bytes())
-            .bytes(self.shared.encode().as_slice());
+        out.bytes(self.accused.as_bytes()).bytes(self.shared.encode().as_slice());
         self.proof.write(out);
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let accused = NodeId::from_bytes(reader.array("accused")?);
-        let shared = Point::decode(
-            "shared_key",
-            reader.bytes("shared_key", Ristretto255::POINT_BYTES)?,
-        )?;
-        Ok(Self {
-            accused,
-            shared,
-            proof: EqualityProof::read("complaint_proof", reader)?,
-        })
+        let shared =
+            Point::decode("shared_key", reader.bytes("shared_key", Ristretto255::POINT_BYTES)?)?;
+        Ok(Self { accused, shared, proof: EqualityProof::read("complaint_proof", reader)? })
     }
 
     /// Who is at fault, the accused or the accuser.
@@ -95,36 +80,20 @@ impl Complaint {
         }
         let dealt = second.dealer(dealer)?.deal()?;
         let receiving_key = first.receiver(receiver)?.receiving_key()?;
-        let lane = Lane {
-            session,
-            dealer,
-            receiver,
-            sending_key: &dealt.sending_key,
-            receiving_key,
-        };
+        let lane =
+            Lane { session, dealer, receiver, sending_key: &dealt.sending_key, receiving_key };
         let fields: [&[u8]; 2] = [session.as_bytes(), self.accused.as_bytes()];
-        if !self
-            .proof
-            .verify(&context(&fields, receiver), &statement(&lane, &self.shared))
-        {
+        if !self.proof.verify(&context(&fields, receiver), &statement(&lane, &self.shared)) {
             return Ok(accuser_is_wrong);
         }
         let share = dealt.share_for(receiver)? - *lane.pad::<G>(&self.shared).expose_secret();
         let good = Point::mul_base(&share) == dealt.commitment.evaluate_vartime(receiver);
-        Ok(if good {
-            accuser_is_wrong
-        } else {
-            (self.accused, Fault::InvalidShare)
-        })
+        Ok(if good { accuser_is_wrong } else { (self.accused, Fault::InvalidShare) })
     }
 }
 
 const fn context<'a>(fields: &'a [&'a [u8]; 2], prover: PartyIndex) -> Context<'a> {
-    Context {
-        tag: Tag::DKG_COMPLAINT,
-        fields,
-        prover,
-    }
+    Context { tag: Tag::DKG_COMPLAINT, fields, prover }
 }
 
 fn statement(lane: &Lane<'_>, shared: &Point<Ristretto255>) -> EqualityStatement<Ristretto255> {

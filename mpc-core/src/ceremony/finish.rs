@@ -21,10 +21,7 @@ pub(super) struct Shift<G: KeyGroup> {
 
 impl<G: KeyGroup> Shift<G> {
     pub(super) fn none() -> Self {
-        Self {
-            negate: false,
-            add: Scalar::zero(),
-        }
+        Self { negate: false, add: Scalar::zero() }
     }
 
     /// Constant time in the share; whether it is negated is public.
@@ -70,19 +67,13 @@ impl Finish for Secp256k1 {
         let negate = !points.group_key.has_even_y();
         if negate {
             points.group_key = -points.group_key;
-            points
-                .verifying_shares
-                .values_mut()
-                .for_each(|point| *point = -*point);
+            points.verifying_shares.values_mut().for_each(|point| *point = -*point);
         }
         let hash = ciphersuite::bip340_tagged("TapTweak", &[&points.group_key.x_bytes()]);
         let add = Scalar::decode("tweak", &hash).map_err(|_| identity_result())?;
         let shift = Point::mul_base(&add);
         points.group_key = points.group_key + shift;
-        points
-            .verifying_shares
-            .values_mut()
-            .for_each(|point| *point = *point + shift);
+        points.verifying_shares.values_mut().for_each(|point| *point = *point + shift);
         Ok((points, Shift { negate, add }))
     }
 }

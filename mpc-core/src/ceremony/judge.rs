@@ -33,10 +33,7 @@ pub(crate) fn judge(plan: &Plan, evidence: &Evidence) -> Judgement {
 /// What somebody who has not taken part will say of evidence that a participant has made.
 pub(super) fn as_outsider(plan: &Plan, evidence: &Evidence) -> Judgement {
     if evidence.claim() != Claim::Equivocation {
-        return judge(
-            &(plan.context.read)(&plan.roster, evidence.context())?,
-            evidence,
-        );
+        return judge(&(plan.context.read)(&plan.roster, evidence.context())?, evidence);
     }
     let messages = evidence.opened(|bytes| plan.open(bytes))?;
     let (culprit, fault) = judge_equivocation(evidence.context(), &messages)?;
@@ -64,11 +61,7 @@ fn judge_in<G: Finish>(claim: Claim, plan: &Plan, messages: &[Envelope]) -> Judg
 
 /// Evidence about a message of round 1.
 pub(super) fn round1_evidence(plan: &Plan, accused: &Envelope) -> Evidence {
-    Evidence::new(
-        Claim::DkgRound1,
-        plan.context.bytes.clone(),
-        vec![accused.as_bytes().to_vec()],
-    )
+    Evidence::new(Claim::DkgRound1, plan.context.bytes.clone(), vec![accused.as_bytes().to_vec()])
 }
 
 /// Evidence about a message of round 2: all of round 1, then the message.
@@ -122,9 +115,7 @@ fn expect(
     if header.as_ref() == Some(envelope.header()) {
         Ok(())
     } else {
-        Err(not_proven(
-            "a message is not of the round and session that the claim is about",
-        ))
+        Err(not_proven("a message is not of the round and session that the claim is about"))
     }
 }
 
@@ -142,9 +133,7 @@ fn collect<M>(
         match round_messages.insert(envelope.clone(), |body| decode(plan, &from, body)) {
             Insert::New => {}
             Insert::Same | Insert::Conflict(_) | Insert::Malformed(_) => {
-                return Err(not_proven(
-                    "a supporting message is doubled or does not decode",
-                ));
+                return Err(not_proven("a supporting message is doubled or does not decode"));
             }
         }
     }
@@ -156,16 +145,11 @@ fn collect<M>(
 }
 
 fn full<'a, M>(plan: &Plan, round: &'a Collect<M>) -> Result<Complete<'a, M>, EvidenceError> {
-    round
-        .complete(plan)
-        .map_err(|_| not_proven("a round is not complete"))
+    round.complete(plan).map_err(|_| not_proven("a round is not complete"))
 }
 
 fn malformed(accused: &Envelope, error: DecodeError) -> Fault {
-    Fault::Malformed {
-        message: accused.header().kind,
-        error,
-    }
+    Fault::Malformed { message: accused.header().kind, error }
 }
 
 fn judge_round1(plan: &Plan, messages: &[Envelope]) -> Judgement {
@@ -302,9 +286,7 @@ fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {
     expect(plan, session, later, claim)?;
     let expected = originals::shown_header(plan, session, round, claim.header().from);
     if *shown.header() != expected {
-        return Err(not_proven(
-            "the originals are of another sender, round or session",
-        ));
+        return Err(not_proven("the originals are of another sender, round or session"));
     }
     // Only a message that names this plan's session may be judged by this plan's roster: honest originals of a larger committee
     // would not decode. Originals of round 1 name ssid0; for those of round 2, round 1 leads from ssid0 to their session.
@@ -324,13 +306,8 @@ fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {
         return Err(not_proven("the originals are of another session"));
     }
     let originals = Originals::decode(plan, shown.body()).ok();
-    if originals
-        .as_ref()
-        .is_some_and(|shown| shown.are_foreign(plan))
-    {
-        return Err(not_proven(
-            "the originals are in another version of the protocol",
-        ));
+    if originals.as_ref().is_some_and(|shown| shown.are_foreign(plan)) {
+        return Err(not_proven("the originals are in another version of the protocol"));
     }
     let backed = originals.and_then(|originals| originals.echo(plan, round));
     if backed == Some(claimed) {

@@ -163,9 +163,7 @@ impl<G: Finish> Machine<G> {
             return self.time_out();
         }
         let envelope = self.authenticate(input)?;
-        let result = self
-            .accept(&input.from, envelope)
-            .and_then(|()| self.advance(now_ms));
+        let result = self.accept(&input.from, envelope).and_then(|()| self.advance(now_ms));
         self.conclude(result)
     }
 
@@ -206,11 +204,9 @@ impl<G: Finish> Machine<G> {
         match &self.phase {
             Phase::Committed(_) => missing(&self.plan, &self.first),
             Phase::Dealt(_) => missing(&self.plan, &self.second),
-            Phase::Prepared(..) => self
-                .pairing
-                .as_ref()
-                .map(Pairing::waiting_for)
-                .unwrap_or_default(),
+            Phase::Prepared(..) => {
+                self.pairing.as_ref().map(Pairing::waiting_for).unwrap_or_default()
+            }
             Phase::Signed(_) => missing(&self.plan, &self.third),
             Phase::Comparing(suspects) => suspects.clone(),
             Phase::Failed(_) | Phase::Finished => BTreeSet::new(),
@@ -252,10 +248,7 @@ impl<G: Finish> Machine<G> {
     }
 
     fn turn(&mut self, milestone: Option<Milestone>) -> Turn {
-        Turn {
-            send: mem::take(&mut self.outbox),
-            milestone,
-        }
+        Turn { send: mem::take(&mut self.outbox), milestone }
     }
 
     /// Keeps this node's vote as it has left, so that the certificate is the same at everybody.
@@ -277,10 +270,7 @@ impl<G: Finish> Machine<G> {
         } else {
             Envelope::sealed(&self.party.identity, header, body)
         };
-        self.outbox.push(Outbound {
-            to: Recipient::Everyone,
-            bytes: own.outgoing().to_vec(),
-        });
+        self.outbox.push(Outbound { to: Recipient::Everyone, bytes: own.outgoing().to_vec() });
         Ok(own)
     }
 
@@ -309,11 +299,7 @@ impl<G: Finish> Machine<G> {
             return Err(Rejection::WrongSender.into());
         }
         let pairwise = self.plan.slot(header.kind).is_some_and(Slot::is_pairwise);
-        let to = if pairwise {
-            Recipient::One(self.party.me)
-        } else {
-            Recipient::Everyone
-        };
+        let to = if pairwise { Recipient::One(self.party.me) } else { Recipient::Everyone };
         if header.to != to {
             return Err(Rejection::WrongRecipient.into());
         }
@@ -363,10 +349,7 @@ impl<G: Finish> Machine<G> {
 
     fn keep_early(&mut self, envelope: Envelope) -> Result<(), Error> {
         let header = envelope.header();
-        let held = self
-            .early
-            .iter()
-            .filter(|other| other.header().from == header.from);
+        let held = self.early.iter().filter(|other| other.header().from == header.from);
         if let Some(first) = held.clone().find(|other| other.header() == header) {
             return if first.says_the_same(&envelope) {
                 Ok(())
@@ -392,15 +375,15 @@ impl<G: Finish> Machine<G> {
         let accused = envelope.clone();
         let Header { kind, from, .. } = *accused.header();
         let insert = match plan.slot(kind) {
-            Some(Slot::Round1) => self
-                .first
-                .insert(envelope, |body| round1::Commit::decode(plan, &from, body)),
-            Some(Slot::Round2) => self
-                .second
-                .insert(envelope, |body| round2::Reveal::decode(plan, &from, body)),
-            Some(Slot::Round3) => self.third.insert(envelope, |body| {
-                certificate::Vote::decode(Form::of(plan, &accused), body)
-            }),
+            Some(Slot::Round1) => {
+                self.first.insert(envelope, |body| round1::Commit::decode(plan, &from, body))
+            }
+            Some(Slot::Round2) => {
+                self.second.insert(envelope, |body| round2::Reveal::decode(plan, &from, body))
+            }
+            Some(Slot::Round3) => self
+                .third
+                .insert(envelope, |body| certificate::Vote::decode(Form::of(plan, &accused), body)),
             Some(Slot::Originals) => return self.place_originals(envelope),
             Some(slot @ (Slot::Reply | Slot::TrialExtension | Slot::TrialMultiply)) => {
                 return self.place_pairwise(&envelope, slot);
@@ -432,19 +415,13 @@ impl<G: Finish> Machine<G> {
             Some(Slot::Round2) => judge::round2_evidence(&self.plan, &self.first, accused),
             _ => judge::round3_evidence::<()>(&self.plan, &self.first, None, accused),
         };
-        Abort::proven(
-            accused.header().from,
-            Fault::Malformed { message, error },
-            evidence,
-        )
-        .into()
+        Abort::proven(accused.header().from, Fault::Malformed { message, error }, evidence).into()
     }
 
     /// This node's own echo of a complete round.
     fn echo(&self, round: u8) -> Result<[u8; 32], Error> {
-        let session = self
-            .session
-            .ok_or(Error::Unreachable("an echo before the session has a name"))?;
+        let session =
+            self.session.ok_or(Error::Unreachable("an echo before the session has a name"))?;
         if round == 1 {
             Ok(self.first.complete(&self.plan)?.echo(session, 1))
         } else {
@@ -517,20 +494,10 @@ pub(super) enum Milestone {
 /// Shows everybody a message in which a fault was found, as last words. A party that told the others something else is seen to have said two
 /// things; without this they would wait for this node, and take it for the silent one.
 fn pass_on(outbox: &mut Vec<Outbound>, accused: &Envelope) {
-    outbox.push(Outbound {
-        to: Recipient::Everyone,
-        bytes: accused.as_bytes().to_vec(),
-    });
+    outbox.push(Outbound { to: Recipient::Everyone, bytes: accused.as_bytes().to_vec() });
 }
 
 fn equivocated(first: &Envelope, second: &Envelope) -> Error {
-    let fault = Fault::Equivocated {
-        message: first.header().kind,
-    };
-    Abort::proven(
-        first.header().from,
-        fault,
-        Evidence::equivocation(first, second),
-    )
-    .into()
+    let fault = Fault::Equivocated { message: first.header().kind };
+    Abort::proven(first.header().from, fault, Evidence::equivocation(first, second)).into()
 }

@@ -22,10 +22,7 @@ pub(super) struct Originals {
 
 impl Originals {
     pub(super) fn new<M>(session: SessionId, round: &Collect<M>) -> Self {
-        Self {
-            session,
-            envelopes: round.encoded(),
-        }
+        Self { session, envelopes: round.encoded() }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -41,9 +38,7 @@ impl Originals {
         let mut reader = Reader::new(bytes);
         let session = SessionId::from_bytes(reader.array("session")?);
         let read = |_| reader.var("originals", MAX_ORIGINAL).map(<[u8]>::to_vec);
-        let envelopes = (0..plan.participants())
-            .map(read)
-            .collect::<Result<_, _>>()?;
+        let envelopes = (0..plan.participants()).map(read).collect::<Result<_, _>>()?;
         reader.finish("body")?;
         Ok(Self { session, envelopes })
     }
@@ -83,13 +78,7 @@ pub(super) fn header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -
         3 => (Slot::Round3, session),
         _ => return None,
     };
-    Some(Header {
-        kind: plan.kind(slot),
-        session,
-        round,
-        from,
-        to: Recipient::Everyone,
-    })
+    Some(Header { kind: plan.kind(slot), session, round, from, to: Recipient::Everyone })
 }
 
 /// The echo inside a message of the round after the echoed one.
@@ -105,11 +94,5 @@ pub(super) fn claimed_echo(plan: &Plan, claim: &Envelope) -> Option<[u8; 32]> {
 /// parties that saw different nonces do not agree on `ssid`.
 pub(super) fn shown_header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -> Header {
     let session = if round == 1 { plan.ssid0 } else { session };
-    Header {
-        kind: plan.kind(Slot::Originals),
-        session,
-        round,
-        from,
-        to: Recipient::Everyone,
-    }
+    Header { kind: plan.kind(Slot::Originals), session, round, from, to: Recipient::Everyone }
 }

@@ -63,10 +63,7 @@ impl Offers {
     ) -> Result<Self, Misuse> {
         let mut kept = BTreeMap::new();
         for peer in peers {
-            let PairStatus {
-                last_generation,
-                live,
-            } = pairs.remove(&peer).unwrap_or_default();
+            let PairStatus { last_generation, live } = pairs.remove(&peer).unwrap_or_default();
             let entry = match live {
                 Some(record) if record.peer() != peer || record.generation() != last_generation => {
                     return Err(Misuse::InvalidRoster(
@@ -86,9 +83,7 @@ impl Offers {
         if pairs.is_empty() {
             Ok(Self(kept))
         } else {
-            Err(Misuse::InvalidRoster(
-                "a pair setup with a node outside the roster",
-            ))
+            Err(Misuse::InvalidRoster("a pair setup with a node outside the roster"))
         }
     }
 
@@ -168,30 +163,18 @@ impl Pairing {
         };
         let mut letters = Vec::new();
         for (peer, (last, kept)) in offers.0 {
-            let theirs = theirs
-                .remove(&peer)
-                .ok_or(Error::Unreachable("a peer made no offer"))?;
+            let theirs = theirs.remove(&peer).ok_or(Error::Unreachable("a peer made no offer"))?;
             match (kept, theirs.offer) {
                 (Kept::Live(record), None) => {
                     pairing.live.insert(peer, record.name());
                 }
                 (Kept::Fresh(fresh), Some(offer)) => {
                     let mut fresh = *fresh;
-                    let run = Run {
-                        session,
-                        sender: peer,
-                        receiver: me,
-                    };
-                    let draws = fresh
-                        .draws
-                        .take()
-                        .ok_or(Error::Unreachable("a reply is drawn twice"))?;
+                    let run = Run { session, sender: peer, receiver: me };
+                    let draws =
+                        fresh.draws.take().ok_or(Error::Unreachable("a reply is drawn twice"))?;
                     let (seeds, reply) = base_ot::choose(&run, &offer, &draws);
-                    letters.push(Letter {
-                        to: peer,
-                        slot: Slot::Reply,
-                        body: reply.to_bytes(),
-                    });
+                    letters.push(Letter { to: peer, slot: Slot::Reply, body: reply.to_bytes() });
                     let generation = last
                         .max(theirs.generation)
                         .checked_add(1)
@@ -242,11 +225,7 @@ impl Pairing {
                 continue;
             };
             let name = record.name();
-            let towards = |receiver, sender| Direction {
-                receiver,
-                sender,
-                pair: name,
-            };
+            let towards = |receiver, sender| Direction { receiver, sender, pair: name };
             let nonce = |node: &NodeId, direction: &Direction| {
                 let contribution = self
                     .nonces
@@ -263,11 +242,7 @@ impl Pairing {
                 body.bytes(name.as_bytes());
                 message.write(&mut body);
                 making.receiver = Some(receiver);
-                letters.push(Letter {
-                    to: *peer,
-                    slot: Slot::TrialExtension,
-                    body: body.finish(),
-                });
+                letters.push(Letter { to: *peer, slot: Slot::TrialExtension, body: body.finish() });
             }
             if !making.answered
                 && let Some((tried, trial)) = &making.trial
@@ -294,11 +269,7 @@ impl Pairing {
                 body.bytes(&echo);
                 message.write(&mut body);
                 making.answered = true;
-                letters.push(Letter {
-                    to: *peer,
-                    slot: Slot::TrialMultiply,
-                    body: body.finish(),
-                });
+                letters.push(Letter { to: *peer, slot: Slot::TrialMultiply, body: body.finish() });
             }
             if let (true, Some((seen, message))) =
                 (making.receiver.is_some(), &making.multiplication)
@@ -329,9 +300,7 @@ impl Pairing {
 
     /// The first peer whose new setup has failed, and why. Look at it when the echoes of round 1 are known to be the same.
     pub(super) fn failure(&self) -> Option<(NodeId, &Abort)> {
-        self.making
-            .iter()
-            .find_map(|(peer, making)| Some((*peer, making.failed.as_ref()?)))
+        self.making.iter().find_map(|(peer, making)| Some((*peer, making.failed.as_ref()?)))
     }
 
     /// Whether a new setup with this peer is made.
@@ -358,25 +327,19 @@ impl Pairing {
             .making
             .iter()
             .filter_map(|(peer, making)| Some((*peer, making.record.as_ref()?.name())));
-        let all: BTreeMap<NodeId, PairId> = made
-            .chain(self.live.iter().map(|(peer, name)| (*peer, *name)))
-            .collect();
+        let all: BTreeMap<NodeId, PairId> =
+            made.chain(self.live.iter().map(|(peer, name)| (*peer, *name))).collect();
         all.into_values().collect()
     }
 
     /// The new setups.
     pub(super) fn into_records(self) -> Vec<PairRecord> {
-        self.making
-            .into_values()
-            .filter_map(|making| making.record)
-            .collect()
+        self.making.into_values().filter_map(|making| making.record).collect()
     }
 
     /// The new setups, while the session still needs this.
     pub(super) fn records(&self) -> impl Iterator<Item = &PairRecord> {
-        self.making
-            .values()
-            .filter_map(|making| making.record.as_ref())
+        self.making.values().filter_map(|making| making.record.as_ref())
     }
 }
 
@@ -408,25 +371,13 @@ impl Making {
         let Some((seeds, own_reply)) = self.sender.take() else {
             return Ok(());
         };
-        let offer = self
-            .theirs
-            .offer
-            .ok_or(Error::Unreachable("a fresh setup without an offer"))?;
-        let run = Run {
-            session,
-            sender: me,
-            receiver: peer,
-        };
+        let offer =
+            self.theirs.offer.ok_or(Error::Unreachable("a fresh setup without an offer"))?;
+        let run = Run { session, sender: me, receiver: peer };
         let receiver = self.fresh.offer.complete(&run, reply);
         let mine = (me, self.fresh.offer.public(), &own_reply);
         let name = base_ot::pair_id(self.generation, mine, (peer, &offer, reply));
-        self.record = Some(PairRecord::new(
-            peer,
-            self.generation,
-            name,
-            receiver,
-            seeds,
-        ));
+        self.record = Some(PairRecord::new(peer, self.generation, name, receiver, seeds));
         Ok(())
     }
 }

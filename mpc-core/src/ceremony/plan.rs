@@ -115,10 +115,7 @@ impl Slot {
 
     /// Whether such a message is for one node: it is about the setup of a pair.
     pub(crate) const fn is_pairwise(self) -> bool {
-        matches!(
-            self,
-            Self::Reply | Self::TrialExtension | Self::TrialMultiply
-        )
+        matches!(self, Self::Reply | Self::TrialExtension | Self::TrialMultiply)
     }
 }
 
@@ -221,9 +218,7 @@ impl Plan {
 
     /// Opens the envelope of a participant.
     pub(crate) fn open(&self, bytes: &[u8]) -> Result<Envelope, Rejection> {
-        Envelope::open_with(bytes.to_vec(), |node| {
-            self.seats.get(node).map(|seat| seat.identity)
-        })
+        Envelope::open_with(bytes.to_vec(), |node| self.seats.get(node).map(|seat| seat.identity))
     }
 
     pub(super) fn seat(&self, node: &NodeId) -> Result<Seat, Error> {
@@ -252,13 +247,9 @@ impl Plan {
         node: &NodeId,
         bytes: &[u8],
     ) -> Option<EncodedPoint<G>> {
-        let dealer = self
-            .dealer(node)
-            .filter(|dealer| dealer.constant == bytes)?;
+        let dealer = self.dealer(node).filter(|dealer| dealer.constant == bytes)?;
         let constants = G::points(self.key.as_ref()?.constants.as_ref()?)?;
-        Some(EncodedPoint::new(
-            *constants.verifying_shares.get(&dealer.index)?,
-        ))
+        Some(EncodedPoint::new(*constants.verifying_shares.get(&dealer.index)?))
     }
 
     /// Of how many peers a party speaks in rounds 1 and 3: none without pair setups, and none if it gets no share.
@@ -286,9 +277,7 @@ impl Plan {
 
     /// The attempt that certificates name. The first sharing of a key has no other.
     pub(super) fn certified_attempt(&self) -> Attempt {
-        self.succession
-            .as_ref()
-            .map_or(Attempt(0), |next| next.attempt)
+        self.succession.as_ref().map_or(Attempt(0), |next| next.attempt)
     }
 
     /// What participants sign of the sharing with this transcript.

@@ -34,10 +34,7 @@ struct Run<G: Finish> {
 /// The polynomial with these coefficients, lowest first.
 fn polynomial<G: Finish>(coefficients: &[Scalar<G>]) -> SecretPolynomial<G> {
     SecretPolynomial::from_coefficients(
-        coefficients
-            .iter()
-            .map(|value| SecretScalar::keep(*value))
-            .collect(),
+        coefficients.iter().map(|value| SecretScalar::keep(*value)).collect(),
     )
 }
 
@@ -90,31 +87,15 @@ impl<G: Finish> Run<G> {
             assert!(matches!(second.insert(envelope, decode), Insert::New));
             dealt.push(state);
         }
-        Self {
-            committee,
-            plan,
-            session,
-            first,
-            second,
-            dealt,
-        }
+        Self { committee, plan, session, first, second, dealt }
     }
 
     fn receive(&self, number: u16) -> Result<Received<G>, Error> {
-        let (first, second) = (
-            self.first.complete(&self.plan)?,
-            self.second.complete(&self.plan)?,
-        );
+        let (first, second) = (self.first.complete(&self.plan)?, self.second.complete(&self.plan)?);
         for entry in second.iter() {
             entry
                 .message()
-                .check(
-                    &self.plan,
-                    self.session,
-                    &entry.node,
-                    &entry.seat,
-                    first.of(&entry.node)?,
-                )
+                .check(&self.plan, self.session, &entry.node, &entry.seat, first.of(&entry.node)?)
                 .map_err(|_| Error::Unreachable("a rigged dealer keeps to the protocol"))?;
         }
         let receiver = Receiver {
@@ -138,10 +119,8 @@ impl<G: Finish> Run<G> {
 
     /// The complaint of one party against another, with a right proof.
     fn complain(&self, accuser: u16, accused: u16) -> Complaint {
-        let (dealer, receiver) = (
-            PartyIndex::new(accused).unwrap(),
-            PartyIndex::new(accuser).unwrap(),
-        );
+        let (dealer, receiver) =
+            (PartyIndex::new(accused).unwrap(), PartyIndex::new(accuser).unwrap());
         let lane = Lane {
             session: self.session,
             dealer,
@@ -173,14 +152,11 @@ impl<G: Finish> Run<G> {
     }
 
     fn judge(&self, accuser: u16, complaint: &Complaint) -> (u16, Fault) {
-        let (first, second) = (
-            self.first.complete(&self.plan).unwrap(),
-            self.second.complete(&self.plan).unwrap(),
-        );
+        let (first, second) =
+            (self.first.complete(&self.plan).unwrap(), self.second.complete(&self.plan).unwrap());
         let node = self.committee.node(accuser);
-        let (culprit, fault) = complaint
-            .judge(&self.plan, self.session, node, &first, &second)
-            .unwrap();
+        let (culprit, fault) =
+            complaint.judge(&self.plan, self.session, node, &first, &second).unwrap();
         (self.plan.roster.index(&culprit).unwrap().get(), fault)
     }
 }
@@ -220,9 +196,7 @@ fn sums_at_the_identity<G: Finish>(purpose: Purpose) {
         let run = Run::<G>::new(purpose, vec![polynomial(&one), polynomial(&two)]);
         for number in 1..=2 {
             let error = run.receive(number).unwrap_err();
-            let Error::Aborted(abort) = &error else {
-                panic!("{error:?}")
-            };
+            let Error::Aborted(abort) = &error else { panic!("{error:?}") };
             assert_eq!(abort.fault, Fault::IdentityResult);
             assert!(error.culprits().is_empty() && abort.evidence.is_none());
         }
@@ -237,10 +211,8 @@ fn a6_a_key_or_public_share_at_the_identity_aborts_without_a_culprit() {
 
 #[test]
 fn a4_cancelling_leading_coefficients_of_two_dealers_do_not_lower_the_threshold() {
-    let (one, two) = (
-        polynomial(&[scalar(3), scalar(9)]),
-        polynomial(&[scalar(4), -scalar::<Ed25519>(9)]),
-    );
+    let (one, two) =
+        (polynomial(&[scalar(3), scalar(9)]), polynomial(&[scalar(4), -scalar::<Ed25519>(9)]));
     let run = Run::<Ed25519>::new(Purpose::Ed25519, vec![one, two, random(3)]);
     for number in 1..=3 {
         let Received::Certify(summed) = run.receive(number).unwrap() else {
@@ -258,41 +230,23 @@ fn a50_a_complaint_with_a_right_proof_about_a_right_share_convicts_the_accuser()
     let run = Run::<Secp256k1>::new(Purpose::Bip340, vec![random(1), random(2), random(3)]);
     for (accuser, accused) in [(1, 2), (3, 1), (2, 3)] {
         let complaint = run.complain(accuser, accused);
-        assert_eq!(
-            run.judge(accuser, &complaint),
-            (accuser, Fault::FalseComplaint)
-        );
+        assert_eq!(run.judge(accuser, &complaint), (accuser, Fault::FalseComplaint));
     }
     // Another party cannot use it.
-    assert_eq!(
-        run.judge(2, &run.complain(1, 3)),
-        (2, Fault::FalseComplaint)
-    );
+    assert_eq!(run.judge(2, &run.complain(1, 3)), (2, Fault::FalseComplaint));
 }
 
 #[test]
 fn the_transcript_covers_every_public_value() {
     let transcript = |run: &Run<Ed25519>| {
-        let (first, second) = (
-            run.first.complete(&run.plan).unwrap(),
-            run.second.complete(&run.plan).unwrap(),
-        );
-        round3::agree(&run.plan, run.session, &first, &second)
-            .unwrap()
-            .transcript
+        let (first, second) =
+            (run.first.complete(&run.plan).unwrap(), run.second.complete(&run.plan).unwrap());
+        round3::agree(&run.plan, run.session, &first, &second).unwrap().transcript
     };
     let run = Run::<Ed25519>::new(Purpose::Ed25519, vec![random(1), random(2)]);
     let reference = transcript(&run);
-    assert_eq!(
-        reference,
-        transcript(&Run::new(Purpose::Ed25519, vec![random(1), random(2)]))
-    );
-    let body = run
-        .second
-        .get(&run.committee.node(1))
-        .unwrap()
-        .message
-        .encode(&run.plan);
+    assert_eq!(reference, transcript(&Run::new(Purpose::Ed25519, vec![random(1), random(2)])));
+    let body = run.second.get(&run.committee.node(1)).unwrap().message.encode(&run.plan);
     // Chain code and shares; what else round 2 contains is checked against round 1 or proven.
     for at in [32 + 64 + 32, body.len() - 64, body.len() - 32] {
         let mut changed = Run::<Ed25519>::new(Purpose::Ed25519, vec![random(1), random(2)]);

@@ -90,11 +90,7 @@ impl Commit {
         let (deals, receives) = (seat.dealer.is_some(), seat.receiver.is_some());
         let peers = plan.paired_peers(from);
         let fixed = 32_usize
-            .saturating_add(if receives {
-                Ristretto255::POINT_BYTES
-            } else {
-                0
-            })
+            .saturating_add(if receives { Ristretto255::POINT_BYTES } else { 0 })
             .saturating_add(if deals { 32 } else { 0 });
         let len = peers.saturating_mul(PairOffer::BYTES).saturating_add(fixed);
         let mut reader = Reader::measured("body", bytes, len)?;
@@ -104,27 +100,16 @@ impl Commit {
         } else {
             None
         };
-        let commitment = if deals {
-            Some(reader.array("commitment")?)
-        } else {
-            None
-        };
-        let pairs = (0..peers)
-            .map(|_| PairOffer::read(&mut reader))
-            .collect::<Result<_, _>>()?;
+        let commitment = if deals { Some(reader.array("commitment")?) } else { None };
+        let pairs = (0..peers).map(|_| PairOffer::read(&mut reader)).collect::<Result<_, _>>()?;
         reader.finish("body")?;
         let receiving = match key {
-            Some(key) => Some(Receiving {
-                key: EncodedPoint::decode("receiving_key", key)?,
-                pairs,
-            }),
+            Some(key) => {
+                Some(Receiving { key: EncodedPoint::decode("receiving_key", key)?, pairs })
+            }
             None => None,
         };
-        Ok(Self {
-            nonce,
-            receiving,
-            commitment,
-        })
+        Ok(Self { nonce, receiving, commitment })
     }
 
     /// `D_i` of a receiver.
@@ -143,12 +128,7 @@ pub(super) fn session_id(plan: &Plan, round: &Complete<'_, Commit>) -> SessionId
         .map(|entry| [&entry.node.as_bytes()[..], &entry.message().nonce].concat())
         .collect();
     items.sort_unstable();
-    SessionId::from_bytes(
-        transcript::hash(Tag::SSID)
-            .field(plan.ssid0)
-            .list(&items)
-            .digest(),
-    )
+    SessionId::from_bytes(transcript::hash(Tag::SSID).field(plan.ssid0).list(&items).digest())
 }
 
 /// What a dealer reveals in round 2 and has committed to in round 1.
@@ -267,10 +247,9 @@ impl<G: Group> Committed<G> {
             .zip(polynomial)
             .map(|(index, polynomial)| Dealing::draw(plan, index, polynomial, rng));
         let receiving_secret = seat.receiver.map(|_| SecretScalar::random(rng));
-        let receiving = receiving_secret.as_ref().map(|secret| Receiving {
-            key: EncodedPoint::new(secret.mul_base()),
-            pairs,
-        });
+        let receiving = receiving_secret
+            .as_ref()
+            .map(|secret| Receiving { key: EncodedPoint::new(secret.mul_base()), pairs });
         let mut nonce = [0; 32];
         rng.fill_bytes(&mut nonce);
         let commitment = dealing.as_ref().map(|dealing| {
@@ -282,17 +261,9 @@ impl<G: Group> Committed<G> {
             };
             opening.commit(plan, dealing.index, &nonce, receiving.as_ref())
         });
-        let state = Self {
-            seat,
-            dealing,
-            receiving: receiving_secret,
-            hedge: SecretBytes::random(rng),
-        };
-        let message = Commit {
-            nonce,
-            receiving,
-            commitment,
-        };
+        let state =
+            Self { seat, dealing, receiving: receiving_secret, hedge: SecretBytes::random(rng) };
+        let message = Commit { nonce, receiving, commitment };
         (state, message)
     }
 
@@ -314,21 +285,11 @@ impl<G: Group> Committed<G> {
                 sending: &dealing.sending,
                 sending_key: dealing.sending_key,
             };
-            let coins = (
-                *dealing.chain_code.expose_secret(),
-                *dealing.blind.expose_secret(),
-            );
+            let coins = (*dealing.chain_code.expose_secret(), *dealing.blind.expose_secret());
             deal = Some(dealer.deal(dealing.commitment, coins, plan, round)?);
-            own = self
-                .seat
-                .receiver
-                .map(|index| dealing.polynomial.evaluate(index));
+            own = self.seat.receiver.map(|index| dealing.polynomial.evaluate(index));
         }
-        let dealt = round2::Dealt {
-            receiving: self.receiving,
-            hedge: self.hedge,
-            own,
-        };
+        let dealt = round2::Dealt { receiving: self.receiving, hedge: self.hedge, own };
         Ok((dealt, round2::Reveal { echo, deal }))
     }
 }

@@ -52,8 +52,7 @@ impl<G: Group> Reveal<G> {
         let Some(deal) = &self.deal else {
             return out.finish();
         };
-        out.bytes(&deal.commitment.encode())
-            .bytes(deal.sending_key.as_slice());
+        out.bytes(&deal.commitment.encode()).bytes(deal.sending_key.as_slice());
         if plan.draws_chain_code() {
             out.bytes(&deal.chain_code);
         }
@@ -71,11 +70,7 @@ impl<G: Group> Reveal<G> {
             return 32;
         }
         let per_coefficient = G::POINT_BYTES + LogProof::<G>::BYTES;
-        let fixed = if plan.draws_chain_code() {
-            4 * 32
-        } else {
-            3 * 32
-        };
+        let fixed = if plan.draws_chain_code() { 4 * 32 } else { 3 * 32 };
         fixed
             + plan.threshold() * per_coefficient
             + LogProof::<Ristretto255>::BYTES
@@ -100,11 +95,8 @@ impl<G: Group> Reveal<G> {
             .map(|_| reader.bytes("coefficients", G::POINT_BYTES))
             .collect::<Result<Vec<_>, _>>()?;
         let sending_key = reader.bytes("sending_key", Ristretto255::POINT_BYTES)?;
-        let chain_code = if plan.draws_chain_code() {
-            reader.array("chain_code")?
-        } else {
-            [0; 32]
-        };
+        let chain_code =
+            if plan.draws_chain_code() { reader.array("chain_code")? } else { [0; 32] };
         let blind = reader.array("blind")?;
         let coefficient_proofs = (0..plan.threshold())
             .map(|_| LogProof::read("coefficient_proofs", &mut reader))
@@ -135,10 +127,7 @@ impl<G: Group> Reveal<G> {
             sending_proof,
             shares,
         };
-        Ok(Self {
-            echo,
-            deal: Some(deal),
-        })
+        Ok(Self { echo, deal: Some(deal) })
     }
 
     /// What a dealer revealed.
@@ -173,9 +162,10 @@ impl<G: Group> Deal<G> {
     /// The encrypted share for a party.
     pub(super) fn share_for(&self, receiver: PartyIndex) -> Result<Scalar<G>, Error> {
         let at = usize::from(receiver.get()) - 1;
-        self.shares.get(at).copied().ok_or(Error::Unreachable(
-            "a share vector is shorter than the committee",
-        ))
+        self.shares
+            .get(at)
+            .copied()
+            .ok_or(Error::Unreachable("a share vector is shorter than the committee"))
     }
 
     fn check(
@@ -211,40 +201,26 @@ impl<G: Group> Deal<G> {
                 )
             });
             if !holds {
-                return Err(Fault::InvalidProof {
-                    proof: "coefficient",
-                    number,
-                });
+                return Err(Fault::InvalidProof { proof: "coefficient", number });
             }
         }
-        if self.sending_proof.verify(
-            &sending_context(&[session.as_bytes()], index),
-            &self.sending_key,
-        ) {
+        if self
+            .sending_proof
+            .verify(&sending_context(&[session.as_bytes()], index), &self.sending_key)
+        {
             Ok(())
         } else {
-            Err(Fault::InvalidProof {
-                proof: "sending key",
-                number: 0,
-            })
+            Err(Fault::InvalidProof { proof: "sending key", number: 0 })
         }
     }
 }
 
 const fn coefficient_context<'a>(fields: &'a [&'a [u8]; 2], prover: PartyIndex) -> Context<'a> {
-    Context {
-        tag: Tag::DKG_POP,
-        fields,
-        prover,
-    }
+    Context { tag: Tag::DKG_POP, fields, prover }
 }
 
 const fn sending_context<'a>(fields: &'a [&'a [u8]; 1], prover: PartyIndex) -> Context<'a> {
-    Context {
-        tag: Tag::DKG_EPH,
-        fields,
-        prover,
-    }
+    Context { tag: Tag::DKG_EPH, fields, prover }
 }
 
 /// Who sends a share to whom, under which one-time keys.
@@ -263,11 +239,7 @@ impl Lane<'_> {
         let transcript = transcript::wide(Tag::DKG_PAD).field(self.session);
         let transcript = transcript.u16(self.dealer.get()).u16(self.receiver.get());
         SecretScalar::keep(
-            transcript
-                .field(self.sending_key)
-                .field(self.receiving_key)
-                .point(shared)
-                .scalar(),
+            transcript.field(self.sending_key).field(self.receiving_key).point(shared).scalar(),
         )
     }
 }
@@ -293,12 +265,7 @@ impl<G: Group> Dealer<'_, G> {
         let sending_key = self.sending_key;
         let prove = |((number, secret), public): ((u16, &SecretScalar<G>), &EncodedPoint<G>)| {
             let fields: [&[u8]; 2] = [self.session.as_bytes(), &number.to_be_bytes()];
-            LogProof::prove(
-                &coefficient_context(&fields, self.index),
-                self.hedge,
-                secret,
-                public,
-            )
+            LogProof::prove(&coefficient_context(&fields, self.index), self.hedge, secret, public)
         };
         let secrets = (0_u16..).zip(self.polynomial.coefficients());
         let coefficient_proofs = secrets.zip(commitment.points()).map(prove).collect();
@@ -322,11 +289,7 @@ impl<G: Group> Dealer<'_, G> {
             let pad = lane.pad::<G>(&shared);
             Ok(*self.polynomial.evaluate(receiver).expose_secret() + *pad.expose_secret())
         };
-        let shares = plan
-            .roster
-            .by_index()
-            .map(encrypt)
-            .collect::<Result<_, Error>>()?;
+        let shares = plan.roster.by_index().map(encrypt).collect::<Result<_, Error>>()?;
         Ok(Deal {
             commitment,
             sending_key,

@@ -43,17 +43,13 @@ pub(super) fn agree<G: KeyGroup>(
     first: &Complete<'_, round1::Commit>,
     second: &Complete<'_, round2::Reveal<G>>,
 ) -> Result<PublicSharing<G>, Error> {
-    let deals = second
-        .dealers()
-        .map(|(_, entry)| entry.message().deal())
-        .collect::<Result<Vec<_>, _>>()?;
+    let deals =
+        second.dealers().map(|(_, entry)| entry.message().deal()).collect::<Result<Vec<_>, _>>()?;
     let total = PublicPolynomial::sum(deals.iter().map(|deal| &deal.commitment))?;
     let indices = plan.roster.by_index().map(|(index, _)| index);
     let points = PublicPoints {
         group_key: total.constant(),
-        verifying_shares: indices
-            .map(|index| (index, total.evaluate_vartime(index)))
-            .collect(),
+        verifying_shares: indices.map(|index| (index, total.evaluate_vartime(index))).collect(),
     };
     if points.group_key.is_identity() || points.verifying_shares.values().any(Point::is_identity) {
         return Err(Abort::unattributed(Fault::IdentityResult).into());
@@ -89,18 +85,9 @@ pub(super) fn agree<G: KeyGroup>(
             .u16(plan.params.threshold())
             .u16(plan.params.parties())
             .field(plan.params_hash);
-        dealt(hash)
-            .field(group_key)
-            .field(chain_code)
-            .list(shares)
-            .digest()
+        dealt(hash).field(group_key).field(chain_code).list(shares).digest()
     };
-    Ok(PublicSharing {
-        transcript,
-        messages,
-        chain_code,
-        points,
-    })
+    Ok(PublicSharing { transcript, messages, chain_code, points })
 }
 
 /// How round 3 starts for this party.
@@ -144,18 +131,11 @@ impl<G: KeyGroup + Finish> Receiver<'_, G> {
         let sharing = agree(self.plan, self.session, self.first, self.second)?;
         let prover = seat.receiver.filter(|_| self.plan.has_possession_proofs());
         let possession = prover.and_then(|index| {
-            let share = (
-                secret.as_ref()?,
-                *sharing.points.verifying_shares.get(&index)?,
-            );
+            let share = (secret.as_ref()?, *sharing.points.verifying_shares.get(&index)?);
             let proof = PossessionProof::prove(&sharing.transcript, index, share, &dealt.hedge);
             Some(proof)
         });
-        Ok(Received::Certify(Box::new(SummedShare {
-            sharing,
-            secret,
-            possession,
-        })))
+        Ok(Received::Certify(Box::new(SummedShare { sharing, secret, possession })))
     }
 
     fn add_up(
@@ -167,10 +147,7 @@ impl<G: KeyGroup + Finish> Receiver<'_, G> {
         let receiving_key = self.first.receiver(index)?.receiving_key()?;
         let own = dealt.own.as_ref();
         let mut sum = SecretScalar::keep(own.map_or_else(Scalar::zero, |own| *own.expose_secret()));
-        let others = self
-            .second
-            .dealers()
-            .filter(|(_, entry)| entry.node != self.me);
+        let others = self.second.dealers().filter(|(_, entry)| entry.node != self.me);
         for (dealer, entry) in others {
             let deal = entry.message().deal()?;
             let lane = Lane {
@@ -199,9 +176,7 @@ impl<G: KeyGroup + Finish> SummedShare<G> {
         plan: &Plan,
         index: Option<PartyIndex>,
     ) -> Result<(PublicKeyPackage, Option<KeyShare>), Error> {
-        let Self {
-            sharing, secret, ..
-        } = self;
+        let Self { sharing, secret, .. } = self;
         let facts = KeyFacts {
             key_id: match &plan.succession {
                 Some(succession) => succession.previous.key_id,

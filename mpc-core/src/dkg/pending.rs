@@ -61,10 +61,7 @@ impl DkgCertificate {
                         "two members name different setups for their pair",
                     ));
                 }
-                Ok(Self {
-                    transcript,
-                    parts: collected,
-                })
+                Ok(Self { transcript, parts: collected })
             }
             _ => Err(Rejection::InvalidCertificate("a part is missing")),
         }
@@ -76,9 +73,7 @@ impl DkgCertificate {
         let of_members = parts.filter(|(_, (_, signed))| signed.holding.is_some());
         Self {
             transcript: certified.candidate.transcript,
-            parts: of_members
-                .map(|(node, (part, _))| (*node, part.clone()))
-                .collect(),
+            parts: of_members.map(|(node, (part, _))| (*node, part.clone())).collect(),
         }
     }
 
@@ -91,9 +86,7 @@ impl DkgCertificate {
         if again == *self {
             Ok(())
         } else {
-            Err(Rejection::InvalidCertificate(
-                "a part belongs to another member",
-            ))
+            Err(Rejection::InvalidCertificate("a part belongs to another member"))
         }
     }
 
@@ -132,9 +125,7 @@ impl DkgCertificate {
         if certificate.transcript == transcript && certificate.parts.values().eq(&parts) {
             Ok(certificate)
         } else {
-            Err(Rejection::InvalidCertificate(
-                "the parts are not in canonical form",
-            ))
+            Err(Rejection::InvalidCertificate("the parts are not in canonical form"))
         }
     }
 
@@ -162,10 +153,8 @@ fn signed_certificate(
     if (header.kind, header.round, header.to) != (Kind::DkgRound3, 3, Recipient::Everyone) {
         return Err(Rejection::Unexpected { kind: header.kind });
     }
-    let Vote {
-        verdict: Verdict::Certificate(certificate),
-        ..
-    } = decode_any(roster, envelope.body()).map_err(Rejection::Malformed)?
+    let Vote { verdict: Verdict::Certificate(certificate), .. } =
+        decode_any(roster, envelope.body()).map_err(Rejection::Malformed)?
     else {
         return Err(Rejection::InvalidCertificate("a part is a complaint"));
     };
@@ -248,19 +237,11 @@ impl Pending {
         // The certificate that releases the share proves nothing about a share of another key.
         let public = share.public();
         if public.key_id() != key_id(&transcript)
-            || !roster
-                .by_index()
-                .eq(public.nodes().iter().map(|(index, node)| (*index, *node)))
+            || !roster.by_index().eq(public.nodes().iter().map(|(index, node)| (*index, *node)))
         {
             return Err(DecodeError::new("share", Problem::Unknown));
         }
-        Ok(Self {
-            roster,
-            transcript,
-            part,
-            share,
-            pairs,
-        })
+        Ok(Self { roster, transcript, part, share, pairs })
     }
 
     /// The pair setups that were made together with the key: prepared, and active with the certificate.
@@ -295,18 +276,11 @@ impl Pending {
         self,
         parts: impl IntoIterator<Item = T>,
     ) -> Result<DkgOutput, Error> {
-        let mut all: Vec<Vec<u8>> = parts
-            .into_iter()
-            .map(|part| part.as_ref().to_vec())
-            .collect();
+        let mut all: Vec<Vec<u8>> = parts.into_iter().map(|part| part.as_ref().to_vec()).collect();
         all.push(self.part);
         let certificate = DkgCertificate::from_parts(&self.roster, &all)?;
         if certificate.transcript == self.transcript {
-            Ok(DkgOutput {
-                share: self.share,
-                certificate,
-                pairs: self.pairs,
-            })
+            Ok(DkgOutput { share: self.share, certificate, pairs: self.pairs })
         } else {
             Err(Rejection::InvalidCertificate("the certificate is for another key").into())
         }
@@ -317,8 +291,6 @@ impl ZeroizeOnDrop for Pending {}
 
 impl fmt::Debug for Pending {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Pending")
-            .field("key_id", &self.key_id())
-            .finish_non_exhaustive()
+        f.debug_struct("Pending").field("key_id", &self.key_id()).finish_non_exhaustive()
     }
 }

@@ -45,9 +45,7 @@ impl NewKey {
     /// As [`Self::of`], at a node that gets a share.
     pub(crate) fn of_member(setup: &Setup) -> Result<Self, Misuse> {
         if usize::from(setup.params.parties()) != setup.roster.len() {
-            return Err(Misuse::InvalidRoster(
-                "the roster and the parameters differ in size",
-            ));
+            return Err(Misuse::InvalidRoster("the roster and the parameters differ in size"));
         }
         if setup.roster.get(&setup.me).is_none() {
             return Err(Misuse::NotAMember);
@@ -61,9 +59,7 @@ impl NewKey {
         let refuse = |field| DecodeError::new(field, Problem::Unknown);
         let purpose = core::str::from_utf8(reader.var("purpose", MAX_NAME)?).ok();
         let key = Self {
-            purpose: purpose
-                .and_then(Purpose::parse)
-                .ok_or_else(|| refuse("purpose"))?,
+            purpose: purpose.and_then(Purpose::parse).ok_or_else(|| refuse("purpose"))?,
             threshold: reader.u16("threshold")?,
             attempt: Attempt(reader.u32("attempt")?),
             request_id: RequestId::from_bytes(reader.array("request_id")?),
@@ -95,10 +91,7 @@ impl NewKey {
             request: *self.request_id.as_bytes(),
             key: None,
             succession: None,
-            context: Context {
-                bytes: context.finish(),
-                read,
-            },
+            context: Context { bytes: context.finish(), read },
         }
     }
 }

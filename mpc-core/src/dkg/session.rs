@@ -110,20 +110,9 @@ impl Front for Member {
     type Output = DkgOutput;
 
     fn record(&self, uncertified: &Uncertified<'_>) -> Result<Zeroizing<Vec<u8>>, Error> {
-        let Uncertified {
-            roster,
-            candidate,
-            part,
-            pairs,
-        } = uncertified;
+        let Uncertified { roster, candidate, part, pairs } = uncertified;
         let share = candidate.share.as_ref().ok_or(NO_SHARE)?;
-        Ok(Pending::encode(
-            roster,
-            &candidate.transcript,
-            part,
-            share,
-            pairs.iter().copied(),
-        ))
+        Ok(Pending::encode(roster, &candidate.transcript, part, share, pairs.iter().copied()))
     }
 
     fn finish(&self, certified: Certified) -> Result<(Vec<u8>, DkgOutput), Error> {

@@ -26,10 +26,7 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn new(signers: &BTreeSet<NodeId>, pool: Option<PoolId>) -> Self {
-        Self {
-            signers: signers.clone(),
-            pool,
-        }
+        Self { signers: signers.clone(), pool }
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -69,10 +66,7 @@ impl Run {
 pub(super) fn malformed(run: &Run, accused: &Envelope, error: DecodeError) -> Error {
     let messages = vec![accused.as_bytes().to_vec()];
     let evidence = Evidence::new(Claim::EcdsaMalformed, run.encode(), messages);
-    let fault = Fault::Malformed {
-        message: accused.header().kind,
-        error,
-    };
+    let fault = Fault::Malformed { message: accused.header().kind, error };
     Abort::proven(accused.header().from, fault, evidence).into()
 }
 
@@ -88,9 +82,7 @@ pub(super) fn opening<'a>(
     commits: impl Iterator<Item = &'a Envelope>,
     opening: &Envelope,
 ) -> Evidence {
-    let mut messages: Vec<_> = commits
-        .map(|envelope| envelope.as_bytes().to_vec())
-        .collect();
+    let mut messages: Vec<_> = commits.map(|envelope| envelope.as_bytes().to_vec()).collect();
     messages.push(opening.as_bytes().to_vec());
     Evidence::new(Claim::EcdsaOpening, run.encode(), messages)
 }

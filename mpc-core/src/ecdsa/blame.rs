@@ -70,10 +70,8 @@ pub fn blame(
     explanations: &[Vec<u8>],
 ) -> Result<Verdict, Error> {
     let case = Case::failed(roster, request, entry, openings, responses)?;
-    let mut verdict = Verdict {
-        guilty: Vec::new(),
-        unexplained: case.openings.keys().copied().collect(),
-    };
+    let mut verdict =
+        Verdict { guilty: Vec::new(), unexplained: case.openings.keys().copied().collect() };
     for bytes in explanations {
         let envelope = Envelope::open(roster, bytes)?;
         let from = envelope.header().from;
@@ -84,18 +82,14 @@ pub fn blame(
             // That other facts were explained is seen only by whoever knows the key, and no judge does.
             let evidence = case.evidence(&envelope);
             let messages = evidence.opened(|bytes| Envelope::open(roster, bytes))?;
-            verdict
-                .guilty
-                .push(match judge(evidence.context(), &messages) {
-                    Ok(_) => Abort::proven(from, fault, evidence),
-                    Err(_) => Abort::local(from, fault),
-                });
+            verdict.guilty.push(match judge(evidence.context(), &messages) {
+                Ok(_) => Abort::proven(from, fault, evidence),
+                Err(_) => Abort::local(from, fault),
+            });
         }
     }
     if verdict.guilty.is_empty() && verdict.unexplained.is_empty() {
-        return Err(Error::Unreachable(
-            "all responses are right and the signature is not",
-        ));
+        return Err(Error::Unreachable("all responses are right and the signature is not"));
     }
     Ok(verdict)
 }
@@ -141,23 +135,14 @@ impl Facts {
         let mut weighted = BTreeMap::new();
         for _ in 0..reader.u16("signers")? {
             let node = NodeId::from_bytes(reader.array("signer")?);
-            if weighted
-                .last_key_value()
-                .is_some_and(|(last, _)| *last >= node)
-            {
+            if weighted.last_key_value().is_some_and(|(last, _)| *last >= node) {
                 return Err(DecodeError::new("signer", Problem::NotCanonical));
             }
             let point = PointBytes::from_slice("share", reader.bytes("share", 33)?)?;
             weighted.insert(node, point.decode("share")?);
         }
         reader.finish("context")?;
-        Ok(Self {
-            entry,
-            request,
-            digest,
-            tweak,
-            weighted,
-        })
+        Ok(Self { entry, request, digest, tweak, weighted })
     }
 
     fn hash(&self) -> [u8; 32] {
@@ -225,9 +210,7 @@ impl Case {
         let keys = key_points(facts.weighted.clone(), &openings).map_err(|(_, error)| error)?;
         let (sum, _) =
             nonce_sum(&openings).ok_or_else(|| DecodeError::new("R", Problem::NotOnCurve))?;
-        let digests = responses
-            .iter()
-            .map(|(node, held)| (*node, *held.envelope.digest()));
+        let digests = responses.iter().map(|(node, held)| (*node, *held.envelope.digest()));
         Ok(Self {
             echo: echo(session, 4, digests),
             session,
@@ -266,10 +249,7 @@ impl Case {
     /// The equations, for one signer.
     fn check(&self, envelope: &Envelope) -> Result<(), Fault> {
         let from = envelope.header().from;
-        let malformed = |error| Fault::Malformed {
-            message: Kind::EcdsaExplain,
-            error,
-        };
+        let malformed = |error| Fault::Malformed { message: Kind::EcdsaExplain, error };
         let explanation =
             Explanation::decode(&self.signers(), &from, envelope.body()).map_err(malformed)?;
         if explanation.facts != self.facts.hash() {
@@ -282,11 +262,7 @@ impl Case {
         }
         let holds = self.masks_hold(&from, &own, &products) == Some(true)
             && self.response_holds(&from, &own, &products) == Some(true);
-        if holds {
-            Ok(())
-        } else {
-            Err(Fault::InvalidSignatureShare)
-        }
+        if holds { Ok(()) } else { Err(Fault::InvalidSignatureShare) }
     }
 
     /// The images of one factor, after their proof was checked.
@@ -300,10 +276,7 @@ impl Case {
         let proof = "blame";
         let invalid = Fault::InvalidProof { proof, number };
         let bases = self.bases(about).ok_or_else(|| invalid.clone())?;
-        let statement = Statement {
-            bases,
-            images: factor.images,
-        };
+        let statement = Statement { bases, images: factor.images };
         let fields: [&[u8]; 1] = [self.session.as_bytes()];
         if factor.proof.verify(&context(&fields, *from), &statement) {
             Ok(factor.images)
@@ -358,10 +331,9 @@ impl Case {
         numerator = numerator + Point::multi_mul_vartime(&[(masks, key), (self.facts.tweak, *phi)]);
         let message = Scalar::from_be_reduced(&self.facts.digest);
         let numerator = Point::multi_mul_vartime(&[(message, *phi), (self.r, numerator)]);
-        let (Ok(u), Ok(w)) = (
-            Scalar::decode("u", &response.denominator),
-            Scalar::decode("w", &response.numerator),
-        ) else {
+        let (Ok(u), Ok(w)) =
+            (Scalar::decode("u", &response.denominator), Scalar::decode("w", &response.numerator))
+        else {
             return Some(false);
         };
         Some(Point::mul_base(&u) == denominator && Point::mul_base(&w) == numerator)
@@ -377,11 +349,7 @@ impl Case {
 }
 
 const fn context<'a>(fields: &'a [&'a [u8]; 1], prover: NodeId) -> Context<'a, NodeId> {
-    Context {
-        tag: Tag::BLAME,
-        fields,
-        prover,
-    }
+    Context { tag: Tag::BLAME, fields, prover }
 }
 
 /// Judges evidence: openings and responses of all signers, then the explanation of the accused. The accused has signed the hash of the
@@ -396,9 +364,7 @@ pub(crate) fn judge(
     };
     let count = facts.weighted.len();
     if rest.len() != count.saturating_mul(2) {
-        return Err(EvidenceError::NotProven(
-            "two messages of every signer are needed",
-        ));
+        return Err(EvidenceError::NotProven("two messages of every signer are needed"));
     }
     let (openings, responses) = rest.split_at(count);
     let signers: BTreeSet<NodeId> = facts.weighted.keys().copied().collect();
@@ -427,15 +393,13 @@ pub(crate) fn judge(
     let from = accused.header().from;
     let vouched = case.responses.get(&from).map(|held| held.message.echo);
     if vouched != Some(openings_echo(session, &case.openings)) || !case.is_explained_by(accused) {
-        return Err(EvidenceError::NotProven(
-            "the accused has answered to other messages",
-        ));
+        return Err(EvidenceError::NotProven("the accused has answered to other messages"));
     }
     match case.check(accused) {
         Ok(()) => Err(EvidenceError::NotProven("the response is right")),
-        Err(Fault::ExplanationMismatch) => Err(EvidenceError::NotProven(
-            "the accused has explained other public values",
-        )),
+        Err(Fault::ExplanationMismatch) => {
+            Err(EvidenceError::NotProven("the accused has explained other public values"))
+        }
         Err(fault) => Ok((from, fault)),
     }
 }

@@ -145,10 +145,7 @@ fn why_none(
     }
     let signers = request.signer_set();
     for held in responses.values() {
-        let parts = [
-            ("u", &held.message.denominator),
-            ("w", &held.message.numerator),
-        ];
+        let parts = [("u", &held.message.denominator), ("w", &held.message.numerator)];
         for (field, bytes) in parts {
             if let Err(error) = Scalar::decode(field, bytes) {
                 return accusation::malformed(&Run::new(&signers, None), &held.envelope, error);
@@ -214,11 +211,7 @@ fn finish(
     // Taking -s for s mirrors the nonce point.
     let parity = odd ^ !low;
     let recovery_id = u8::from(parity) | (u8::from(above_order) << 1);
-    Some(EcdsaSignature {
-        r: r.encode(),
-        s: if low { s } else { negated }.encode(),
-        recovery_id,
-    })
+    Some(EcdsaSignature { r: r.encode(), s: if low { s } else { negated }.encode(), recovery_id })
 }
 
 /// No run meets a nonce point with x at or above the group order, so the key is made to fit one.
@@ -242,9 +235,7 @@ mod tests {
     fn libsecp256k1_recovers_the_key_from_a_nonce_above_the_order() {
         let even = (1..20).find_map(above_order).unwrap();
         let (message, s) = (Scalar::from_u64(1234), Scalar::from_u64(99));
-        let inverse = Scalar::from_be_reduced(&even.x_bytes())
-            .invert_vartime()
-            .unwrap();
+        let inverse = Scalar::from_be_reduced(&even.x_bytes()).invert_vartime().unwrap();
         let mut ids = BTreeSet::new();
         for (nonce, s) in [(even, s), (even, -s), (-even, s), (-even, -s)] {
             let key = Point::double_mul_vartime(&(s * inverse), &nonce, &-(message * inverse));

@@ -64,9 +64,7 @@ pub struct Fused {
 
 impl fmt::Debug for Fused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Fused")
-            .field("run", &self.run)
-            .finish_non_exhaustive()
+        f.debug_struct("Fused").field("run", &self.run).finish_non_exhaustive()
     }
 }
 
@@ -138,9 +136,7 @@ impl Fused {
         send.extend(effects.send);
         if let Some(entry) = effects.output {
             let Phase::Early(early) = core::mem::replace(&mut self.phase, Phase::Finished) else {
-                return Err(Error::Unreachable(
-                    "an entry is complete before it is opened",
-                ));
+                return Err(Error::Unreachable("an entry is complete before it is opened"));
             };
             self.phase = Phase::Opened(Box::new(early.complete(entry)?));
             return Ok(None);
@@ -163,10 +159,7 @@ impl Fused {
     }
 
     fn tell(&self, bytes: Vec<u8>) -> Outbound {
-        Outbound {
-            to: Recipient::One(self.peer),
-            bytes,
-        }
+        Outbound { to: Recipient::One(self.peer), bytes }
     }
 
     /// Keeps the peer's opening or response until its turn. Its signature has been verified and is not looked at again.

@@ -29,9 +29,7 @@ pub(crate) fn judge(roster: &Roster, evidence: &Evidence) -> Judgement {
         (Claim::EcdsaMalformed, [accused]) => malformed(&run, accused),
         (Claim::EcdsaZeroShare, [commit, extend]) => zero_share(&run, commit, extend),
         (Claim::EcdsaOpening, [commits @ .., accused]) => opening(&run.signers, commits, accused),
-        _ => Err(EvidenceError::NotProven(
-            "another number of messages is needed",
-        )),
+        _ => Err(EvidenceError::NotProven("another number of messages is needed")),
     }
 }
 
@@ -117,9 +115,7 @@ pub(super) fn opens(
 fn malformed(run: &Run, accused: &Envelope) -> Judgement {
     let signers = &run.signers;
     if !is_in_place(accused) {
-        return Err(EvidenceError::NotProven(
-            "the message is for no place of a session",
-        ));
+        return Err(EvidenceError::NotProven("the message is for no place of a session"));
     }
     // The length of a message depends on the number of signers. Where its sender has not signed that, only values convict, or a length that
     // no number of signers gives.
@@ -157,25 +153,11 @@ fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
     let Recipient::One(to) = second.to else {
         return Err(EvidenceError::NotProven("the extension is for nobody"));
     };
-    if first
-        != header(
-            Kind::EcdsaCommit,
-            first.session,
-            first.from,
-            Recipient::Everyone,
-        )
-        || second
-            != header(
-                Kind::EcdsaExtend,
-                first.session,
-                first.from,
-                Recipient::One(to),
-            )
+    if first != header(Kind::EcdsaCommit, first.session, first.from, Recipient::Everyone)
+        || second != header(Kind::EcdsaExtend, first.session, first.from, Recipient::One(to))
         || !signers.contains(&to)
     {
-        return Err(EvidenceError::NotProven(
-            "the messages are not of one sender and session",
-        ));
+        return Err(EvidenceError::NotProven("the messages are not of one sender and session"));
     }
     // Commitments are read by the places of the peers among the signers.
     if !is_of(run, &first.session) {
@@ -191,9 +173,7 @@ fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
     };
     let point = Point::mul_base(&share).encode();
     if is_committed(&first.session, &first.from, &committed, (&to, &point)) {
-        return Err(EvidenceError::NotProven(
-            "the zero share is the one committed to",
-        ));
+        return Err(EvidenceError::NotProven("the zero share is the one committed to"));
     }
     Ok((first.from, Fault::ZeroShareMismatch))
 }
@@ -205,41 +185,27 @@ fn opening(signers: &BTreeSet<NodeId>, commits: &[Envelope], accused: &Envelope)
         let place = *envelope.header();
         let session = *first_name.get_or_insert(place.session);
         if place != header(Kind::EcdsaCommit, session, place.from, Recipient::Everyone) {
-            return Err(EvidenceError::NotProven(
-                "the commitments are not of one session",
-            ));
+            return Err(EvidenceError::NotProven("the commitments are not of one session"));
         }
-        committed.insert(
-            place.from,
-            Commit::decode(signers, &place.from, envelope.body())?,
-        );
+        committed.insert(place.from, Commit::decode(signers, &place.from, envelope.body())?);
     }
     let (Some(first_name), true) = (first_name, committed.keys().eq(signers)) else {
-        return Err(EvidenceError::NotProven(
-            "the commitments of all signers are needed",
-        ));
+        return Err(EvidenceError::NotProven("the commitments of all signers are needed"));
     };
     let contributions = committed.iter().map(|(node, commit)| (node, &commit.nonce));
     let entry = session_name(&first_name, contributions);
     let from = accused.header().from;
     let opened = Opening::decode(signers, &from, accused.body())?;
     // The session of the opening is a hash of the entry's name: its author says which commitments it opens.
-    let hash = transcript::hash(Tag::SSID_SIGN)
-        .field(entry)
-        .field(opened.request);
+    let hash = transcript::hash(Tag::SSID_SIGN).field(entry).field(opened.request);
     let session = SessionId::from_bytes(hash.digest());
     if *accused.header() != header(Kind::EcdsaOpen, session, from, Recipient::Everyone) {
-        return Err(EvidenceError::NotProven(
-            "the opening is not of this session",
-        ));
+        return Err(EvidenceError::NotProven("the opening is not of this session"));
     }
-    let commit = committed
-        .get(&from)
-        .ok_or(EvidenceError::NotProven("the accused has not committed"))?;
+    let commit =
+        committed.get(&from).ok_or(EvidenceError::NotProven("the accused has not committed"))?;
     if opens(&first_name, &from, commit, &opened) {
-        return Err(EvidenceError::NotProven(
-            "the opening is what was committed to",
-        ));
+        return Err(EvidenceError::NotProven("the opening is what was committed to"));
     }
     Ok((from, Fault::CommitmentMismatch))
 }

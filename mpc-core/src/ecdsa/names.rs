@@ -41,10 +41,5 @@ pub(super) fn session_name<'a>(
     contributions: impl ExactSizeIterator<Item = (&'a NodeId, &'a [u8; 32])>,
 ) -> SessionId {
     let items = contributions.map(|(node, nonce)| [&node.as_bytes()[..], nonce].concat());
-    SessionId::from_bytes(
-        transcript::hash(Tag::SSID)
-            .field(first_name)
-            .list(items)
-            .digest(),
-    )
+    SessionId::from_bytes(transcript::hash(Tag::SSID).field(first_name).list(items).digest())
 }

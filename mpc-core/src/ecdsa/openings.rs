@@ -83,9 +83,7 @@ pub(super) fn openings_echo(
     session: SessionId,
     openings: &BTreeMap<NodeId, Signed<Opening>>,
 ) -> [u8; 32] {
-    let digests = openings
-        .iter()
-        .map(|(node, held)| (*node, *held.envelope.digest()));
+    let digests = openings.iter().map(|(node, held)| (*node, *held.envelope.digest()));
     echo(session, 3, digests)
 }
 
@@ -93,10 +91,8 @@ pub(super) fn openings_echo(
 pub(super) fn nonce_sum(
     openings: &BTreeMap<NodeId, Signed<Opening>>,
 ) -> Option<(Point, PointBytes)> {
-    let points: Option<Vec<Point>> = openings
-        .values()
-        .map(|held| held.message.nonce.decode("R").ok())
-        .collect();
+    let points: Option<Vec<Point>> =
+        openings.values().map(|held| held.message.nonce.decode("R").ok()).collect();
     let sum: Point = points?.into_iter().sum();
     Some((sum, sum.encode()))
 }
@@ -110,10 +106,7 @@ pub(super) fn key_points(
     for (from, held) in openings {
         for (to, masked) in &held.message.masked {
             let Some(extra) = &masked.extra else { continue };
-            let zero = extra
-                .zero
-                .decode("Z")
-                .map_err(|error| (&held.envelope, error))?;
+            let zero = extra.zero.decode("Z").map_err(|error| (&held.envelope, error))?;
             for (node, point) in [(from, zero), (to, -zero)] {
                 if let Some(sum) = points.get_mut(node) {
                     *sum = *sum + point;

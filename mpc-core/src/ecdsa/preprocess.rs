@@ -64,12 +64,7 @@ impl Setup {
         let pairs: Vec<u8> = pairs.collect();
         let request = request.map_or(&[][..], |request| request.name());
         let (fresh, secret) = (SecretBytes::random(rng), identity.dangerous_to_seed());
-        HedgedRng::new(
-            "ecdsa/run",
-            &fresh,
-            secret.as_slice(),
-            &[name.as_bytes(), &pairs, request],
-        )
+        HedgedRng::new("ecdsa/run", &fresh, secret.as_slice(), &[name.as_bytes(), &pairs, request])
     }
 }
 
@@ -229,29 +224,16 @@ impl Preprocessing {
             let place = header(Kind::EcdsaExtend, first_name, me, to);
             let bytes = Envelope::seal(&run.identity, &place, &body.encode());
             send.push(Outbound { to, bytes });
-            let kept = Drawn {
-                pair,
-                receiver: Some(receiver),
-                factors: None,
-                zero,
-            };
+            let kept = Drawn { pair, receiver: Some(receiver), factors: None, zero };
             drawn.insert(peer, kept);
         }
         for kept in drawn.values_mut() {
             kept.factors = Some(vole::Factors::random(rng));
         }
-        run.phase = Phase::Running(Box::new(Own {
-            nonce,
-            nonce_point,
-            blind,
-            peers: drawn,
-        }));
+        run.phase = Phase::Running(Box::new(Own { nonce, nonce_point, blind, peers: drawn }));
         let name = Zeroizing::new(first_name.as_bytes().to_vec());
         let effects = Effects { send, output: None };
-        Ok((
-            run,
-            Step::after(Write::new(WriteKind::Replay, name), effects),
-        ))
+        Ok((run, Step::after(Write::new(WriteKind::Replay, name), effects)))
     }
 
     /// Draws the factors anew of every multiplication that has not been sent. Nothing commits to them before, so no peer can tell.
@@ -312,26 +294,14 @@ impl Preprocessing {
     }
 
     fn direction(&self, receiver: NodeId, sender: NodeId, pair: &PairRecord) -> Direction {
-        Direction {
-            receiver,
-            sender,
-            pair: pair.name(),
-        }
+        Direction { receiver, sender, pair: pair.name() }
     }
 
     fn broadcast(&mut self, commit: &Commit, send: &mut Vec<Outbound>) {
-        let place = header(
-            Kind::EcdsaCommit,
-            self.first_name,
-            self.me,
-            Recipient::Everyone,
-        );
+        let place = header(Kind::EcdsaCommit, self.first_name, self.me, Recipient::Everyone);
         let envelope = Envelope::sealed(&self.identity, place, &commit.encode());
         for peer in peers(&self.signers, &self.me) {
-            send.push(Outbound {
-                to: Recipient::One(peer),
-                bytes: envelope.as_bytes().to_vec(),
-            });
+            send.push(Outbound { to: Recipient::One(peer), bytes: envelope.as_bytes().to_vec() });
         }
         let message = commit.clone();
         self.commits.insert(self.me, Signed { envelope, message });
@@ -363,15 +333,9 @@ impl Preprocessing {
     }
 
     fn name_session(&mut self) -> SessionId {
-        let contributions = self
-            .commits
-            .iter()
-            .map(|(node, held)| (node, &held.message.nonce));
+        let contributions = self.commits.iter().map(|(node, held)| (node, &held.message.nonce));
         let name = session_name(&self.first_name, contributions);
-        let digests = self
-            .commits
-            .iter()
-            .map(|(node, held)| (*node, *held.envelope.digest()));
+        let digests = self.commits.iter().map(|(node, held)| (*node, *held.envelope.digest()));
         self.echo = echo(name, 1, digests);
         self.name = Some(name);
         name
@@ -389,9 +353,7 @@ impl Preprocessing {
             Phase::Running(_) => {}
         }
         let mut send = Vec::new();
-        let result = self
-            .accept(channel, envelope)
-            .and_then(|()| self.advance(&mut send));
+        let result = self.accept(channel, envelope).and_then(|()| self.advance(&mut send));
         match result {
             Ok(output) => Ok(Effects { send, output }),
             Err(Error::Rejected(rejection)) => Err(rejection.into()),
@@ -451,9 +413,9 @@ impl session::Session for Preprocessing {
                 && self.multiplies.contains_key(node)
         };
         match &self.phase {
-            Phase::Running(_) => peers(&self.signers, &self.me)
-                .filter(|node| !arrived(node))
-                .collect(),
+            Phase::Running(_) => {
+                peers(&self.signers, &self.me).filter(|node| !arrived(node)).collect()
+            }
             Phase::Failed(_) | Phase::Finished => BTreeSet::new(),
         }
     }

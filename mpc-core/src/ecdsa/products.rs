@@ -74,10 +74,7 @@ fn hold_together(equations: &[Equation], seed: &Seed<'_>) -> bool {
         return true;
     };
     let mut product = SecretScalar::keep(*first.product.expose_secret());
-    let mut factors = vec![(
-        SecretScalar::keep(*first.factor.expose_secret()),
-        first.committed,
-    )];
+    let mut factors = vec![(SecretScalar::keep(*first.factor.expose_secret()), first.committed)];
     let mut masked = Vec::new();
     for (number, equation) in (1..).zip(rest) {
         let weight = seed.weight(number);
@@ -118,10 +115,7 @@ mod tests {
     }
 
     fn seed(secret: &SecretScalar) -> Seed<'_> {
-        Seed {
-            openings: [7; 32],
-            secret,
-        }
+        Seed { openings: [7; 32], secret }
     }
 
     fn blamed(equations: &[Equation]) -> Option<(NodeId, &'static str)> {
@@ -188,10 +182,7 @@ mod tests {
     fn weights_depend_on_everything() {
         let [one, other] = [98, 99].map(|number| SecretScalar::random(&mut rng(number)));
         let [one, other] = [seed(&one), seed(&other)];
-        let third = Seed {
-            openings: [8; 32],
-            ..one
-        };
+        let third = Seed { openings: [8; 32], ..one };
         let mut seen = vec![Scalar::one().encode()];
         for seed in [&one, &other, &third] {
             seen.extend((1..20).map(|number| seed.weight(number).encode()));

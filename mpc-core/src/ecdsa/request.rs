@@ -96,14 +96,10 @@ impl SigningRequest {
         request_id: RequestId,
     ) -> Result<Self, Misuse> {
         if key.purpose() != payload.purpose() {
-            return Err(Misuse::WrongPurpose {
-                key: key.purpose(),
-                request: payload.purpose(),
-            });
+            return Err(Misuse::WrongPurpose { key: key.purpose(), request: payload.purpose() });
         }
-        let points = key
-            .view::<Secp256k1>()
-            .ok_or(Misuse::InvalidKey("the key is of another curve"))?;
+        let points =
+            key.view::<Secp256k1>().ok_or(Misuse::InvalidKey("the key is of another curve"))?;
         if signers.len() != usize::from(key.params().threshold()) {
             return Err(Misuse::InvalidSigners("exactly the threshold signs"));
         }

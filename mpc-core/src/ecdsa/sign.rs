@@ -60,17 +60,13 @@ pub struct Responded {
 #[cfg(feature = "blame")]
 impl fmt::Debug for Responded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Responded")
-            .field("entry", &self.entry)
-            .finish_non_exhaustive()
+        f.debug_struct("Responded").field("entry", &self.entry).finish_non_exhaustive()
     }
 }
 
 impl fmt::Debug for Opened {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Opened")
-            .field("session", &self.session)
-            .finish_non_exhaustive()
+        f.debug_struct("Opened").field("session", &self.session).finish_non_exhaustive()
     }
 }
 
@@ -116,11 +112,7 @@ pub(crate) fn open_unhedged(
         return Err(Misuse::InvalidSigners("the entry is for other signers").into());
     }
     let mut key = key_part(share, &request, &entry.me)?;
-    for zero in entry
-        .peers
-        .values()
-        .filter_map(|shared| shared.zero.as_ref())
-    {
+    for zero in entry.peers.values().filter_map(|shared| shared.zero.as_ref()) {
         key = SecretScalar::keep(*key.expose_secret() + *zero.difference.expose_secret());
     }
     let factor = match only_peer(&entry) {
@@ -143,14 +135,7 @@ pub(crate) fn open_unhedged(
     let own = seal_opening(session, entry.me, identity, opening);
     let bytes = own.envelope.as_bytes().to_vec();
     let write = burn(&entry.name, &request);
-    let opened = Opened {
-        session,
-        request,
-        entry,
-        key,
-        factor,
-        own,
-    };
+    let opened = Opened { session, request, entry, key, factor, own };
     let held = write.hold((opened, bytes));
     Ok((write, held))
 }
@@ -213,12 +198,7 @@ impl Early {
         let session = request.session(&half.name);
         let own = seal_opening(session, half.me, identity, opening);
         let write = burn(&half.name, &request);
-        let early = Self {
-            session,
-            request,
-            key,
-            own,
-        };
+        let early = Self { session, request, key, own };
         Ok((write, early))
     }
 
@@ -312,11 +292,7 @@ impl Opened {
     /// Authenticates an envelope. What this signer has signed itself needs no verification.
     fn open_unless_own(&self, roster: &Roster, bytes: &[u8]) -> Result<Envelope, Rejection> {
         let ours = &self.own.envelope;
-        if bytes == ours.as_bytes() {
-            Ok(ours.clone())
-        } else {
-            Envelope::open(roster, bytes)
-        }
+        if bytes == ours.as_bytes() { Ok(ours.clone()) } else { Envelope::open(roster, bytes) }
     }
 
     fn check_and_answer(
@@ -329,20 +305,13 @@ impl Opened {
             return Err(Misuse::IdentityMismatch.into());
         }
         let openings = read_openings(open, &self.request, self.session, openings)?;
-        let own = openings
-            .get(&self.entry.me)
-            .map(|held| held.envelope.digest());
+        let own = openings.get(&self.entry.me).map(|held| held.envelope.digest());
         if own != Some(self.own.envelope.digest()) {
             return Err(Misuse::InvalidSigners("this signer's own message was changed").into());
         }
         let verified = self.verify(&openings)?;
         let response = self.answer(&verified, openings_echo(self.session, &openings));
-        let place = header(
-            Kind::EcdsaRespond,
-            self.session,
-            self.entry.me,
-            Recipient::Everyone,
-        );
+        let place = header(Kind::EcdsaRespond, self.session, self.entry.me, Recipient::Everyone);
         Ok(Envelope::sealed(identity, place, &response.encode()))
     }
 }

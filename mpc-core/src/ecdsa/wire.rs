@@ -24,13 +24,7 @@ pub(super) const fn header(kind: Kind, session: SessionId, from: NodeId, to: Rec
         Kind::EcdsaExplain => 5,
         _ => 1,
     };
-    Header {
-        kind,
-        session,
-        round,
-        from,
-        to,
-    }
+    Header { kind, session, round, from, to }
 }
 
 fn write_list<T: AsRef<[u8]>>(out: &mut Writer, items: &BTreeMap<NodeId, T>) {
@@ -72,11 +66,7 @@ impl Commit {
             }
         }
         reader.finish("body")?;
-        Ok(Self {
-            nonce,
-            commitment,
-            zeros,
-        })
+        Ok(Self { nonce, commitment, zeros })
     }
 }
 
@@ -104,15 +94,9 @@ impl Extend {
         let mut reader = Reader::new(bytes);
         let pair = PairId::from_bytes(reader.array("pid")?);
         let extension = extension::Extension::read(&mut reader)?;
-        let zero = has_zero
-            .then(|| reader.array("a").map(zeroize::Zeroizing::new))
-            .transpose()?;
+        let zero = has_zero.then(|| reader.array("a").map(zeroize::Zeroizing::new)).transpose()?;
         reader.finish("body")?;
-        Ok(Self {
-            pair,
-            extension,
-            zero,
-        })
+        Ok(Self { pair, extension, zero })
     }
 }
 
@@ -136,10 +120,7 @@ impl<'a> Multiply<'a> {
         let echo = reader.array("echo")?;
         let multiplication = vole::Multiplication::read(&mut reader)?;
         reader.finish("body")?;
-        Ok(Self {
-            echo,
-            multiplication,
-        })
+        Ok(Self { echo, multiplication })
     }
 }
 
@@ -211,30 +192,15 @@ impl Opening {
             let nonce_point = point(&mut reader, "Gk")?;
             let key_point = point(&mut reader, "Gx")?;
             let extra = if has_zero_shares(signers) {
-                Some(Extra {
-                    mask: reader.array("psi")?,
-                    zero: point(&mut reader, "Z")?,
-                })
+                Some(Extra { mask: reader.array("psi")?, zero: point(&mut reader, "Z")? })
             } else {
                 None
             };
-            let entry = Masked {
-                nonce,
-                key,
-                nonce_point,
-                key_point,
-                extra,
-            };
+            let entry = Masked { nonce, key, nonce_point, key_point, extra };
             masked.insert(peer, entry);
         }
         reader.finish("body")?;
-        Ok(Self {
-            request,
-            echo,
-            nonce,
-            blind,
-            masked,
-        })
+        Ok(Self { request, echo, nonce, blind, masked })
     }
 }
 
@@ -264,11 +230,6 @@ impl Response {
         let echo = reader.array("echo")?;
         let nonce = PointBytes::from_slice("R", reader.bytes("R", 33)?)?;
         reader.finish("body")?;
-        Ok(Self {
-            denominator,
-            numerator,
-            echo,
-            nonce,
-        })
+        Ok(Self { denominator, numerator, echo, nonce })
     }
 }

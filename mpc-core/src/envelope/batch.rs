@@ -34,9 +34,7 @@ impl Seal {
             for (leaf, path) in paths.iter_mut().enumerate() {
                 path.extend(level.get((leaf >> height) ^ 1));
             }
-            let parents = level
-                .chunks(2)
-                .map(|both| both.iter().copied().reduce(node));
+            let parents = level.chunks(2).map(|both| both.iter().copied().reduce(node));
             level = parents.flatten().collect();
         }
         let Some(root) = level.first() else {
@@ -65,10 +63,7 @@ impl Seal {
             return Err(DecodeError::new("path", Problem::Length));
         }
         let path = (0..depth).map(|_| reader.array("path"));
-        Ok(Self {
-            path: path.collect::<Result<_, _>>()?,
-            signature: reader.array("signature")?,
-        })
+        Ok(Self { path: path.collect::<Result<_, _>>()?, signature: reader.array("signature")? })
     }
 }
 

@@ -152,10 +152,7 @@ pub fn commit_for_session(
     session: SessionId,
     rng: &mut impl CryptoRng,
 ) -> Result<(Nonces, Commitment), Error> {
-    let context = Context {
-        label: "frost/session",
-        value: session.as_bytes(),
-    };
+    let context = Context { label: "frost/session", value: session.as_bytes() };
     commit_with(share, Some(&context), rng)
 }
 
@@ -194,8 +191,7 @@ fn draw<S: Suite>(
     context: Option<&Context<'_>>,
     rng: &mut impl CryptoRng,
 ) -> Result<(SecretPair<S::Group>, Pair<S>), Error> {
-    let (_, secret) = share.view().ok_or(Error::Unreachable(
-        "the curve of a key is that of its purpose",
-    ))?;
+    let (_, secret) =
+        share.view().ok_or(Error::Unreachable("the curve of a key is that of its purpose"))?;
     SecretPair::generate(secret, context, rng)
 }

@@ -54,11 +54,7 @@ impl<S: Suite> BoundCommitments<S> {
     ) -> Option<Self> {
         let mut signers: Vec<_> = pairs
             .into_iter()
-            .map(|(index, pair)| Signer {
-                index,
-                pair,
-                factor: Scalar::zero(),
-            })
+            .map(|(index, pair)| Signer { index, pair, factor: Scalar::zero() })
             .collect();
         let mut input = Self::factor_input(&key, &signers, message);
         for signer in &mut signers {
@@ -68,10 +64,8 @@ impl<S: Suite> BoundCommitments<S> {
             input.truncate(common);
         }
 
-        let terms: Vec<_> = signers
-            .iter()
-            .map(|signer| (signer.factor, signer.pair.binding))
-            .collect();
+        let terms: Vec<_> =
+            signers.iter().map(|signer| (signer.factor, signer.pair.binding)).collect();
         let hiding: Point<S::Group> = signers.iter().map(|signer| signer.pair.hiding).sum();
         let sum = hiding + Point::multi_mul_vartime(&terms);
         if sum.is_identity() {
@@ -79,14 +73,7 @@ impl<S: Suite> BoundCommitments<S> {
         }
         let (nonce, nonce_encoded, flipped) = S::normalize(&sum, sum.encode());
         let challenge = S::h2(&nonce_encoded, &key.encoded, message);
-        Some(Self {
-            key,
-            signers,
-            nonce,
-            nonce_encoded,
-            flipped,
-            challenge,
-        })
+        Some(Self { key, signers, nonce, nonce_encoded, flipped, challenge })
     }
 
     /// What the binding factors of all signers hash before their own index: the key, the message, the list of commitments.
@@ -94,17 +81,9 @@ impl<S: Suite> BoundCommitments<S> {
         let mut list = Vec::with_capacity(signers.len().saturating_mul(100));
         for signer in signers {
             list.extend_from_slice(&Scalar::<S::Group>::from_index(signer.index).encode());
-            signer
-                .pair
-                .encoded()
-                .for_each(|point| list.extend_from_slice(point));
+            signer.pair.encoded().for_each(|point| list.extend_from_slice(point));
         }
-        [
-            key.encoded.as_slice(),
-            S::h4(message).as_ref(),
-            S::h5(&list).as_ref(),
-        ]
-        .concat()
+        [key.encoded.as_slice(), S::h4(message).as_ref(), S::h5(&list).as_ref()].concat()
     }
 
     /// The input of the binding factor of one signer, and the factor.
@@ -141,11 +120,7 @@ impl<S: Suite> BoundCommitments<S> {
         let nonce = secrets.combine(&signer.factor);
         let share = Zeroizing::new(self.key.share(share.expose_secret()));
         let answer = self.lagrange(index) * self.challenge * *share;
-        Some(if self.flipped {
-            answer - *nonce
-        } else {
-            answer + *nonce
-        })
+        Some(if self.flipped { answer - *nonce } else { answer + *nonce })
     }
 
     /// Whether `z * G` is what the share of `index` must be, given its stored verifying share.
@@ -241,12 +216,7 @@ impl Package {
         } else {
             return Err(Error::Unreachable("a key is of one of two curves"));
         };
-        Ok(Self {
-            facts: *key.facts(),
-            request: request.clone(),
-            nodes,
-            inside,
-        })
+        Ok(Self { facts: *key.facts(), request: request.clone(), nodes, inside })
     }
 
     /// What is signed.
@@ -286,25 +256,19 @@ impl Package {
     /// The index of a node that signs.
     #[must_use]
     pub fn index_of(&self, node: &NodeId) -> Option<PartyIndex> {
-        self.nodes
-            .iter()
-            .find_map(|(index, signer)| (signer == node).then_some(*index))
+        self.nodes.iter().find_map(|(index, signer)| (signer == node).then_some(*index))
     }
 
     /// The commitment of one signer.
     #[must_use]
     pub fn commitment(&self, index: PartyIndex) -> Option<Commitment> {
         match &self.inside {
-            Erased::Ed25519(inside) => inside
-                .session
-                .pair(index)
-                .map(Erased::Ed25519)
-                .map(Commitment),
-            Erased::Taproot(inside) => inside
-                .session
-                .pair(index)
-                .map(Erased::Taproot)
-                .map(Commitment),
+            Erased::Ed25519(inside) => {
+                inside.session.pair(index).map(Erased::Ed25519).map(Commitment)
+            }
+            Erased::Taproot(inside) => {
+                inside.session.pair(index).map(Erased::Taproot).map(Commitment)
+            }
         }
     }
 
@@ -316,10 +280,7 @@ impl Package {
             Erased::Ed25519(inside) => inside.session.key.encoded.as_slice(),
             Erased::Taproot(inside) => x_only(&inside.session.key.encoded),
         };
-        bytes
-            .iter_mut()
-            .zip(key)
-            .for_each(|(out, byte)| *out = *byte);
+        bytes.iter_mut().zip(key).for_each(|(out, byte)| *out = *byte);
         bytes
     }
 }
@@ -344,10 +305,7 @@ fn begin<S: Suite>(
             culprits: Vec::new(),
             evidence: None,
         })?;
-    Ok(Box::new(Inside {
-        session,
-        points: points.clone(),
-    }))
+    Ok(Box::new(Inside { session, points: points.clone() }))
 }
 
 impl fmt::Debug for Package {

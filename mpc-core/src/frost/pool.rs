@@ -30,10 +30,7 @@ impl Pool {
     /// An empty pool.
     #[must_use]
     pub const fn new() -> Self {
-        Self {
-            unused: BTreeMap::new(),
-            removals: 0,
-        }
+        Self { unused: BTreeMap::new(), removals: 0 }
     }
 
     /// Makes `count` pairs of nonces and returns their commitments.
@@ -48,10 +45,7 @@ impl Pool {
         rng: &mut impl CryptoRng,
     ) -> Result<Vec<Commitment>, Error> {
         let mut commitments = Vec::with_capacity(count);
-        let context = Context {
-            label: "frost/pool",
-            value: &self.removals.to_be_bytes(),
-        };
+        let context = Context { label: "frost/pool", value: &self.removals.to_be_bytes() };
         for _ in 0..count {
             let (nonces, commitment) = commit_with(share, Some(&context), rng)?;
             if self.unused.insert(commitment.encode(), nonces).is_some() {

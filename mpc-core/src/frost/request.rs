@@ -44,18 +44,13 @@ impl SigningRequest {
     /// [`Tweak::None`], BIP 340 keys one of the other two. Also for a message longer than [`MAX_MESSAGE`].
     pub fn new(purpose: Purpose, message: Vec<u8>, tweak: Tweak) -> Result<Self, Misuse> {
         if message.len() > MAX_MESSAGE {
-            return Err(Misuse::InvalidRequest(
-                "the message is longer than 32768 bytes",
-            ));
+            return Err(Misuse::InvalidRequest("the message is longer than 32768 bytes"));
         }
         match (purpose, tweak) {
             (Purpose::Ed25519, Tweak::None)
-            | (Purpose::Bip340, Tweak::PlainBip340 | Tweak::TaprootKeyPath { .. }) => Ok(Self {
-                purpose,
-                message,
-                path: DerivationPath::default(),
-                tweak,
-            }),
+            | (Purpose::Bip340, Tweak::PlainBip340 | Tweak::TaprootKeyPath { .. }) => {
+                Ok(Self { purpose, message, path: DerivationPath::default(), tweak })
+            }
             (Purpose::Ecdsa | Purpose::EcdsaRaw, _) => {
                 Err(Misuse::InvalidRequest("ecdsa keys do not sign by FROST"))
             }
@@ -101,10 +96,7 @@ impl SigningRequest {
         if key.purpose() == self.purpose {
             Ok(())
         } else {
-            Err(Misuse::WrongPurpose {
-                key: key.purpose(),
-                request: self.purpose,
-            })
+            Err(Misuse::WrongPurpose { key: key.purpose(), request: self.purpose })
         }
     }
 }

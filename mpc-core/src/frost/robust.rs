@@ -94,14 +94,7 @@ impl Coordinator {
     pub fn new(public: PublicKeyPackage, request: SigningRequest) -> Result<Self, Misuse> {
         request.check_purpose(&public)?;
         let signer = |index: &PartyIndex| {
-            (
-                *index,
-                Signer {
-                    standing: Standing::Good,
-                    owes: None,
-                    spare: VecDeque::new(),
-                },
-            )
+            (*index, Signer { standing: Standing::Good, owes: None, spare: VecDeque::new() })
         };
         let signers = public.nodes().keys().map(signer).collect();
         Ok(Self {
@@ -202,9 +195,7 @@ impl Coordinator {
         }
         let actions = self.ask()?;
         if actions.is_empty() && self.count(Standing::Good) < self.threshold() {
-            return Err(Error::TimedOut {
-                missing: self.nodes(Standing::Silent),
-            });
+            return Err(Error::TimedOut { missing: self.nodes(Standing::Silent) });
         }
         Ok(actions)
     }
@@ -212,13 +203,8 @@ impl Coordinator {
     /// The signers that owe a share.
     #[must_use]
     pub fn waiting_for(&self) -> BTreeSet<NodeId> {
-        let owing = self
-            .signers
-            .iter()
-            .filter(|(_, signer)| signer.owes.is_some());
-        owing
-            .filter_map(|(index, _)| self.public.node(*index))
-            .collect()
+        let owing = self.signers.iter().filter(|(_, signer)| signer.owes.is_some());
+        owing.filter_map(|(index, _)| self.public.node(*index)).collect()
     }
 
     /// How many attempts were begun.
@@ -239,32 +225,18 @@ impl Coordinator {
     }
 
     fn count(&self, standing: Standing) -> usize {
-        self.signers
-            .values()
-            .filter(|signer| signer.standing == standing)
-            .count()
+        self.signers.values().filter(|signer| signer.standing == standing).count()
     }
 
     fn nodes(&self, standing: Standing) -> BTreeSet<NodeId> {
-        let indices = self
-            .signers
-            .iter()
-            .filter(|(_, signer)| signer.standing == standing);
-        indices
-            .filter_map(|(index, _)| self.public.node(*index))
-            .collect()
+        let indices = self.signers.iter().filter(|(_, signer)| signer.standing == standing);
+        indices.filter_map(|(index, _)| self.public.node(*index)).collect()
     }
 
     fn exclude(&mut self, index: PartyIndex, attempt: Attempt) -> Result<Vec<Action>, Error> {
-        let node = self
-            .public
-            .node(index)
-            .ok_or(Error::Unreachable("a signer without a node"))?;
+        let node = self.public.node(index).ok_or(Error::Unreachable("a signer without a node"))?;
         self.signer(index)?.standing = Standing::Lied;
-        let left = self
-            .signers
-            .len()
-            .saturating_sub(self.count(Standing::Lied));
+        let left = self.signers.len().saturating_sub(self.count(Standing::Lied));
         if left < self.threshold() {
             self.done = true;
             let culprits = self
@@ -272,32 +244,19 @@ impl Coordinator {
                 .into_iter()
                 .map(|node| (node, Strength::Local))
                 .collect();
-            return Err(Abort {
-                fault: Fault::InvalidSignatureShare,
-                culprits,
-                evidence: None,
-            }
-            .into());
+            return Err(
+                Abort { fault: Fault::InvalidSignatureShare, culprits, evidence: None }.into()
+            );
         }
-        let mut actions = vec![Action::Exclude {
-            index,
-            node,
-            attempt,
-        }];
+        let mut actions = vec![Action::Exclude { index, node, attempt }];
         actions.extend(self.ask()?);
         Ok(actions)
     }
 
     /// Whether everybody who has not answered this attempt may still be expected to.
     fn is_hopeful(&self, attempt: Attempt, open: &Open) -> bool {
-        let owing = self
-            .signers
-            .values()
-            .filter(|signer| signer.owes == Some(attempt));
-        !open.dead
-            && owing
-                .into_iter()
-                .all(|signer| signer.standing == Standing::Good)
+        let owing = self.signers.values().filter(|signer| signer.owes == Some(attempt));
+        !open.dead && owing.into_iter().all(|signer| signer.standing == Standing::Good)
     }
 
     /// Begins another attempt if none has hope and enough signers are ready.
@@ -305,20 +264,11 @@ impl Coordinator {
     /// Every attempt without hope holds a signer of its own: a liar, or a silent one that owes it a share. So when `threshold`
     /// others are ready, there are at most `parties - threshold` such attempts.
     fn ask(&mut self) -> Result<Vec<Action>, Error> {
-        if self
-            .attempts
-            .iter()
-            .any(|(attempt, open)| self.is_hopeful(*attempt, open))
-        {
+        if self.attempts.iter().any(|(attempt, open)| self.is_hopeful(*attempt, open)) {
             return Ok(Vec::new());
         }
-        let ready = self
-            .signers
-            .iter_mut()
-            .filter(|(_, signer)| signer.is_ready());
-        let chosen: Vec<_> = ready
-            .take(usize::from(self.public.params().threshold()))
-            .collect();
+        let ready = self.signers.iter_mut().filter(|(_, signer)| signer.is_ready());
+        let chosen: Vec<_> = ready.take(usize::from(self.public.params().threshold())).collect();
         if chosen.len() < usize::from(self.public.params().threshold()) {
             return Ok(Vec::new());
         }
@@ -340,15 +290,8 @@ impl Coordinator {
         }
         self.attempts.insert(
             attempt,
-            Open {
-                package: package.clone(),
-                shares: BTreeMap::new(),
-                dead: false,
-            },
+            Open { package: package.clone(), shares: BTreeMap::new(), dead: false },
         );
-        Ok(vec![Action::Ask {
-            attempt,
-            package: Box::new(package),
-        }])
+        Ok(vec![Action::Ask { attempt, package: Box::new(package) }])
     }
 }

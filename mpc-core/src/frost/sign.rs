@@ -45,9 +45,7 @@ impl SignatureShare {
 impl fmt::Debug for SignatureShare {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("SignatureShare(")?;
-        self.encode()
-            .iter()
-            .try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        self.encode().iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
         f.write_str(")")
     }
 }
@@ -91,9 +89,8 @@ pub fn sign(nonces: Nonces, share: &KeyShare, package: &Package) -> Result<Signa
     if public.facts() != package.facts() {
         return Err(Misuse::WrongKey.into());
     }
-    let listed = package
-        .commitment(index)
-        .ok_or(Misuse::InvalidSigners("this signer is not among them"))?;
+    let listed =
+        package.commitment(index).ok_or(Misuse::InvalidSigners("this signer is not among them"))?;
     if listed != nonces.commitment {
         return Err(Misuse::NonceMismatch.into());
     }
@@ -122,7 +119,5 @@ fn respond<S: Suite>(
         return Err(Misuse::WrongKey.into());
     }
     let answer = inside.session.respond(share.index(), secrets, secret);
-    answer.ok_or(Error::Unreachable(
-        "a listed signer has no place in the session",
-    ))
+    answer.ok_or(Error::Unreachable("a listed signer has no place in the session"))
 }

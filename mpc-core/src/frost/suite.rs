@@ -90,12 +90,7 @@ impl Suite for Ed25519Sha512 {
     }
 
     fn h3(random: &[u8; 32], secret: &[u8; 32]) -> Scalar<Ed25519> {
-        let digest = Zeroizing::new(sha512(&[
-            Self::CONTEXT.as_bytes(),
-            b"nonce",
-            random,
-            secret,
-        ]));
+        let digest = Zeroizing::new(sha512(&[Self::CONTEXT.as_bytes(), b"nonce", random, secret]));
         Scalar::from_wide_le(&digest)
     }
 
@@ -126,10 +121,7 @@ fn hash_to_scalar(context: &str, domain: &str, parts: &[&[u8]]) -> Scalar<Secp25
         &[context.as_bytes(), domain.as_bytes()],
     ));
     let mut wide = Zeroizing::new([0; 64]);
-    wide.iter_mut()
-        .skip(16)
-        .zip(uniform.iter())
-        .for_each(|(wide, byte)| *wide = *byte);
+    wide.iter_mut().skip(16).zip(uniform.iter()).for_each(|(wide, byte)| *wide = *byte);
     Scalar::from_wide_be(&wide)
 }
 
@@ -167,11 +159,7 @@ impl Suite for Secp256k1Sha256 {
         key: &PointBytes<Secp256k1>,
         message: &[u8],
     ) -> Scalar<Secp256k1> {
-        hash_to_scalar(
-            Self::CONTEXT,
-            "chal",
-            &[nonce.as_slice(), key.as_slice(), message],
-        )
+        hash_to_scalar(Self::CONTEXT, "chal", &[nonce.as_slice(), key.as_slice(), message])
     }
 }
 
@@ -187,10 +175,7 @@ impl Suite for Secp256k1Sha256Tr {
     ) -> Scalar<Secp256k1> {
         let digest = bip340_tagged("BIP0340/challenge", &[x_only(nonce), x_only(key), message]);
         let mut wide = [0; 64];
-        wide.iter_mut()
-            .skip(32)
-            .zip(digest)
-            .for_each(|(wide, byte)| *wide = byte);
+        wide.iter_mut().skip(32).zip(digest).for_each(|(wide, byte)| *wide = byte);
         Scalar::from_wide_be(&wide)
     }
 
@@ -202,10 +187,7 @@ impl Suite for Secp256k1Sha256Tr {
             return (*point, encoded, false);
         }
         let mut even = [EVEN; 33];
-        even.iter_mut()
-            .skip(1)
-            .zip(x_only(&encoded))
-            .for_each(|(even, byte)| *even = *byte);
+        even.iter_mut().skip(1).zip(x_only(&encoded)).for_each(|(even, byte)| *even = *byte);
         let even =
             PointBytes::from_slice("even point", &even).unwrap_or_else(|_| (-*point).encode());
         (-*point, even, true)

@@ -35,12 +35,7 @@ struct Shift<S: Suite> {
 impl<S: Suite> OutputKey<S> {
     /// The stored key as it is.
     pub(crate) const fn unchanged(point: Point<S::Group>, encoded: PointBytes<S::Group>) -> Self {
-        Self {
-            point,
-            encoded,
-            negate: false,
-            shift: None,
-        }
+        Self { point, encoded, negate: false, shift: None }
     }
 
     /// The child of this key at `path`.
@@ -73,40 +68,22 @@ impl<S: Suite> OutputKey<S> {
         if point.is_identity() {
             return None;
         }
-        let shift = self.shift.map_or(
-            Shift {
-                scalar,
-                point: added,
-            },
-            |shift| Shift {
-                scalar: shift.scalar + scalar,
-                point: shift.point + added,
-            },
-        );
-        Some(Self {
-            point,
-            encoded: point.encode(),
-            negate: self.negate,
-            shift: Some(shift),
-        })
+        let shift = self.shift.map_or(Shift { scalar, point: added }, |shift| Shift {
+            scalar: shift.scalar + scalar,
+            point: shift.point + added,
+        });
+        Some(Self { point, encoded: point.encode(), negate: self.negate, shift: Some(shift) })
     }
 
     /// The form of this key that verifiers know.
     fn normalized(self) -> Self {
         let (point, encoded, flipped) = S::normalize(&self.point, self.encoded);
-        let turn = |shift: Shift<S>| Shift {
-            scalar: -shift.scalar,
-            point: -shift.point,
-        };
+        let turn = |shift: Shift<S>| Shift { scalar: -shift.scalar, point: -shift.point };
         Self {
             point,
             encoded,
             negate: self.negate != flipped,
-            shift: if flipped {
-                self.shift.map(turn)
-            } else {
-                self.shift
-            },
+            shift: if flipped { self.shift.map(turn) } else { self.shift },
         }
     }
 
@@ -232,9 +209,7 @@ mod tests {
             seen[odd] += 1;
             let tweaked = output_key(
                 &Point::mul_base(&stored),
-                Tweak::TaprootKeyPath {
-                    merkle_root: Some([7; 32]),
-                },
+                Tweak::TaprootKeyPath { merkle_root: Some([7; 32]) },
             )
             .unwrap();
             assert!(is_consistent(&stored, &tweaked));
@@ -242,10 +217,7 @@ mod tests {
             let output_flipped = tweaked.negate != plain.negate;
             seen[2 + 2 * odd + usize::from(output_flipped)] += 1;
         }
-        assert!(
-            seen.iter().all(|count| *count >= 8),
-            "a combination is missing: {seen:?}"
-        );
+        assert!(seen.iter().all(|count| *count >= 8), "a combination is missing: {seen:?}");
     }
 
     #[test]
@@ -263,29 +235,14 @@ mod tests {
             let largest = (-Scalar::<Secp256k1>::one()).encode();
             if secret == 1 {
                 // G - G: the tweak is in range, and the output key would be the identity.
-                assert_eq!(
-                    apply(&point, Some(&largest)).err(),
-                    Some(Misuse::TweakUndefined)
-                );
+                assert_eq!(apply(&point, Some(&largest)).err(), Some(Misuse::TweakUndefined));
             } else {
-                assert!(is_consistent(
-                    &stored,
-                    &apply(&point, Some(&largest)).unwrap()
-                ));
+                assert!(is_consistent(&stored, &apply(&point, Some(&largest)).unwrap()));
             }
-            assert_eq!(
-                apply(&point, Some(&order)).err(),
-                Some(Misuse::TweakUndefined)
-            );
-            assert_eq!(
-                apply(&point, Some(&[0xff; 32])).err(),
-                Some(Misuse::TweakUndefined)
-            );
+            assert_eq!(apply(&point, Some(&order)).err(), Some(Misuse::TweakUndefined));
+            assert_eq!(apply(&point, Some(&[0xff; 32])).err(), Some(Misuse::TweakUndefined));
             let even = if point.has_even_y() { stored } else { -stored };
-            assert_eq!(
-                apply(&point, Some(&(-even).encode())).err(),
-                Some(Misuse::TweakUndefined)
-            );
+            assert_eq!(apply(&point, Some(&(-even).encode())).err(), Some(Misuse::TweakUndefined));
         }
     }
 
@@ -308,20 +265,13 @@ mod tests {
             assert!(is_consistent(&stored, &plain));
             assert_eq!(x_only(&plain.encoded), x_only(&child.point.encode()));
             let merkle_root = Some([7; 32]);
-            let tweaked = key()
-                .tweaked_vartime(Tweak::TaprootKeyPath { merkle_root })
-                .unwrap();
+            let tweaked = key().tweaked_vartime(Tweak::TaprootKeyPath { merkle_root }).unwrap();
             assert!(is_consistent(&stored, &tweaked));
             let direct = output_key(&child.point, Tweak::TaprootKeyPath { merkle_root }).unwrap();
             assert_eq!(tweaked.encoded, direct.encoded);
-            let bits = [
-                point.has_even_y(),
-                child.point.has_even_y(),
-                plain.negate == tweaked.negate,
-            ];
-            let combination = bits
-                .iter()
-                .fold(0, |number, bit| 2 * number + usize::from(*bit));
+            let bits =
+                [point.has_even_y(), child.point.has_even_y(), plain.negate == tweaked.negate];
+            let combination = bits.iter().fold(0, |number, bit| 2 * number + usize::from(*bit));
             seen[combination] += 1;
         }
         assert!(seen.iter().all(|count| *count >= 4), "missing: {seen:?}");

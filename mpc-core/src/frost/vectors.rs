@@ -38,10 +38,7 @@ fn run<S: Suite>(case: &Record, signers: &[&Record]) -> (Vec<u8>, Vec<u8>, Vec<u
     let share = |number: u16| {
         let value = *secret.expose_secret()
             + Scalar::from_index(index(number)) * *coefficient.expose_secret();
-        assert_eq!(
-            value.encode().to_vec(),
-            case.bytes(&format!("share.{number}"))
-        );
+        assert_eq!(value.encode().to_vec(), case.bytes(&format!("share.{number}")));
         SecretScalar::new(value)
     };
     let shares: Vec<_> = (1..=3).map(share).collect();
@@ -51,24 +48,12 @@ fn run<S: Suite>(case: &Record, signers: &[&Record]) -> (Vec<u8>, Vec<u8>, Vec<u
     for signer in signers {
         let number: u16 = signer.text("index").parse().unwrap();
         let share = &shares[usize::from(number) - 1];
-        let random = [
-            signer.array("hiding_random"),
-            signer.array("binding_random"),
-        ];
+        let random = [signer.array("hiding_random"), signer.array("binding_random")];
         let (secrets, pair) = SecretPair::derive::<S>(&random[0], &random[1], share);
-        let expected = [
-            scalar::<S>(signer, "hiding_nonce"),
-            scalar::<S>(signer, "binding_nonce"),
-        ];
-        assert_eq!(
-            secrets.encoded(),
-            expected.map(|nonce| nonce.expose_secret().encode())
-        );
+        let expected = [scalar::<S>(signer, "hiding_nonce"), scalar::<S>(signer, "binding_nonce")];
+        assert_eq!(secrets.encoded(), expected.map(|nonce| nonce.expose_secret().encode()));
         let encoded: Vec<_> = pair.encoded().map(<[u8]>::to_vec).collect();
-        assert_eq!(
-            encoded,
-            [signer.bytes("hiding_point"), signer.bytes("binding_point")]
-        );
+        assert_eq!(encoded, [signer.bytes("hiding_point"), signer.bytes("binding_point")]);
         assert!(Pair::<S>::read(&mut Reader::new(&encoded.concat())).is_ok());
         nonces.push((index(number), secrets));
         pairs.push((index(number), pair));
@@ -103,10 +88,8 @@ fn run<S: Suite>(case: &Record, signers: &[&Record]) -> (Vec<u8>, Vec<u8>, Vec<u
 fn a45_published_vectors_with_all_intermediate_values() {
     let records = Record::parse(include_str!("../../tests/vectors/frost.txt"));
     let mut runs = 0;
-    for (at, case) in records
-        .iter()
-        .enumerate()
-        .filter(|(_, record)| record.text("record") == "case")
+    for (at, case) in
+        records.iter().enumerate().filter(|(_, record)| record.text("record") == "case")
     {
         let signers: Vec<_> = records[at + 1..]
             .iter()

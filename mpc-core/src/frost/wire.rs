@@ -64,14 +64,8 @@ pub fn seal_commitment(
         .u8(purpose_code(key.purpose()));
     body.bytes(&commitment.encode());
     let body = body.finish();
-    let session = transcript::hash(Tag::FROST_COMMITMENT)
-        .field(&body)
-        .digest();
-    Envelope::seal(
-        identity,
-        &header(identity, Kind::FrostCommitment, session),
-        &body,
-    )
+    let session = transcript::hash(Tag::FROST_COMMITMENT).field(&body).digest();
+    Envelope::seal(identity, &header(identity, Kind::FrostCommitment, session), &body)
 }
 
 fn round_of(kind: Kind) -> u8 {
@@ -106,12 +100,7 @@ impl CommitmentBody {
         let purpose = purpose_from_code(reader.u8("purpose")?)?;
         let commitment = Commitment::read(purpose, &mut reader)?;
         reader.finish("commitment")?;
-        Ok(Self {
-            key_id,
-            epoch,
-            boot_id,
-            commitment,
-        })
+        Ok(Self { key_id, epoch, boot_id, commitment })
     }
 }
 
@@ -127,9 +116,7 @@ pub fn open_commitment(
 ) -> Result<Published, Error> {
     let envelope = Envelope::open(roster, bytes)?;
     let message = expect(&envelope, Kind::FrostCommitment)?;
-    let session = transcript::hash(Tag::FROST_COMMITMENT)
-        .field(envelope.body())
-        .digest();
+    let session = transcript::hash(Tag::FROST_COMMITMENT).field(envelope.body()).digest();
     if *message.session.as_bytes() != session {
         return Err(Rejection::WrongSession.into());
     }
@@ -145,12 +132,7 @@ pub fn open_commitment(
         return Err(Rejection::WrongSession.into());
     }
     let index = key.index_of(&node).ok_or(Rejection::UnknownSender)?;
-    Ok(Published {
-        node,
-        index,
-        boot_id: body.boot_id,
-        commitment: body.commitment,
-    })
+    Ok(Published { node, index, boot_id: body.boot_id, commitment: body.commitment })
 }
 
 fn expect(envelope: &Envelope, kind: Kind) -> Result<&Header, Rejection> {
@@ -174,15 +156,10 @@ pub fn seal_share(
     share: &SignatureShare,
 ) -> Result<Vec<u8>, Error> {
     let node = identity.public().node_id();
-    let index = package
-        .index_of(&node)
-        .ok_or(Misuse::InvalidSigners("this signer is not among them"))?;
+    let index =
+        package.index_of(&node).ok_or(Misuse::InvalidSigners("this signer is not among them"))?;
     let session = session(&statement(package, index, request, attempt)?);
-    Ok(Envelope::seal(
-        identity,
-        &header(identity, Kind::FrostShare, session),
-        &share.encode(),
-    ))
+    Ok(Envelope::seal(identity, &header(identity, Kind::FrostShare, session), &share.encode()))
 }
 
 /// Opens the share that a signer of the package signed for this request and attempt. Does not verify it: see
@@ -201,9 +178,7 @@ pub fn open_share(
 ) -> Result<(PartyIndex, SignatureShare), Error> {
     let envelope = Envelope::open(roster, bytes)?;
     let message = expect(&envelope, Kind::FrostShare)?;
-    let index = package
-        .index_of(&message.from)
-        .ok_or(Rejection::UnknownSender)?;
+    let index = package.index_of(&message.from).ok_or(Rejection::UnknownSender)?;
     let statement = statement(package, index, request, attempt)?;
     if *message.session.as_bytes() != session(&statement) {
         return Err(Rejection::WrongSession.into());
@@ -231,10 +206,8 @@ pub fn convict(
     let Err(Error::Aborted(local)) = verify_share(package, index, &share) else {
         return Err(Misuse::NoFault.into());
     };
-    let node = package
-        .signers()
-        .get(&index)
-        .ok_or(Error::Unreachable("a signer without a node"))?;
+    let node =
+        package.signers().get(&index).ok_or(Error::Unreachable("a signer without a node"))?;
     let evidence = Evidence::new(
         Claim::FrostShare,
         statement(package, index, request, attempt)?,
@@ -289,9 +262,7 @@ fn statement(
         Tweak::None => out.u8(0),
         Tweak::PlainBip340 => out.u8(1),
         Tweak::TaprootKeyPath { merkle_root: None } => out.u8(2),
-        Tweak::TaprootKeyPath {
-            merkle_root: Some(root),
-        } => out.u8(3).bytes(&root),
+        Tweak::TaprootKeyPath { merkle_root: Some(root) } => out.u8(3).bytes(&root),
     };
     out.var(package.request().message());
     out.u16(
@@ -336,23 +307,13 @@ pub(crate) fn judge_commitment(
         return Err(EvidenceError::NotProven("the context is not empty"));
     }
     let header = expect(envelope, Kind::FrostCommitment)?;
-    let session = transcript::hash(Tag::FROST_COMMITMENT)
-        .field(envelope.body())
-        .digest();
+    let session = transcript::hash(Tag::FROST_COMMITMENT).field(envelope.body()).digest();
     if *header.session.as_bytes() != session {
-        return Err(EvidenceError::NotProven(
-            "the message is not about its own body",
-        ));
+        return Err(EvidenceError::NotProven("the message is not about its own body"));
     }
     match CommitmentBody::decode(envelope.body()) {
         Ok(_) => Err(EvidenceError::NotProven("the commitment is well formed")),
-        Err(error) => Ok((
-            header.from,
-            Fault::Malformed {
-                message: Kind::FrostCommitment,
-                error,
-            },
-        )),
+        Err(error) => Ok((header.from, Fault::Malformed { message: Kind::FrostCommitment, error })),
     }
 }
 
@@ -366,9 +327,7 @@ pub(crate) fn judge_share(
     };
     let header = expect(envelope, Kind::FrostShare)?;
     if *header.session.as_bytes() != session(context) {
-        return Err(EvidenceError::NotProven(
-            "the share answers to another statement",
-        ));
+        return Err(EvidenceError::NotProven("the share answers to another statement"));
     }
     let mut reader = Reader::new(context);
     let purpose = purpose_from_code(reader.u8("purpose")?)?;
@@ -382,8 +341,7 @@ pub(crate) fn judge_share(
             })?
         }
         Purpose::Bip340 => judge_with::<Secp256k1Sha256Tr>(reader, envelope, |key, tweak| {
-            key.tweaked_vartime(tweak)
-                .map_err(|_| DecodeError::new("tweak", Problem::Unknown))
+            key.tweaked_vartime(tweak).map_err(|_| DecodeError::new("tweak", Problem::Unknown))
         })?,
         Purpose::Ecdsa | Purpose::EcdsaRaw => {
             return Err(DecodeError::new("purpose", Problem::Unknown).into());
@@ -392,13 +350,7 @@ pub(crate) fn judge_share(
     match valid {
         Ok(true) => Err(EvidenceError::NotProven("the share is right")),
         Ok(false) => Ok((header.from, Fault::InvalidSignatureShare)),
-        Err(error) => Ok((
-            header.from,
-            Fault::Malformed {
-                message: Kind::FrostShare,
-                error,
-            },
-        )),
+        Err(error) => Ok((header.from, Fault::Malformed { message: Kind::FrostShare, error })),
     }
 }
 
@@ -429,9 +381,7 @@ where
         0 => Tweak::None,
         1 => Tweak::PlainBip340,
         2 => Tweak::TaprootKeyPath { merkle_root: None },
-        3 => Tweak::TaprootKeyPath {
-            merkle_root: Some(reader.array("tweak")?),
-        },
+        3 => Tweak::TaprootKeyPath { merkle_root: Some(reader.array("tweak")?) },
         _ => return Err(DecodeError::new("tweak", Problem::Unknown).into()),
     };
     let message = reader.var("message", super::MAX_MESSAGE)?;
@@ -456,11 +406,7 @@ where
         Ok(share) => share,
         Err(error) => return Ok(Err(error)),
     };
-    Ok(Ok(session.verifies_share_vartime(
-        accused,
-        &verifying_share,
-        &share,
-    )))
+    Ok(Ok(session.verifies_share_vartime(accused, &verifying_share, &share)))
 }
 
 /// Reads a path and goes along it from the group key of the statement.
@@ -480,11 +426,8 @@ where
     if steps > MAX_DEPTH {
         return Err(refuse(Problem::Length));
     }
-    let indices = (0..steps)
-        .map(|_| reader.u32("path"))
-        .collect::<Result<Vec<_>, _>>()?;
+    let indices = (0..steps).map(|_| reader.u32("path")).collect::<Result<Vec<_>, _>>()?;
     let path = DerivationPath::new(indices).map_err(|_| refuse(Problem::NotCanonical))?;
     let chain_code = reader.array("chain_code")?;
-    key.child_vartime(&chain_code, &path)
-        .map_err(|_| refuse(Problem::Unknown))
+    key.child_vartime(&chain_code, &path).map_err(|_| refuse(Problem::Unknown))
 }

@@ -100,11 +100,7 @@ impl Curve for Ed25519 {
             &point,
             &DalekScalar::ZERO,
         );
-        if multiple == -point {
-            Ok(point)
-        } else {
-            Err(Problem::Torsion)
-        }
+        if multiple == -point { Ok(point) } else { Err(Problem::Torsion) }
     }
 
     fn point_encode(point: &EdwardsPoint, out: &mut [u8; MAX_POINT_LEN]) {
@@ -114,10 +110,7 @@ impl Curve for Ed25519 {
     }
 
     fn point_encode_all(points: &[EdwardsPoint], out: &mut [[u8; MAX_POINT_LEN]]) {
-        for (out, encoded) in out
-            .iter_mut()
-            .zip(EdwardsPoint::compress_batch_alloc(points))
-        {
+        for (out, encoded) in out.iter_mut().zip(EdwardsPoint::compress_batch_alloc(points)) {
             if let Some(out) = out.first_chunk_mut() {
                 *out = encoded.to_bytes();
             }
@@ -181,11 +174,7 @@ impl Point<Ed25519> {
     #[must_use]
     pub fn with_each_torsion(&self) -> Vec<super::PointBytes<Ed25519>> {
         let torsion = curve25519_dalek::constants::EIGHT_TORSION;
-        torsion
-            .iter()
-            .skip(1)
-            .map(|small| Self(self.0 + small).encode())
-            .collect()
+        torsion.iter().skip(1).map(|small| Self(self.0 + small).encode()).collect()
     }
 }
 
@@ -197,12 +186,11 @@ mod tests {
     fn canonical_is_what_compresses_to_itself() {
         // Every y within 40 of 0 and of 2^255, with and without the sign: all 19 second spellings are among them.
         let mut seen = [0; 2];
-        for (first, rest, top) in [(0..40, 0, 0), (216..256, 0xFF, 0x7F)]
-            .into_iter()
-            .flat_map(|(firsts, rest, top): (std::ops::Range<u16>, u8, u8)| {
+        for (first, rest, top) in [(0..40, 0, 0), (216..256, 0xFF, 0x7F)].into_iter().flat_map(
+            |(firsts, rest, top): (std::ops::Range<u16>, u8, u8)| {
                 firsts.map(move |first| (u8::try_from(first).unwrap(), rest, top))
-            })
-        {
+            },
+        ) {
             for sign in [0, 0x80] {
                 let mut bytes = [rest; 32];
                 (bytes[0], bytes[31]) = (first, top | sign);

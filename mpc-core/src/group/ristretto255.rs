@@ -89,10 +89,7 @@ impl Curve for Ristretto255 {
     }
 
     fn point_encode_all(points: &[RistrettoPoint], out: &mut [[u8; MAX_POINT_LEN]]) {
-        points
-            .iter()
-            .zip(out)
-            .for_each(|(point, out)| Self::point_encode(point, out));
+        points.iter().zip(out).for_each(|(point, out)| Self::point_encode(point, out));
     }
 
     fn point_is_identity(point: &RistrettoPoint) -> bool {

@@ -113,10 +113,7 @@ impl Curve for Secp256k1 {
 
     fn point_encode_all(points: &[ProjectivePoint], out: &mut [[u8; MAX_POINT_LEN]]) {
         let points = ProjectivePoint::batch_normalize(points);
-        points
-            .iter()
-            .zip(out)
-            .for_each(|(point, out)| write(point, out));
+        points.iter().zip(out).for_each(|(point, out)| write(point, out));
     }
 
     fn point_is_identity(point: &ProjectivePoint) -> bool {
@@ -144,20 +141,15 @@ impl Curve for Secp256k1 {
     }
 
     fn point_multi_mul(terms: &[(SecretScalar<Self>, Point<Self>)]) -> ProjectivePoint {
-        let mut terms: Vec<_> = terms
-            .iter()
-            .map(|(scalar, point)| (point.0, scalar.expose_secret().0))
-            .collect();
+        let mut terms: Vec<_> =
+            terms.iter().map(|(scalar, point)| (point.0, scalar.expose_secret().0)).collect();
         let sum = ProjectivePoint::lincomb(terms.as_slice());
         terms.iter_mut().for_each(|(_, scalar)| scalar.zeroize());
         sum
     }
 
     fn point_multi_mul_vartime(terms: &[(Scalar<Self>, Point<Self>)]) -> ProjectivePoint {
-        let terms: Vec<_> = terms
-            .iter()
-            .map(|(scalar, point)| (point.0, scalar.0))
-            .collect();
+        let terms: Vec<_> = terms.iter().map(|(scalar, point)| (point.0, scalar.0)).collect();
         ProjectivePoint::lincomb_vartime(terms.as_slice())
     }
 }
@@ -197,10 +189,7 @@ impl Point<Secp256k1> {
         let [affine] = ProjectivePoint::batch_normalize_vartime(&[self.0]);
         let mut bytes = [0; MAX_POINT_LEN];
         write(&affine, &mut bytes);
-        PointBytes {
-            bytes,
-            group: core::marker::PhantomData,
-        }
+        PointBytes { bytes, group: core::marker::PhantomData }
     }
 
     /// The point with this x coordinate and even y (BIP 340 `lift_x`).
@@ -255,9 +244,7 @@ impl Scalar<Secp256k1> {
     /// distance from uniform is below 2^-127.
     #[must_use]
     pub fn from_be_reduced(bytes: &[u8; 32]) -> Self {
-        Self(<KScalar as Reduce<FieldBytes>>::reduce(&FieldBytes::from(
-            *bytes,
-        )))
+        Self(<KScalar as Reduce<FieldBytes>>::reduce(&FieldBytes::from(*bytes)))
     }
 }
 
@@ -272,10 +259,7 @@ mod tests {
         let lambda = Scalar::<Secp256k1>::weight(0, 1);
         assert!(lambda != one && lambda * lambda * lambda == one);
         let weight = Scalar::weight(u64::MAX, 7);
-        assert_eq!(
-            weight,
-            Scalar::from_u64(u64::MAX) + Scalar::from_u64(7) * lambda
-        );
+        assert_eq!(weight, Scalar::from_u64(u64::MAX) + Scalar::from_u64(7) * lambda);
     }
 
     #[test]
@@ -288,10 +272,8 @@ mod tests {
                     (scalar, Point::mul_base(&Scalar::random(rng)))
                 })
                 .collect();
-            let secret: Vec<_> = terms
-                .iter()
-                .map(|(scalar, point)| (SecretScalar::keep(*scalar), *point))
-                .collect();
+            let secret: Vec<_> =
+                terms.iter().map(|(scalar, point)| (SecretScalar::keep(*scalar), *point)).collect();
             let expected: Point<Secp256k1> =
                 terms.iter().map(|(scalar, point)| *point * scalar).sum();
             assert_eq!(Point::multi_mul(&secret), expected);

@@ -38,10 +38,7 @@ impl<G: Group> Table<G> {
             }));
             unit = multiple + multiple;
         }
-        Self {
-            rows,
-            carried: unit,
-        }
+        Self { rows, carried: unit }
     }
 
     /// The table of the generator.
@@ -70,17 +67,9 @@ impl<G: Group> Table<G> {
         }
         // All are fetched in one short loop before the first is added, so that the waits for memory overlap.
         let fetched: Vec<_> = terms.iter().map(|(multiple, _)| **multiple).collect();
-        let mut sum = if carry {
-            self.carried
-        } else {
-            Point::identity()
-        };
+        let mut sum = if carry { self.carried } else { Point::identity() };
         for (multiple, (_, negative)) in fetched.into_iter().zip(terms) {
-            sum = if negative {
-                sum - multiple
-            } else {
-                sum + multiple
-            };
+            sum = if negative { sum - multiple } else { sum + multiple };
         }
         sum
     }

@@ -66,10 +66,7 @@ impl Signed<'_> {
 
     /// `S` is canonical, and `S * B - k * A` is not of small order and is encoded as `R`. Bytes that are the encoding of that point
     /// decode to it, so `R` need not be decoded.
-    #[expect(
-        clippy::arithmetic_side_effects,
-        reason = "group operations wrap by definition"
-    )]
+    #[expect(clippy::arithmetic_side_effects, reason = "group operations wrap by definition")]
     fn holds(&self, key: &Table<Ed25519>, (hash, response): &([u8; 64], [u8; 32])) -> bool {
         Scalar::decode("signature", response).is_ok_and(|response| {
             let nonce = Table::generator().mul_vartime(&response)
@@ -96,10 +93,7 @@ mod tests {
         memory: Memory,
     }
 
-    #[expect(
-        clippy::arithmetic_side_effects,
-        reason = "group operations wrap by definition"
-    )]
+    #[expect(clippy::arithmetic_side_effects, reason = "group operations wrap by definition")]
     impl Author {
         fn new(small: EdwardsPoint) -> Self {
             let secret = Scalar::random(&mut rng(1));
@@ -127,11 +121,7 @@ mod tests {
         fn verdict(&self, message: &[u8], signature: &[u8; 64]) -> bool {
             let expected = self.key.verify_strict(message, &signature.into()).is_ok();
             let key = self.key.as_bytes();
-            let signed = Signed {
-                key,
-                message,
-                signature,
-            };
+            let signed = Signed { key, message, signature };
             assert_eq!(signed.holds(&self.table, &signed.name()), expected);
             for _ in 0..2 {
                 let decode = || IdentityPublic::from_bytes(key).ok();
@@ -195,16 +185,9 @@ mod tests {
             assert!(!author.verdict(message, &changed));
         }
         let key = &EdwardsPoint::mul_base(&Scalar::ONE).compress().0;
-        let other = Signed {
-            key,
-            message,
-            signature,
-        };
-        let verify = || {
-            other.verify_with(Some(&author.memory), || {
-                IdentityPublic::from_bytes(key).ok()
-            })
-        };
+        let other = Signed { key, message, signature };
+        let verify =
+            || other.verify_with(Some(&author.memory), || IdentityPublic::from_bytes(key).ok());
         assert!(!verify());
         // The memory is what answers.
         author.memory.insert(other.name(), ());
@@ -217,11 +200,7 @@ mod tests {
         let signature = Signature::from_components(nonce, Scalar::ONE.to_bytes()).to_bytes();
         for key in EIGHT_TORSION.map(|small| small.compress().0) {
             for message in 0..200 {
-                assert!(!crate::verify::ed25519_verify_recurring(
-                    &key,
-                    &[message],
-                    &signature
-                ));
+                assert!(!crate::verify::ed25519_verify_recurring(&key, &[message], &signature));
             }
         }
     }

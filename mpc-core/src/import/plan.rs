@@ -36,9 +36,7 @@ pub struct Announcement {
 
 impl Announcement {
     fn write(&self, out: &mut Writer) {
-        out.bytes(self.dealer.as_bytes())
-            .var(&self.public_key)
-            .bytes(&self.chain_code);
+        out.bytes(self.dealer.as_bytes()).var(&self.public_key).bytes(&self.chain_code);
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -47,11 +45,7 @@ impl Announcement {
         if public_key.len() < 32 {
             return Err(DecodeError::new("public_key", Problem::Length));
         }
-        Ok(Self {
-            dealer,
-            public_key,
-            chain_code: reader.array("chain_code")?,
-        })
+        Ok(Self { dealer, public_key, chain_code: reader.array("chain_code")? })
     }
 
     /// `H("import/rq"; dealer, public key, chain code, request id)`: names the session in place of the request id alone.
@@ -76,9 +70,7 @@ pub(super) fn of(key: NewKey, announcement: Announcement) -> Result<Plan, Misuse
 
 /// The import with this name, if it is that of one.
 pub(crate) fn protocol_called(name: &[u8]) -> Option<&'static str> {
-    [IMPORT, IMPORT_AS_IT_IS]
-        .into_iter()
-        .find(|protocol| protocol.as_bytes() == name)
+    [IMPORT, IMPORT_AS_IT_IS].into_iter().find(|protocol| protocol.as_bytes() == name)
 }
 
 /// The plan that evidence names.
@@ -116,10 +108,7 @@ fn build(protocol: &'static str, key: NewKey, announcement: Announcement) -> Res
             dealers: BTreeMap::from([(node, dealer)]),
             constants: None,
         }),
-        context: Context {
-            bytes: context.finish(),
-            read,
-        },
+        context: Context { bytes: context.finish(), read },
         ..generation
     })
 }

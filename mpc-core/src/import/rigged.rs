@@ -30,9 +30,7 @@ fn a_dealer_of_another_key_is_convicted_by_every_member() {
     let start = Start {
         me: cheat,
         identity,
-        constant: Some(SecretBytes::take(
-            &mut Scalar::<Ed25519>::from_u64(2).encode(),
-        )),
+        constant: Some(SecretBytes::take(&mut Scalar::<Ed25519>::from_u64(2).encode())),
         pairs: BTreeMap::new(),
         fresh: SecretBytes::random(rng),
         now_ms: 0,
@@ -50,16 +48,9 @@ fn a_dealer_of_another_key_is_convicted_by_every_member() {
         let (session, step) = started.unwrap();
         members.enter(me, session, step);
     }
-    while let Some(flight) = dealer
-        .network
-        .pop_front()
-        .or_else(|| members.network.pop_front())
-    {
-        let _in_results = if flight.to == cheat {
-            dealer.deliver(flight)
-        } else {
-            members.deliver(flight)
-        };
+    while let Some(flight) = dealer.network.pop_front().or_else(|| members.network.pop_front()) {
+        let _in_results =
+            if flight.to == cheat { dealer.deliver(flight) } else { members.deliver(flight) };
     }
     for me in committee.roster.nodes() {
         let Err(Error::Aborted(abort)) = &members.results[&me] else {

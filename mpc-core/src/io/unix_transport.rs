@@ -61,14 +61,7 @@ impl UnixTransport {
         let closed = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&closed);
         thread::Builder::new().spawn(move || accept(&listener, &queue, &flag))?;
-        Ok(Self {
-            directory,
-            me,
-            inbox,
-            closed,
-            started: Instant::now(),
-            _lock: lock,
-        })
+        Ok(Self { directory, me, inbox, closed, started: Instant::now(), _lock: lock })
     }
 
     fn receivers(&self, to: Recipient) -> io::Result<Vec<PathBuf>> {
@@ -114,9 +107,9 @@ impl Transport for UnixTransport {
         match self.inbox.recv_timeout(left) {
             Ok(message) => Ok(Some(message)),
             Err(RecvTimeoutError::Timeout) => Ok(None),
-            Err(RecvTimeoutError::Disconnected) => Err(io::Error::other(
-                "the listener failed; bind the socket again",
-            )),
+            Err(RecvTimeoutError::Disconnected) => {
+                Err(io::Error::other("the listener failed; bind the socket again"))
+            }
         }
     }
 }

@@ -45,22 +45,11 @@ impl Sharing {
     /// # Errors
     /// [`Misuse::SharingMismatch`] if the two differ in epoch, attempt or id.
     pub fn ensure_matches(self, remote: Self) -> Result<(), Misuse> {
-        if self == remote {
-            Ok(())
-        } else {
-            Err(Misuse::SharingMismatch {
-                local: self,
-                remote,
-            })
-        }
+        if self == remote { Ok(()) } else { Err(Misuse::SharingMismatch { local: self, remote }) }
     }
 
     const fn from_facts(facts: &KeyFacts) -> Self {
-        Self {
-            epoch: facts.epoch,
-            attempt: facts.attempt,
-            id: facts.sharing,
-        }
+        Self { epoch: facts.epoch, attempt: facts.attempt, id: facts.sharing }
     }
 }
 

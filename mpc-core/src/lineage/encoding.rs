@@ -96,10 +96,7 @@ impl Lineage {
     /// Takes one of the certificates beside the chain, which come in ascending order.
     fn read_beside(&mut self, certificate: Certificate) -> Result<(), DecodeError> {
         let sharing = certificate.sharing();
-        let ascending = self
-            .beside
-            .last_key_value()
-            .is_none_or(|(last, _)| *last < sharing);
+        let ascending = self.beside.last_key_value().is_none_or(|(last, _)| *last < sharing);
         let belongs = certificate.request().key_id() == self.key_id()
             && !self.history.contains(&sharing)
             && self.beside.len() < MAX_BESIDE;
@@ -112,9 +109,7 @@ impl Lineage {
 }
 
 fn write_sharing(out: &mut Writer, sharing: &Sharing) {
-    out.u32(sharing.epoch.0)
-        .u32(sharing.attempt.0)
-        .bytes(sharing.id.as_bytes());
+    out.u32(sharing.epoch.0).u32(sharing.attempt.0).bytes(sharing.id.as_bytes());
 }
 
 /// A list in strictly ascending order.

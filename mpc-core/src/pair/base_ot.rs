@@ -70,9 +70,7 @@ impl Run {
             .point(agreed)
             .digest();
         let mut seed = [0; SEED_BYTES];
-        seed.iter_mut()
-            .zip(&digest)
-            .for_each(|(slot, byte)| *slot = *byte);
+        seed.iter_mut().zip(&digest).for_each(|(slot, byte)| *slot = *byte);
         digest.zeroize();
         seed
     }
@@ -100,11 +98,9 @@ impl Offer {
     /// Both seeds of every column.
     pub(crate) fn complete(&self, run: &Run, reply: &Reply) -> ReceiverSeeds {
         let mut seeds = Box::new([[[0; SEED_BYTES]; 2]; COLUMNS]);
-        for (column, (out, (encoded, points))) in (0..).zip(
-            seeds
-                .iter_mut()
-                .zip(reply.encoded.iter().zip(&reply.points)),
-        ) {
+        for (column, (out, (encoded, points))) in
+            (0..).zip(seeds.iter_mut().zip(reply.encoded.iter().zip(&reply.points)))
+        {
             let [zero, one] = encoded;
             let others = [one, zero];
             let choices = (0..).zip(out.iter_mut().zip(points.iter().zip(others)));
@@ -163,19 +159,14 @@ impl Draws {
             rng.fill_bytes(uniform.as_mut());
             (exponent, Point::from_uniform(&uniform))
         };
-        Self {
-            delta,
-            columns: (0..COLUMNS).map(column).collect(),
-        }
+        Self { delta, columns: (0..COLUMNS).map(column).collect() }
     }
 }
 
 // Whoever knows which point was drawn knows the choice.
 impl Drop for Draws {
     fn drop(&mut self) {
-        self.columns
-            .iter_mut()
-            .for_each(|(_, point)| point.zeroize());
+        self.columns.iter_mut().for_each(|(_, point)| point.zeroize());
     }
 }
 
@@ -194,9 +185,7 @@ pub(crate) fn choose(
     draws: &Draws,
 ) -> (SenderSeeds, Reply) {
     let delta = &draws.delta;
-    let bits = delta
-        .iter()
-        .flat_map(|byte| (0..8).map(move |bit| (byte >> bit) & 1));
+    let bits = delta.iter().flat_map(|byte| (0..8).map(move |bit| (byte >> bit) & 1));
     let mut seeds = Box::new([[0; SEED_BYTES]; COLUMNS]);
     let mut encoded = Box::new([[[0; 32]; 2]; COLUMNS]);
     let mut points = Vec::with_capacity(COLUMNS);
@@ -222,9 +211,7 @@ pub(crate) fn choose(
 
 fn bytes(point: &Point<Ristretto255>) -> [u8; 32] {
     let mut out = [0; 32];
-    out.iter_mut()
-        .zip(point.encode().as_slice())
-        .for_each(|(slot, byte)| *slot = *byte);
+    out.iter_mut().zip(point.encode().as_slice()).for_each(|(slot, byte)| *slot = *byte);
     out
 }
 
@@ -235,11 +222,7 @@ pub(crate) fn pair_id(
     one: (NodeId, &EncodedPoint<Ristretto255>, &Reply),
     other: (NodeId, &EncodedPoint<Ristretto255>, &Reply),
 ) -> crate::id::PairId {
-    let (low, high) = if one.0 < other.0 {
-        (one, other)
-    } else {
-        (other, one)
-    };
+    let (low, high) = if one.0 < other.0 { (one, other) } else { (other, one) };
     let messages = transcript::hash(Tag::BOT_DIGEST)
         .field(low.0)
         .field(high.0)
@@ -283,11 +266,8 @@ mod tests {
         let offer = Offer::new(&mut rng(1));
         let (sender, reply) = choose(&run(), offer.public(), &Draws::random(&mut rng(2)));
         let receiver = offer.complete(&run(), &read(&reply));
-        for (column, (both, one)) in receiver
-            .expose_secret()
-            .iter()
-            .zip(sender.expose_secret())
-            .enumerate()
+        for (column, (both, one)) in
+            receiver.expose_secret().iter().zip(sender.expose_secret()).enumerate()
         {
             let bit = usize::from((sender.delta()[column / 8] >> (column % 8)) & 1);
             assert_eq!(both[bit], *one, "column {column}");
@@ -301,15 +281,8 @@ mod tests {
         let offer = Offer::new(&mut rng(1));
         let (sender, reply) = choose(&run(), offer.public(), &Draws::random(&mut rng(2)));
         let reply = read(&reply);
-        let other_session = Run {
-            session: SessionId::from_bytes([9; 32]),
-            ..run()
-        };
-        let other_roles = Run {
-            sender: run().receiver,
-            receiver: run().sender,
-            ..run()
-        };
+        let other_session = Run { session: SessionId::from_bytes([9; 32]), ..run() };
+        let other_roles = Run { sender: run().receiver, receiver: run().sender, ..run() };
         for moved in [other_session, other_roles] {
             let receiver = offer.complete(&moved, &reply);
             let equal = receiver

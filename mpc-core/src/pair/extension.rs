@@ -71,15 +71,8 @@ impl Nonce {
     /// `session` is the name of the session before anybody has contributed, `contribution` the fresh nonce of the receiver.
     #[must_use]
     pub fn new(session: &SessionId, contribution: &[u8; 32], direction: &Direction) -> Self {
-        let hash = transcript::hash(Tag::OTX_NONCE)
-            .field(session)
-            .field(contribution);
-        Self(
-            hash.field(direction.receiver)
-                .field(direction.sender)
-                .field(direction.pair)
-                .digest(),
-        )
+        let hash = transcript::hash(Tag::OTX_NONCE).field(session).field(contribution);
+        Self(hash.field(direction.receiver).field(direction.sender).field(direction.pair).digest())
     }
 }
 
@@ -116,10 +109,7 @@ impl Extension {
 
     /// Appends [`Self::BYTES`] bytes.
     pub fn write(&self, writer: &mut Writer) {
-        writer
-            .bytes(&self.corrections)
-            .bytes(&self.choices)
-            .bytes(&self.rows);
+        writer.bytes(&self.corrections).bytes(&self.choices).bytes(&self.rows);
     }
 
     /// The hash that seeds the check matrix.
@@ -271,11 +261,7 @@ pub fn receive_with(
     }
     let mut rows = bits::rows(&columns);
 
-    let mut message = Extension {
-        corrections,
-        choices: [0; CHECK_ROWS / 8],
-        rows: [0; 32],
-    };
+    let mut message = Extension { corrections, choices: [0; CHECK_ROWS / 8], rows: [0; 32] };
     let corrections_hash = message.corrections_hash(nonce, direction);
     let matrix = Matrix::new(&corrections_hash);
     message.choices = matrix.combine_bits(choices);
@@ -283,14 +269,9 @@ pub fn receive_with(
 
     rows.truncate(ROWS);
     let mut kept = Zeroizing::new([0; ROWS / 8]);
-    kept.iter_mut()
-        .zip(choices.iter())
-        .for_each(|(kept, byte)| *kept = *byte);
-    let receiver = Receiver {
-        choices: Place::own(*kept),
-        rows,
-        message: message.hash(&corrections_hash),
-    };
+    kept.iter_mut().zip(choices.iter()).for_each(|(kept, byte)| *kept = *byte);
+    let receiver =
+        Receiver { choices: Place::own(*kept), rows, message: message.hash(&corrections_hash) };
     (receiver, message)
 }
 
@@ -331,25 +312,13 @@ pub fn send(
     }
     let expected = hash_rows(&corrections_hash, &combined);
     rows.truncate(ROWS);
-    let sender = Sender {
-        delta: Place::own(delta),
-        rows,
-        message: message.hash(&corrections_hash),
-    };
-    if bool::from(expected.ct_eq(&message.rows)) {
-        Ok(sender)
-    } else {
-        Err(CheckFailed)
-    }
+    let sender =
+        Sender { delta: Place::own(delta), rows, message: message.hash(&corrections_hash) };
+    if bool::from(expected.ct_eq(&message.rows)) { Ok(sender) } else { Err(CheckFailed) }
 }
 
 fn hash_rows(corrections_hash: &[u8; 32], combined: &[u128; CHECK_ROWS]) -> [u8; 32] {
     let mut bytes = Zeroizing::new(Vec::with_capacity(CHECK_ROWS * 16));
-    combined
-        .iter()
-        .for_each(|row| bytes.extend_from_slice(&row.to_le_bytes()));
-    transcript::hash(Tag::OTX_V)
-        .field(corrections_hash)
-        .field(&*bytes)
-        .digest()
+    combined.iter().for_each(|row| bytes.extend_from_slice(&row.to_le_bytes()));
+    transcript::hash(Tag::OTX_V).field(corrections_hash).field(&*bytes).digest()
 }

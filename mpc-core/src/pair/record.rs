@@ -38,14 +38,7 @@ impl PairRecord {
         receiver: ReceiverSeeds,
         sender: SenderSeeds,
     ) -> Self {
-        Self {
-            peer,
-            generation,
-            name,
-            receiver,
-            sender,
-            poison: PoisonFlag::default(),
-        }
+        Self { peer, generation, name, receiver, sender, poison: PoisonFlag::default() }
     }
 
     /// The other node.
@@ -138,11 +131,7 @@ impl ZeroizeOnDrop for PairRecord {}
 
 impl fmt::Display for PairRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "setup {} with {}, generation {}",
-            self.name, self.peer, self.generation
-        )
+        write!(f, "setup {} with {}, generation {}", self.name, self.peer, self.generation)
     }
 }
 

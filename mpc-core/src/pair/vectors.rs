@@ -68,11 +68,7 @@ fn every_step_of_both_messages_matches_the_model() {
     let cases = cases();
     assert_eq!(cases.len(), 3);
     for case in cases {
-        let nonce = Nonce::new(
-            &case.session("ssid0"),
-            &case.record.array("n"),
-            &case.direction,
-        );
+        let nonce = Nonce::new(&case.session("ssid0"), &case.record.array("n"), &case.direction);
         case.same("nu", nonce.0);
         let mut streams = block::Columns::new(&nonce.0);
         let seeds = case.receiver_seeds.expose_secret();
@@ -97,37 +93,22 @@ fn every_step_of_both_messages_matches_the_model() {
         case.same("hV", &bytes[14_352..]);
         case.same("hX", receiver.message_hash().0);
         let rows = receiver.rows();
-        case.same_digest(
-            "V",
-            rows.iter()
-                .flat_map(|row| row.to_le_bytes())
-                .collect::<Vec<_>>(),
-        );
+        case.same_digest("V", rows.iter().flat_map(|row| row.to_le_bytes()).collect::<Vec<_>>());
 
         let sender =
             extension::send(&case.sender_seeds, &nonce, &case.direction, &message).unwrap();
         assert_eq!(sender.message_hash(), receiver.message_hash());
         let rows = sender.rows();
-        case.same_digest(
-            "W",
-            rows.iter()
-                .flat_map(|row| row.to_le_bytes())
-                .collect::<Vec<_>>(),
-        );
+        case.same_digest("W", rows.iter().flat_map(|row| row.to_le_bytes()).collect::<Vec<_>>());
 
-        let context = vole::Context::new(
-            &case.session("ssid"),
-            &case.direction,
-            &receiver.message_hash(),
-        );
+        let context =
+            vole::Context::new(&case.session("ssid"), &case.direction, &receiver.message_hash());
         case.same("ctx", context.0);
         let pads = vole::Rows::pads(&context, rows).0.concat();
         case.same("pad00", pads[0].scalar().encode());
         case.same_digest(
             "pads",
-            pads.iter()
-                .flat_map(|residue| residue.scalar().encode())
-                .collect::<Vec<_>>(),
+            pads.iter().flat_map(|residue| residue.scalar().encode()).collect::<Vec<_>>(),
         );
 
         let script = (0..3).fold(Script::default(), |script, c| {
@@ -163,10 +144,7 @@ fn multiply(
     case.same("g0", gadget[0].scalar().encode());
     case.same_digest(
         "g",
-        gadget
-            .iter()
-            .flat_map(|residue| residue.scalar().encode())
-            .collect::<Vec<_>>(),
+        gadget.iter().flat_map(|residue| residue.scalar().encode()).collect::<Vec<_>>(),
     );
 
     case.same("alphas.0", ours.alpha_k.expose_secret().encode());

@@ -9,10 +9,7 @@
 //!
 //! # Timing
 //! Constant time in rows, choices and scalars, on both sides. The messages are public.
-#![expect(
-    clippy::arithmetic_side_effects,
-    reason = "field operations wrap by definition"
-)]
+#![expect(clippy::arithmetic_side_effects, reason = "field operations wrap by definition")]
 
 #[cfg(test)]
 mod rigged;
@@ -102,10 +99,7 @@ impl<'a> Multiplication<'a> {
 
     /// Appends [`Self::BYTES`] bytes.
     pub fn write(&self, writer: &mut Writer) {
-        writer
-            .bytes(&self.corrections)
-            .bytes(&self.check)
-            .bytes(&self.factors);
+        writer.bytes(&self.corrections).bytes(&self.check).bytes(&self.factors);
     }
 }
 
@@ -204,10 +198,7 @@ impl Challenges {
             let hash = transcript::wide(Tag::VOLE_CHI).field(context.0);
             Residue::from(&hash.field(corrections_hash).u8(number).scalar())
         });
-        Self {
-            corrections_hash,
-            chi,
-        }
+        Self { corrections_hash, chi }
     }
 
     /// `mask + chi_k * k + chi_x * x`.
@@ -296,17 +287,9 @@ pub fn send(
     let factors = challenges.combine(&factors).encode();
     let gadget = challenges.gadget(context, &check, &factors);
     let [k, x] = zero.weigh(&gadget);
-    let output = SenderOutput {
-        alpha_k,
-        alpha_x,
-        t_k: SecretScalar::keep(-k),
-        t_x: SecretScalar::keep(-x),
-    };
-    let message = Multiplication {
-        corrections: Cow::Owned(corrections),
-        check,
-        factors,
-    };
+    let output =
+        SenderOutput { alpha_k, alpha_x, t_k: SecretScalar::keep(-k), t_x: SecretScalar::keep(-x) };
+    let message = Multiplication { corrections: Cow::Owned(corrections), check, factors };
     (output, message)
 }
 
@@ -341,9 +324,8 @@ pub fn receive(
     let mut combined = Vec::with_capacity(ROWS * Scalar::BYTES);
     for (first, transfers, rows) in rows.batches(receiver.rows()) {
         pads.fill(transfers, first, rows);
-        for (row, (corrections, choice)) in rows
-            .iter_mut()
-            .zip(corrections.by_ref().zip(choices.by_ref()))
+        for (row, (corrections, choice)) in
+            rows.iter_mut().zip(corrections.by_ref().zip(choices.by_ref()))
         {
             for (entry, correction) in row.iter_mut().zip(corrections) {
                 *entry = entry.add_if(&Residue::from_be_bytes(correction), choice);
@@ -364,9 +346,5 @@ pub fn receive(
         beta.add(&weight.only_if(choice));
     }
     let [r_k, r_x] = rows.weigh(&gadget).map(SecretScalar::keep);
-    Ok(ReceiverOutput {
-        beta: SecretScalar::keep(beta.reduce().scalar()),
-        r_k,
-        r_x,
-    })
+    Ok(ReceiverOutput { beta: SecretScalar::keep(beta.reduce().scalar()), r_k, r_x })
 }

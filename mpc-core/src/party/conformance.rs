@@ -106,9 +106,5 @@ async fn check_content(
 }
 
 const fn require(holds: bool, rule: &'static str) -> Result<(), ConformanceError> {
-    if holds {
-        Ok(())
-    } else {
-        Err(ConformanceError::Violation(rule))
-    }
+    if holds { Ok(()) } else { Err(ConformanceError::Violation(rule)) }
 }

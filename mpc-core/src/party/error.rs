@@ -99,8 +99,5 @@ impl From<Misuse> for PartyError {
 }
 
 fn describe(sharing: Option<&Sharing>) -> String {
-    sharing.map_or_else(
-        || "no sharing".to_owned(),
-        |sharing| format!("sharing {sharing}"),
-    )
+    sharing.map_or_else(|| "no sharing".to_owned(), |sharing| format!("sharing {sharing}"))
 }

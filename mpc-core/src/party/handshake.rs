@@ -36,13 +36,7 @@ impl<'a> Operation<'a> {
         let participants: BTreeSet<NodeId> = participants.into_iter().collect();
         let hash = transcript::hash(Tag::PARTY_OPERATION).field(name);
         let hash = hash.field(method).field(arguments).list(&participants);
-        Self {
-            name,
-            digest: hash.digest(),
-            participants,
-            deadline_ms,
-            reshare: None,
-        }
+        Self { name, digest: hash.digest(), participants, deadline_ms, reshare: None }
     }
 }
 
@@ -164,11 +158,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         for peer in peers {
             self.link.send(*peer, &confirmation).await?;
         }
-        Ok(Some(Agreement {
-            session,
-            hellos,
-            attempt,
-        }))
+        Ok(Some(Agreement { session, hellos, attempt }))
     }
 
     /// Whether a peer has started over without entering the session. One that did enter it is
@@ -184,9 +174,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     /// Explains a handshake that timed out. A mismatch is not reported earlier, because the peer
     /// may still catch up or finish another operation.
     fn diagnose(&self, own: &Hello, mut peers: BTreeSet<NodeId>) -> PartyError {
-        let hellos = peers
-            .iter()
-            .filter_map(|peer| Some((*peer, self.link.hello(peer)?)));
+        let hellos = peers.iter().filter_map(|peer| Some((*peer, self.link.hello(peer)?)));
         let differs = |hello: &Hello| hello.name == own.name && hello.sharing != own.sharing;
         if let Some((peer, hello)) = hellos.clone().find(|(_, hello)| differs(hello)) {
             return PartyError::SharingMismatch {

@@ -86,9 +86,7 @@ impl<'a> History<'a> {
         Some(KeyRecord {
             first_roster: self.first_roster.clone(),
             first_certificate: self.first_certificate.to_vec(),
-            lineage: Lineage::adopt(self.base.clone(), [], me)
-                .ok()?
-                .requiring_proofs(),
+            lineage: Lineage::adopt(self.base.clone(), [], me).ok()?.requiring_proofs(),
             is_stored: false,
         })
     }

@@ -35,10 +35,8 @@ impl NodeKeys {
             identity: IdentityKey::generate(&mut rng()),
             exchange: ExchangeKey::generate(&mut rng()),
         };
-        let (seed, exchange) = (
-            keys.identity.dangerous_to_seed(),
-            keys.exchange.dangerous_to_bytes(),
-        );
+        let (seed, exchange) =
+            (keys.identity.dangerous_to_seed(), keys.exchange.dangerous_to_bytes());
         let bytes = Zeroizing::new([&[super::records::VERSION], &seed[..], &exchange[..]].concat());
         store.put(RECORD, &bytes).await?;
         Ok(keys)
@@ -47,11 +45,7 @@ impl NodeKeys {
     /// This node's entry in a [`Roster`](crate::roster::Roster).
     #[must_use]
     pub fn member(&self, index: PartyIndex) -> Member {
-        Member {
-            index,
-            identity: self.identity.public(),
-            exchange: self.exchange.public(),
-        }
+        Member { index, identity: self.identity.public(), exchange: self.exchange.public() }
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {

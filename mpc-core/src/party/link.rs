@@ -83,11 +83,7 @@ impl<T> core::fmt::Debug for Link<T> {
 
 impl<T: Transport<Error: core::error::Error + Send + Sync + 'static>> Link<T> {
     pub(super) const fn new(transport: T) -> Self {
-        Self {
-            transport,
-            inboxes: BTreeMap::new(),
-            previous: SessionId::from_bytes([0; 32]),
-        }
+        Self { transport, inboxes: BTreeMap::new(), previous: SessionId::from_bytes([0; 32]) }
     }
 
     pub(super) fn now_ms(&self) -> u64 {
@@ -252,8 +248,7 @@ impl<T: Transport<Error: core::error::Error + Send + Sync + 'static>> Link<T> {
         timeout_ms: u64,
     ) -> Result<Vec<Vec<u8>>, PartyError> {
         let (to, bytes) = (Recipient::Everyone, own.clone());
-        self.deliver(agreement, vec![Outbound { to, bytes }])
-            .await?;
+        self.deliver(agreement, vec![Outbound { to, bytes }]).await?;
         let deadline_ms = self.now_ms().saturating_add(timeout_ms);
         let (mut envelopes, mut missing) = (vec![own], agreement.peers());
         while !missing.is_empty() {

@@ -57,18 +57,13 @@ impl PoisonList {
         let mut list = Self::default();
         for key in records.store.list(POISON_PREFIX).await? {
             let poison = records.read(&key, Poison::decode).await?;
-            list.entries
-                .extend(poison.map(|poison| (poison.pair, poison)));
+            list.entries.extend(poison.map(|poison| (poison.pair, poison)));
         }
         Ok(list)
     }
 
     pub(super) fn add(&mut self, pair: &PairRecord) {
-        let poison = Poison {
-            pair: pair.name(),
-            peer: pair.peer(),
-            blocks_peer: true,
-        };
+        let poison = Poison { pair: pair.name(), peer: pair.peer(), blocks_peer: true };
         if self.entries.insert(poison.pair, poison).is_none() {
             self.unsaved.push(poison);
         }
@@ -166,10 +161,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             if poison.peer != *peer {
                 continue;
             }
-            let unblocked = Poison {
-                blocks_peer: false,
-                ..*poison
-            };
+            let unblocked = Poison { blocks_peer: false, ..*poison };
             unblocked.save(&mut self.records.store).await?;
             *poison = unblocked;
         }

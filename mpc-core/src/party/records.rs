@@ -150,10 +150,7 @@ impl<S: RecordStore> Records<S> {
             return Ok(None);
         };
         if let Some(other) = self.read(&conflict_key(name), Certificate::stored).await? {
-            let fallback = Refusal::Conflict {
-                one: key.lineage.sharing(),
-                other: other.sharing(),
-            };
+            let fallback = Refusal::Conflict { one: key.lineage.sharing(), other: other.sharing() };
             let refusal = key.lineage.clone().learn(other, me).err();
             return Err(refusal.unwrap_or(fallback).into());
         }
@@ -201,9 +198,8 @@ impl<S: RecordStore> Records<S> {
         stored: &[String],
     ) -> Result<(), PartyError> {
         let held = key.lineage.held().iter();
-        let held: BTreeSet<String> = held
-            .map(|sharing| share_key(name, sharing.epoch, sharing.id))
-            .collect();
+        let held: BTreeSet<String> =
+            held.map(|sharing| share_key(name, sharing.epoch, sharing.id)).collect();
         // A peer may hold the certificate of another attempt of the key generation. Those shares
         // stay until a reshare shows that the committee uses this key.
         let is_first = key.lineage.chain().is_empty();
@@ -299,8 +295,5 @@ pub(super) fn read_version(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
 }
 
 pub(super) fn corrupt(key: &str) -> impl FnOnce(DecodeError) -> PartyError {
-    |source| PartyError::CorruptRecord {
-        key: key.to_owned(),
-        source,
-    }
+    |source| PartyError::CorruptRecord { key: key.to_owned(), source }
 }

@@ -52,13 +52,7 @@ impl ReshareSpec {
         if !(2..=usize::from(MAX_PARTIES)).contains(&dealers.len()) {
             return Err(Misuse::InvalidSigners("there must be 2 to 32 dealers"));
         }
-        Ok(Self {
-            key_id,
-            epoch,
-            dealers,
-            roster,
-            threshold,
-        })
+        Ok(Self { key_id, epoch, dealers, roster, threshold })
     }
 
     pub(super) fn is_dealer(&self, node: &NodeId) -> bool {
@@ -119,10 +113,7 @@ impl ReshareSpec {
     }
 
     const fn epoch_mismatch(&self, key: &KeyRecord) -> PartyError {
-        PartyError::EpochMismatch {
-            requested: self.epoch,
-            active: key.lineage.sharing(),
-        }
+        PartyError::EpochMismatch { requested: self.epoch, active: key.lineage.sharing() }
     }
 }
 
@@ -246,12 +237,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         request: &Request,
         agreement: &Agreement,
     ) -> Result<(), PartyError> {
-        let mut setup = Setup {
-            request: request.clone(),
-            me: self.me,
-            share: None,
-            pairs: BTreeMap::new(),
-        };
+        let mut setup =
+            Setup { request: request.clone(), me: self.me, share: None, pairs: BTreeMap::new() };
         if request.is_dealer(&self.me) {
             setup.share = Some(Arc::new(self.records.active_share(name, key).await?.share));
         }

@@ -127,9 +127,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             }
             // A peer that is not awaited may have sent its opening, which must stay buffered.
             let (awaited, deadline_ms) = (session.waiting_for(), deadline_of(&session)?);
-            let input = self
-                .link
-                .receive(agreement, &awaited, &awaited, deadline_ms);
+            let input = self.link.receive(agreement, &awaited, &awaited, deadline_ms);
             let Some(input) = input.await? else {
                 step = advance(&mut session, None, self.link.now_ms())?;
                 continue;
@@ -180,13 +178,7 @@ impl FirstRoundGate {
             Kind::EcdsaMultiply => return Admission::SecondRound(input),
             _ => return Admission::None,
         };
-        let expected = Header {
-            kind,
-            session: session.first_name(),
-            round: 1,
-            from,
-            to,
-        };
+        let expected = Header { kind, session: session.first_name(), round: 1, from, to };
         if *envelope.header() != expected || self.0.contains_key(&(from, kind)) {
             return Admission::None;
         }

@@ -62,9 +62,7 @@ fn arguments(request: &SigningRequest) -> Vec<u8> {
         Tweak::None => out.u8(0),
         Tweak::PlainBip340 => out.u8(1),
         Tweak::TaprootKeyPath { merkle_root: None } => out.u8(2),
-        Tweak::TaprootKeyPath {
-            merkle_root: Some(root),
-        } => out.u8(3).bytes(&root),
+        Tweak::TaprootKeyPath { merkle_root: Some(root) } => out.u8(3).bytes(&root),
     };
     out.bytes(request.message());
     out.finish()

@@ -271,13 +271,7 @@ impl Certificate {
             }
         }
         reader.finish("certificate")?;
-        Ok(Self {
-            request,
-            package,
-            messages,
-            signatures,
-            proofs,
-        })
+        Ok(Self { request, package, messages, signatures, proofs })
     }
 
     fn read_signatures(
@@ -337,9 +331,7 @@ impl Certificate {
             return Err(invalid("the sharing is not the one asked for"));
         }
         if SharingId::from_bytes(self.transcript()) != facts.sharing {
-            return Err(invalid(
-                "the name of the sharing does not cover its content",
-            ));
+            return Err(invalid("the name of the sharing does not cover its content"));
         }
         Ok(())
     }
@@ -379,9 +371,7 @@ impl Certificate {
         {
             return Err(invalid("a part is missing"));
         }
-        let outcome = request
-            .succession()
-            .outcome(*self.package.sharing().as_bytes());
+        let outcome = request.succession().outcome(*self.package.sharing().as_bytes());
         let peers = paired_peers(request);
         for (node, holding) in holdings {
             if holding.pairs.len() != peers || !holding.verify(&outcome, roster, node) {

@@ -55,10 +55,7 @@ pub(super) fn of(request: &Request) -> Result<Plan, Misuse> {
             constants: Some(Box::new(constants)),
         }),
         succession: Some(succession),
-        context: Context {
-            bytes: context.finish(),
-            read,
-        },
+        context: Context { bytes: context.finish(), read },
     })
 }
 
@@ -82,10 +79,7 @@ pub(super) fn constant(request: &Request, share: &KeyShare) -> Result<SecretByte
     }
 }
 
-#[expect(
-    clippy::arithmetic_side_effects,
-    reason = "field operations wrap by definition"
-)]
+#[expect(clippy::arithmetic_side_effects, reason = "field operations wrap by definition")]
 fn weigh<G: KeyGroup>(request: &Request, share: &KeyShare) -> Result<SecretBytes<32>, Misuse> {
     let weights = weights::<G>(request)?;
     let weight = weights.get(&share.index()).ok_or(Misuse::NotAMember)?;
@@ -106,10 +100,8 @@ fn dealers<G: KeyGroup>(
     let points = request.active().view::<G>();
     let points = points.ok_or(Misuse::InvalidKey("the key is of another curve"))?;
     let weights = weights::<G>(request)?;
-    let mut constants = PublicPoints {
-        group_key: points.group_key,
-        verifying_shares: BTreeMap::new(),
-    };
+    let mut constants =
+        PublicPoints { group_key: points.group_key, verifying_shares: BTreeMap::new() };
     let dealer = |(node, index): (NodeId, PartyIndex)| {
         let term = (*weights.get(&index)?, *points.verifying_shares.get(&index)?);
         let constant = Point::multi_mul_vartime(&[term]);

@@ -52,10 +52,7 @@ impl Prepared {
         let fixed = pairs.len().saturating_mul(RECORD_BYTES).saturating_add(64);
         let capacity = lengths.into_iter().fold(fixed, usize::saturating_add);
         let mut out = Writer::with_capacity(capacity);
-        out.u8(VERSION)
-            .var(&request)
-            .var(&package)
-            .bytes(facts.messages);
+        out.u8(VERSION).var(&request).var(&package).bytes(facts.messages);
         out.var(part).var(&share);
         out.u16(u16::try_from(pairs.len()).unwrap_or(u16::MAX));
         for pair in &pairs {
@@ -101,20 +98,10 @@ impl Prepared {
             .collect::<Result<_, _>>()?;
         reader.finish("prepared")?;
         // The certificate that releases the share proves nothing about a share of another sharing.
-        if share
-            .as_ref()
-            .is_some_and(|share| *share.public() != package)
-        {
+        if share.as_ref().is_some_and(|share| *share.public() != package) {
             return Err(DecodeError::new("share", Problem::Unknown));
         }
-        Ok(Self {
-            request,
-            package,
-            messages,
-            part,
-            share,
-            pairs,
-        })
+        Ok(Self { request, package, messages, part, share, pairs })
     }
 
     /// The sharing that waits. It must not be used before its certificate is there.
@@ -175,11 +162,8 @@ impl Prepared {
         for part in parts {
             collected.push(self.open(&plan, part.as_ref(), &mut session)?);
         }
-        let facts = Facts {
-            request: &self.request,
-            package: &self.package,
-            messages: &self.messages,
-        };
+        let facts =
+            Facts { request: &self.request, package: &self.package, messages: &self.messages };
         let certificate = Certificate::from_parts(&facts, collected)?;
         Ok(self.output(certificate))
     }
@@ -197,11 +181,7 @@ impl Prepared {
     }
 
     fn output(self, certificate: Certificate) -> Output {
-        Output {
-            certificate,
-            share: self.share,
-            pairs: self.pairs,
-        }
+        Output { certificate, share: self.share, pairs: self.pairs }
     }
 
     /// One part. All must be of one session.
@@ -217,9 +197,7 @@ impl Prepared {
             return Err(Rejection::WrongSession);
         }
         if signed.transcript != *self.package.sharing().as_bytes() {
-            return Err(Rejection::InvalidCertificate(
-                "a part is about another sharing",
-            ));
+            return Err(Rejection::InvalidCertificate("a part is about another sharing"));
         }
         Ok(Part::of(&message, signed))
     }
@@ -229,8 +207,6 @@ impl ZeroizeOnDrop for Prepared {}
 
 impl fmt::Debug for Prepared {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Prepared")
-            .field("sharing", &self.sharing())
-            .finish_non_exhaustive()
+        f.debug_struct("Prepared").field("sharing", &self.sharing()).finish_non_exhaustive()
     }
 }

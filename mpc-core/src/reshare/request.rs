@@ -67,27 +67,15 @@ impl Request {
     /// [`Misuse::InvalidSigners`] for dealers that cannot deal, [`Misuse::InvalidParams`] for a threshold that does not fit, and
     /// [`Misuse::InvalidKey`] at the last epoch.
     pub fn new(proposal: Proposal) -> Result<Self, Misuse> {
-        let Proposal {
-            active,
-            dealers,
-            roster,
-            threshold,
-            attempt,
-            fresh_pairs,
-            request_id,
-        } = proposal;
+        let Proposal { active, dealers, roster, threshold, attempt, fresh_pairs, request_id } =
+            proposal;
         let count = dealers.len();
-        let dealers: BTreeMap<_, _> = dealers
-            .into_iter()
-            .map(|key| (key.node_id(), key))
-            .collect();
+        let dealers: BTreeMap<_, _> = dealers.into_iter().map(|key| (key.node_id(), key)).collect();
         if dealers.len() != count {
             return Err(Misuse::InvalidSigners("a dealer is named twice"));
         }
         if dealers.keys().any(|node| active.index_of(node).is_none()) {
-            return Err(Misuse::InvalidSigners(
-                "a dealer holds no share of the active sharing",
-            ));
+            return Err(Misuse::InvalidSigners("a dealer holds no share of the active sharing"));
         }
         if dealers.len() < usize::from(active.params().threshold()) {
             return Err(Misuse::InvalidSigners(
@@ -210,11 +198,7 @@ impl Request {
     /// Everybody who takes part: dealers and new members.
     #[must_use]
     pub fn participants(&self) -> BTreeSet<NodeId> {
-        self.dealers
-            .keys()
-            .copied()
-            .chain(self.roster.nodes())
-            .collect()
+        self.dealers.keys().copied().chain(self.roster.nodes()).collect()
     }
 
     /// The key that signs the messages of a participant.
@@ -292,10 +276,7 @@ impl Request {
         let mut dealers: Vec<IdentityPublic> = Vec::new();
         for _ in 0..count {
             let identity = IdentityPublic::read_known(&reader.array("dealer")?, known)?;
-            if dealers
-                .last()
-                .is_some_and(|last| last.node_id() >= identity.node_id())
-            {
+            if dealers.last().is_some_and(|last| last.node_id() >= identity.node_id()) {
                 return Err(DecodeError::new("dealer", Problem::NotCanonical));
             }
             dealers.push(identity);
@@ -309,15 +290,8 @@ impl Request {
             _ => return Err(DecodeError::new("fresh_pairs", Problem::Unknown)),
         };
         let request_id = RequestId::from_bytes(reader.array("request_id")?);
-        let proposal = Proposal {
-            active,
-            dealers,
-            roster,
-            threshold,
-            attempt,
-            fresh_pairs,
-            request_id,
-        };
+        let proposal =
+            Proposal { active, dealers, roster, threshold, attempt, fresh_pairs, request_id };
         let request = Self::new(proposal).map_err(|misuse| {
             let field = match misuse {
                 Misuse::InvalidSigners(_) => "dealers",
@@ -326,10 +300,7 @@ impl Request {
             };
             DecodeError::new(field, Problem::Unknown)
         })?;
-        Ok(Self {
-            possession_proofs: version == VERSION_WITH_PROOFS,
-            ..request
-        })
+        Ok(Self { possession_proofs: version == VERSION_WITH_PROOFS, ..request })
     }
 
     /// How the new sharing follows the active one.
@@ -346,8 +317,6 @@ impl Request {
     /// `H("reshare/rq"; encoding)`: what operators, nodes and the names of the session agree on.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
-        transcript::hash(Tag::RESHARE_REQUEST)
-            .field(self.encode())
-            .digest()
+        transcript::hash(Tag::RESHARE_REQUEST).field(self.encode()).digest()
     }
 }

@@ -20,9 +20,7 @@ fn rigged<G: Group>(purpose: Purpose, constant: &Scalar<G>) {
     let committee = simulator.committee.clone();
     let request = Request::new(Proposal {
         active: simulator.output(1).share.public().clone(),
-        dealers: (1..=3)
-            .map(|number| committee.identity(number).public())
-            .collect(),
+        dealers: (1..=3).map(|number| committee.identity(number).public()).collect(),
         roster: committee.roster.clone(),
         threshold: 2,
         attempt: Attempt(0),
@@ -32,10 +30,7 @@ fn rigged<G: Group>(purpose: Purpose, constant: &Scalar<G>) {
     .unwrap();
     let mut stage = Stage::<Resharing>::new(request.participants());
     for number in 1..=3 {
-        let (me, identity) = (
-            committee.node(number),
-            Arc::clone(committee.identity(number)),
-        );
+        let (me, identity) = (committee.node(number), Arc::clone(committee.identity(number)));
         let mut rng = rng(u64::from(number));
         let (session, step) = if number == 2 {
             let start = Start {
@@ -70,10 +65,7 @@ fn rigged<G: Group>(purpose: Purpose, constant: &Scalar<G>) {
             panic!("node {number}: {:?}", stage.results.get(&me))
         };
         assert_eq!(abort.fault, Fault::WrongConstant);
-        assert_eq!(
-            abort.culprits,
-            [(committee.node(2), Strength::Transferable)]
-        );
+        assert_eq!(abort.culprits, [(committee.node(2), Strength::Transferable)]);
         let proof = abort.evidence.as_ref().unwrap().encode();
         let verdict = evidence::verify(&committee.roster, &proof).unwrap();
         assert_eq!(verdict, (committee.node(2), Fault::WrongConstant));

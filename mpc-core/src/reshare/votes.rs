@@ -97,9 +97,5 @@ impl Votes {
 
 /// How many setups a participant names.
 fn named_by(request: &Request, node: &NodeId) -> usize {
-    if request.is_member(node) {
-        paired_peers(request)
-    } else {
-        0
-    }
+    if request.is_member(node) { paired_peers(request) } else { 0 }
 }

@@ -88,12 +88,7 @@ impl Signers {
                 pairs.insert((*other, *one), Arc::new(second));
             }
         }
-        Self {
-            committee,
-            public,
-            shares,
-            pairs,
-        }
+        Self { committee, public, shares, pairs }
     }
 
     /// The share of a node.
@@ -112,10 +107,7 @@ impl Signers {
     /// The names of the nodes with these indices.
     #[must_use]
     pub fn set(&self, indices: &[u16]) -> BTreeSet<NodeId> {
-        indices
-            .iter()
-            .map(|index| self.committee.node(*index))
-            .collect()
+        indices.iter().map(|index| self.committee.node(*index)).collect()
     }
 
     /// What a node starts preprocessing with.
@@ -264,13 +256,8 @@ impl Signers {
         entries: BTreeMap<NodeId, PoolEntry>,
         request: &SigningRequest,
     ) -> EcdsaSignature {
-        self.sign_with(
-            entries,
-            request,
-            |_, openings| openings,
-            |responses| responses,
-        )
-        .expect("honest signers sign")
+        self.sign_with(entries, request, |_, openings| openings, |responses| responses)
+            .expect("honest signers sign")
     }
 }
 
@@ -288,10 +275,6 @@ fn post(from: NodeId, sent: Vec<Outbound>) -> impl Iterator<Item = Letter> {
             Recipient::Everyone => None,
         };
         let to = to.expect("preprocessing addresses every message");
-        Letter {
-            from,
-            to,
-            bytes: outbound.bytes,
-        }
+        Letter { from, to, bytes: outbound.bytes }
     })
 }

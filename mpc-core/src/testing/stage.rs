@@ -76,10 +76,7 @@ impl<S: Session> Stage<S> {
         let effects = match step.split() {
             Ready::Now(effects) => effects,
             Ready::AfterWrite(write, held) => {
-                let stored = Stored {
-                    kind: write.kind(),
-                    bytes: write.bytes().to_vec(),
-                };
+                let stored = Stored { kind: write.kind(), bytes: write.bytes().to_vec() };
                 self.stores.entry(node).or_default().push(stored);
                 held.release(write.stored()).expect("the right receipt")
             }
@@ -108,13 +105,7 @@ impl<S: Session> Stage<S> {
     pub fn deliver(&mut self, flight: Flight) -> Result<(), Error> {
         let (to, now_ms) = (flight.to, self.now_ms);
         let session = self.sessions.get_mut(&to).expect("a participant");
-        let result = session.handle(
-            Inbound {
-                from: flight.from,
-                bytes: flight.bytes,
-            },
-            now_ms,
-        );
+        let result = session.handle(Inbound { from: flight.from, bytes: flight.bytes }, now_ms);
         let result = self.take(to, result);
         self.tick_due(to);
         result
@@ -125,9 +116,7 @@ impl<S: Session> Stage<S> {
             Ok(step) => self.carry_out(node, step),
             Err(error) => {
                 if !matches!(error, Error::Rejected(_)) {
-                    self.results
-                        .entry(node)
-                        .or_insert_with(|| Err(error.clone()));
+                    self.results.entry(node).or_insert_with(|| Err(error.clone()));
                 }
                 return Err(error);
             }
@@ -139,10 +128,7 @@ impl<S: Session> Stage<S> {
         let now_ms = self.now_ms;
         loop {
             let session = self.sessions.get_mut(&node).expect("a participant");
-            if session
-                .deadline_ms()
-                .is_none_or(|deadline| deadline > now_ms)
-            {
+            if session.deadline_ms().is_none_or(|deadline| deadline > now_ms) {
                 return;
             }
             let result = session.tick(now_ms);

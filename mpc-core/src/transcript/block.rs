@@ -78,10 +78,7 @@ impl<const DONE: usize> Blocks<DONE> {
         let end = usize::from(bytes);
         words[end / 4] = [0x80 << (24 - 8 * (end % 4)); LANES];
         words[15] = [8 * u32::from(bytes); LANES];
-        Self {
-            words,
-            vectors: Vectors::detect(),
-        }
+        Self { words, vectors: Vectors::detect() }
     }
 
     /// Puts the same bytes into all blocks, `first` being the number of the word that they start with.
@@ -282,9 +279,7 @@ mod tests {
             let digests: Vec<_> = counted.clone().take(count).collect();
             assert_eq!(digests.len(), usize::from(count));
             for (counter, digest) in (0_u16..).zip(digests) {
-                let expected = Sha256::new()
-                    .chain_update(key)
-                    .chain_update(counter.to_be_bytes());
+                let expected = Sha256::new().chain_update(key).chain_update(counter.to_be_bytes());
                 assert_eq!(digest.encode(), <[u8; 32]>::from(expected.finalize()));
             }
         }

@@ -8,21 +8,13 @@ use sha2::{Digest, Sha256, Sha512};
 /// SHA-256 of the concatenation of `parts`.
 #[must_use]
 pub fn sha256(parts: &[&[u8]]) -> [u8; 32] {
-    parts
-        .iter()
-        .fold(Sha256::new(), |hash, part| hash.chain_update(part))
-        .finalize()
-        .into()
+    parts.iter().fold(Sha256::new(), |hash, part| hash.chain_update(part)).finalize().into()
 }
 
 /// SHA-512 of the concatenation of `parts`.
 #[must_use]
 pub fn sha512(parts: &[&[u8]]) -> [u8; 64] {
-    parts
-        .iter()
-        .fold(Sha512::new(), |hash, part| hash.chain_update(part))
-        .finalize()
-        .into()
+    parts.iter().fold(Sha512::new(), |hash, part| hash.chain_update(part)).finalize().into()
 }
 
 /// Keccak-256 as Ethereum uses it (the padding from before FIPS 202).
@@ -39,9 +31,7 @@ pub fn hmac_sha512(key: &[u8; 32], parts: &[&[u8]]) -> [u8; 64] {
     head.copy_from_slice(key);
     parts
         .iter()
-        .fold(Hmac::<Sha512>::new(&block.into()), |mac, part| {
-            mac.chain_update(part)
-        })
+        .fold(Hmac::<Sha512>::new(&block.into()), |mac, part| mac.chain_update(part))
         .finalize()
         .into_bytes()
         .into()
@@ -52,11 +42,7 @@ pub fn hmac_sha512(key: &[u8; 32], parts: &[&[u8]]) -> [u8; 64] {
 pub fn bip340_tagged(tag: &str, parts: &[&[u8]]) -> [u8; 32] {
     let tag = Sha256::digest(tag.as_bytes());
     let start = Sha256::new().chain_update(tag).chain_update(tag);
-    parts
-        .iter()
-        .fold(start, |hash, part| hash.chain_update(part))
-        .finalize()
-        .into()
+    parts.iter().fold(start, |hash, part| hash.chain_update(part)).finalize().into()
 }
 
 /// `expand_message_xmd` of RFC 9380, section 5.3.1, with SHA-256, for 48 bytes (one field element of 256 bits).
@@ -68,9 +54,7 @@ pub fn expand_message_xmd_sha256_48(parts: &[&[u8]], dst: &[&[u8]]) -> [u8; 48] 
     let dst_len = [u8::try_from(dst.len()).unwrap_or(u8::MAX)];
     let first = parts
         .iter()
-        .fold(Sha256::new().chain_update([0; 64]), |hash, part| {
-            hash.chain_update(part)
-        })
+        .fold(Sha256::new().chain_update([0; 64]), |hash, part| hash.chain_update(part))
         .chain_update([0, 48, 0])
         .chain_update(&dst)
         .chain_update(dst_len)
@@ -82,10 +66,7 @@ pub fn expand_message_xmd_sha256_48(parts: &[&[u8]], dst: &[&[u8]]) -> [u8; 48] 
         .chain_update(dst_len)
         .finalize();
     let mut mixed = [0; 32];
-    mixed
-        .iter_mut()
-        .zip(first.iter().zip(&one))
-        .for_each(|(out, (a, b))| *out = a ^ b);
+    mixed.iter_mut().zip(first.iter().zip(&one)).for_each(|(out, (a, b))| *out = a ^ b);
     let two = Sha256::new()
         .chain_update(mixed)
         .chain_update([2])
@@ -93,9 +74,7 @@ pub fn expand_message_xmd_sha256_48(parts: &[&[u8]], dst: &[&[u8]]) -> [u8; 48] 
         .chain_update(dst_len)
         .finalize();
     let mut out = [0; 48];
-    out.iter_mut()
-        .zip(one.iter().chain(&two))
-        .for_each(|(out, byte)| *out = *byte);
+    out.iter_mut().zip(one.iter().chain(&two)).for_each(|(out, byte)| *out = *byte);
     out
 }
 
@@ -106,10 +85,7 @@ mod tests {
     #[test]
     fn tagged_hash_is_two_copies_of_the_tag_digest_then_the_message() {
         let tag = sha256(&[b"TapTweak"]);
-        assert_eq!(
-            bip340_tagged("TapTweak", &[b"a", b"b"]),
-            sha256(&[&tag, &tag, b"ab"])
-        );
+        assert_eq!(bip340_tagged("TapTweak", &[b"a", b"b"]), sha256(&[&tag, &tag, b"ab"]));
     }
 
     #[test]

@@ -107,10 +107,7 @@ fn no_made_up_run_convicts_an_honest_signer() {
                 let accuse = |claim, messages: &[&[u8]]| {
                     let bytes = claimed(claim, &context, messages);
                     let verdict = evidence::verify(&signers.committee.roster, &bytes);
-                    assert!(
-                        verdict.is_err(),
-                        "claim {claim}, {signed_by:?}: {verdict:?}"
-                    );
+                    assert!(verdict.is_err(), "claim {claim}, {signed_by:?}: {verdict:?}");
                 };
                 let later = openings.iter().chain(&responses).map(Vec::as_slice);
                 let first = commits.iter().chain(&extends).copied();
@@ -145,19 +142,12 @@ fn a_message_of_another_length_is_not_kept() {
         let setup = signers.setup(&set, me, PoolId::from_bytes([1; 32]));
         let identity = Arc::clone(signers.committee.identity_of(&me));
         let (mut run, _) = Preprocessing::start(setup, identity, &mut rng(1), 0, 1000).unwrap();
-        let header = Header {
-            kind,
-            session: run.first_name(),
-            round,
-            from: peer,
-            to: Recipient::One(me),
-        };
+        let header =
+            Header { kind, session: run.first_name(), round, from: peer, to: Recipient::One(me) };
         let identity = signers.committee.identity_of(&peer);
         let bytes = Envelope::seal(identity, &header, &vec![0; 1 << 20]);
         let refused = run.handle(Inbound { from: peer, bytes }, 1);
-        let Err(Error::Aborted(abort)) = refused else {
-            panic!("{kind} is kept")
-        };
+        let Err(Error::Aborted(abort)) = refused else { panic!("{kind} is kept") };
         assert_eq!(abort.culprits, [(peer, Strength::Transferable)]);
     }
 }
@@ -183,9 +173,7 @@ fn what_is_called_transferable_is_proven() {
             vec![letter]
         });
         for (_, result) in results.into_iter().filter(|(node, _)| *node != cheater) {
-            let Some(Err(Error::Aborted(abort))) = result else {
-                panic!("{spoilt}: {result:?}")
-            };
+            let Some(Err(Error::Aborted(abort))) = result else { panic!("{spoilt}: {result:?}") };
             assert_eq!(abort.culprits, [(cheater, Strength::Transferable)]);
             let proof = abort.evidence.unwrap().encode();
             let verdict = evidence::verify(&signers.committee.roster, &proof);
@@ -207,9 +195,7 @@ fn what_is_called_transferable_is_proven() {
         |responses| responses,
     );
     let (_, error) = failed.unwrap_err();
-    let Error::Aborted(abort) = error else {
-        panic!("{error}")
-    };
+    let Error::Aborted(abort) = error else { panic!("{error}") };
     assert!(matches!(abort.fault, Fault::Malformed { .. }));
     assert_eq!(abort.culprits, [(cheater, Strength::Local)]);
     assert_eq!(abort.evidence, None);

@@ -57,9 +57,7 @@ impl Run {
         let mut openings = Vec::new();
         for (number, (node, pool_entry)) in entries.into_iter().enumerate() {
             let mut source = rng(number as u64);
-            let (state, bytes) = signers
-                .open(&node, pool_entry, &request, &mut source)
-                .unwrap();
+            let (state, bytes) = signers.open(&node, pool_entry, &request, &mut source).unwrap();
             opened.insert(node, state);
             openings.push(bytes);
         }
@@ -91,15 +89,7 @@ impl Run {
             }
             *bytes = response(&signers, number, bytes.clone());
         }
-        Self {
-            set,
-            request,
-            entry,
-            openings: shown,
-            responses,
-            states,
-            signers,
-        }
+        Self { set, request, entry, openings: shown, responses, states, signers }
     }
 
     fn node(&self, number: usize) -> NodeId {
@@ -108,14 +98,8 @@ impl Run {
 
     fn combine(&self) -> Result<(), Error> {
         let roster = &self.signers.committee.roster;
-        ecdsa::combine(
-            roster,
-            &self.request,
-            &self.entry,
-            &self.openings,
-            &self.responses,
-        )
-        .map(|_| ())
+        ecdsa::combine(roster, &self.request, &self.entry, &self.openings, &self.responses)
+            .map(|_| ())
     }
 
     /// Everybody's explanation by the rules; a liar's too.
@@ -127,11 +111,7 @@ impl Run {
             let (openings, responses) = (&self.openings, &self.responses);
             state.explain_unchecked(roster, identity, openings, responses, &mut rng(9))
         };
-        states
-            .into_iter()
-            .map(explain)
-            .map(Result::unwrap)
-            .collect()
+        states.into_iter().map(explain).map(Result::unwrap).collect()
     }
 
     fn blame(&self, explanations: &[Vec<u8>]) -> Result<Verdict, Error> {
@@ -147,9 +127,7 @@ impl Run {
 
     /// Exactly this node is named, for this, and a stranger with the roster agrees.
     fn convicted(&self, verdict: &Verdict, node: NodeId, fault: &Fault) {
-        let [abort] = &verdict.guilty[..] else {
-            panic!("{} are guilty", verdict.guilty.len())
-        };
+        let [abort] = &verdict.guilty[..] else { panic!("{} are guilty", verdict.guilty.len()) };
         assert_eq!(&abort.fault, fault);
         assert_eq!(abort.culprits, [(node, Strength::Transferable)]);
         assert_eq!(abort.poisons(), None);
@@ -166,11 +144,7 @@ fn as_it_is(_: &Signers, _: usize, bytes: Vec<u8>) -> Vec<u8> {
 /// The cheat of one party in its response.
 fn cheat_in_response(cheat: usize, at: usize) -> impl Fn(&Signers, usize, Vec<u8>) -> Vec<u8> {
     move |signers, number, bytes| {
-        if number == cheat {
-            rewrite(signers, &bytes, |body| bump(body, at))
-        } else {
-            bytes
-        }
+        if number == cheat { rewrite(signers, &bytes, |body| bump(body, at)) } else { bytes }
     }
 }
 
@@ -204,11 +178,7 @@ const MASK: usize = 129 + 32 + 32 + 33 + 33;
 fn a_wrong_mask_convicts_its_author_alone() {
     for cheat in 0..3 {
         let opening = move |signers: &Signers, number, bytes: Vec<u8>| {
-            if number == cheat {
-                rewrite(signers, &bytes, |body| bump(body, MASK))
-            } else {
-                bytes
-            }
+            if number == cheat { rewrite(signers, &bytes, |body| bump(body, MASK)) } else { bytes }
         };
         let mut run = Run::new(3, &[], opening, as_it_is);
         assert_eq!(run.combine(), invalid_signature());
@@ -221,20 +191,12 @@ fn a_wrong_mask_convicts_its_author_alone() {
 #[test]
 fn two_cheats_are_both_named() {
     let response = |signers: &Signers, number: usize, bytes: Vec<u8>| {
-        if number < 2 {
-            rewrite(signers, &bytes, |body| bump(body, NUMERATOR))
-        } else {
-            bytes
-        }
+        if number < 2 { rewrite(signers, &bytes, |body| bump(body, NUMERATOR)) } else { bytes }
     };
     let mut run = Run::new(3, &[], as_it_is, response);
     let explanations = run.explain();
     let verdict = run.blame(&explanations).unwrap();
-    let named: Vec<_> = verdict
-        .guilty
-        .iter()
-        .map(|abort| abort.culprits[0].0)
-        .collect();
+    let named: Vec<_> = verdict.guilty.iter().map(|abort| abort.culprits[0].0).collect();
     assert_eq!(named, [run.node(0), run.node(1)]);
 }
 
@@ -245,17 +207,10 @@ fn every_changed_field_of_an_explanation_convicts_its_author_alone() {
     let explanations = run.explain();
     let factor = 3 * 33 + 3 * 33 + 32;
     let body = Envelope::open(&run.signers.committee.roster, &explanations[1]).unwrap();
-    assert_eq!(
-        body.body().len(),
-        64 + 3 * factor,
-        "the catalogue's lengths"
-    );
+    assert_eq!(body.body().len(), 64 + 3 * factor, "the catalogue's lengths");
     for number in 0..3 {
         let start = 64 + usize::from(number) * factor;
-        let proof = Fault::InvalidProof {
-            proof: "blame",
-            number,
-        };
+        let proof = Fault::InvalidProof { proof: "blame", number };
         // Another valid point for every image, another commitment, another response of the proof.
         for at in [0, 33, 66, 99, 132, 165, 198] {
             let mut changed = explanations.clone();
@@ -274,14 +229,8 @@ fn every_changed_field_of_an_explanation_convicts_its_author_alone() {
                 body[start + at..start + at + bytes.len()].copy_from_slice(bytes);
             });
             let verdict = run.blame(&changed).unwrap();
-            let [abort] = &verdict.guilty[..] else {
-                panic!("one is guilty")
-            };
-            assert!(
-                matches!(abort.fault, Fault::Malformed { .. }),
-                "{}",
-                abort.fault
-            );
+            let [abort] = &verdict.guilty[..] else { panic!("one is guilty") };
+            assert!(matches!(abort.fault, Fault::Malformed { .. }), "{}", abort.fault);
             run.convicted(&verdict, run.node(1), &abort.fault.clone());
         }
     }
@@ -301,9 +250,7 @@ fn other_facts_are_seen_by_whoever_knows_the_key_and_convince_no_stranger() {
     let mut explanations = run.explain();
     explanations[0] = rewrite(&run.signers, &explanations[0], |body| body[40] ^= 1);
     let verdict = run.blame(&explanations).unwrap();
-    let [abort] = &verdict.guilty[..] else {
-        panic!("one is guilty")
-    };
+    let [abort] = &verdict.guilty[..] else { panic!("one is guilty") };
     assert_eq!(abort.fault, Fault::ExplanationMismatch);
     assert_eq!(abort.culprits, [(run.node(0), Strength::Local)]);
     assert_eq!(abort.evidence, None);
@@ -321,10 +268,7 @@ fn silence_and_explanations_of_something_else_explain_nothing() {
     // About other responses, or of another session.
     let about_others = rewrite(&run.signers, &explanations[1], |body| body[0] ^= 1);
     let envelope = Envelope::open(&run.signers.committee.roster, &explanations[1]).unwrap();
-    let header = Header {
-        session: SessionId::from_bytes([1; 32]),
-        ..*envelope.header()
-    };
+    let header = Header { session: SessionId::from_bytes([1; 32]), ..*envelope.header() };
     let identity = run.signers.committee.identity_of(&run.node(1));
     let elsewhere = Envelope::seal(identity, &header, envelope.body());
     for other in [about_others, elsewhere] {
@@ -344,39 +288,19 @@ fn nothing_is_explained_unless_a_signature_failed_over_ones_own_response() {
     let roster = run.signers.committee.roster.clone();
     let identity = std::sync::Arc::clone(run.signers.committee.identity_of(&run.node(0)));
     let state = run.states.remove(&run.node(0)).unwrap();
-    let answer = state.explain(
-        &roster,
-        &identity,
-        &run.openings,
-        &run.responses,
-        &mut rng(1),
-    );
+    let answer = state.explain(&roster, &identity, &run.openings, &run.responses, &mut rng(1));
     assert_eq!(answer, Err(Misuse::NoFault.into()));
     assert_eq!(run.blame(&[]), Err(Misuse::NoFault.into()));
 
     // The relay cannot make a signer explain a response that is not its own.
     let mut run = Run::new(2, &[], as_it_is, cheat_in_response(0, NUMERATOR));
     let state = run.states.remove(&run.node(0)).unwrap();
-    let answer = state.explain(
-        &roster,
-        &identity,
-        &run.openings,
-        &run.responses,
-        &mut rng(1),
-    );
+    let answer = state.explain(&roster, &identity, &run.openings, &run.responses, &mut rng(1));
     let own = Misuse::InvalidSigners("this signer's own message was changed");
     assert_eq!(answer, Err(own.into()));
     let state = run.states.remove(&run.node(1)).unwrap();
     let identity = run.signers.committee.identity_of(&run.node(1));
-    state
-        .explain(
-            &roster,
-            identity,
-            &run.openings,
-            &run.responses,
-            &mut rng(1),
-        )
-        .unwrap();
+    state.explain(&roster, identity, &run.openings, &run.responses, &mut rng(1)).unwrap();
 }
 
 #[test]
@@ -395,10 +319,7 @@ fn evidence_over_made_up_values_convicts_nobody() {
         changed[at] ^= 1;
         let refused = evidence::verify(roster, &changed);
         assert!(
-            matches!(
-                refused,
-                Err(EvidenceError::NotProven(_) | EvidenceError::Malformed(_))
-            ),
+            matches!(refused, Err(EvidenceError::NotProven(_) | EvidenceError::Malformed(_))),
             "byte {at}: {refused:?}"
         );
     }

@@ -17,9 +17,7 @@ fn resumed(signers: &Signers, later: u64) -> (BTreeMap<NodeId, PoolEntry>, Vec<V
         let setup = signers.setup(&set, *node, PoolId::from_bytes([1; 32]));
         let identity = Arc::clone(signers.committee.identity_of(node));
         let (run, step) = Preprocessing::start(setup, identity, image, 0, 1).unwrap();
-        let Ready::AfterWrite(write, held) = step.split() else {
-            panic!("a write is due")
-        };
+        let Ready::AfterWrite(write, held) = step.split() else { panic!("a write is due") };
         let sent = held.release(write.stored()).unwrap().send;
         letters.extend(sent.into_iter().map(|said| (*node, said)));
         runs.insert(*node, run);

@@ -93,10 +93,7 @@ fn a37_two_thousand_signatures_over_edge_messages_verify_elsewhere() {
     assert!(count > 1100);
     // Both parities are equally likely; a nonce point above the order is not found by chance.
     assert_eq!(recoveries.len(), 2, "{recoveries:?}");
-    assert!(
-        recoveries.values().all(|count| (800..1200).contains(count)),
-        "{recoveries:?}"
-    );
+    assert!(recoveries.values().all(|count| (800..1200).contains(count)), "{recoveries:?}");
 }
 
 fn count_of(recoveries: &BTreeMap<u8, usize>) -> usize {
@@ -114,22 +111,12 @@ fn a33_a_bare_digest_needs_a_key_that_is_for_nothing_else() {
     };
     assert_eq!(
         refused(&funds, &Payload::RawDigest([1; 32])),
-        Misuse::WrongPurpose {
-            key: Purpose::Ecdsa,
-            request: Purpose::EcdsaRaw
-        }
+        Misuse::WrongPurpose { key: Purpose::Ecdsa, request: Purpose::EcdsaRaw }
     );
-    for payload in [
-        Payload::Sha256(b"m"),
-        Payload::DoubleSha256(b"m"),
-        Payload::Keccak256(b"m"),
-    ] {
+    for payload in [Payload::Sha256(b"m"), Payload::DoubleSha256(b"m"), Payload::Keccak256(b"m")] {
         assert_eq!(
             refused(&raw, &payload),
-            Misuse::WrongPurpose {
-                key: Purpose::EcdsaRaw,
-                request: Purpose::Ecdsa
-            }
+            Misuse::WrongPurpose { key: Purpose::EcdsaRaw, request: Purpose::Ecdsa }
         );
     }
 }
@@ -142,17 +129,8 @@ fn a39_exactly_the_threshold_signs_and_only_members() {
     let refused = |set: &BTreeSet<NodeId>| {
         SigningRequest::new(&signers.public, set, &root(), &Payload::Sha256(b"m"), id).unwrap_err()
     };
-    for set in [
-        vec![],
-        vec![1],
-        vec![1, 2],
-        vec![1, 2, 3, 4],
-        vec![1, 2, 3, 4, 5],
-    ] {
-        assert!(
-            matches!(refused(&signers.set(&set)), Misuse::InvalidSigners(_)),
-            "{set:?}"
-        );
+    for set in [vec![], vec![1], vec![1, 2], vec![1, 2, 3, 4], vec![1, 2, 3, 4, 5]] {
+        assert!(matches!(refused(&signers.set(&set)), Misuse::InvalidSigners(_)), "{set:?}");
     }
     let mut set = signers.set(&[1, 2]);
     set.insert(outsider);
@@ -165,14 +143,8 @@ fn a42_a_long_message_is_refused_before_it_is_hashed() {
     let id = RequestId::from_bytes([1; 32]);
     let message = vec![0; (1 << 20) + 1];
     let payload = Payload::Keccak256(&message);
-    let error = SigningRequest::new(
-        &signers.public,
-        &signers.set(&[1, 2]),
-        &root(),
-        &payload,
-        id,
-    )
-    .unwrap_err();
+    let error = SigningRequest::new(&signers.public, &signers.set(&[1, 2]), &root(), &payload, id)
+        .unwrap_err();
     assert!(matches!(error, Misuse::InvalidRequest(_)));
 }
 
@@ -183,21 +155,15 @@ fn a34_an_entry_serves_its_own_signers_only() {
     let request = signers.request(&there, &root(), &Payload::Sha256(b"m"));
     let me = signers.committee.node(1);
     let mut entries = signers.preprocess(&here, 1);
-    let error = signers
-        .open(&me, entries.remove(&me).unwrap(), &request, &mut rng(1))
-        .unwrap_err();
-    assert!(
-        matches!(error, Error::Misuse(Misuse::InvalidSigners(_))),
-        "{error:?}"
-    );
+    let error = signers.open(&me, entries.remove(&me).unwrap(), &request, &mut rng(1)).unwrap_err();
+    assert!(matches!(error, Error::Misuse(Misuse::InvalidSigners(_))), "{error:?}");
 
     // Nor does it serve another node of the set, or a share of another key.
     let request = signers.request(&here, &root(), &Payload::Sha256(b"m"));
     let other = signers.committee.node(2);
     let mut entries = signers.preprocess(&here, 2);
-    let error = signers
-        .open(&other, entries.remove(&me).unwrap(), &request, &mut rng(1))
-        .unwrap_err();
+    let error =
+        signers.open(&other, entries.remove(&me).unwrap(), &request, &mut rng(1)).unwrap_err();
     assert_eq!(error, Error::Misuse(Misuse::IdentityMismatch));
     let strangers = Signers::deal(Purpose::Ecdsa, 2, 3, 98);
     let mut entries = signers.preprocess(&here, 3);
@@ -205,10 +171,7 @@ fn a34_an_entry_serves_its_own_signers_only() {
     let entry = entries.remove(&me).unwrap();
     let share = strangers.share(&strangers.committee.node(1));
     let result = quorate_core::ecdsa::open(entry, share, request, identity, &mut rng(1));
-    assert_eq!(
-        result.map(|_| ()).unwrap_err(),
-        Error::Misuse(Misuse::WrongKey)
-    );
+    assert_eq!(result.map(|_| ()).unwrap_err(), Error::Misuse(Misuse::WrongKey));
 }
 
 #[test]
@@ -225,10 +188,7 @@ fn a29_the_entry_is_burnt_before_anything_leaves() {
     let (write, held) =
         quorate_core::ecdsa::open(entry, share, request.clone(), identity, &mut rng(1)).unwrap();
     assert_eq!(write.kind(), WriteKind::Entry);
-    assert_eq!(
-        write.bytes(),
-        [&name.as_bytes()[..], request.name()].concat()
-    );
+    assert_eq!(write.bytes(), [&name.as_bytes()[..], request.name()].concat());
     // The receipt of another write opens nothing.
     let mut others = signers.preprocess(&set, 2);
     let (other, _) = quorate_core::ecdsa::open(
@@ -253,11 +213,7 @@ fn a31_two_runs_share_no_value() {
     }
     let request = signers.request(&set, &root(), &Payload::Sha256(b"m"));
     let [one, two] = [first, second].map(|entries| signers.sign(entries, &request));
-    assert_ne!(
-        one.to_bytes()[..32],
-        two.to_bytes()[..32],
-        "the same nonce twice"
-    );
+    assert_ne!(one.to_bytes()[..32], two.to_bytes()[..32], "the same nonce twice");
     verify(&request, &one);
     verify(&request, &two);
 }

@@ -41,58 +41,32 @@ fn run(
         match step.split() {
             Ready::Now(effects) => effects,
             Ready::AfterWrite(write, held) => {
-                writes
-                    .entry(node)
-                    .or_insert_with(Vec::new)
-                    .push(write.kind());
+                writes.entry(node).or_insert_with(Vec::new).push(write.kind());
                 held.release(write.stored()).unwrap()
             }
         }
     };
     let post = |from: NodeId, effects: &Effects<EcdsaSignature>, round: usize| {
         let sent = effects.send.iter().map(move |outbound| {
-            let Recipient::One(to) = outbound.to else {
-                panic!("every message is addressed")
-            };
-            (
-                round,
-                Letter {
-                    from,
-                    to,
-                    bytes: outbound.bytes.clone(),
-                },
-            )
+            let Recipient::One(to) = outbound.to else { panic!("every message is addressed") };
+            (round, Letter { from, to, bytes: outbound.bytes.clone() })
         });
         sent.collect::<Vec<_>>()
     };
     for (number, node) in (0_u64..).zip(set) {
         let setup = signers.setup(set, *node, PoolId::from_bytes([7; 32]));
-        let (share, identity) = (
-            own(signers.share(node)),
-            signers.committee.identity_of(node),
-        );
+        let (share, identity) = (own(signers.share(node)), signers.committee.identity_of(node));
         let mut source = rng(seed * 10 + number);
-        let (fused, step) = Fused::start(
-            setup,
-            request.clone(),
-            share,
-            Arc::clone(identity),
-            &mut source,
-            0,
-            1000,
-        )
-        .unwrap();
+        let (fused, step) =
+            Fused::start(setup, request.clone(), share, Arc::clone(identity), &mut source, 0, 1000)
+                .unwrap();
         letters.extend(post(*node, &carry_out(*node, step), 1));
         runs.insert(*node, fused);
     }
     while let Some((round, letter)) = letters.pop_front() {
         rounds = rounds.max(round);
         for Letter { from, to, bytes } in meddle(letter) {
-            let step = match runs
-                .get_mut(&to)
-                .unwrap()
-                .handle(Inbound { from, bytes }, 1)
-            {
+            let step = match runs.get_mut(&to).unwrap().handle(Inbound { from, bytes }, 1) {
                 Ok(step) => step,
                 Err(Error::Rejected(_)) => continue,
                 Err(error) => {
@@ -107,11 +81,7 @@ fn run(
             }
         }
     }
-    Run {
-        results,
-        writes,
-        rounds,
-    }
+    Run { results, writes, rounds }
 }
 
 fn stage() -> (Signers, BTreeSet<NodeId>, SigningRequest) {
@@ -128,14 +98,9 @@ fn two_signers_need_three_messages_and_both_get_the_signature() {
     for seed in 1..6 {
         let run = run(&signers, &request, &set, seed, |letter| vec![letter]);
         assert_eq!(run.rounds, 3);
-        let signatures: Vec<_> = run
-            .results
-            .values()
-            .map(|result| *result.as_ref().unwrap())
-            .collect();
-        let [one, two] = signatures[..] else {
-            panic!("both finish")
-        };
+        let signatures: Vec<_> =
+            run.results.values().map(|result| *result.as_ref().unwrap()).collect();
+        let [one, two] = signatures[..] else { panic!("both finish") };
         assert_eq!(one, two);
         verify(&request, &one);
         for writes in run.writes.values() {
@@ -152,20 +117,11 @@ fn a38_nothing_of_the_nonce_is_opened_before_the_peer_has_committed_and_proven()
         let roster = &signers.committee.roster;
         Envelope::open(roster, &letter.bytes).unwrap().header().kind
     };
-    for dropped in [
-        Kind::EcdsaCommit,
-        Kind::EcdsaExtend,
-        Kind::EcdsaMultiply,
-        Kind::EcdsaOpen,
-    ] {
+    for dropped in [Kind::EcdsaCommit, Kind::EcdsaExtend, Kind::EcdsaMultiply, Kind::EcdsaOpen] {
         let mut seen = BTreeSet::new();
         let run = run(&signers, &request, &set, 1, |letter| {
             seen.insert(kind(&letter));
-            if kind(&letter) == dropped {
-                vec![]
-            } else {
-                vec![letter]
-            }
+            if kind(&letter) == dropped { vec![] } else { vec![letter] }
         });
         assert!(run.results.is_empty());
         assert!(!seen.contains(&Kind::EcdsaRespond), "without {dropped}");
@@ -192,10 +148,7 @@ fn a38_order_of_arrival_does_not_matter_to_the_fused_form() {
                 let old = if due { held.take() } else { None };
                 [letter].into_iter().chain(old).collect()
             });
-            assert!(
-                run.results.values().all(Result::is_ok),
-                "letter {late} late by {by}"
-            );
+            assert!(run.results.values().all(Result::is_ok), "letter {late} late by {by}");
             if held.is_none() {
                 assert_eq!(run.results.len(), 2, "letter {late} late by {by}");
             }
@@ -233,26 +186,19 @@ fn a17_a19_a27_the_fused_form_checks_the_same_values() {
         let mut run = run(&signers, &request, &set, 1, |mut letter| {
             let envelope = Envelope::open(roster, &letter.bytes).unwrap();
             if letter.from == cheater && envelope.header().kind == kind {
-                letter.bytes = signers
-                    .committee
-                    .reseal(&letter.bytes, |_, body| body[place] ^= 1);
+                letter.bytes = signers.committee.reseal(&letter.bytes, |_, body| body[place] ^= 1);
             }
             vec![letter]
         });
         let error = run.results.remove(&victim).unwrap().unwrap_err();
-        let Error::Aborted(abort) = &error else {
-            panic!("{kind} {place}: {error:?}")
-        };
+        let Error::Aborted(abort) = &error else { panic!("{kind} {place}: {error:?}") };
         assert_eq!(
             abort.poisons(),
             poisons.then_some(cheater),
             "{kind} {place}: {:?}",
             abort.fault
         );
-        assert!(
-            error.culprits().iter().all(|culprit| *culprit == cheater),
-            "{kind} {place}"
-        );
+        assert!(error.culprits().iter().all(|culprit| *culprit == cheater), "{kind} {place}");
     }
 }
 
@@ -290,21 +236,10 @@ fn the_fused_form_is_for_two() {
         let setup = signers.setup(set, me, PoolId::from_bytes([7; 32]));
         let identity = Arc::clone(signers.committee.identity_of(&me));
         let share = own(signers.share(&me));
-        let started = Fused::start(
-            setup,
-            request.clone(),
-            share,
-            identity,
-            &mut rng(1),
-            0,
-            1000,
-        );
+        let started = Fused::start(setup, request.clone(), share, identity, &mut rng(1), 0, 1000);
         started.map(|_| ()).unwrap_err()
     };
-    assert!(matches!(
-        start(&set, &request),
-        Error::Misuse(Misuse::InvalidSigners(_))
-    ));
+    assert!(matches!(start(&set, &request), Error::Misuse(Misuse::InvalidSigners(_))));
     assert!(matches!(
         start(&signers.set(&[1, 2]), &request),
         Error::Misuse(Misuse::InvalidSigners(_))
@@ -326,12 +261,7 @@ fn silence_ends_the_fused_form_in_time() {
     assert!(fused.tick(1004).is_ok());
     let missing = BTreeSet::from([peer]);
     assert_eq!(fused.waiting_for(), missing);
-    assert_eq!(
-        fused.tick(1005).unwrap_err(),
-        Error::TimedOut {
-            missing: missing.clone()
-        }
-    );
+    assert_eq!(fused.tick(1005).unwrap_err(), Error::TimedOut { missing: missing.clone() });
     assert_eq!(fused.tick(2000).unwrap_err(), Error::TimedOut { missing });
     assert_eq!(fused.deadline_ms(), None);
 }

@@ -24,10 +24,7 @@ fn live(outputs: BTreeMap<NodeId, DkgOutput>) -> Pairs {
         let pair = Arc::new(pair);
         let last_generation = quorate_core::pair::PairRecord::generation(&pair);
         let live = Some(Arc::clone(&pair));
-        let status = PairStatus {
-            last_generation,
-            live,
-        };
+        let status = PairStatus { last_generation, live };
         (pair.peer(), status)
     };
     outputs
@@ -38,10 +35,7 @@ fn live(outputs: BTreeMap<NodeId, DkgOutput>) -> Pairs {
 
 fn outputs(mut run: Simulator) -> BTreeMap<NodeId, DkgOutput> {
     let end = |(node, result): (NodeId, Result<DkgOutput, Error>)| (node, result.unwrap());
-    core::mem::take(&mut run.results)
-        .into_iter()
-        .map(end)
-        .collect()
+    core::mem::take(&mut run.results).into_iter().map(end).collect()
 }
 
 fn finished(purpose: Purpose, threshold: u16, parties: u16, seed: u64) -> Simulator {
@@ -87,14 +81,9 @@ fn sign(
             entries.insert(from, entry);
         }
         for outbound in effects.send {
-            let Recipient::One(to) = outbound.to else {
-                panic!("every message has an address")
-            };
+            let Recipient::One(to) = outbound.to else { panic!("every message has an address") };
             let bytes = outbound.bytes;
-            let step = runs
-                .get_mut(&to)
-                .unwrap()
-                .handle(Inbound { from, bytes }, 1);
+            let step = runs.get_mut(&to).unwrap().handle(Inbound { from, bytes }, 1);
             letters.push((to, step.unwrap()));
         }
     }
@@ -118,9 +107,7 @@ fn sign(
         .into_iter()
         .map(|(node, state)| {
             let identity = committee.identity_of(&node);
-            state
-                .respond(&committee.roster, identity, &openings)
-                .unwrap()
+            state.respond(&committee.roster, identity, &openings).unwrap()
         })
         .collect();
     let signature = combine(&committee.roster, &request, &name, &openings, &responses).unwrap();
@@ -154,10 +141,7 @@ fn signs_with_fresh_setups(threshold: u16, parties: u16, seed: u64, quorum: &[u1
             names.entry(both).or_default().insert(pair.name());
         }
     }
-    assert!(
-        names.values().all(|names| names.len() == 1),
-        "both name a setup alike"
-    );
+    assert!(names.values().all(|names| names.len() == 1), "both name a setup alike");
     let all: BTreeSet<_> = names.values().flatten().collect();
     assert_eq!(all.len(), names.len(), "no two setups have one name");
     let taken = outputs
@@ -167,13 +151,7 @@ fn signs_with_fresh_setups(threshold: u16, parties: u16, seed: u64, quorum: &[u1
             let status = pairs.into_iter().map(|pair| {
                 let pair = Arc::new(pair);
                 let live = Some(Arc::clone(&pair));
-                (
-                    pair.peer(),
-                    PairStatus {
-                        last_generation: 1,
-                        live,
-                    },
-                )
+                (pair.peer(), PairStatus { last_generation: 1, live })
             });
             (*node, status.collect())
         })
@@ -189,12 +167,7 @@ fn a_second_key_goes_on_with_the_setups_of_the_first() {
     let mut second =
         Simulator::start_paired(committee.clone(), Purpose::Ecdsa, 2, 7, pairs.clone());
     second.run();
-    let bytes: usize = second
-        .stores
-        .values()
-        .flatten()
-        .map(|stored| stored.bytes.len())
-        .sum();
+    let bytes: usize = second.stores.values().flatten().map(|stored| stored.bytes.len()).sum();
     assert!(bytes < 10_000, "nothing about setups is stored again");
     let outputs = outputs(second);
     assert!(outputs.values().all(|output| output.pairs.is_empty()));
@@ -213,15 +186,10 @@ fn setups_are_made_again_where_they_are_missing_at_both_ends() {
     let mut second = Simulator::start_paired(committee, Purpose::Ecdsa, 2, 9, pairs);
     second.run();
     for (node, output) in outputs(second) {
-        let made: Vec<_> = output
-            .pairs
-            .iter()
-            .map(|pair| (pair.peer(), pair.generation()))
-            .collect();
+        let made: Vec<_> =
+            output.pairs.iter().map(|pair| (pair.peer(), pair.generation())).collect();
         let expected = [(one, two), (two, one)].into_iter();
-        let expected = expected
-            .filter(|(of, _)| *of == node)
-            .map(|(_, peer)| (peer, 2));
+        let expected = expected.filter(|(of, _)| *of == node).map(|(_, peer)| (peer, 2));
         assert_eq!(made, expected.collect::<Vec<_>>());
     }
 }
@@ -270,26 +238,13 @@ fn setups_with_different_seeds_are_found_when_the_key_is_certified() {
 fn what_is_stored_before_the_certificate_leaves_holds_the_new_setups() {
     let run = finished(Purpose::Ecdsa, 2, 3, 16);
     let node = run.committee.node(1);
-    let stored = run.stores[&node]
-        .iter()
-        .find(|stored| stored.kind == WriteKind::Share)
-        .unwrap();
+    let stored = run.stores[&node].iter().find(|stored| stored.kind == WriteKind::Share).unwrap();
     let pending = Pending::dangerous_from_bytes(&stored.bytes).unwrap();
-    let names: Vec<_> = pending
-        .pairs()
-        .iter()
-        .map(|pair| (pair.peer(), pair.name()))
-        .collect();
+    let names: Vec<_> = pending.pairs().iter().map(|pair| (pair.peer(), pair.name())).collect();
     let parts = run.output(2).certificate.parts().clone();
     let finished = pending.finish(parts.values()).unwrap();
     let expected = &run.output(1).pairs;
-    assert_eq!(
-        names,
-        expected
-            .iter()
-            .map(|pair| (pair.peer(), pair.name()))
-            .collect::<Vec<_>>()
-    );
+    assert_eq!(names, expected.iter().map(|pair| (pair.peer(), pair.name())).collect::<Vec<_>>());
     for (ours, theirs) in finished.pairs.iter().zip(expected) {
         assert_eq!(ours.dangerous_to_bytes(), theirs.dangerous_to_bytes());
     }
@@ -325,9 +280,7 @@ fn a_setup_that_fails_its_trial_is_discarded_and_nobody_is_poisoned() {
         (Kind::DkgTrialMultiply, 73_800),
     ] {
         let run = meddled(kind, at, true);
-        let Error::Aborted(abort) = run.error(1) else {
-            panic!("{kind} {at}: {:?}", run.error(1))
-        };
+        let Error::Aborted(abort) = run.error(1) else { panic!("{kind} {at}: {:?}", run.error(1)) };
         let peer = run.committee.node(2);
         assert_eq!(abort.fault, Fault::PairSetupFailed { peer }, "{kind} {at}");
         assert!(abort.culprits.is_empty() && abort.poisons().is_none());
@@ -345,13 +298,7 @@ fn a24_a_reply_that_is_no_point_is_the_senders_fault() {
         match run.error(1) {
             // Half of all strings are no points.
             Error::Aborted(abort) if !abort.culprits.is_empty() => {
-                assert!(matches!(
-                    abort.fault,
-                    Fault::Malformed {
-                        message: Kind::DkgReply,
-                        ..
-                    }
-                ));
+                assert!(matches!(abort.fault, Fault::Malformed { message: Kind::DkgReply, .. }));
                 assert_eq!(abort.culprits, [(two, Strength::Local)]);
                 found += 1;
             }
@@ -364,17 +311,10 @@ fn a24_a_reply_that_is_no_point_is_the_senders_fault() {
 
 #[test]
 fn a19_what_a_relay_changes_is_dropped() {
-    for kind in [
-        Kind::DkgReply,
-        Kind::DkgTrialExtension,
-        Kind::DkgTrialMultiply,
-    ] {
+    for kind in [Kind::DkgReply, Kind::DkgTrialExtension, Kind::DkgTrialMultiply] {
         let mut run = meddled(kind, 0, false);
         let one = run.committee.node(1);
-        assert!(
-            !run.results.contains_key(&one),
-            "{kind}: it waits for the genuine message"
-        );
+        assert!(!run.results.contains_key(&one), "{kind}: it waits for the genuine message");
         run.expire();
         let peer = run.committee.node(2);
         // If only T2 is lost the peer has voted, so it is not silent.

@@ -36,10 +36,9 @@ fn fields(kind: Kind, signers: usize) -> Vec<Field> {
     type Part = (&'static str, usize, Holds);
     let three = signers > 2;
     let (head, list): (&[Part], &[Part]) = match kind {
-        Kind::EcdsaCommit if three => (
-            &[("n", 32, Bytes), ("com", 32, Bytes)],
-            &[("cz", 32, Bytes)],
-        ),
+        Kind::EcdsaCommit if three => {
+            (&[("n", 32, Bytes), ("com", 32, Bytes)], &[("cz", 32, Bytes)])
+        }
         Kind::EcdsaCommit => (&[("n", 32, Bytes), ("com", 32, Bytes)], &[]),
         Kind::EcdsaExtend => {
             let parts: &[Part] = &[
@@ -52,12 +51,7 @@ fn fields(kind: Kind, signers: usize) -> Vec<Field> {
             (&parts[..if three { 5 } else { 4 }], &[])
         }
         Kind::EcdsaMultiply => (
-            &[
-                ("echo", 32, Bytes),
-                ("Q", 73_728, Scalar),
-                ("hu", 32, Bytes),
-                ("v", 32, Scalar),
-            ],
+            &[("echo", 32, Bytes), ("Q", 73_728, Scalar), ("hu", 32, Bytes), ("v", 32, Scalar)],
             &[],
         ),
         Kind::EcdsaOpen => {
@@ -70,24 +64,13 @@ fn fields(kind: Kind, signers: usize) -> Vec<Field> {
                 ("Z", 33, Point),
             ];
             (
-                &[
-                    ("hreq", 32, Bytes),
-                    ("echo", 32, Bytes),
-                    ("R", 33, Point),
-                    ("rho", 32, Bytes),
-                ],
+                &[("hreq", 32, Bytes), ("echo", 32, Bytes), ("R", 33, Point), ("rho", 32, Bytes)],
                 &list[..if three { 6 } else { 4 }],
             )
         }
-        Kind::EcdsaRespond => (
-            &[
-                ("u", 32, Scalar),
-                ("w", 32, Scalar),
-                ("echo", 32, Bytes),
-                ("R", 33, Point),
-            ],
-            &[],
-        ),
+        Kind::EcdsaRespond => {
+            (&[("u", 32, Scalar), ("w", 32, Scalar), ("echo", 32, Bytes), ("R", 33, Point)], &[])
+        }
         kind => panic!("{kind} is no message of a signature"),
     };
     let lists = (1..signers).flat_map(|_| list);
@@ -95,12 +78,7 @@ fn fields(kind: Kind, signers: usize) -> Vec<Field> {
     head.iter()
         .chain(lists)
         .map(|(name, len, holds)| {
-            let field = Field {
-                name,
-                start,
-                len: *len,
-                holds: *holds,
-            };
+            let field = Field { name, start, len: *len, holds: *holds };
             start += len;
             field
         })
@@ -157,19 +135,11 @@ impl Stage {
         let path = DerivationPath::new([5]).unwrap();
         let request = signers.request(&set, &path, &Payload::Sha256(b"matrix"));
         let cheater = *set.first().unwrap();
-        Self {
-            signers,
-            set,
-            cheater,
-            request,
-        }
+        Self { signers, set, cheater, request }
     }
 
     fn honest(&self) -> impl Iterator<Item = NodeId> {
-        self.set
-            .iter()
-            .copied()
-            .filter(|node| *node != self.cheater)
+        self.set.iter().copied().filter(|node| *node != self.cheater)
     }
 
     /// The cheater signs a changed body.
@@ -200,10 +170,7 @@ impl Stage {
             }
             vec![letter]
         });
-        results
-            .into_iter()
-            .filter(|(node, _)| *node != self.cheater)
-            .collect()
+        results.into_iter().filter(|(node, _)| *node != self.cheater).collect()
     }
 
     /// Runs the online rounds in which the cheater changes a field of its opening or response for everybody else; what honest nodes
@@ -214,10 +181,8 @@ impl Stage {
         let roster = &self.signers.committee.roster;
         let (mut states, mut openings) = (BTreeMap::new(), BTreeMap::new());
         for (number, (node, entry)) in (0_u64..).zip(entries) {
-            let (state, opening) = self
-                .signers
-                .open(&node, entry, &self.request, &mut rng(number))
-                .unwrap();
+            let (state, opening) =
+                self.signers.open(&node, entry, &self.request, &mut rng(number)).unwrap();
             states.insert(node, state);
             openings.insert(node, opening);
         }
@@ -248,16 +213,8 @@ impl Stage {
 
     /// No honest node is accused, no setup between honest nodes is poisoned, and what is called proven is.
     fn check_justice(&self, error: &Error) {
-        assert!(
-            error
-                .culprits()
-                .iter()
-                .all(|culprit| *culprit == self.cheater),
-            "{error:?}"
-        );
-        let Error::Aborted(abort) = error else {
-            panic!("every change ends a session: {error:?}")
-        };
+        assert!(error.culprits().iter().all(|culprit| *culprit == self.cheater), "{error:?}");
+        let Error::Aborted(abort) = error else { panic!("every change ends a session: {error:?}") };
         assert!(abort.poisons().is_none_or(|peer| peer == self.cheater));
         for (culprit, strength) in &abort.culprits {
             if *strength == Strength::Transferable {
@@ -323,12 +280,7 @@ fn expected(kind: Kind, field: &Field, change: Change) -> Outcome {
     }
 }
 
-const CHANGES: [Change; 4] = [
-    Change::Other,
-    Change::Invalid,
-    Change::Shorter,
-    Change::Longer,
-];
+const CHANGES: [Change; 4] = [Change::Other, Change::Invalid, Change::Shorter, Change::Longer];
 
 fn changes(field: &Field) -> impl Iterator<Item = Change> {
     // Lengths are of the whole body: once is enough.
@@ -358,9 +310,7 @@ fn a17_a27_a28_a42_every_field_of_preprocessing_is_checked_and_only_its_author_n
                         .collect();
                     assert!(!errors.is_empty(), "nobody noticed: {what}");
                     assert!(
-                        results
-                            .values()
-                            .all(|result| !matches!(result, Some(Ok(_)))),
+                        results.values().all(|result| !matches!(result, Some(Ok(_)))),
                         "an entry came of it: {what}"
                     );
                     let mut worst = Outcome::Nobody;
@@ -420,10 +370,7 @@ fn a10_a19_a_change_that_one_signer_sees_never_sets_honest_signers_against_each_
                         stage.check_justice(error);
                     }
                 }
-                assert!(
-                    !results.values().all(|result| matches!(result, Some(Ok(_)))),
-                    "{field:?}"
-                );
+                assert!(!results.values().all(|result| matches!(result, Some(Ok(_)))), "{field:?}");
             }
         }
     }
@@ -444,15 +391,10 @@ fn a10_two_signed_commitments_convict_their_author() {
         }
         vec![letter]
     });
-    let Some(Err(error)) = &results[&victim] else {
-        panic!("two commitments were taken")
-    };
+    let Some(Err(error)) = &results[&victim] else { panic!("two commitments were taken") };
     stage.check_justice(error);
     let message = Kind::EcdsaCommit;
-    assert_eq!(
-        fault(error),
-        (&Fault::Equivocated { message }, Outcome::Proven)
-    );
+    assert_eq!(fault(error), (&Fault::Equivocated { message }, Outcome::Proven));
 }
 
 #[test]
@@ -467,10 +409,7 @@ fn a19_two_private_messages_are_no_evidence_and_the_first_counts() {
             }
             vec![letter]
         });
-        assert!(
-            results.values().all(|result| matches!(result, Some(Ok(_)))),
-            "{kind}"
-        );
+        assert!(results.values().all(|result| matches!(result, Some(Ok(_)))), "{kind}");
     }
 }
 
@@ -484,12 +423,9 @@ fn a19_a_relay_that_changes_repeats_or_misdirects_poisons_nobody() {
             number += 1;
             let mut letters = Vec::new();
             // A changed byte anywhere, a cut, a longer one, another sender's name, another receiver, then twice the original.
-            for place in [
-                0,
-                letter.bytes.len() / 2,
-                letter.bytes.len() - 1,
-                number % letter.bytes.len(),
-            ] {
+            for place in
+                [0, letter.bytes.len() / 2, letter.bytes.len() - 1, number % letter.bytes.len()]
+            {
                 let mut changed = letter.clone();
                 changed.bytes[place] ^= 0x40;
                 letters.push(changed);
@@ -499,22 +435,13 @@ fn a19_a_relay_that_changes_repeats_or_misdirects_poisons_nobody() {
                 [&letter.bytes[..], &[0]].concat(),
                 Vec::new(),
             ] {
-                letters.push(Letter {
-                    bytes,
-                    ..letter.clone()
-                });
+                letters.push(Letter { bytes, ..letter.clone() });
             }
             for node in &nodes {
-                letters.push(Letter {
-                    from: *node,
-                    ..letter.clone()
-                });
+                letters.push(Letter { from: *node, ..letter.clone() });
                 let kind = stage.kind(&letter.bytes);
                 if kind != Kind::EcdsaCommit && *node != letter.to {
-                    letters.push(Letter {
-                        to: *node,
-                        ..letter.clone()
-                    });
+                    letters.push(Letter { to: *node, ..letter.clone() });
                 }
             }
             letters.extend([letter.clone(), letter]);
@@ -548,10 +475,7 @@ fn a38_order_of_arrival_does_not_matter() {
             }
             vec![letter]
         });
-        let ended = results
-            .values()
-            .filter(|result| matches!(result, Some(Ok(_))))
-            .count();
+        let ended = results.values().filter(|result| matches!(result, Some(Ok(_)))).count();
         if waiting.is_none() {
             assert_eq!(ended, 3, "letter {held} was late");
             late += 1;
@@ -579,9 +503,7 @@ fn a40_records_of_another_generation_are_stale_not_poison() {
     });
     for (node, result) in results {
         let peer = *stage.set.iter().find(|other| **other != node).unwrap();
-        let Some(Err(error)) = result else {
-            panic!("a stale setup was used")
-        };
+        let Some(Err(error)) = result else { panic!("a stale setup was used") };
         assert_eq!(fault(&error), (&Fault::StalePair { peer }, Outcome::Nobody));
     }
 }
@@ -592,22 +514,13 @@ fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
         let stage = Stage::new(threshold);
         let path = DerivationPath::new([5]).unwrap();
         let mut sharing = stage.signers.public.encode();
-        let other_message = stage
-            .signers
-            .request(&stage.set, &path, &Payload::Sha256(b"other"));
-        let other_hash = stage
-            .signers
-            .request(&stage.set, &path, &Payload::Keccak256(b"matrix"));
+        let other_message = stage.signers.request(&stage.set, &path, &Payload::Sha256(b"other"));
+        let other_hash = stage.signers.request(&stage.set, &path, &Payload::Keccak256(b"matrix"));
         let root = DerivationPath::new([]).unwrap();
-        let other_path = stage
-            .signers
-            .request(&stage.set, &root, &Payload::Sha256(b"matrix"));
+        let other_path = stage.signers.request(&stage.set, &root, &Payload::Sha256(b"matrix"));
         // Another sharing of the same key: the same shares, under another name.
         let old = [0x5A; 32];
-        let place = sharing
-            .windows(32)
-            .position(|window| window == old)
-            .unwrap();
+        let place = sharing.windows(32).position(|window| window == old).unwrap();
         sharing[place] ^= 1;
         let other = quorate_core::keys::PublicKeyPackage::decode(&sharing).unwrap();
         let id = quorate_core::id::RequestId::from_bytes([3; 32]);
@@ -615,24 +528,15 @@ fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
         let other_sharing = SigningRequest::new(&other, &stage.set, &path, &payload, id).unwrap();
         assert_ne!(other_sharing.name(), stage.request.name());
         let (node, entry) = stage.signers.preprocess(&stage.set, 1).pop_first().unwrap();
-        let stale = stage
-            .signers
-            .open(&node, entry, &other_sharing, &mut rng(1));
-        assert!(matches!(
-            stale,
-            Err(Error::Misuse(quorate_core::Misuse::SharingMismatch { .. }))
-        ));
+        let stale = stage.signers.open(&node, entry, &other_sharing, &mut rng(1));
+        assert!(matches!(stale, Err(Error::Misuse(quorate_core::Misuse::SharingMismatch { .. }))));
         for request in [other_message, other_hash, other_path] {
             assert_ne!(request.name(), stage.request.name());
             let entries = stage.signers.preprocess(&stage.set, 1);
             let roster = &stage.signers.committee.roster;
             let (mut states, mut openings) = (Vec::new(), Vec::new());
             for (node, entry) in entries {
-                let request = if node == stage.cheater {
-                    &request
-                } else {
-                    &stage.request
-                };
+                let request = if node == stage.cheater { &request } else { &stage.request };
                 let opened = stage.signers.open(&node, entry, request, &mut rng(1));
                 let (state, opening) = opened.unwrap();
                 states.push((node, state));
@@ -653,23 +557,16 @@ fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
 fn a35_inconsistent_masks_give_no_signature_and_name_nobody() {
     // The one value of an opening that nothing checks before the end: a signer that lies about it consistently.
     let stage = Stage::new(3);
-    let psi = fields(Kind::EcdsaOpen, 3)
-        .into_iter()
-        .find(|field| field.name == "psi")
-        .unwrap();
-    let echo = fields(Kind::EcdsaRespond, 3)
-        .into_iter()
-        .find(|field| field.name == "echo")
-        .unwrap();
+    let psi = fields(Kind::EcdsaOpen, 3).into_iter().find(|field| field.name == "psi").unwrap();
+    let echo =
+        fields(Kind::EcdsaRespond, 3).into_iter().find(|field| field.name == "echo").unwrap();
     let roster = &stage.signers.committee.roster;
     let entries = stage.signers.preprocess(&stage.set, 1);
     let name = entries.values().next().unwrap().name();
     let (mut states, mut openings) = (BTreeMap::new(), BTreeMap::new());
     for (node, entry) in entries {
-        let (state, opening) = stage
-            .signers
-            .open(&node, entry, &stage.request, &mut rng(1))
-            .unwrap();
+        let (state, opening) =
+            stage.signers.open(&node, entry, &stage.request, &mut rng(1)).unwrap();
         states.insert(node, state);
         openings.insert(node, opening);
     }
@@ -680,11 +577,7 @@ fn a35_inconsistent_masks_give_no_signature_and_name_nobody() {
     let mut responses = BTreeMap::new();
     for (node, state) in states {
         let identity = stage.signers.committee.identity_of(&node);
-        let view = if node == stage.cheater {
-            &original
-        } else {
-            &shown
-        };
+        let view = if node == stage.cheater { &original } else { &shown };
         responses.insert(node, state.respond(roster, identity, view).unwrap());
     }
     // The cheater vouches for what it has sent.
@@ -711,10 +604,8 @@ fn a36_responses_of_two_signatures_do_not_mix() {
         let name = entries.values().next().unwrap().name();
         let (mut states, mut openings) = (Vec::new(), Vec::new());
         for (node, entry) in entries {
-            let (state, opening) = stage
-                .signers
-                .open(&node, entry, &stage.request, &mut rng(1))
-                .unwrap();
+            let (state, opening) =
+                stage.signers.open(&node, entry, &stage.request, &mut rng(1)).unwrap();
             states.push((node, state));
             openings.push(opening);
         }
@@ -725,11 +616,7 @@ fn a36_responses_of_two_signatures_do_not_mix() {
         }
         runs.push((name, openings, responses));
     }
-    let [
-        (name, openings, responses),
-        (_, other_openings, other_responses),
-    ] = &runs[..]
-    else {
+    let [(name, openings, responses), (_, other_openings, other_responses)] = &runs[..] else {
         panic!("two runs")
     };
     let combine = |openings: &[Vec<u8>], responses: &[Vec<u8>]| {
@@ -739,10 +626,7 @@ fn a36_responses_of_two_signatures_do_not_mix() {
     for (openings, responses) in [
         (openings, other_responses),
         (other_openings, responses),
-        (
-            openings,
-            &vec![responses[0].clone(), other_responses[1].clone()],
-        ),
+        (openings, &vec![responses[0].clone(), other_responses[1].clone()]),
     ] {
         let error = combine(openings, responses).unwrap_err();
         assert!(matches!(fault(&error).0, Fault::RequestMismatch { .. }));
@@ -754,10 +638,7 @@ fn a36_responses_of_two_signatures_do_not_mix() {
         openings.clone(),
     ] {
         let error = combine(openings, &responses).unwrap_err();
-        assert!(
-            matches!(error, Error::Misuse(_) | Error::Rejected(_)),
-            "{error:?}"
-        );
+        assert!(matches!(error, Error::Misuse(_) | Error::Rejected(_)), "{error:?}");
     }
 }
 
@@ -774,19 +655,14 @@ fn every_body_has_the_length_of_the_catalogue() {
             let envelope = Envelope::open(roster, bytes).unwrap();
             assert_eq!(envelope.body().len(), len(envelope.header().kind));
             let broadcast = envelope.header().to == Recipient::Everyone;
-            let private = matches!(
-                envelope.header().kind,
-                Kind::EcdsaExtend | Kind::EcdsaMultiply
-            );
+            let private = matches!(envelope.header().kind, Kind::EcdsaExtend | Kind::EcdsaMultiply);
             assert!(broadcast != private);
         };
         let results = stage.signers.preprocess_with(&stage.set, 1, |letter| {
             check(&letter.bytes);
             vec![letter]
         });
-        let entries = results
-            .into_iter()
-            .map(|(node, result)| (node, result.unwrap().unwrap()));
+        let entries = results.into_iter().map(|(node, result)| (node, result.unwrap().unwrap()));
         let each = |_: &NodeId, messages: Vec<Vec<u8>>| {
             messages.iter().for_each(|bytes| check(bytes));
             messages
@@ -795,10 +671,7 @@ fn every_body_has_the_length_of_the_catalogue() {
             messages.iter().for_each(|bytes| check(bytes));
             messages
         };
-        stage
-            .signers
-            .sign_with(entries.collect(), &stage.request, each, last)
-            .unwrap();
+        stage.signers.sign_with(entries.collect(), &stage.request, each, last).unwrap();
     }
 }
 
@@ -814,12 +687,8 @@ fn two_signed_openings_convict_their_author() {
         openings
     };
     let entries = stage.signers.preprocess(&stage.set, 1);
-    let end = stage
-        .signers
-        .sign_with(entries, &stage.request, show, |responses| responses);
-    let Err((Some(_), Error::Aborted(abort))) = end else {
-        panic!("{end:?}")
-    };
+    let end = stage.signers.sign_with(entries, &stage.request, show, |responses| responses);
+    let Err((Some(_), Error::Aborted(abort))) = end else { panic!("{end:?}") };
     let verdict = evidence::verify(&committee.roster, &abort.evidence.unwrap().encode());
     let message = Kind::EcdsaOpen;
     assert_eq!(verdict, Ok((stage.cheater, Fault::Equivocated { message })));

@@ -26,16 +26,9 @@ const BYSTANDERS: [u16; 2] = [1, 3];
 const OVERDUE: u8 = 1;
 const FAILED: u8 = 2;
 
-const DKG: [Kind; 3] = [
-    Kind::DkgReply,
-    Kind::DkgTrialExtension,
-    Kind::DkgTrialMultiply,
-];
-const RESHARE: [Kind; 3] = [
-    Kind::ReshareReply,
-    Kind::ReshareTrialExtension,
-    Kind::ReshareTrialMultiply,
-];
+const DKG: [Kind; 3] = [Kind::DkgReply, Kind::DkgTrialExtension, Kind::DkgTrialMultiply];
+const RESHARE: [Kind; 3] =
+    [Kind::ReshareReply, Kind::ReshareTrialExtension, Kind::ReshareTrialMultiply];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Tampering {
@@ -65,18 +58,12 @@ fn key_generation(purpose: Purpose) -> Run<KeyGeneration> {
 
 fn committee_of(world: &World) -> Committee {
     let identities = world.nodes.values().map(|node| Arc::clone(&node.identity));
-    Committee {
-        identities: identities.collect(),
-        roster: world.roster(&[1, 2, 3, 4]),
-    }
+    Committee { identities: identities.collect(), roster: world.roster(&[1, 2, 3, 4]) }
 }
 
 /// Node 1 only deals, so it has no pair setups of its own.
 fn reshare(world: &mut World) -> Run<Resharing> {
-    Run {
-        committee: committee_of(world),
-        stage: batch::begin(world, 1).1.swap_remove(0),
-    }
+    Run { committee: committee_of(world), stage: batch::begin(world, 1).1.swap_remove(0) }
 }
 
 fn header(committee: &Committee, flight: &Flight) -> Header {
@@ -113,9 +100,7 @@ fn reported(committee: &Committee, reporter: u16, peer: u16) -> Error {
 
 /// The two nodes that an error at `me` names. Only a message that does not decode accuses its sender.
 fn named_pair(me: NodeId, error: &Error) -> BTreeSet<NodeId> {
-    let Error::Aborted(abort) = error else {
-        panic!("no pair is named: {error:?}")
-    };
+    let Error::Aborted(abort) = error else { panic!("no pair is named: {error:?}") };
     assert!(abort.poisons().is_none() && abort.evidence.is_none());
     match (&abort.fault, &abort.culprits[..]) {
         (Fault::PairSetupFailed { peer } | Fault::StalePair { peer }, [])
@@ -173,13 +158,8 @@ impl<S: Session> Run<S> {
     /// A report that the cheat signs for one receiver.
     fn report(&self, session: SessionId, body: &[u8], to: u16) -> Flight {
         let from = self.committee.node(CHEAT);
-        let header = Header {
-            kind: Kind::PairReport,
-            session,
-            round: 1,
-            from,
-            to: Recipient::Everyone,
-        };
+        let header =
+            Header { kind: Kind::PairReport, session, round: 1, from, to: Recipient::Everyone };
         Flight {
             from,
             to: self.committee.node(to),
@@ -217,10 +197,7 @@ fn unchanged(_: &Committee, flight: Flight) -> Vec<Flight> {
 }
 
 fn check_every_message<S: Session>(kinds: [Kind; 3], mut start: impl FnMut() -> Run<S>) {
-    for (kind, how) in kinds
-        .into_iter()
-        .flat_map(|kind| TAMPERINGS.map(|how| (kind, how)))
-    {
+    for (kind, how) in kinds.into_iter().flat_map(|kind| TAMPERINGS.map(|how| (kind, how))) {
         let mut run = start();
         run.finish(|committee, flight| tamper(committee, flight, kind, how));
         run.assert_pair_named(&format!("{kind} {how:?}"));
@@ -305,17 +282,10 @@ fn a_bad_pair_message_names_the_pair_in_an_import() {
             KeyGeneration::import(setup, known, identity(number), rng, 0, TIMEOUT_MS).unwrap();
         stage.enter(committee.node(number), session, step);
     }
-    while let Some(flight) = dealing
-        .network
-        .pop_front()
-        .or_else(|| stage.network.pop_front())
-    {
+    while let Some(flight) = dealing.network.pop_front().or_else(|| stage.network.pop_front()) {
         for flight in tamper(&committee, flight, DKG[2], Tampering::Corrupt) {
-            let _in_the_results = if flight.to == dealer {
-                dealing.deliver(flight)
-            } else {
-                stage.deliver(flight)
-            };
+            let _in_the_results =
+                if flight.to == dealer { dealing.deliver(flight) } else { stage.deliver(flight) };
         }
     }
     let expected = Some(reported(&committee, VICTIM, CHEAT));
@@ -329,9 +299,7 @@ fn a_bad_pair_message_names_the_pair_in_an_import() {
 fn a_false_reuse_flag_names_the_pair() {
     fn check<S: Session>(mut run: Run<S>, kind: Kind, peers: &[u16]) {
         let victim = run.committee.node(VICTIM);
-        let before = peers
-            .iter()
-            .filter(|peer| run.committee.node(**peer) < victim);
+        let before = peers.iter().filter(|peer| run.committee.node(**peer) < victim);
         let flag = 96 + 37 * before.count() + 4;
         run.finish(|committee, mut flight| {
             if flight.from == committee.node(CHEAT) && header(committee, &flight).kind == kind {
@@ -454,9 +422,7 @@ fn a_node_that_stops_during_its_setups_is_still_listed_as_silent() {
 fn a_false_report_to_one_node_names_the_pair_everywhere() {
     let mut run = key_generation(Purpose::Ecdsa);
     let (_, session) = run.hold(|committee, flight| {
-        [DKG[2], Kind::DkgRound3]
-            .iter()
-            .any(|kind| is(committee, flight, *kind, CHEAT, 1))
+        [DKG[2], Kind::DkgRound3].iter().any(|kind| is(committee, flight, *kind, CHEAT, 1))
     });
     let report = run.report(session, &run.body(FAILED, VICTIM), 1);
     run.stage.network.push_back(report);
@@ -488,15 +454,11 @@ fn a_false_report_leaves_a_certified_share_usable() {
     let mut run = key_generation(Purpose::Ecdsa);
     let (_, session) =
         run.hold(|committee, flight| is(committee, flight, Kind::DkgRound3, CHEAT, 1));
-    let ended = run
-        .stage
-        .deliver(run.report(session, &run.body(FAILED, 1), 1));
+    let ended = run.stage.deliver(run.report(session, &run.body(FAILED, 1), 1));
     assert_eq!(ended, Err(reported(&run.committee, CHEAT, 1)));
     let certified = run.stage.results[&run.committee.node(3)].as_ref().unwrap();
     let pending = Pending::dangerous_from_bytes(run.stored_share(1).unwrap()).unwrap();
-    let finished = pending
-        .finish(certified.certificate.parts().values())
-        .unwrap();
+    let finished = pending.finish(certified.certificate.parts().values()).unwrap();
     assert_eq!(finished.share.public(), certified.share.public());
     assert_eq!(finished.pairs.len(), 3);
 }
@@ -544,10 +506,7 @@ fn an_invalid_report_is_rejected() {
         }
         for (at, flight) in invalid.into_iter().enumerate() {
             let result = run.stage.deliver(flight);
-            assert!(
-                matches!(result, Err(Error::Rejected(_))),
-                "{at}: {result:?}"
-            );
+            assert!(matches!(result, Err(Error::Rejected(_))), "{at}: {result:?}");
         }
         run.stage.network.extend(votes);
         run.deliver(unchanged);

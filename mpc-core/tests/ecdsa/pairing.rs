@@ -34,22 +34,13 @@ fn start(seed: u64, last: [u32; 2]) -> Simulator {
         for (of, record) in [one, other].into_iter().zip(records) {
             let peer = record.peer();
             let live = Some(Arc::new(record));
-            let status = PairStatus {
-                last_generation: 1,
-                live,
-            };
+            let status = PairStatus { last_generation: 1, live };
             pairs.entry(node(of)).or_default().insert(peer, status);
         }
     }
     for (of, peer, last_generation) in [(1, 3, last[0]), (3, 1, last[1])] {
-        let status = PairStatus {
-            last_generation,
-            live: None,
-        };
-        pairs
-            .entry(node(of))
-            .or_default()
-            .insert(node(peer), status);
+        let status = PairStatus { last_generation, live: None };
+        pairs.entry(node(of)).or_default().insert(node(peer), status);
     }
     Simulator::start_paired(committee, Purpose::Ecdsa, 2, seed, pairs)
 }
@@ -84,14 +75,8 @@ fn cheated(kind: Kind, only: Option<u16>, change: impl Fn(&mut Vec<u8>)) -> Simu
 }
 
 fn abort(run: &Simulator, index: u16) -> &Abort {
-    let Error::Aborted(abort) = run.error(index) else {
-        panic!("{:?}", run.error(index))
-    };
-    assert_eq!(
-        abort.poisons(),
-        None,
-        "nothing of a new setup was ever used"
-    );
+    let Error::Aborted(abort) = run.error(index) else { panic!("{:?}", run.error(index)) };
+    assert_eq!(abort.poisons(), None, "nothing of a new setup was ever used");
     abort
 }
 
@@ -145,10 +130,7 @@ fn a24_offers_are_broadcast_and_convict() {
     let equivocated = Fault::Equivocated { message: kind };
     for (bytes, fault) in [
         (vec![0; 32], malformed(kind, "offer", Problem::Identity)),
-        (
-            vec![0xFF; 32],
-            malformed(kind, "offer", Problem::NotOnCurve),
-        ),
+        (vec![0xFF; 32], malformed(kind, "offer", Problem::NotOnCurve)),
         // The cheat goes on with its own, so its echo exposes two versions.
         (negated(&own[offer.clone()]), equivocated.clone()),
         (old[offer.clone()].to_vec(), equivocated.clone()),
@@ -203,9 +185,7 @@ fn a_generation_that_cannot_be_followed_is_refused() {
     let mut run = start(1, [u32::MAX - 1, u32::MAX - 5]);
     run.run();
     for index in [1, 3] {
-        let [pair] = &run.output(index).pairs[..] else {
-            panic!("one setup is made")
-        };
+        let [pair] = &run.output(index).pairs[..] else { panic!("one setup is made") };
         assert_eq!(pair.generation(), u32::MAX);
     }
 }
@@ -268,11 +248,8 @@ fn every_field_of_the_trial() {
     let message = Kind::DkgRound1;
     let unsupported = Fault::EchoUnsupported { message };
     check(Kind::DkgTrialMultiply, 0, Some(unsupported));
-    let changes: [Change<'_>; 3] = [
-        &|body| body.truncate(body.len() - 1),
-        &|body| body.push(0),
-        &|body| body.clear(),
-    ];
+    let changes: [Change<'_>; 3] =
+        [&|body| body.truncate(body.len() - 1), &|body| body.push(0), &|body| body.clear()];
     for kind in [Kind::DkgTrialExtension, Kind::DkgTrialMultiply] {
         for change in changes {
             let run = cheated(kind, Some(1), change);
@@ -344,15 +321,9 @@ fn a61_repeated_and_foreign_messages_change_nothing() {
     // The same letter at another address, and through a party that did not write it.
     let mut other = start(1, [0; 2]);
     let letter = replies.swap_remove(0);
-    let refused = other.deliver(Flight {
-        to: two,
-        ..letter.clone()
-    });
+    let refused = other.deliver(Flight { to: two, ..letter.clone() });
     assert_eq!(refused, Err(Rejection::WrongRecipient.into()));
-    let refused = other.deliver(Flight {
-        from: two,
-        ..letter
-    });
+    let refused = other.deliver(Flight { from: two, ..letter });
     assert_eq!(refused, Err(Rejection::WrongSender.into()));
     assert!(!other.results.contains_key(&one));
 }

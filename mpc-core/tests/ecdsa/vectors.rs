@@ -115,10 +115,7 @@ impl<'a> Case<'a> {
             threshold,
             chain_code: record.array("chain_code"),
         };
-        let points = PublicPoints {
-            group_key: point("group_key"),
-            verifying_shares,
-        };
+        let points = PublicPoints { group_key: point("group_key"), verifying_shares };
         let public = PublicKeyPackage::new(facts, roster.by_index().collect(), points).unwrap();
         let signers = record.text("signers").split(' ');
         Self {
@@ -136,10 +133,7 @@ impl<'a> Case<'a> {
     }
 
     fn set(&self) -> BTreeSet<NodeId> {
-        self.signers
-            .iter()
-            .map(|number| self.node(*number))
-            .collect()
+        self.signers.iter().map(|number| self.node(*number)).collect()
     }
 
     fn setup(&self, me: u16) -> Setup {
@@ -203,14 +197,9 @@ impl<'a> Case<'a> {
         while let Some((from, letter)) = letters.pop_front() {
             self.compare(&letter.bytes);
             compared += 1;
-            let Recipient::One(to) = letter.to else {
-                panic!("every message is addressed")
-            };
+            let Recipient::One(to) = letter.to else { panic!("every message is addressed") };
             let (number, run) = runs.get_mut(&to).unwrap();
-            let inbound = Inbound {
-                from: self.node(from),
-                bytes: letter.bytes,
-            };
+            let inbound = Inbound { from: self.node(from), bytes: letter.bytes };
             let effects = carry_out(run.handle(inbound, 1).unwrap());
             letters.extend(effects.send.into_iter().map(|sent| (*number, sent)));
             if let Some(entry) = effects.output {
@@ -237,11 +226,7 @@ fn every_message_of_a_signature_matches_the_model() {
         let case = Case::new(&vectors, record);
         let (entries, compared) = case.preprocess();
         let peers = case.signers.len() - 1;
-        assert_eq!(
-            compared,
-            case.signers.len() * peers * 3,
-            "P1B, P1P and P2 to every peer"
-        );
+        assert_eq!(compared, case.signers.len() * peers * 3, "P1B, P1P and P2 to every peer");
         assert_eq!(entries.len(), case.signers.len());
 
         let path = record.text("path").parse().unwrap();
@@ -284,10 +269,7 @@ fn every_message_of_a_signature_matches_the_model() {
         let signature =
             ecdsa::combine(&case.roster, &request, &name, &openings, &responses).unwrap();
         assert_eq!(signature.to_bytes()[..], record.bytes("signature"));
-        assert_eq!(
-            u16::from(signature.recovery_id()),
-            number(record, "recovery_id")
-        );
+        assert_eq!(u16::from(signature.recovery_id()), number(record, "recovery_id"));
         verify(&request, &signature);
     }
     assert_eq!(signatures, 4);

@@ -18,18 +18,13 @@ fn from_der(bytes: &[u8]) -> Option<[u8; 64]> {
             _ => return None,
         };
         let mut number = [0; 32];
-        number
-            .get_mut(32_usize.checked_sub(digits.len())?..)?
-            .copy_from_slice(digits);
+        number.get_mut(32_usize.checked_sub(digits.len())?..)?.copy_from_slice(digits);
         Some((number, rest))
     }
     let [0x30, len, rest @ ..] = bytes else {
         return None;
     };
-    let (r, rest) = integer(
-        rest.get(..)
-            .filter(|rest| rest.len() == usize::from(*len))?,
-    )?;
+    let (r, rest) = integer(rest.get(..).filter(|rest| rest.len() == usize::from(*len))?)?;
     let (s, rest) = integer(rest)?;
     let mut both = [0; 64];
     both[..32].copy_from_slice(&r);
@@ -49,28 +44,17 @@ fn a37_wycheproof_ecdsa_bitcoin() {
         let valid = signature.is_some_and(|signature| {
             verify::ecdsa_verify(&case.bytes("public"), &digest, &signature)
         });
-        assert_eq!(
-            valid.to_string(),
-            case.text("valid"),
-            "case {}",
-            case.text("case")
-        );
+        assert_eq!(valid.to_string(), case.text("valid"), "case {}", case.text("case"));
         accepted += usize::from(valid);
     }
     assert_eq!(accepted, 162);
-    assert!(
-        numbers > 220,
-        "{numbers} cases are about numbers and not about their encoding"
-    );
+    assert!(numbers > 220, "{numbers} cases are about numbers and not about their encoding");
 }
 
 #[test]
 fn a37_numbers_out_of_range_and_keys_that_are_none_are_refused() {
     let records = Record::parse(include_str!("../vectors/wycheproof_ecdsa_bitcoin.txt"));
-    let good = records
-        .iter()
-        .find(|case| case.text("valid") == "true")
-        .unwrap();
+    let good = records.iter().find(|case| case.text("valid") == "true").unwrap();
     let signature = from_der(&good.bytes("signature")).unwrap();
     let (key, digest) = (good.bytes("public"), body_digest(&good.bytes("message")));
     assert!(verify::ecdsa_verify(&key, &digest, &signature));
@@ -84,13 +68,7 @@ fn a37_numbers_out_of_range_and_keys_that_are_none_are_refused() {
     let mut other = digest;
     other[0] ^= 1;
     assert!(!verify::ecdsa_verify(&key, &other, &signature));
-    for key in [
-        vec![],
-        vec![0],
-        vec![0; 33],
-        vec![2; 32],
-        [&[4], &key[1..]].concat(),
-    ] {
+    for key in [vec![], vec![0], vec![0; 33], vec![2; 32], [&[4], &key[1..]].concat()] {
         assert!(!verify::ecdsa_verify(&key, &digest, &signature));
     }
 }

@@ -48,13 +48,7 @@ impl Committee {
         let polynomial = SecretPolynomial::<G>::random(threshold, &mut rng(seed));
         let secrets =
             (1..=parties).map(|number| (index(number), polynomial.evaluate(index(number))));
-        Self::with(
-            purpose,
-            threshold,
-            seed,
-            polynomial.commit().constant(),
-            secrets.collect(),
-        )
+        Self::with(purpose, threshold, seed, polynomial.commit().constant(), secrets.collect())
     }
 
     /// A key that somebody else shared out.
@@ -66,10 +60,8 @@ impl Committee {
         secrets: BTreeMap<PartyIndex, SecretScalar<G>>,
     ) -> Self {
         let mut rng = rng(seed ^ 0x5eed);
-        let identities: BTreeMap<_, _> = secrets
-            .keys()
-            .map(|index| (*index, IdentityKey::generate(&mut rng)))
-            .collect();
+        let identities: BTreeMap<_, _> =
+            secrets.keys().map(|index| (*index, IdentityKey::generate(&mut rng))).collect();
         let member = |(index, identity): (&PartyIndex, &IdentityKey)| Member {
             index: *index,
             identity: identity.public(),
@@ -85,24 +77,14 @@ impl Committee {
             threshold,
             chain_code: [0; 32],
         };
-        let verifying_shares = secrets
-            .iter()
-            .map(|(index, secret)| (*index, secret.mul_base()))
-            .collect();
-        let points = PublicPoints {
-            group_key,
-            verifying_shares,
-        };
+        let verifying_shares =
+            secrets.iter().map(|(index, secret)| (*index, secret.mul_base())).collect();
+        let points = PublicPoints { group_key, verifying_shares };
         let public = PublicKeyPackage::new(facts, roster.by_index().collect(), points).unwrap();
         let shares = secrets.into_iter();
         let shares = shares
             .map(|(index, secret)| (index, KeyShare::new(public.clone(), index, secret).unwrap()));
-        Self {
-            roster,
-            identities,
-            shares: shares.collect(),
-            public,
-        }
+        Self { roster, identities, shares: shares.collect(), public }
     }
 
     pub(crate) fn share(&self, number: u16) -> &KeyShare {
@@ -114,10 +96,7 @@ impl Committee {
         &self,
         signers: &[u16],
         seed: u64,
-    ) -> (
-        BTreeMap<PartyIndex, Nonces>,
-        BTreeMap<PartyIndex, Commitment>,
-    ) {
+    ) -> (BTreeMap<PartyIndex, Nonces>, BTreeMap<PartyIndex, Commitment>) {
         let mut rng = rng(seed);
         let (mut nonces, mut commitments) = (BTreeMap::new(), BTreeMap::new());
         for number in signers {
@@ -140,10 +119,7 @@ impl Committee {
             let package = Package::new(self.shares[&index].public(), commitments.clone(), request)?;
             shares.insert(index, frost::sign(nonces, &self.shares[&index], &package)?);
         }
-        Ok((
-            Package::new(&self.public, commitments.clone(), request)?,
-            shares,
-        ))
+        Ok((Package::new(&self.public, commitments.clone(), request)?, shares))
     }
 
     /// A whole signature.
@@ -156,10 +132,7 @@ impl Committee {
         let (nonces, commitments) = self.commit(signers, seed);
         let (package, shares) = self.respond(nonces, &commitments, request)?;
         let signature = frost::aggregate(&package, &shares)?;
-        assert!(
-            accepts(&package, &signature),
-            "the library refuses what aggregate returned"
-        );
+        assert!(accepts(&package, &signature), "the library refuses what aggregate returned");
         Ok(signature)
     }
 }
@@ -186,10 +159,5 @@ pub(crate) fn request(purpose: Purpose, message: &[u8]) -> SigningRequest {
 /// All subsets of `1..=parties` with `size` members.
 pub(crate) fn subsets(parties: u16, size: u32) -> Vec<Vec<u16>> {
     let sets = (0_u32..1 << parties).filter(|set| set.count_ones() == size);
-    sets.map(|set| {
-        (1..=parties)
-            .filter(|number| set >> (number - 1) & 1 == 1)
-            .collect()
-    })
-    .collect()
+    sets.map(|set| (1..=parties).filter(|number| set >> (number - 1) & 1 == 1).collect()).collect()
 }

@@ -23,12 +23,7 @@ fn requests() -> Vec<(Purpose, SigningRequest)> {
         (Purpose::Ed25519, Tweak::None),
         (Purpose::Bip340, Tweak::PlainBip340),
         (Purpose::Bip340, Tweak::TaprootKeyPath { merkle_root: None }),
-        (
-            Purpose::Bip340,
-            Tweak::TaprootKeyPath {
-                merkle_root: Some([5; 32]),
-            },
-        ),
+        (Purpose::Bip340, Tweak::TaprootKeyPath { merkle_root: Some([5; 32]) }),
     ];
     tweaks
         .into_iter()
@@ -44,12 +39,7 @@ fn every_quorum_signs_for_every_child() {
     for (threshold, parties) in [(2, 3), (3, 4)] {
         for (seed, (purpose, request)) in (100..).zip(requests()) {
             let committee = Committee::deal(purpose, threshold, parties, seed);
-            for text in [
-                "m",
-                "m/0",
-                "m/1/2147483647",
-                "m/0/1/2/3/4/5/6/7/8/9/10/11/12/13/14/15",
-            ] {
+            for text in ["m", "m/0", "m/1/2147483647", "m/0/1/2/3/4/5/6/7/8/9/10/11/12/13/14/15"] {
                 let request = request.clone().with_path(path(text));
                 let mut keys = Vec::new();
                 for signers in subsets(parties, u32::from(threshold)) {
@@ -174,10 +164,7 @@ fn a50_evidence_about_the_share_of_a_child_knows_the_path() {
         // The honest share under the same statement convicts nobody, and no byte of the statement can be changed.
         let context_end = proof.len() - 2 - 4 - wrong.len();
         let forged = [&proof[..context_end + 6], &right].concat();
-        assert_eq!(
-            judged(&forged),
-            Err(EvidenceError::NotProven("the share is right"))
-        );
+        assert_eq!(judged(&forged), Err(EvidenceError::NotProven("the share is right")));
         for at in 0..context_end {
             let mut forged = proof.clone();
             forged[at] ^= 1;

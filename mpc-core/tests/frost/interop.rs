@@ -58,19 +58,11 @@ macro_rules! mixed {
             let group_key = their_public.verifying_key().serialize().unwrap();
             let secrets = their_shares.iter().map(|(number, share)| {
                 let secret: [u8; 32] = share.signing_share().serialize().try_into().unwrap();
-                (
-                    index(*number),
-                    SecretScalar::<$group>::decode("secret", &secret).unwrap(),
-                )
+                (index(*number), SecretScalar::<$group>::decode("secret", &secret).unwrap())
             });
             let group_key = Point::decode("group key", &group_key).unwrap();
-            let ours = Committee::with(
-                request.purpose(),
-                threshold,
-                seed,
-                group_key,
-                secrets.collect(),
-            );
+            let ours =
+                Committee::with(request.purpose(), threshold, seed, group_key, secrets.collect());
 
             let mut signatures = 0;
             for size in u32::from(threshold)..=u32::from(parties) {
@@ -230,9 +222,7 @@ mixed!(taproot, frost_secp256k1_tr, Secp256k1);
 
 /// How many (subset, mixture) pairs there are.
 fn expected(threshold: u32, parties: u16) -> usize {
-    (threshold..=u32::from(parties))
-        .map(|size| subsets(parties, size).len() << size)
-        .sum()
+    (threshold..=u32::from(parties)).map(|size| subsets(parties, size).len() << size).sum()
 }
 
 #[test]
@@ -252,9 +242,7 @@ fn taproot_parties_of_both_implementations_sign_together() {
     let tweaks = [
         Tweak::PlainBip340,
         Tweak::TaprootKeyPath { merkle_root: None },
-        Tweak::TaprootKeyPath {
-            merkle_root: Some([5; 32]),
-        },
+        Tweak::TaprootKeyPath { merkle_root: Some([5; 32]) },
     ];
     for tweak in tweaks {
         // Several keys, so that odd and even ones take part.

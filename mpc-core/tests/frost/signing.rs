@@ -85,10 +85,7 @@ fn keys_of_the_key_generation_sign_with_every_subset() {
                 (share.index(), frost::sign(secret, share, &package).unwrap())
             };
             let shares = nonces.into_iter().map(answer).collect();
-            assert!(accepts(
-                &package,
-                &frost::aggregate(&package, &shares).unwrap()
-            ));
+            assert!(accepts(&package, &frost::aggregate(&package, &shares).unwrap()));
         }
     }
 }
@@ -105,10 +102,7 @@ fn a39_the_set_of_signers_is_checked_before_anything_else() {
         };
         let (_, all) = outsiders.commit(&[1, 2, 3, 4, 5], 3);
         let only = |numbers: &[u16]| {
-            numbers
-                .iter()
-                .map(|number| (index(*number), all[&index(*number)]))
-                .collect()
+            numbers.iter().map(|number| (index(*number), all[&index(*number)])).collect()
         };
         assert_eq!(
             build(only(&[])),
@@ -118,10 +112,7 @@ fn a39_the_set_of_signers_is_checked_before_anything_else() {
             build(only(&[1])),
             Err(Misuse::InvalidSigners("fewer than the threshold").into())
         );
-        assert_eq!(
-            build(only(&[1, 4])),
-            Err(Misuse::InvalidSigners("one is not a member").into())
-        );
+        assert_eq!(build(only(&[1, 4])), Err(Misuse::InvalidSigners("one is not a member").into()));
         assert_eq!(
             build(only(&[1, 2, 3, 4])),
             Err(Misuse::InvalidSigners("one is not a member").into())
@@ -148,12 +139,9 @@ fn a36_nothing_comes_out_of_a_wrong_sum_and_every_liar_is_named() {
                 panic!("accepted")
             };
             assert_eq!(abort.fault, Fault::InvalidSignatureShare);
-            let named = liars.iter().map(|liar| {
-                (
-                    committee.public.node(index(*liar)).unwrap(),
-                    Strength::Local,
-                )
-            });
+            let named = liars
+                .iter()
+                .map(|liar| (committee.public.node(index(*liar)).unwrap(), Strength::Local));
             assert_eq!(abort.culprits, named.collect::<Vec<_>>());
         }
     }
@@ -164,9 +152,8 @@ fn a36_shares_must_be_exactly_those_of_the_package() {
     for purpose in FROST {
         let committee = Committee::deal(purpose, 2, 3, 7);
         let (nonces, commitments) = committee.commit(&[1, 3], 8);
-        let (package, shares) = committee
-            .respond(nonces, &commitments, &request(purpose, b"message"))
-            .unwrap();
+        let (package, shares) =
+            committee.respond(nonces, &commitments, &request(purpose, b"message")).unwrap();
         let refused = Err(Misuse::InvalidSigners("there is not exactly one share for each").into());
         let mut missing = shares.clone();
         missing.remove(&index(3));
@@ -177,15 +164,9 @@ fn a36_shares_must_be_exactly_those_of_the_package() {
         let mut moved = missing;
         moved.insert(index(2), shares[&index(3)]);
         assert_eq!(frost::aggregate(&package, &moved), refused);
-        assert!(accepts(
-            &package,
-            &frost::aggregate(&package, &shares).unwrap()
-        ));
+        assert!(accepts(&package, &frost::aggregate(&package, &shares).unwrap()));
         let stranger = frost::verify_share(&package, index(2), &shares[&index(1)]);
-        assert_eq!(
-            stranger,
-            Err(Misuse::InvalidSigners("this one does not sign").into())
-        );
+        assert_eq!(stranger, Err(Misuse::InvalidSigners("this one does not sign").into()));
     }
 }
 
@@ -198,25 +179,14 @@ fn a44_nonces_answer_only_to_the_list_that_contains_them() {
         let (_, other) = committee.commit(&[1, 2], 11);
         // A coordinator puts another commitment of this signer on the list.
         let forged = Package::new(&committee.public, other.clone(), &request).unwrap();
-        let refused = frost::sign(
-            nonces.remove(&index(1)).unwrap(),
-            committee.share(1),
-            &forged,
-        );
+        let refused = frost::sign(nonces.remove(&index(1)).unwrap(), committee.share(1), &forged);
         assert_eq!(refused, Err(Misuse::NonceMismatch.into()));
         // The refused nonces are gone; the other signer's still work, under a list that has them and anybody's new ones.
-        let mixed = BTreeMap::from([
-            (index(1), other[&index(1)]),
-            (index(2), commitments[&index(2)]),
-        ]);
+        let mixed =
+            BTreeMap::from([(index(1), other[&index(1)]), (index(2), commitments[&index(2)])]);
         let package = Package::new(&committee.public, mixed, &request).unwrap();
         assert!(
-            frost::sign(
-                nonces.remove(&index(2)).unwrap(),
-                committee.share(2),
-                &package
-            )
-            .is_ok()
+            frost::sign(nonces.remove(&index(2)).unwrap(), committee.share(2), &package).is_ok()
         );
     }
 }
@@ -227,27 +197,16 @@ fn a44_a_pool_gives_each_pair_once() {
         let committee = Committee::deal(purpose, 2, 3, 12);
         let mut pool = Pool::new();
         let commitments = pool.generate(committee.share(1), 5, &mut rng(13)).unwrap();
-        assert_eq!(
-            commitments
-                .iter()
-                .map(Commitment::encode)
-                .collect::<BTreeSet<_>>()
-                .len(),
-            5
-        );
+        assert_eq!(commitments.iter().map(Commitment::encode).collect::<BTreeSet<_>>().len(), 5);
         assert_eq!(pool.len(), 5);
         assert!(
-            pool.take(&commitments[2])
-                .is_some_and(|nonces| *nonces.commitment() == commitments[2])
+            pool.take(&commitments[2]).is_some_and(|nonces| *nonces.commitment() == commitments[2])
         );
         assert!(pool.take(&commitments[2]).is_none());
         assert_eq!(pool.len(), 4);
         pool.clear();
         assert!(
-            pool.is_empty()
-                && commitments
-                    .iter()
-                    .all(|commitment| pool.take(commitment).is_none())
+            pool.is_empty() && commitments.iter().all(|commitment| pool.take(commitment).is_none())
         );
     }
 }
@@ -278,11 +237,7 @@ fn a44_share_nonces_and_package_are_of_one_key_epoch_and_party() {
         }
         let (mut nonces, commitments) = committee.commit(&[1, 2], 16);
         let package = Package::new(next_epoch.public(), commitments, &request).unwrap();
-        let refused = frost::sign(
-            nonces.remove(&index(1)).unwrap(),
-            committee.share(1),
-            &package,
-        );
+        let refused = frost::sign(nonces.remove(&index(1)).unwrap(), committee.share(1), &package);
         assert_eq!(refused, Err(mismatch(old, new).into()));
         // Only the nonces are of the earlier epoch.
         let (mut nonces, commitments) = committee.commit(&[1, 2], 16);
@@ -325,26 +280,18 @@ fn a45_every_input_changes_every_answer() {
                 let package =
                     Package::new(&committee.public, commitments, &request(purpose, message))
                         .unwrap();
-                frost::sign(
-                    nonces.remove(&index(1)).unwrap(),
-                    committee.share(1),
-                    &package,
-                )
-                .unwrap()
-                .encode()
+                frost::sign(nonces.remove(&index(1)).unwrap(), committee.share(1), &package)
+                    .unwrap()
+                    .encode()
             };
         let other_tweak = |root| {
             let (mut nonces, commitments) = committee.commit(&[1, 2], 18);
             let tweak = Tweak::TaprootKeyPath { merkle_root: root };
             let request = SigningRequest::new(Purpose::Bip340, b"message".to_vec(), tweak).unwrap();
             let package = Package::new(&committee.public, commitments, &request).unwrap();
-            frost::sign(
-                nonces.remove(&index(1)).unwrap(),
-                committee.share(1),
-                &package,
-            )
-            .unwrap()
-            .encode()
+            frost::sign(nonces.remove(&index(1)).unwrap(), committee.share(1), &package)
+                .unwrap()
+                .encode()
         };
         let mut answers = vec![
             answer(&committee, &[1, 2], b"message", None),
@@ -398,11 +345,8 @@ fn a46_a_stuck_generator_is_refused_and_a_weak_one_is_hedged() {
             assert!(pool.is_empty());
         }
         // The same random bytes at two signers still give different nonces, because the share is hashed with them.
-        let [one, two] = [1, 2].map(|number| {
-            frost::commit(committee.share(number), &mut rng(21))
-                .unwrap()
-                .1
-        });
+        let [one, two] =
+            [1, 2].map(|number| frost::commit(committee.share(number), &mut rng(21)).unwrap().1);
         assert_ne!(one, two);
         // The same bytes twice at one signer give one pair twice: seen where both are kept.
         let mut pool = Pool::new();
@@ -426,18 +370,13 @@ fn a47_shares_of_concurrent_sessions_cannot_be_combined() {
         let mut answered = Vec::new();
         for (session, (nonces, commitments)) in (0..sessions).zip(rounds) {
             let request = request(purpose, &session.to_be_bytes());
-            answered.push((
-                committee.respond(nonces, &commitments, &request).unwrap(),
-                commitments,
-            ));
+            answered
+                .push((committee.respond(nonces, &commitments, &request).unwrap(), commitments));
         }
         for at in 0..answered.len() {
             let ((package, shares), commitments) = &answered[at];
             let ((_, later), later_commitments) = &answered[(at + 1) % answered.len()];
-            assert!(accepts(
-                package,
-                &frost::aggregate(package, shares).unwrap()
-            ));
+            assert!(accepts(package, &frost::aggregate(package, shares).unwrap()));
             // A share moved over from another session.
             let moved =
                 BTreeMap::from([(index(1), shares[&index(1)]), (index(2), later[&index(2)])]);
@@ -464,11 +403,7 @@ fn a53_the_key_is_taken_from_the_record_only() {
         let (mut nonces, commitments) = committee.commit(&[1, 2], 24);
         let package =
             Package::new(&imposter.public, commitments, &request(purpose, b"message")).unwrap();
-        let refused = frost::sign(
-            nonces.remove(&index(1)).unwrap(),
-            committee.share(1),
-            &package,
-        );
+        let refused = frost::sign(nonces.remove(&index(1)).unwrap(), committee.share(1), &package);
         assert_eq!(refused, Err(Misuse::WrongKey.into()));
     }
 }
@@ -482,9 +417,7 @@ fn a54_every_combination_of_odd_points_signs_and_its_shares_verify() {
         for tweak in [
             Tweak::PlainBip340,
             Tweak::TaprootKeyPath { merkle_root: None },
-            Tweak::TaprootKeyPath {
-                merkle_root: Some([3; 32]),
-            },
+            Tweak::TaprootKeyPath { merkle_root: Some([3; 32]) },
         ] {
             // Sixteen group commitments per key: both parities of R with near certainty.
             for session in 0..4 {
@@ -493,23 +426,15 @@ fn a54_every_combination_of_odd_points_signs_and_its_shares_verify() {
                 let (package, shares) = committee.respond(nonces, &commitments, &request).unwrap();
                 for (number, share) in &shares {
                     assert_eq!(frost::verify_share(&package, *number, share), Ok(()));
-                    let flipped = [index(1), index(3)]
-                        .into_iter()
-                        .find(|other| other != number)
-                        .unwrap();
+                    let flipped =
+                        [index(1), index(3)].into_iter().find(|other| other != number).unwrap();
                     assert!(frost::verify_share(&package, flipped, share).is_err());
                 }
-                assert!(accepts(
-                    &package,
-                    &frost::aggregate(&package, &shares).unwrap()
-                ));
+                assert!(accepts(&package, &frost::aggregate(&package, &shares).unwrap()));
             }
         }
     }
-    assert!(
-        (16..=32).contains(&odd_keys),
-        "{odd_keys} of 48 keys are odd"
-    );
+    assert!((16..=32).contains(&odd_keys), "{odd_keys} of 48 keys are odd");
 }
 
 #[test]
@@ -518,19 +443,13 @@ fn a55_tweaked_and_plain_requests_sign_under_different_keys() {
     let key = |tweak| {
         let (_, commitments) = committee.commit(&[1, 2], 26);
         let request = SigningRequest::new(Purpose::Bip340, Vec::new(), tweak).unwrap();
-        Package::new(&committee.public, commitments, &request)
-            .unwrap()
-            .output_key()
+        Package::new(&committee.public, commitments, &request).unwrap().output_key()
     };
     let keys = [
         key(Tweak::PlainBip340),
         key(Tweak::TaprootKeyPath { merkle_root: None }),
-        key(Tweak::TaprootKeyPath {
-            merkle_root: Some([0; 32]),
-        }),
-        key(Tweak::TaprootKeyPath {
-            merkle_root: Some([1; 32]),
-        }),
+        key(Tweak::TaprootKeyPath { merkle_root: Some([0; 32]) }),
+        key(Tweak::TaprootKeyPath { merkle_root: Some([1; 32]) }),
     ];
     assert_eq!(keys.iter().collect::<BTreeSet<_>>().len(), 4);
     assert_eq!(keys[0], committee.public.public_key()[1..]);
@@ -546,69 +465,36 @@ fn a57_a_key_signs_for_its_own_purpose_only() {
             let (_, commitments) = like.commit(&[1, 2], 29);
             let refused =
                 Package::new(&committee.public, commitments, &request(asked, b"message")).err();
-            assert_eq!(
-                refused,
-                Some(
-                    Misuse::WrongPurpose {
-                        key,
-                        request: asked
-                    }
-                    .into()
-                )
-            );
+            assert_eq!(refused, Some(Misuse::WrongPurpose { key, request: asked }.into()));
         }
     }
     let ecdsa = Committee::deal(Purpose::Ecdsa, 2, 3, 30);
     let no_frost = Misuse::InvalidRequest("ecdsa keys do not sign by FROST");
-    assert_eq!(
-        frost::commit(ecdsa.share(1), &mut rng(31)).err(),
-        Some(no_frost.clone().into())
-    );
-    for tweak in [
-        Tweak::None,
-        Tweak::PlainBip340,
-        Tweak::TaprootKeyPath { merkle_root: None },
-    ] {
+    assert_eq!(frost::commit(ecdsa.share(1), &mut rng(31)).err(), Some(no_frost.clone().into()));
+    for tweak in [Tweak::None, Tweak::PlainBip340, Tweak::TaprootKeyPath { merkle_root: None }] {
         assert_eq!(
             SigningRequest::new(Purpose::Ecdsa, message.clone(), tweak),
             Err(no_frost.clone())
         );
     }
-    for tweak in [
-        Tweak::PlainBip340,
-        Tweak::TaprootKeyPath { merkle_root: None },
-    ] {
+    for tweak in [Tweak::PlainBip340, Tweak::TaprootKeyPath { merkle_root: None }] {
         let refused = SigningRequest::new(Purpose::Ed25519, message.clone(), tweak);
-        assert_eq!(
-            refused,
-            Err(Misuse::InvalidRequest("ed25519 keys take no tweak"))
-        );
+        assert_eq!(refused, Err(Misuse::InvalidRequest("ed25519 keys take no tweak")));
     }
     let vague = Misuse::InvalidRequest("a bip340 request must say whether it is a taproot spend");
-    assert_eq!(
-        SigningRequest::new(Purpose::Bip340, message, Tweak::None),
-        Err(vague)
-    );
+    assert_eq!(SigningRequest::new(Purpose::Bip340, message, Tweak::None), Err(vague));
 }
 
 #[test]
 fn a57_commitments_and_shares_of_the_other_curve_are_refused() {
-    let (ed25519, taproot) = (
-        Committee::deal(Purpose::Ed25519, 2, 3, 32),
-        Committee::deal(Purpose::Bip340, 2, 3, 32),
-    );
+    let (ed25519, taproot) =
+        (Committee::deal(Purpose::Ed25519, 2, 3, 32), Committee::deal(Purpose::Bip340, 2, 3, 32));
     let (nonces, commitments) = ed25519.commit(&[1, 2], 33);
-    let (package, shares) = ed25519
-        .respond(nonces, &commitments, &request(Purpose::Ed25519, b""))
-        .unwrap();
+    let (package, shares) =
+        ed25519.respond(nonces, &commitments, &request(Purpose::Ed25519, b"")).unwrap();
     let (other_nonces, other_commitments) = taproot.commit(&[1, 2], 33);
-    let (other_package, other_shares) = taproot
-        .respond(
-            other_nonces,
-            &other_commitments,
-            &request(Purpose::Bip340, b""),
-        )
-        .unwrap();
+    let (other_package, other_shares) =
+        taproot.respond(other_nonces, &other_commitments, &request(Purpose::Bip340, b"")).unwrap();
 
     let mixed = BTreeMap::from([
         (index(1), commitments[&index(1)]),
@@ -621,31 +507,17 @@ fn a57_commitments_and_shares_of_the_other_curve_are_refused() {
             Some(Misuse::InvalidSigners("a commitment is of another curve").into())
         );
     }
-    for (package, shares, foreign) in [
-        (&package, &shares, &other_shares),
-        (&other_package, &other_shares, &shares),
-    ] {
-        let mixed = BTreeMap::from([
-            (index(1), shares[&index(1)]),
-            (index(2), foreign[&index(2)]),
-        ]);
+    for (package, shares, foreign) in
+        [(&package, &shares, &other_shares), (&other_package, &other_shares, &shares)]
+    {
+        let mixed = BTreeMap::from([(index(1), shares[&index(1)]), (index(2), foreign[&index(2)])]);
         let refused = frost::aggregate(package, &mixed);
-        assert_eq!(
-            refused,
-            Err(Misuse::InvalidSigners("a share is of another curve").into())
-        );
+        assert_eq!(refused, Err(Misuse::InvalidSigners("a share is of another curve").into()));
         let refused = frost::verify_share(package, index(2), &foreign[&index(2)]);
-        assert_eq!(
-            refused.unwrap_err().culprits(),
-            [package.signers()[&index(2)]]
-        );
+        assert_eq!(refused.unwrap_err().culprits(), [package.signers()[&index(2)]]);
     }
     let (mut nonces, _) = taproot.commit(&[1], 34);
-    let refused = frost::sign(
-        nonces.remove(&index(1)).unwrap(),
-        ed25519.share(1),
-        &package,
-    );
+    let refused = frost::sign(nonces.remove(&index(1)).unwrap(), ed25519.share(1), &package);
     assert_eq!(refused, Err(Misuse::NonceMismatch.into()));
 }
 
@@ -654,19 +526,10 @@ fn messages_are_bounded() {
     for purpose in FROST {
         let committee = Committee::deal(purpose, 2, 2, 35);
         assert!(committee.sign(&[1, 2], &request(purpose, &[]), 36).is_ok());
-        assert!(
-            committee
-                .sign(&[1, 2], &request(purpose, &vec![7; MAX_MESSAGE]), 37)
-                .is_ok()
-        );
+        assert!(committee.sign(&[1, 2], &request(purpose, &vec![7; MAX_MESSAGE]), 37).is_ok());
     }
     let long = SigningRequest::new(Purpose::Ed25519, vec![0; MAX_MESSAGE + 1], Tweak::None);
-    assert_eq!(
-        long,
-        Err(Misuse::InvalidRequest(
-            "the message is longer than 32768 bytes"
-        ))
-    );
+    assert_eq!(long, Err(Misuse::InvalidRequest("the message is longer than 32768 bytes")));
 }
 
 #[test]
@@ -677,10 +540,7 @@ fn debug_output_shows_no_nonce() {
         let shown = format!("{nonces:?}");
         assert_eq!(
             shown,
-            format!(
-                "Nonces {{ key_id: {:?}, epoch: Epoch(0), .. }}",
-                nonces.key_id()
-            )
+            format!("Nonces {{ key_id: {:?}, epoch: Epoch(0), .. }}", nonces.key_id())
         );
         let mut pool = Pool::new();
         pool.generate(committee.share(1), 2, &mut rng(40)).unwrap();
@@ -693,14 +553,10 @@ fn encodings_round_trip() {
     for purpose in FROST {
         let committee = Committee::deal(purpose, 2, 3, 41);
         let (nonces, commitments) = committee.commit(&[1, 2], 42);
-        let (package, shares) = committee
-            .respond(nonces, &commitments, &request(purpose, b""))
-            .unwrap();
+        let (package, shares) =
+            committee.respond(nonces, &commitments, &request(purpose, b"")).unwrap();
         for (number, commitment) in &commitments {
-            assert_eq!(
-                Commitment::decode(purpose, &commitment.encode()),
-                Ok(*commitment)
-            );
+            assert_eq!(Commitment::decode(purpose, &commitment.encode()), Ok(*commitment));
             assert_eq!(package.commitment(*number), Some(*commitment));
         }
         for share in shares.values() {

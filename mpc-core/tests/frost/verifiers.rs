@@ -6,20 +6,16 @@ use crate::records::Record;
 
 /// Whether Ed25519 accepts; signatures and keys of a wrong length cannot even be asked about.
 fn ed25519(case: &Record) -> bool {
-    let (Ok(key), Ok(signature)) = (
-        case.bytes("public").try_into(),
-        case.bytes("signature").try_into(),
-    ) else {
+    let (Ok(key), Ok(signature)) =
+        (case.bytes("public").try_into(), case.bytes("signature").try_into())
+    else {
         return false;
     };
     let message = case.bytes("message");
     let verdict = verify::ed25519_verify_strict(&key, &message, &signature);
     // Often enough for the key to get its table.
     for _ in 0..70 {
-        assert_eq!(
-            verify::ed25519_verify_recurring(&key, &message, &signature),
-            verdict
-        );
+        assert_eq!(verify::ed25519_verify_recurring(&key, &message, &signature), verdict);
     }
     verdict
 }
@@ -28,22 +24,13 @@ fn check(text: &str, cases: usize, verifier: impl Fn(&Record) -> bool) {
     let records = Record::parse(text);
     assert_eq!(records.len(), cases);
     for case in &records {
-        assert_eq!(
-            verifier(case).to_string(),
-            case.text("valid"),
-            "case {}",
-            case.text("case")
-        );
+        assert_eq!(verifier(case).to_string(), case.text("valid"), "case {}", case.text("case"));
     }
 }
 
 #[test]
 fn a52_wycheproof_ed25519() {
-    check(
-        include_str!("../vectors/wycheproof_ed25519.txt"),
-        151,
-        ed25519,
-    );
+    check(include_str!("../vectors/wycheproof_ed25519.txt"), 151, ed25519);
 }
 
 #[test]
@@ -87,14 +74,9 @@ fn bip340() {
 #[test]
 fn bip341_key_path_spends_verify_under_the_output_key() {
     let records = Record::parse(include_str!("../vectors/bip341.txt"));
-    let outputs: Vec<_> = records
-        .iter()
-        .filter(|record| record.text("record") == "output")
-        .collect();
-    let spends: Vec<_> = records
-        .iter()
-        .filter(|record| record.text("record") == "spend")
-        .collect();
+    let outputs: Vec<_> =
+        records.iter().filter(|record| record.text("record") == "output").collect();
+    let spends: Vec<_> = records.iter().filter(|record| record.text("record") == "spend").collect();
     assert_eq!((outputs.len(), spends.len()), (7, 7));
     for spend in spends {
         let output = outputs
@@ -102,15 +84,7 @@ fn bip341_key_path_spends_verify_under_the_output_key() {
             .find(|output| output.text("internal") == spend.text("internal"))
             .unwrap();
         let (message, signature) = (spend.bytes("message"), spend.array("signature"));
-        assert!(verify::bip340_verify(
-            &output.array("output"),
-            &message,
-            &signature
-        ));
-        assert!(!verify::bip340_verify(
-            &output.array("internal"),
-            &message,
-            &signature
-        ));
+        assert!(verify::bip340_verify(&output.array("output"), &message, &signature));
+        assert!(!verify::bip340_verify(&output.array("internal"), &message, &signature));
     }
 }

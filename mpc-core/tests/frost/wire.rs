@@ -54,19 +54,13 @@ fn commitment_body(committee: &Committee) -> Vec<u8> {
         &BOOT,
         &commitments[&index(1)],
     );
-    Envelope::open(&committee.roster, &sealed)
-        .unwrap()
-        .body()
-        .to_vec()
+    Envelope::open(&committee.roster, &sealed).unwrap().body().to_vec()
 }
 
 /// The abort must name party 1 with evidence that convinces whoever has the roster, and nobody else's roster.
 fn assert_proven(committee: &Committee, abort: &Abort, fault: &Fault) {
     assert_eq!(abort.fault, *fault);
-    assert_eq!(
-        abort.culprits,
-        [(node(committee, 1), Strength::Transferable)]
-    );
+    assert_eq!(abort.culprits, [(node(committee, 1), Strength::Transferable)]);
     let bytes = abort.evidence.as_ref().unwrap().encode();
     assert_eq!(
         evidence::verify(&committee.roster, &bytes),
@@ -93,14 +87,7 @@ fn assert_malformed(committee: &Committee, body: &[u8], field: &'static str, pro
         panic!("{field} {problem:?}: no abort")
     };
     let error = DecodeError::new(field, problem);
-    assert_proven(
-        committee,
-        &abort,
-        &Fault::Malformed {
-            message: Kind::FrostCommitment,
-            error,
-        },
-    );
+    assert_proven(committee, &abort, &Fault::Malformed { message: Kind::FrostCommitment, error });
 }
 
 #[test]
@@ -120,12 +107,7 @@ fn commitments_round_trip() {
             let node = committee.public.node(*number).unwrap();
             assert_eq!(
                 opened,
-                Published {
-                    node,
-                    index: *number,
-                    boot_id: BOOT,
-                    commitment: *commitment
-                }
+                Published { node, index: *number, boot_id: BOOT, commitment: *commitment }
             );
         }
     }
@@ -151,12 +133,7 @@ fn commitment_matrix_lengths() {
             assert_malformed(&committee, &body[..*start], field, Problem::Length);
             assert_malformed(&committee, &body[..end - 1], field, Problem::Length);
         }
-        assert_malformed(
-            &committee,
-            &[&body[..], &[0]].concat(),
-            "commitment",
-            Problem::Trailing,
-        );
+        assert_malformed(&committee, &[&body[..], &[0]].concat(), "commitment", Problem::Trailing);
         assert_malformed(
             &committee,
             &[&body[..], &body[HEAD..]].concat(),
@@ -177,14 +154,10 @@ fn commitment_matrix_head() {
             body
         };
         // Well formed, about something else: refused, and nobody is accused.
-        for other in [
-            with(0, KeyId::from_bytes([9; 32]).as_bytes()),
-            with(32, &Epoch(1).0.to_be_bytes()),
-        ] {
-            assert_eq!(
-                refused_commitment(&committee, &other),
-                Rejection::WrongSession.into()
-            );
+        for other in
+            [with(0, KeyId::from_bytes([9; 32]).as_bytes()), with(32, &Epoch(1).0.to_be_bytes())]
+        {
+            assert_eq!(refused_commitment(&committee, &other), Rejection::WrongSession.into());
         }
         let restarted = wire::open_commitment(
             &committee.roster,
@@ -199,10 +172,8 @@ fn commitment_matrix_head() {
         assert_malformed(&committee, &with(52, &[2]), "purpose", Problem::Unknown);
     }
     // A good commitment for a key of the other curve.
-    let (ed25519, taproot) = (
-        Committee::deal(Purpose::Ed25519, 2, 3, 3),
-        Committee::deal(Purpose::Bip340, 2, 3, 3),
-    );
+    let (ed25519, taproot) =
+        (Committee::deal(Purpose::Ed25519, 2, 3, 3), Committee::deal(Purpose::Bip340, 2, 3, 3));
     for (committee, other) in [(&ed25519, &taproot), (&taproot, &ed25519)] {
         assert_eq!(
             refused_commitment(committee, &commitment_body(other)),
@@ -277,10 +248,8 @@ fn a51_every_torsion_point_added_to_a_commitment_is_refused() {
     let body = commitment_body(&committee);
     let mut cases = 0;
     for (field, at) in [("hiding", HEAD), ("binding", HEAD + 32)] {
-        let point = CompressedEdwardsY::from_slice(&body[at..at + 32])
-            .unwrap()
-            .decompress()
-            .unwrap();
+        let point =
+            CompressedEdwardsY::from_slice(&body[at..at + 32]).unwrap().decompress().unwrap();
         for torsion in &EIGHT_TORSION[1..] {
             let mut body = body.clone();
             body[at..at + 32].copy_from_slice((point + torsion).compress().as_bytes());
@@ -302,14 +271,9 @@ impl Signing {
     fn new(purpose: Purpose, seed: u64) -> Self {
         let committee = Committee::deal(purpose, 2, 3, seed);
         let (nonces, commitments) = committee.commit(&[1, 2], seed + 1);
-        let (package, shares) = committee
-            .respond(nonces, &commitments, &request(purpose, b"message"))
-            .unwrap();
-        Self {
-            committee,
-            package,
-            shares,
-        }
+        let (package, shares) =
+            committee.respond(nonces, &commitments, &request(purpose, b"message")).unwrap();
+        Self { committee, package, shares }
     }
 
     fn seal(&self, number: u16, share: &SignatureShare) -> Vec<u8> {
@@ -325,31 +289,15 @@ impl Signing {
 
     fn session(&self, number: u16) -> [u8; 32] {
         let sealed = self.seal(number, &self.shares[&index(number)]);
-        *Envelope::open(&self.committee.roster, &sealed)
-            .unwrap()
-            .header()
-            .session
-            .as_bytes()
+        *Envelope::open(&self.committee.roster, &sealed).unwrap().header().session.as_bytes()
     }
 
     fn open(&self, bytes: &[u8]) -> Result<(quorate_core::id::PartyIndex, SignatureShare), Error> {
-        wire::open_share(
-            &self.committee.roster,
-            &self.package,
-            REQUEST,
-            ATTEMPT,
-            bytes,
-        )
+        wire::open_share(&self.committee.roster, &self.package, REQUEST, ATTEMPT, bytes)
     }
 
     fn convict(&self, bytes: &[u8]) -> Result<Abort, Error> {
-        wire::convict(
-            &self.committee.roster,
-            &self.package,
-            REQUEST,
-            ATTEMPT,
-            bytes,
-        )
+        wire::convict(&self.committee.roster, &self.package, REQUEST, ATTEMPT, bytes)
     }
 }
 
@@ -378,13 +326,7 @@ fn share_matrix_malformed() {
             (&[0xff; 32], Problem::NotCanonical),
         ];
         for (body, problem) in bad {
-            let sealed = seal(
-                &signing.committee,
-                1,
-                Kind::FrostShare,
-                signing.session(1),
-                body,
-            );
+            let sealed = seal(&signing.committee, 1, Kind::FrostShare, signing.session(1), body);
             let Err(Error::Aborted(abort)) = signing.open(&sealed) else {
                 panic!("{problem:?}: no abort")
             };
@@ -423,12 +365,7 @@ fn share_matrix_wrong_values_convict_their_author() {
             out
         };
         let other_session = Signing::new(purpose, 30).shares[&index(1)];
-        for share in [
-            wrong([0; 32]),
-            wrong(negated),
-            signing.shares[&index(2)],
-            other_session,
-        ] {
+        for share in [wrong([0; 32]), wrong(negated), signing.shares[&index(2)], other_session] {
             let sealed = signing.seal(1, &share);
             assert_eq!(signing.open(&sealed), Ok((index(1), share)));
             let refused = frost::verify_share(&signing.package, index(1), &share).unwrap_err();
@@ -442,10 +379,7 @@ fn share_matrix_wrong_values_convict_their_author() {
                 &Fault::InvalidSignatureShare,
             );
         }
-        assert_eq!(
-            signing.convict(&signing.seal(1, &right)),
-            Err(Misuse::NoFault.into())
-        );
+        assert_eq!(signing.convict(&signing.seal(1, &right)), Err(Misuse::NoFault.into()));
     }
 }
 
@@ -455,12 +389,7 @@ fn a50_an_honest_share_convicts_nobody_whatever_is_claimed_about_it() {
         let signing = Signing::new(purpose, 40);
         let sealed = signing.seal(1, &signing.shares[&index(1)]);
         let wrong = SignatureShare::decode(purpose, &[1; 32]).unwrap();
-        let genuine = signing
-            .convict(&signing.seal(1, &wrong))
-            .unwrap()
-            .evidence
-            .unwrap()
-            .encode();
+        let genuine = signing.convict(&signing.seal(1, &wrong)).unwrap().evidence.unwrap().encode();
         // version, claim, length of the context, context, count of messages, length of the message, message
         let context_end = genuine.len() - 2 - 4 - sealed.len();
         let forged = [&genuine[..context_end + 6], &sealed].concat();
@@ -469,18 +398,13 @@ fn a50_an_honest_share_convicts_nobody_whatever_is_claimed_about_it() {
             judged(&genuine),
             Ok((node(&signing.committee, 1), Fault::InvalidSignatureShare))
         );
-        assert_eq!(
-            judged(&forged),
-            Err(EvidenceError::NotProven("the share is right"))
-        );
+        assert_eq!(judged(&forged), Err(EvidenceError::NotProven("the share is right")));
         for at in 6..context_end {
             let mut forged = forged.clone();
             forged[at] ^= 1;
             assert_eq!(
                 judged(&forged),
-                Err(EvidenceError::NotProven(
-                    "the share answers to another statement"
-                ))
+                Err(EvidenceError::NotProven("the share answers to another statement"))
             );
         }
         for at in 0..forged.len() {
@@ -551,12 +475,7 @@ fn a50_many_commitments_of_one_node_are_no_equivocation_but_two_shares_are() {
         let [one, two] =
             [1, 2].map(|number| open(&signing.seal(1, &signing.shares[&index(number)])));
         let claim = Evidence::equivocation(&one, &two).encode();
-        let proven = Ok((
-            node(committee, 1),
-            Fault::Equivocated {
-                message: Kind::FrostShare,
-            },
-        ));
+        let proven = Ok((node(committee, 1), Fault::Equivocated { message: Kind::FrostShare }));
         assert_eq!(evidence::verify(&committee.roster, &claim), proven);
     }
 }
@@ -581,23 +500,14 @@ fn a48_negated_and_copied_commitments_lead_to_their_publisher() {
             let package = Package::new(&committee.public, list, &request).unwrap();
             // An honest signer refuses a list that misquotes it; the liar answers as if it were right.
             let quoted = Package::new(&committee.public, commitments.clone(), &request).unwrap();
-            let lie = frost::sign(
-                nonces.remove(&index(1)).unwrap(),
-                committee.share(1),
-                &quoted,
-            )
-            .unwrap();
-            let honest = frost::sign(
-                nonces.remove(&index(2)).unwrap(),
-                committee.share(2),
-                &package,
-            )
-            .unwrap();
-            let error = frost::aggregate(
-                &package,
-                &BTreeMap::from([(index(1), lie), (index(2), honest)]),
-            )
-            .unwrap_err();
+            let lie = frost::sign(nonces.remove(&index(1)).unwrap(), committee.share(1), &quoted)
+                .unwrap();
+            let honest =
+                frost::sign(nonces.remove(&index(2)).unwrap(), committee.share(2), &package)
+                    .unwrap();
+            let error =
+                frost::aggregate(&package, &BTreeMap::from([(index(1), lie), (index(2), honest)]))
+                    .unwrap_err();
             assert_eq!(error.culprits(), [node(&committee, 1)]);
             let sealed = wire::seal_share(
                 &committee.identities[&index(1)],
@@ -625,10 +535,7 @@ fn a61_what_was_signed_for_one_session_is_refused_in_every_other() {
         };
         assert_eq!(open(&signing.package, REQUEST, ATTEMPT), Ok(()));
         let wrong = Err(Error::from(Rejection::WrongSession));
-        assert_eq!(
-            open(&signing.package, RequestId::from_bytes([0x12; 32]), ATTEMPT),
-            wrong
-        );
+        assert_eq!(open(&signing.package, RequestId::from_bytes([0x12; 32]), ATTEMPT), wrong);
         assert_eq!(open(&signing.package, REQUEST, Attempt(1)), wrong);
         let (_, commitments) = committee.commit(&[1, 2], 81);
         let other_message =
@@ -641,10 +548,7 @@ fn a61_what_was_signed_for_one_session_is_refused_in_every_other() {
         let (_, commitments) = committee.commit(&[2, 3], 83);
         let without =
             Package::new(&committee.public, commitments, signing.package.request()).unwrap();
-        assert_eq!(
-            open(&without, REQUEST, ATTEMPT),
-            Err(Rejection::UnknownSender.into())
-        );
+        assert_eq!(open(&without, REQUEST, ATTEMPT), Err(Rejection::UnknownSender.into()));
 
         // The whole recorded session, played to the signer again: its nonces are gone.
         let mut pool = Pool::new();
@@ -665,29 +569,15 @@ fn envelopes_of_the_wrong_sort_are_refused_and_accuse_nobody() {
         let open = |bytes: &[u8]| {
             wire::open_commitment(&committee.roster, &committee.public, bytes).map(|_| ())
         };
-        assert_eq!(
-            open(&share),
-            Err(Rejection::Unexpected {
-                kind: Kind::FrostShare
-            }
-            .into())
-        );
-        let unexpected = Rejection::Unexpected {
-            kind: Kind::FrostCommitment,
-        };
+        assert_eq!(open(&share), Err(Rejection::Unexpected { kind: Kind::FrostShare }.into()));
+        let unexpected = Rejection::Unexpected { kind: Kind::FrostCommitment };
         assert_eq!(signing.open(&commitment), Err(unexpected.clone().into()));
         // A commitment under the session of another body.
         let moved = seal(committee, 1, Kind::FrostCommitment, [0; 32], &body);
         assert_eq!(open(&moved), Err(Rejection::WrongSession.into()));
         // Addressed to one node instead of everyone.
-        let header = Envelope::open(&committee.roster, &commitment)
-            .unwrap()
-            .header()
-            .to_owned();
-        let private = Header {
-            to: Recipient::One(node(committee, 2)),
-            ..header
-        };
+        let header = Envelope::open(&committee.roster, &commitment).unwrap().header().to_owned();
+        let private = Header { to: Recipient::One(node(committee, 2)), ..header };
         let private = Envelope::seal(&committee.identities[&index(1)], &private, &body);
         assert_eq!(open(&private), Err(unexpected.into()));
         // In the name of another.
@@ -713,10 +603,7 @@ fn envelopes_of_the_wrong_sort_are_refused_and_accuse_nobody() {
             ATTEMPT,
             &signing.shares[&index(1)],
         );
-        assert_eq!(
-            refused,
-            Err(Misuse::InvalidSigners("this signer is not among them").into())
-        );
+        assert_eq!(refused, Err(Misuse::InvalidSigners("this signer is not among them").into()));
     }
 }
 

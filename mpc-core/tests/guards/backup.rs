@@ -13,26 +13,11 @@ use quorate_core::transcript::{self, Tag};
 /// Anybody can seal anything under the name of a node. The coins are 1, so the agreed point is the recipient's key.
 fn seal(identity: &IdentityKey, exchange: &ExchangeKey, name: &NodeKeys, to: &[u8]) -> Vec<u8> {
     let sent = Point::<Ristretto255>::generator().encode();
-    let (sent, name) = (
-        sent.as_slice(),
-        [&name.identity.as_bytes()[..], &name.exchange],
-    );
-    let pad = transcript::wide(Tag::BACKUP_NODE_PAD)
-        .fields(&[to, sent, to])
-        .fields(&name);
-    let plain = [
-        *identity.dangerous_to_seed(),
-        *exchange.dangerous_to_bytes(),
-    ]
-    .concat();
-    let padded: Vec<u8> = plain
-        .iter()
-        .zip(pad.digest())
-        .map(|(byte, pad)| byte ^ pad)
-        .collect();
-    let mac = transcript::hash(Tag::BACKUP_NODE_MAC)
-        .fields(&[to, to, sent, &padded])
-        .fields(&name);
+    let (sent, name) = (sent.as_slice(), [&name.identity.as_bytes()[..], &name.exchange]);
+    let pad = transcript::wide(Tag::BACKUP_NODE_PAD).fields(&[to, sent, to]).fields(&name);
+    let plain = [*identity.dangerous_to_seed(), *exchange.dangerous_to_bytes()].concat();
+    let padded: Vec<u8> = plain.iter().zip(pad.digest()).map(|(byte, pad)| byte ^ pad).collect();
+    let mac = transcript::hash(Tag::BACKUP_NODE_MAC).fields(&[to, to, sent, &padded]).fields(&name);
     [sent, &padded, &mac.digest()].concat()
 }
 
@@ -41,10 +26,7 @@ fn node_keys_are_encrypted_and_both_are_those_that_are_named() {
     let [identity, other_identity] = [1, 2].map(|seed| IdentityKey::generate(&mut rng(seed)));
     let [exchange, other_exchange, recovery] =
         [3, 4, 5].map(|seed| ExchangeKey::generate(&mut rng(seed)));
-    let name = NodeKeys {
-        identity: identity.public(),
-        exchange: exchange.public(),
-    };
+    let name = NodeKeys { identity: identity.public(), exchange: exchange.public() };
     let open = |identity, exchange| {
         let sealed = seal(identity, exchange, &name, &recovery.public());
         open_node_keys(&sealed, &name, &recovery).map(drop)
@@ -63,10 +45,7 @@ fn a_part_tells_its_threshold_which_is_at_least_two() {
         |bytes: &[u8]| RecoveryPart::dangerous_from_bytes(bytes).map(|part| part.threshold());
     assert_eq!(threshold(&bytes), Ok(3));
     bytes[10] = 1;
-    assert_eq!(
-        threshold(&bytes),
-        Err(DecodeError::new("threshold", Problem::Unknown))
-    );
+    assert_eq!(threshold(&bytes), Err(DecodeError::new("threshold", Problem::Unknown)));
 }
 
 #[test]

@@ -28,10 +28,7 @@ struct Member {
 impl Member {
     fn new() -> Self {
         let [mut rehearsal, run] = [(); 2].map(|()| Simulator::start(Purpose::Ed25519, 2, 3, 1));
-        let mut member = Self {
-            run,
-            honest: Said::new(),
-        };
+        let mut member = Self { run, honest: Said::new() };
         rehearsal.run_with(|_, flight| {
             member.run.network.push_back(flight.clone());
             vec![flight]
@@ -63,8 +60,7 @@ impl Member {
 
     fn hear(&mut self, authors: &[u16], kind: Kind) {
         for author in authors {
-            self.give(*author, self.honest[&(*author, kind)].clone())
-                .unwrap();
+            self.give(*author, self.honest[&(*author, kind)].clone()).unwrap();
         }
     }
 
@@ -82,12 +78,9 @@ impl Member {
     }
 
     fn ask_for_round_2(&mut self) {
-        let shown = self
-            .run
-            .committee
-            .reseal(&self.honest[&(2, DkgRound2)], |header, _| {
-                header.kind = DkgOriginals;
-            });
+        let shown = self.run.committee.reseal(&self.honest[&(2, DkgRound2)], |header, _| {
+            header.kind = DkgOriginals;
+        });
         self.give(2, shown).unwrap();
     }
 
@@ -95,10 +88,8 @@ impl Member {
         let mut member = Self::new();
         member.hear(&[2, 3], DkgRound1);
         member.sent();
-        let empty = member
-            .run
-            .committee
-            .reseal(&member.honest[&(3, DkgRound2)], |_, body| body.clear());
+        let empty =
+            member.run.committee.reseal(&member.honest[&(3, DkgRound2)], |_, body| body.clear());
         member.give(3, empty).unwrap();
         member
     }
@@ -121,18 +112,14 @@ fn a_stranger_passes_nothing_on() {
 
 #[test]
 fn two_early_messages_of_bounded_size_may_be_passed_on() {
-    for (before, length, is_kept) in [
-        (1, 1000, true),
-        (2, EARLY_BYTES, false),
-        (2, EARLY_BYTES + 1, true),
-    ] {
+    for (before, length, is_kept) in
+        [(1, 1000, true), (2, EARLY_BYTES, false), (2, EARLY_BYTES + 1, true)]
+    {
         let mut member = Member::new();
         for _ in 0..before {
             member.give(2, member.stray(DkgRound2, length)).unwrap();
         }
-        member
-            .give(2, member.honest[&(3, DkgRound2)].clone())
-            .unwrap();
+        member.give(2, member.honest[&(3, DkgRound2)].clone()).unwrap();
         member.hear(&[2, 3], DkgRound1);
         let three = member.run.committee.node(3);
         assert_eq!(member.session().waiting_for().contains(&three), !is_kept);
@@ -149,11 +136,9 @@ fn early_messages_fill_their_room_to_the_byte() {
 
 #[test]
 fn only_its_authors_round_2_of_another_session_calls_for_originals() {
-    for (channel, kind, shows) in [
-        (3, DkgRound2, true),
-        (2, DkgRound2, false),
-        (3, DkgRound3, false),
-    ] {
+    for (channel, kind, shows) in
+        [(3, DkgRound2, true), (2, DkgRound2, false), (3, DkgRound3, false)]
+    {
         let mut early = Member::new();
         early.give(channel, early.stray(kind, 1000)).unwrap();
         early.hear(&[2, 3], DkgRound1);
@@ -229,12 +214,7 @@ fn every_round_has_the_whole_timeout() {
     for (kind, now_ms) in [(DkgRound1, TIMEOUT_MS - 1), (DkgRound2, TIMEOUT_MS + 1)] {
         member.hear(&[2], kind);
         let bytes = member.honest[&(3, kind)].clone();
-        assert!(
-            member
-                .session()
-                .handle(Inbound { from, bytes }, now_ms)
-                .is_ok()
-        );
+        assert!(member.session().handle(Inbound { from, bytes }, now_ms).is_ok());
         assert_eq!(member.session().deadline_ms(), Some(now_ms + TIMEOUT_MS));
     }
 }

@@ -15,10 +15,7 @@ use crate::reshare::world::World;
 /// `bytes` with other facts in the place where `key` is encoded.
 fn changed(bytes: &[u8], key: &PublicKeyPackage, change: fn(&mut KeyFacts)) -> Vec<u8> {
     let (old, new) = (key.encode(), with_facts(key, change).encode());
-    let at = bytes
-        .windows(old.len())
-        .position(|part| part == old)
-        .unwrap();
+    let at = bytes.windows(old.len()).position(|part| part == old).unwrap();
     [&bytes[..at], &new, &bytes[at + old.len()..]].concat()
 }
 
@@ -27,23 +24,12 @@ fn a_new_key_is_certified_by_signatures_inside_the_envelopes_of_its_roster() {
     let mut run = Simulator::start(Purpose::Ed25519, 2, 2, 1);
     run.run();
     let (roster, certificate) = (&run.committee.roster, &run.output(1).certificate);
-    assert_eq!(
-        DkgCertificate::decode(roster, &certificate.encode()).as_ref(),
-        Ok(certificate)
-    );
+    assert_eq!(DkgCertificate::decode(roster, &certificate.encode()).as_ref(), Ok(certificate));
     let strangers = Committee::new(2, 2).roster;
-    assert_eq!(
-        certificate.verify(&strangers),
-        Err(Rejection::UnknownSender)
-    );
+    assert_eq!(certificate.verify(&strangers), Err(Rejection::UnknownSender));
     let mut parts: Vec<_> = certificate.parts().values().cloned().collect();
-    parts[0] = run
-        .committee
-        .reseal(&parts[0], |_, body| *body.last_mut().unwrap() ^= 1);
-    assert_eq!(
-        DkgCertificate::from_parts(roster, parts),
-        Err(Rejection::BadSignature)
-    );
+    parts[0] = run.committee.reseal(&parts[0], |_, body| *body.last_mut().unwrap() ^= 1);
+    assert_eq!(DkgCertificate::from_parts(roster, parts), Err(Rejection::BadSignature));
 }
 
 #[test]
@@ -58,16 +44,10 @@ fn counts_and_lengths_are_refused_above_their_bound_only() {
 
         let mut request = Writer::default();
         request.u8(1).var(&world.base.encode()).u16(count);
-        assert_eq!(
-            Request::decode(&request.finish()) == Err(too_long("dealers")),
-            above
-        );
+        assert_eq!(Request::decode(&request.finish()) == Err(too_long("dealers")), above);
 
         let refusal = Certificate::decode(&vec![0; (1 << 18) + usize::from(above)]).unwrap_err();
-        assert_eq!(
-            refusal == Rejection::Malformed(too_long("certificate")),
-            above
-        );
+        assert_eq!(refusal == Rejection::Malformed(too_long("certificate")), above);
     }
 }
 
@@ -93,17 +73,11 @@ fn a_reshare_certifies_the_sharing_that_was_asked_for() {
         "the name of the sharing does not cover its content",
     ]
     .map(|why| Err(Rejection::InvalidCertificate(why)));
-    assert_eq!(
-        decode(|facts| facts.key_id = KeyId::from_bytes([1; 32])),
-        other_key
-    );
+    assert_eq!(decode(|facts| facts.key_id = KeyId::from_bytes([1; 32])), other_key);
     assert_eq!(decode(|facts| facts.chain_code[0] ^= 1), other_key);
     assert_eq!(decode(|facts| facts.epoch.0 += 1), not_asked);
     assert_eq!(decode(|facts| facts.attempt.0 += 1), not_asked);
-    assert_eq!(
-        decode(|facts| facts.sharing = SharingId::from_bytes([1; 32])),
-        misnamed
-    );
+    assert_eq!(decode(|facts| facts.sharing = SharingId::from_bytes([1; 32])), misnamed);
     for signature in 1..=4 {
         let mut forged = bytes.clone();
         forged[bytes.len() - 64 * signature] ^= 1;
@@ -122,10 +96,7 @@ fn neither_who_leaves_nor_who_joins_may_be_missing_from_a_certificate() {
     let parts = [2, 3].map(|number| prepared(number).own_part().to_vec());
     for part in &parts {
         let envelope = Envelope::open(&world.roster(&[2, 3]), part).unwrap();
-        assert_eq!(
-            stage.sessions[&world.id(1)].name(),
-            Some(envelope.header().session)
-        );
+        assert_eq!(stage.sessions[&world.id(1)].name(), Some(envelope.header().session));
         let missing = Rejection::InvalidCertificate("a part is missing");
         assert_eq!(prepared(1).finish([part]).unwrap_err(), missing.into());
     }

@@ -40,10 +40,7 @@ fn messages_of_round_1_convict_only_in_their_place() {
     };
     let (commit, extend) = (&said[&Kind::EcdsaCommit], &said[&Kind::EcdsaExtend]);
     assert!(convicts(ZERO_SHARE, &[commit, extend]));
-    assert!(!convicts(
-        ZERO_SHARE,
-        &[commit, &elsewhere(committee, extend)]
-    ));
+    assert!(!convicts(ZERO_SHARE, &[commit, &elsewhere(committee, extend)]));
 
     // In another session it would be the right length for two signers.
     let short = committee.reseal(commit, |_, body| body.truncate(64));
@@ -73,9 +70,7 @@ fn an_explanation_convicts_only_among_messages_of_its_session() {
         .into_iter()
         .zip(&set)
         .map(|(state, node)| {
-            state
-                .respond_accountably(roster, committee.identity_of(node), &openings)
-                .unwrap()
+            state.respond_accountably(roster, committee.identity_of(node), &openings).unwrap()
         })
         .unzip();
     responses[0] = committee.reseal(&responses[0], |_, body| body[31] ^= 1);
@@ -87,36 +82,16 @@ fn an_explanation_convicts_only_among_messages_of_its_session() {
         rng,
     );
     let explanations = [explanation.unwrap()];
-    let verdict = blame(
-        roster,
-        &request,
-        &entry,
-        &openings,
-        &responses,
-        &explanations,
-    )
-    .unwrap();
+    let verdict = blame(roster, &request, &entry, &openings, &responses, &explanations).unwrap();
     let judge = |response, explanation| {
-        let messages = [
-            &openings[0],
-            &openings[1],
-            &responses[0],
-            response,
-            explanation,
-        ];
+        let messages = [&openings[0], &openings[1], &responses[0], response, explanation];
         evidence::verify(roster, &accusation(BLAME, &verdict.guilty[0], &messages))
     };
     let (response, explanation) = (&responses[1], &explanations[0]);
     let strays = [response, explanation].map(|bytes| elsewhere(committee, bytes));
-    assert_eq!(
-        judge(response, explanation),
-        Ok((cheat, Fault::InvalidSignatureShare))
-    );
+    assert_eq!(judge(response, explanation), Ok((cheat, Fault::InvalidSignatureShare)));
     let why = "the messages are not of one session, in the order of its signers";
-    assert_eq!(
-        judge(&strays[0], explanation),
-        Err(EvidenceError::NotProven(why))
-    );
+    assert_eq!(judge(&strays[0], explanation), Err(EvidenceError::NotProven(why)));
     assert!(judge(response, &strays[1]).is_err());
 
     // Nothing is explained if the signers have answered to different openings.

@@ -56,10 +56,7 @@ fn heard(signers: &Signers, stage: &mut Stage<impl Session>) -> BTreeMap<Kind, F
     let mut heard = BTreeMap::new();
     stage.run_with(|flight| {
         if flight.to == signers.committee.node(1) {
-            heard.insert(
-                header(&signers.committee, &flight.bytes).kind,
-                flight.clone(),
-            );
+            heard.insert(header(&signers.committee, &flight.bytes).kind, flight.clone());
         }
         vec![flight]
     });
@@ -94,13 +91,8 @@ fn both_sessions_hear_their_peer_only() {
 fn ends_once<S: Session>(start: fn(&Signers) -> Stage<S>) {
     let signers = signers();
     let (me, from) = (signers.committee.node(1), signers.committee.node(2));
-    let junk = || Inbound {
-        from,
-        bytes: vec![],
-    };
-    let timed_out = Some(Error::TimedOut {
-        missing: [from].into(),
-    });
+    let junk = || Inbound { from, bytes: vec![] };
+    let timed_out = Some(Error::TimedOut { missing: [from].into() });
     let [mut ticked, mut handled] = [(); 2].map(|()| start(&signers).sessions.remove(&me).unwrap());
     assert_eq!(ticked.deadline_ms(), Some(TIMEOUT_MS));
     assert_eq!(ticked.tick(TIMEOUT_MS - 1).err(), None);
@@ -112,10 +104,7 @@ fn ends_once<S: Session>(start: fn(&Signers) -> Stage<S>) {
     stage.run();
     let finished = stage.sessions.get_mut(&me).unwrap();
     assert_eq!(finished.tick(TIMEOUT_MS).err(), None);
-    assert_eq!(
-        finished.handle(junk(), 0).err(),
-        Some(Rejection::Finished.into())
-    );
+    assert_eq!(finished.handle(junk(), 0).err(), Some(Rejection::Finished.into()));
     assert_eq!(finished.waiting_for(), BTreeSet::new());
 }
 
@@ -151,13 +140,8 @@ fn a_private_message_may_be_repeated_and_not_changed() {
         for _ in 0..2 {
             assert_eq!(stage.deliver(flight.clone()), Ok(()));
         }
-        let bytes = signers
-            .committee
-            .reseal(&flight.bytes, |_, body| body[0] ^= 1);
-        assert_eq!(
-            stage.deliver(Flight { bytes, ..*flight }),
-            Err(Rejection::Replayed.into())
-        );
+        let bytes = signers.committee.reseal(&flight.bytes, |_, body| body[0] ^= 1);
+        assert_eq!(stage.deliver(Flight { bytes, ..*flight }), Err(Rejection::Replayed.into()));
     }
 }
 
@@ -170,10 +154,7 @@ fn preprocessing_needs_the_setup_with_its_very_peer() {
         setup.pairs = [(filed_under, Arc::clone(signers.pair(&me, &other)))].into();
         let identity = Arc::clone(signers.committee.identity(1));
         let started = Preprocessing::start(setup, identity, &mut rng(1), 0, TIMEOUT_MS);
-        assert!(matches!(
-            started,
-            Err(Error::Misuse(Misuse::InvalidSigners(_)))
-        ));
+        assert!(matches!(started, Err(Error::Misuse(Misuse::InvalidSigners(_)))));
     }
 }
 
@@ -191,28 +172,16 @@ fn a_repeated_check_poisons_for_a_wrong_extension_of_its_session_and_setup() {
     assert_eq!(check(extend), Ok(()));
     assert_eq!(abort(&check(&wrong)).poisons(), Some(peer));
     assert_eq!(check(&of_other_setup), Ok(()));
-    assert_eq!(
-        check(&elsewhere(committee, &wrong)),
-        Err(Rejection::WrongSession.into())
-    );
+    assert_eq!(check(&elsewhere(committee, &wrong)), Err(Rejection::WrongSession.into()));
 }
 
 #[test]
 fn a_message_may_have_one_mebibyte() {
     let signers = signers();
-    let (set, path, id) = (
-        signers.set(&[1, 2]),
-        DerivationPath::default(),
-        RequestId::from_bytes([1; 32]),
-    );
+    let (set, path, id) =
+        (signers.set(&[1, 2]), DerivationPath::default(), RequestId::from_bytes([1; 32]));
     let request = |length| {
-        SigningRequest::new(
-            &signers.public,
-            &set,
-            &path,
-            &Payload::Sha256(&vec![0; length]),
-            id,
-        )
+        SigningRequest::new(&signers.public, &set, &path, &Payload::Sha256(&vec![0; length]), id)
     };
     assert!(request(1 << 20).is_ok());
     assert!(request((1 << 20) + 1).is_err());
@@ -234,10 +203,8 @@ fn zero_shares_that_cancel_one_signers_part_of_the_key_stop_every_signer() {
         let script = Script::default().then(&bytes(seed, 96));
         let script = script.then(&zeros.map(|zero| zero.encode()).concat());
         let script = &mut script.then(&bytes(seed + 1, 4096));
-        let (setup, identity) = (
-            signers.setup(&set, *me, POOL),
-            Arc::clone(signers.committee.identity_of(me)),
-        );
+        let (setup, identity) =
+            (signers.setup(&set, *me, POOL), Arc::clone(signers.committee.identity_of(me)));
         let (run, step) =
             unhedged::start_preprocessing(setup, identity, script, 0, TIMEOUT_MS).unwrap();
         stage.enter(*me, run, step);
@@ -253,9 +220,7 @@ fn zero_shares_that_cancel_one_signers_part_of_the_key_stop_every_signer() {
     for (node, state) in set.iter().zip(states) {
         let committee = &signers.committee;
         let response = state.respond(&committee.roster, committee.identity_of(node), &openings);
-        let Err(Error::Aborted(stopped)) = response else {
-            panic!("{response:?}")
-        };
+        let Err(Error::Aborted(stopped)) = response else { panic!("{response:?}") };
         assert_eq!(stopped.fault, Fault::IdentityResult);
     }
 }

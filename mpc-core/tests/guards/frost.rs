@@ -26,9 +26,7 @@ fn coordinator() -> (Coordinator, impl FnMut(&mut Coordinator, [u16; 2])) {
     let commit = move |coordinator: &mut Coordinator, signers: [u16; 2]| {
         for number in signers {
             let (_, commitment) = frost::commit(committee.share(number), &mut rng).unwrap();
-            coordinator
-                .on_commitment(index(number), commitment)
-                .unwrap();
+            coordinator.on_commitment(index(number), commitment).unwrap();
         }
     };
     (coordinator.unwrap(), commit)
@@ -49,9 +47,7 @@ fn a_fresh_commitment_forgives_silence_and_no_lie() {
     let (mut coordinator, mut commit) = coordinator();
     coordinator.on_silence(index(1)).unwrap();
     commit(&mut coordinator, [1, 2]);
-    coordinator
-        .on_share(index(1), Attempt(0), wrong_share())
-        .unwrap();
+    coordinator.on_share(index(1), Attempt(0), wrong_share()).unwrap();
     commit(&mut coordinator, [1, 3]);
     assert_eq!(coordinator.attempts(), 1);
 }
@@ -62,16 +58,10 @@ fn a_wrong_share_is_proven_at_the_deepest_path() {
     let request = request(PURPOSE, b"m").with_path(DerivationPath::new([1; MAX_DEPTH]).unwrap());
     let package =
         Package::new(&committee.public, committee.commit(&[1, 2], 1).1, &request).unwrap();
-    let (identity, id) = (
-        &committee.identities[&index(1)],
-        RequestId::from_bytes([1; 32]),
-    );
+    let (identity, id) = (&committee.identities[&index(1)], RequestId::from_bytes([1; 32]));
     let bytes = wire::seal_share(identity, &package, id, Attempt(0), &wrong_share()).unwrap();
     let abort = wire::convict(&committee.roster, &package, id, Attempt(0), &bytes).unwrap();
-    assert_eq!(
-        abort.culprits,
-        [(identity.public().node_id(), Strength::Transferable)]
-    );
+    assert_eq!(abort.culprits, [(identity.public().node_id(), Strength::Transferable)]);
 }
 
 #[test]
@@ -86,19 +76,13 @@ fn a_pool_serves_a_refreshed_key() {
         Package::new(&world.active(), commitments.into(), &request(PURPOSE, b"m")).unwrap();
     let answers = BTreeMap::from(shares.map(|share| {
         assert!(!pool.is_empty());
-        let nonces = pool
-            .take(&package.commitment(share.index()).unwrap())
-            .unwrap();
+        let nonces = pool.take(&package.commitment(share.index()).unwrap()).unwrap();
         assert_eq!(nonces.epoch(), Epoch(1));
         (share.index(), frost::sign(nonces, share, &package).unwrap())
     }));
     let signature = frost::aggregate(&package, &answers).unwrap();
     let bytes: [u8; 64] = signature.as_ref().try_into().unwrap();
-    assert!(verify::ed25519_verify_strict(
-        &package.output_key(),
-        b"m",
-        &bytes
-    ));
+    assert!(verify::ed25519_verify_strict(&package.output_key(), b"m", &bytes));
 }
 
 #[test]

@@ -83,26 +83,17 @@ fn ecdsa_nonces_differ_by_signer_pool_id_and_signer_set() {
 #[test]
 fn preprocessing_draws_from_the_specified_stream() {
     let signers = Signers::deal(Purpose::Ecdsa, 2, 2, 1);
-    let (set, [me, peer]) = (
-        signers.set(&[1, 2]),
-        [1, 2].map(|number| signers.committee.node(number)),
-    );
+    let (set, [me, peer]) =
+        (signers.set(&[1, 2]), [1, 2].map(|number| signers.committee.node(number)));
     let mut hedged = start(&signers, &set, 1);
-    let (identity, name) = (
-        signers.committee.identity_of(&me),
-        hedged.sessions[&me].first_name(),
-    );
+    let (identity, name) = (signers.committee.identity_of(&me), hedged.sessions[&me].first_name());
     let mut fresh = [0; 32];
     repeating().fill_bytes(&mut fresh);
     let seed = transcript::hash(Tag::HEDGE)
         .field("ecdsa/run")
         .field(fresh)
         .field(identity.dangerous_to_seed().as_slice())
-        .list([
-            &name.as_bytes()[..],
-            signers.pair(&me, &peer).name().as_bytes(),
-            &[],
-        ])
+        .list([&name.as_bytes()[..], signers.pair(&me, &peer).name().as_bytes(), &[]])
         .digest();
     // Contribution, nonce and blind; 112 bytes of choices; three factors.
     let lengths = [32, 32, 32, 32, 32, 32, 16, 32, 32, 32];
@@ -126,10 +117,7 @@ fn preprocessing_draws_from_the_specified_stream() {
     assert_eq!(script.remaining(), 0);
     hedged.run();
     replayed.run();
-    assert_eq!(
-        openings(&signers, hedged, b"m"),
-        openings(&signers, replayed, b"m")
-    );
+    assert_eq!(openings(&signers, hedged, b"m"), openings(&signers, replayed, b"m"));
 }
 
 #[test]

@@ -27,9 +27,7 @@ fn stored(
     beside: &[Certificate],
 ) -> Result<Lineage, DecodeError> {
     let mut out = Writer::default();
-    out.u8(1)
-        .var(&world.base.encode())
-        .u32(chain.len().try_into().unwrap());
+    out.u8(1).var(&world.base.encode()).u32(chain.len().try_into().unwrap());
     for certificate in chain {
         out.var(&certificate.encode());
     }
@@ -50,10 +48,7 @@ fn an_origin_is_in_the_first_place_and_gives_the_key_its_name() {
         }),
         with_facts(&world.base, |facts| facts.attempt.0 = 1),
     ] {
-        assert_eq!(
-            Lineage::adopt(base, [], &world.id(1)),
-            Err(Refusal::NoOrigin)
-        );
+        assert_eq!(Lineage::adopt(base, [], &world.id(1)), Err(Refusal::NoOrigin));
     }
 }
 
@@ -76,10 +71,7 @@ fn the_highest_32_attempts_are_kept_beside_the_chain() {
 #[test]
 fn a_stored_chain_has_one_certificate_for_each_epoch() {
     let (world, both) = attempts(2);
-    assert_eq!(
-        stored(&world, &both, &[]),
-        Err(DecodeError::new("chain", Problem::Unknown))
-    );
+    assert_eq!(stored(&world, &both, &[]), Err(DecodeError::new("chain", Problem::Unknown)));
 }
 
 #[test]
@@ -87,13 +79,8 @@ fn a_certificate_takes_the_place_of_the_note_that_it_was_signed() {
     let (world, chain) = attempts(1);
     let (sharing, me) = (chain[0].sharing(), world.id(1));
     let mut lineage = Lineage::new(world.base.clone(), true);
-    lineage
-        .prepare(sharing, chain[0].request(), &me, false)
-        .unwrap();
+    lineage.prepare(sharing, chain[0].request(), &me, false).unwrap();
     lineage.learn(chain[0].clone(), &me).unwrap();
-    assert_eq!(
-        lineage.sharing().to_string(),
-        format!("1.0 ({})", sharing.id)
-    );
+    assert_eq!(lineage.sharing().to_string(), format!("1.0 ({})", sharing.id));
     assert_eq!(stored(&world, &chain, &[]), Ok(lineage));
 }

@@ -20,10 +20,7 @@ use crate::reshare::world::World;
 fn live(committee: &Committee, holder: u16, peer: u16, seed: u64) -> PairStatus {
     let nodes = [holder, peer].map(|number| committee.node(number));
     let [record, _] = PairRecord::deal(nodes, 1, &mut rng(seed));
-    PairStatus {
-        last_generation: 1,
-        live: Some(Arc::new(record)),
-    }
+    PairStatus { last_generation: 1, live: Some(Arc::new(record)) }
 }
 
 fn start(parties: u16, held: &[(u16, u16, u64)]) -> Simulator {
@@ -37,19 +34,14 @@ fn start(parties: u16, held: &[(u16, u16, u64)]) -> Simulator {
 }
 
 fn fault(run: &Simulator, number: u16) -> Fault {
-    abort(&run.results[&run.committee.node(number)])
-        .fault
-        .clone()
+    abort(&run.results[&run.committee.node(number)]).fault.clone()
 }
 
 #[test]
 fn a_setup_of_another_peer_or_generation_is_not_taken() {
     let committee = Committee::new(3, 1);
     for (peer, last_generation) in [(3, 1), (2, 2)] {
-        let status = PairStatus {
-            last_generation,
-            ..live(&committee, 1, peer, 1)
-        };
+        let status = PairStatus { last_generation, ..live(&committee, 1, peer, 1) };
         let setup = Setup {
             roster: committee.roster.clone(),
             me: committee.node(1),
@@ -61,10 +53,7 @@ fn a_setup_of_another_peer_or_generation_is_not_taken() {
         };
         let identity = Arc::clone(committee.identity(1));
         let started = KeyGeneration::start(setup, identity, &mut rng(1), 0, TIMEOUT_MS);
-        assert!(matches!(
-            started,
-            Err(Error::Misuse(Misuse::InvalidRoster(_)))
-        ));
+        assert!(matches!(started, Err(Error::Misuse(Misuse::InvalidRoster(_)))));
     }
 }
 
@@ -85,9 +74,7 @@ fn everybody_is_told_of_its_own_stale_setup() {
 fn a_setup_that_is_kept_has_no_offer() {
     let mut run = start(2, &[(1, 2, 1), (2, 1, 1)]);
     let flight = run.network.pop_front().unwrap();
-    let bytes = run
-        .committee
-        .reseal(&flight.bytes, |_, body| *body.last_mut().unwrap() = 1);
+    let bytes = run.committee.reseal(&flight.bytes, |_, body| *body.last_mut().unwrap() = 1);
     run.deliver(Flight { bytes, ..flight }).unwrap();
     let error = DecodeError::new("offer", Problem::NotCanonical);
     let message = Kind::DkgRound1;

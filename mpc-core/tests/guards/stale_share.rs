@@ -36,12 +36,7 @@ impl StaleMember {
         let refreshed = PublicKeyPackage::new(facts, signers.public.nodes().clone(), points);
         let me = signers.committee.node(1);
         let share = KeyShare::dangerous_from_bytes(&signers.share(&me).dangerous_to_bytes());
-        Self {
-            signers,
-            me,
-            share: Arc::new(share.unwrap()),
-            refreshed: refreshed.unwrap(),
-        }
+        Self { signers, me, share: Arc::new(share.unwrap()), refreshed: refreshed.unwrap() }
     }
 
     fn ecdsa_request(&self) -> ecdsa::SigningRequest {
@@ -59,18 +54,13 @@ impl StaleMember {
 
 #[test]
 fn sharings_match_only_in_all_three_fields() {
-    let local = Sharing {
-        epoch: Epoch(1),
-        attempt: Attempt(0),
-        id: SharingId::from_bytes([1; 32]),
-    };
+    let local =
+        Sharing { epoch: Epoch(1), attempt: Attempt(0), id: SharingId::from_bytes([1; 32]) };
     assert_eq!(local.ensure_matches(local), Ok(()));
     let (epoch, attempt, id) = (Epoch(2), Attempt(1), SharingId::from_bytes([2; 32]));
-    for remote in [
-        Sharing { epoch, ..local },
-        Sharing { attempt, ..local },
-        Sharing { id, ..local },
-    ] {
+    for remote in
+        [Sharing { epoch, ..local }, Sharing { attempt, ..local }, Sharing { id, ..local }]
+    {
         let error = local.ensure_matches(remote).unwrap_err();
         assert_eq!(error, Misuse::SharingMismatch { local, remote });
         let message = error.to_string();

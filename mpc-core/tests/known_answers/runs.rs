@@ -29,21 +29,12 @@ const LONGEST: usize = 9000;
 pub(super) fn all() -> [(&'static str, String); 9] {
     let schnorr = [Purpose::Ed25519, Purpose::Bip340];
     let all = [Purpose::Ed25519, Purpose::Bip340, Purpose::Ecdsa];
-    let imports = [
-        import::<Ed25519>(Purpose::Ed25519),
-        import::<Secp256k1>(Purpose::Bip340),
-    ];
+    let imports = [import::<Ed25519>(Purpose::Ed25519), import::<Secp256k1>(Purpose::Bip340)];
     [
         ("dkg", all.map(generate).join("\n")),
         ("import", imports.join("\n")),
-        (
-            "reshare",
-            all.map(|purpose| reshare(purpose, false)).join("\n"),
-        ),
-        (
-            "possession",
-            schnorr.map(|purpose| reshare(purpose, true)).join("\n"),
-        ),
+        ("reshare", all.map(|purpose| reshare(purpose, false)).join("\n")),
+        ("possession", schnorr.map(|purpose| reshare(purpose, true)).join("\n")),
         ("batch", batch()),
         ("backup", schnorr.map(back_up).join("\n")),
         ("complaint", cheat(|body| body.len() - 96)),
@@ -67,9 +58,7 @@ impl Block {
             senders: roster.clone(),
             written: BTreeSet::new(),
         };
-        let members = roster
-            .by_index()
-            .map(|(_, node)| roster.get(&node).unwrap());
+        let members = roster.by_index().map(|(_, node)| roster.get(&node).unwrap());
         let keys = members.flat_map(|member| [*member.identity.as_bytes(), member.exchange]);
         block.value("roster", &keys.flatten().collect::<Vec<_>>());
         block
@@ -164,11 +153,7 @@ fn import<G: Group>(purpose: Purpose) -> String {
         let (session, step) = started.unwrap();
         members.enter(all.node(at), session, step);
     }
-    while let Some(flight) = dealer
-        .network
-        .pop_front()
-        .or_else(|| members.network.pop_front())
-    {
+    while let Some(flight) = dealer.network.pop_front().or_else(|| members.network.pop_front()) {
         block.message(&flight.bytes);
         if flight.to == all.node(4) {
             dealer.deliver(flight).unwrap();
@@ -223,12 +208,7 @@ fn back_up(purpose: Purpose) -> String {
     let key = ExchangeKey::generate(rng);
     block.value("share", &share.dangerous_to_bytes());
     block.value("recovery key", key.dangerous_to_bytes().as_slice());
-    block.value(
-        "backup",
-        &unhedged::create_backup(share, &key.public(), rng)
-            .unwrap()
-            .encode(),
-    );
+    block.value("backup", &unhedged::create_backup(share, &key.public(), rng).unwrap().encode());
     block.value("reason", &reason);
     for index in [1, 2] {
         let gift = unhedged::seal_export(&run.output(index).share, &key.public(), &reason, rng);
@@ -244,9 +224,7 @@ fn cheat(place: fn(&[u8]) -> usize) -> String {
     let cheat = run.committee.node(3);
     let mut heard = BTreeSet::new();
     run.run_with(|committee, mut flight| {
-        let header = *Envelope::open(&committee.roster, &flight.bytes)
-            .unwrap()
-            .header();
+        let header = *Envelope::open(&committee.roster, &flight.bytes).unwrap().header();
         if flight.from == cheat && header.kind == Kind::DkgRound2 {
             flight.bytes = committee.reseal(&flight.bytes, |_, body| {
                 let at = place(body);
@@ -258,15 +236,9 @@ fn cheat(place: fn(&[u8]) -> usize) -> String {
             && (header.round == 3
                 || (header.kind, header.round) == (Kind::DkgOriginals, 2)
                 || !heard.insert((header.kind, flight.to)));
-        if is_kept_back {
-            Vec::new()
-        } else {
-            block.pass(flight)
-        }
+        if is_kept_back { Vec::new() } else { block.pass(flight) }
     });
-    let Error::Aborted(abort) = run.error(1) else {
-        panic!("{:?}", run.error(1))
-    };
+    let Error::Aborted(abort) = run.error(1) else { panic!("{:?}", run.error(1)) };
     block.conviction(cheat, abort)
 }
 
@@ -295,13 +267,6 @@ fn explain(count: u16) -> String {
     for bytes in openings.iter().chain(&responses).chain(&explanations) {
         block.message(bytes);
     }
-    let verdict = blame::blame(
-        roster,
-        &request,
-        &name,
-        &openings,
-        &responses,
-        &explanations,
-    );
+    let verdict = blame::blame(roster, &request, &name, &openings, &responses, &explanations);
     block.conviction(*set.first().unwrap(), &verdict.unwrap().guilty[0])
 }

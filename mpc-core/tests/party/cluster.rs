@@ -59,9 +59,7 @@ impl Transport for Channel {
 
     async fn send(&mut self, Outbound { to, mut bytes }: Outbound) -> Result<(), Infallible> {
         let (from, network) = (self.0, &mut *self.1.borrow_mut());
-        let Recipient::One(to) = to else {
-            panic!("a party addresses each peer")
-        };
+        let Recipient::One(to) = to else { panic!("a party addresses each peer") };
         if let Some(tamper) = &mut network.tamper {
             tamper(from, &mut bytes);
         }
@@ -123,8 +121,7 @@ impl RecordStore for CrashingStore {
     }
 
     async fn create(&mut self, key: &str, value: &[u8]) -> io::Result<bool> {
-        self.write(async |store| store.create(key, value).await)
-            .await
+        self.write(async |store| store.create(key, value).await).await
     }
 
     async fn put(&mut self, key: &str, value: &[u8]) -> io::Result<()> {
@@ -243,11 +240,7 @@ impl Cluster {
         nodes: &[usize],
         call: impl AsyncFn(&mut TestParty) -> Result<T, PartyError>,
     ) -> T {
-        let mut outputs: Vec<T> = self
-            .call(nodes, call)
-            .into_iter()
-            .map(Result::unwrap)
-            .collect();
+        let mut outputs: Vec<T> = self.call(nodes, call).into_iter().map(Result::unwrap).collect();
         assert!(outputs.iter().all(|output| *output == outputs[0]));
         outputs.remove(0)
     }
@@ -255,10 +248,7 @@ impl Cluster {
     /// The distinct envelopes of this kind that the node has sent.
     pub(super) fn sent(&self, node: usize, kind: &str) -> BTreeSet<Vec<u8>> {
         let network = self.network.borrow();
-        let own = network
-            .sent
-            .iter()
-            .filter(|sent| sent.from == self.id(node));
+        let own = network.sent.iter().filter(|sent| sent.from == self.id(node));
         let envelopes = own.filter_map(|sent| envelope_of(&sent.bytes, kind));
         envelopes.map(<[u8]>::to_vec).collect()
     }
@@ -311,8 +301,7 @@ pub(super) async fn sign(
             let signature = secp256k1::ecdsa::Signature::from_compact(&signature.to_bytes());
             let child = secp256k1::PublicKey::from_slice(&child).unwrap();
             let digest = secp256k1::Message::from_digest(digest);
-            secp.verify_ecdsa(digest, &signature.unwrap(), &child)
-                .unwrap();
+            secp.verify_ecdsa(digest, &signature.unwrap(), &child).unwrap();
         }
     }
     Ok(())

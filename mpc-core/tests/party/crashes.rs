@@ -17,9 +17,7 @@ fn at_every_write(cluster: &Cluster, victims: &[usize], mut scenario: impl FnMut
                 cluster.crashes[*victim].replace(Some(Crash { write, applied }));
             }
             scenario();
-            let unused = victims
-                .iter()
-                .filter_map(|node| cluster.crashes[*node].take());
+            let unused = victims.iter().filter_map(|node| cluster.crashes[*node].take());
             if unused.count() == victims.len() {
                 return write;
             }
@@ -92,9 +90,7 @@ fn refresh(purpose: Purpose, victims: &[usize]) {
     });
     assert_eq!(writes, 5, "session, share, key, key, erasure");
     let signers = cluster.ids(&[0, 2]);
-    cluster.agree(&[0, 2], async |party| {
-        sign(party, KEY, &first, &signers).await
-    });
+    cluster.agree(&[0, 2], async |party| sign(party, KEY, &first, &signers).await);
 }
 
 #[test]
@@ -127,9 +123,7 @@ fn ecdsa_signing_survives_a_crash_and_opens_each_entry_once() {
     let signers = cluster.ids(&[0, 1]);
     for victim in [0, 1] {
         let writes = at_every_write(&cluster, &[victim], || {
-            persist(&cluster, &[0, 1], async |party| {
-                sign(party, KEY, &public, &signers).await
-            });
+            persist(&cluster, &[0, 1], async |party| sign(party, KEY, &public, &signers).await);
         });
         assert_eq!(writes, 4, "session, first round, its erasure, entry");
     }

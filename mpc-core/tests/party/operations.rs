@@ -19,9 +19,7 @@ fn spec(
     dealers: &[usize],
     (threshold, members): (u16, &[usize]),
 ) -> ReshareSpec {
-    let dealers = dealers
-        .iter()
-        .map(|node| cluster.keys[*node].identity.public());
+    let dealers = dealers.iter().map(|node| cluster.keys[*node].identity.public());
     let (epoch, roster) = (Epoch(key.epoch().0 + 1), cluster.roster(members));
     ReshareSpec::new(key.key_id(), epoch, dealers, roster, threshold).unwrap()
 }
@@ -35,17 +33,13 @@ fn every_scheme_signs_before_and_after_a_change_of_committee() {
     for purpose in [Purpose::Ed25519, Purpose::Bip340, Purpose::EcdsaRaw] {
         let (cluster, first) = Cluster::with_key(5, purpose);
         let signers = cluster.ids(&[0, 2]);
-        cluster.agree(&[0, 2], async |party| {
-            sign(party, KEY, &first, &signers).await
-        });
+        cluster.agree(&[0, 2], async |party| sign(party, KEY, &first, &signers).await);
 
         // Node 0 deals and leaves, node 2 is offline, nodes 3 and 4 join.
         let spec = spec(&cluster, &first, &[0, 1], (3, &[1, 3, 4]));
         let moved = cluster.agree(&[0, 1, 3, 4], async |party| party.reshare(KEY, &spec).await);
         let signers = cluster.ids(&[1, 3, 4]);
-        cluster.agree(&[1, 3, 4], async |party| {
-            sign(party, KEY, &first, &signers).await
-        });
+        cluster.agree(&[1, 3, 4], async |party| sign(party, KEY, &first, &signers).await);
 
         cluster.run(&[1, 2], async |node| match node {
             1 => cluster.open(1).serve(TIMEOUT_MS).await.unwrap(),
@@ -86,15 +80,11 @@ fn a_signer_that_missed_a_certificate_catches_up_and_signs() {
     let (cluster, first) = Cluster::with_key(3, Purpose::Bip340);
     let (write, applied) = (3, false);
     cluster.crashes[2].replace(Some(Crash { write, applied }));
-    let results = cluster.call(ALL, async |party| {
-        party.refresh(KEY, Epoch(1)).await.is_ok()
-    });
+    let results = cluster.call(ALL, async |party| party.refresh(KEY, Epoch(1)).await.is_ok());
     assert_eq!(results, [true, true, false]);
     assert_eq!(cluster.records(2, "share.").len(), 2);
     let signers = cluster.ids(&[0, 2]);
-    cluster.agree(&[0, 2], async |party| {
-        sign(party, KEY, &first, &signers).await
-    });
+    cluster.agree(&[0, 2], async |party| sign(party, KEY, &first, &signers).await);
     assert_eq!(cluster.records(2, "share.").len(), 1);
 }
 
@@ -104,9 +94,7 @@ fn a_joining_member_that_missed_the_certificate_gets_it_by_sync() {
     let spec = spec(&cluster, &first, &[0, 1], (2, &[0, 3]));
     let (write, applied) = (3, false);
     cluster.crashes[3].replace(Some(Crash { write, applied }));
-    let results = cluster.call(&[0, 1, 3], async |party| {
-        party.reshare(KEY, &spec).await.is_ok()
-    });
+    let results = cluster.call(&[0, 1, 3], async |party| party.reshare(KEY, &spec).await.is_ok());
     assert_eq!(results, [true, true, false]);
     let public = cluster.agree(&[0, 3], async |party| party.sync(KEY).await);
     assert_eq!(public.epoch(), Epoch(1));
@@ -120,9 +108,7 @@ fn a_former_member_rejoins_several_epochs_later() {
         public = cluster.agree(members, async |party| party.reshare(KEY, &spec).await);
     }
     let signers = cluster.ids(&[1, 2]);
-    cluster.agree(&[1, 2], async |party| {
-        sign(party, KEY, &public, &signers).await
-    });
+    cluster.agree(&[1, 2], async |party| sign(party, KEY, &public, &signers).await);
 }
 
 #[test]
@@ -137,15 +123,11 @@ fn a_stale_signer_names_both_sharings_and_sends_nothing_of_its_share() {
         }
     }));
     let signers = cluster.ids(&[0, 2]);
-    let results = cluster.call(&[0, 2], async |party| {
-        sign(party, KEY, &first, &signers).await
-    });
+    let results = cluster.call(&[0, 2], async |party| sign(party, KEY, &first, &signers).await);
     let (old, new) = (Sharing::of(&first), Sharing::of(&second));
     for (result, expected) in results.into_iter().zip([(&new, &old), (&old, &new)]) {
         let error = result.unwrap_err();
-        let PartyError::SharingMismatch { local, remote, .. } = &error else {
-            panic!("{error}")
-        };
+        let PartyError::SharingMismatch { local, remote, .. } = &error else { panic!("{error}") };
         assert_eq!(local.as_deref().zip(remote.as_deref()), Some(expected));
         let text = error.to_string();
         assert!(text.contains(&old.to_string()) && text.contains(&new.to_string()));
@@ -170,15 +152,10 @@ fn two_sharings_for_one_attempt_stop_the_key_and_erase_nothing() {
     let spec = spec(&cluster, &first, &[0, 1], (2, &[0, 1]));
     cluster.agree(&[0, 1], async |party| party.reshare(KEY, &spec).await);
     let signers = cluster.ids(&[0, 2]);
-    let mut results = cluster.call(&[0, 2], async |party| {
-        sign(party, KEY, &first, &signers).await
-    });
+    let mut results = cluster.call(&[0, 2], async |party| sign(party, KEY, &first, &signers).await);
     results.push(now(sign(&mut cluster.open(2), KEY, &first, &signers)));
     for result in results {
-        assert!(matches!(
-            result,
-            Err(PartyError::Lineage(Refusal::Conflict { .. }))
-        ));
+        assert!(matches!(result, Err(PartyError::Lineage(Refusal::Conflict { .. }))));
     }
     assert_eq!(cluster.records(2, "share.").len(), 1);
 }
@@ -232,11 +209,7 @@ fn an_outsider_gets_no_history() {
         _ => drop(cluster.open(3).reshare(KEY, &spec).await.unwrap_err()),
     });
     let network = cluster.network.borrow();
-    assert!(
-        network.sent[before..]
-            .iter()
-            .all(|sent| sent.from == cluster.id(3))
-    );
+    assert!(network.sent[before..].iter().all(|sent| sent.from == cluster.id(3)));
 }
 
 #[test]
@@ -264,9 +237,7 @@ fn truncated_frames_fail_an_operation_without_harm() {
                 frame.truncate(length);
             }
         }));
-        let results = cluster.call(&[0, 1], async |party| {
-            sign(party, KEY, &first, &signers).await
-        });
+        let results = cluster.call(&[0, 1], async |party| sign(party, KEY, &first, &signers).await);
         assert!(results[1].is_err(), "{length}");
     }
     cluster.network.borrow_mut().tamper = None;
@@ -299,29 +270,15 @@ fn wrong_arguments_are_refused() {
     let mut party = cluster.open(0);
     let mut generate = |name, purpose| now(party.generate(name, purpose, &roster, 2));
     assert_eq!(generate(KEY, Purpose::Ed25519).unwrap(), first);
-    assert!(matches!(
-        generate(KEY, Purpose::Bip340),
-        Err(PartyError::NameTaken(_))
-    ));
+    assert!(matches!(generate(KEY, Purpose::Bip340), Err(PartyError::NameTaken(_))));
     for name in ["", "../x", "a.b", "A", &"x".repeat(65)] {
-        assert!(matches!(
-            now(party.sync(name)),
-            Err(PartyError::InvalidName)
-        ));
+        assert!(matches!(now(party.sync(name)), Err(PartyError::InvalidName)));
     }
-    assert!(matches!(
-        now(party.sync("other")),
-        Err(PartyError::UnknownKey(_))
-    ));
+    assert!(matches!(now(party.sync("other")), Err(PartyError::UnknownKey(_))));
     for signers in [&ids[..1], &[ids[0], ids[0]], &ids[1..]] {
         let result = now(sign(&mut party, KEY, &first, signers));
-        let Err(PartyError::Protocol(Error::Misuse(misuse))) = result else {
-            panic!("{result:?}")
-        };
-        assert!(matches!(
-            misuse,
-            Misuse::InvalidSigners(_) | Misuse::NotAMember
-        ));
+        let Err(PartyError::Protocol(Error::Misuse(misuse))) = result else { panic!("{result:?}") };
+        assert!(matches!(misuse, Misuse::InvalidSigners(_) | Misuse::NotAMember));
     }
     drop(party);
 

@@ -32,9 +32,7 @@ fn cheat(cluster: &Cluster, kind: &'static str, byte: usize) {
 /// The result at node 0 of a signature with `peer`.
 fn sign_with(cluster: &Cluster, key: &PublicKeyPackage, peer: usize) -> Result<(), PartyError> {
     let signers = cluster.ids(&[0, peer]);
-    let mut results = cluster.call(&[0, peer], async |party| {
-        sign(party, KEY, key, &signers).await
-    });
+    let mut results = cluster.call(&[0, peer], async |party| sign(party, KEY, key, &signers).await);
     results.remove(0)
 }
 
@@ -58,18 +56,13 @@ fn each_failed_check_blocks_the_peer_until_it_is_unblocked_and_refreshed() {
 
         let sent = cluster.sent(0, "SIG/").len();
         assert!(is_blocked(&cluster, &sign_with(&cluster, &key, 1)));
-        assert!(is_blocked(
-            &cluster,
-            &now(cluster.open(0).refresh(KEY, Epoch(epoch)))
-        ));
+        assert!(is_blocked(&cluster, &now(cluster.open(0).refresh(KEY, Epoch(epoch)))));
         now(cluster.open(0).unblock(&cluster.id(1))).unwrap();
         assert!(is_blocked(&cluster, &sign_with(&cluster, &key, 1)));
         assert_eq!(cluster.sent(0, "SIG/").len(), sent);
 
         sign_with(&cluster, &key, 2).unwrap();
-        cluster.agree(&[0, 1, 2], async |party| {
-            party.refresh(KEY, Epoch(epoch)).await
-        });
+        cluster.agree(&[0, 1, 2], async |party| party.refresh(KEY, Epoch(epoch)).await);
         sign_with(&cluster, &key, 1).unwrap();
     }
 }
@@ -80,10 +73,7 @@ fn a_crash_before_the_poison_is_stored_does_not_hide_it() {
     cheat(&cluster, "SIG/P1P", 100);
     let (write, applied) = (2, false);
     cluster.crashes[0].replace(Some(Crash { write, applied }));
-    assert!(matches!(
-        sign_with(&cluster, &key, 1),
-        Err(PartyError::Store(_))
-    ));
+    assert!(matches!(sign_with(&cluster, &key, 1), Err(PartyError::Store(_))));
     assert_eq!(cluster.records(0, "poison."), [""; 0]);
     assert!(is_blocked(&cluster, &sign_with(&cluster, &key, 1)));
     assert_eq!(cluster.records(0, "poison.").len(), 1);
@@ -141,8 +131,5 @@ fn drive_refuses_a_pair_record_that_it_has_seen_poisoned() {
     }));
     assert!(matches!(preprocess(1), Some(Error::Aborted(abort)) if abort.poisons().is_some()));
     cluster.network.borrow_mut().tamper = None;
-    assert!(matches!(
-        preprocess(2),
-        Some(Error::Misuse(Misuse::InvalidSigners(_)))
-    ));
+    assert!(matches!(preprocess(2), Some(Error::Misuse(Misuse::InvalidSigners(_)))));
 }

@@ -85,10 +85,7 @@ impl RecordStore for Broken {
 #[test]
 fn the_file_store_conforms() {
     let disk = tempfile::tempdir().unwrap();
-    now(check_store(async || {
-        FileStore::open(disk.path().join("store"))
-    }))
-    .unwrap();
+    now(check_store(async || FileStore::open(disk.path().join("store")))).unwrap();
 }
 
 #[test]
@@ -139,11 +136,7 @@ fn the_file_store_is_private_and_stays_in_its_directory() {
         let error = now(store.put(key, b"")).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
     }
-    let reopen = || {
-        FileStore::open(&path)
-            .map(drop)
-            .map_err(|error| error.kind())
-    };
+    let reopen = || FileStore::open(&path).map(drop).map_err(|error| error.kind());
     assert_eq!(reopen(), Err(ErrorKind::ResourceBusy));
     drop(store);
 

@@ -26,10 +26,7 @@ fn messages_arrive_in_order_and_within_bounds() {
         now(sender.send(Outbound { to, bytes })).map_err(|error| error.kind())
     };
     assert_eq!(send(Recipient::One(absent), 1), Ok(()));
-    assert_eq!(
-        send(Recipient::One(two), MAX_FRAME + 1),
-        Err(ErrorKind::InvalidInput)
-    );
+    assert_eq!(send(Recipient::One(two), MAX_FRAME + 1), Err(ErrorKind::InvalidInput));
     assert_eq!(send(Recipient::One(two), MAX_FRAME), Ok(()));
     assert_eq!(send(Recipient::Everyone, 0), Ok(()));
     for length in [MAX_FRAME, 0] {

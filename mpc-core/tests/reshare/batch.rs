@@ -44,9 +44,8 @@ pub(crate) fn run(
         for node in world.nodes.values() {
             let flights = stages.iter().flat_map(|stage| &stage.network);
             let own = flights.filter(|flight| flight.from == node.id());
-            let mut signed: BTreeMap<_, _> = own
-                .map(|flight| (flight.bytes.clone(), flight.bytes.clone()))
-                .collect();
+            let mut signed: BTreeMap<_, _> =
+                own.map(|flight| (flight.bytes.clone(), flight.bytes.clone())).collect();
             sign_drafts(&node.identity, signed.values_mut());
             for stage in &mut *stages {
                 for flight in stage.network.iter_mut().filter(|one| one.from == node.id()) {
@@ -109,9 +108,7 @@ fn certificate(stage: &Stage<Session>) -> Vec<u8> {
 fn assert_convicted(world: &World, stage: &Stage<Session>, cheat: u16, fault: &Fault) {
     for number in NODES.into_iter().filter(|number| *number != cheat) {
         let result = &stage.results[&world.id(number)];
-        let Err(Error::Aborted(abort)) = result else {
-            panic!("node {number}: {result:?}")
-        };
+        let Err(Error::Aborted(abort)) = result else { panic!("node {number}: {result:?}") };
         let proof = abort.evidence.as_ref().unwrap().encode();
         let verdict = evidence::verify(&world.roster(&NODES), &proof);
         assert_eq!(verdict, Ok((world.id(cheat), fault.clone())), "{number}");
@@ -177,9 +174,7 @@ fn every_byte_of_a_certificate_and_of_a_message_counts() {
             assert!(!is_taken(&changed) && !is_taken(&good[..at]), "byte {at}");
         }
     };
-    refused(&bytes, &|bytes| {
-        Certificate::decode_known(bytes, &known).is_ok()
-    });
+    refused(&bytes, &|bytes| Certificate::decode_known(bytes, &known).is_ok());
     refused(&last, &|bytes| Envelope::open(&roster, bytes).is_ok());
     // The votes for another sharing of the batch have the same signatures.
     let other = certificate(&stages[1]);
@@ -224,8 +219,7 @@ fn trees_of_every_shape_are_what_the_specification_says() {
                 node = hash("batch/node", &[sibling.min(&node), sibling.max(&node)]);
             }
             let signed = hash("batch/root", &[&node]);
-            key.verify_strict(&signed, &(&signature(message)).into())
-                .unwrap();
+            key.verify_strict(&signed, &(&signature(message)).into()).unwrap();
         }
     }
 }
@@ -261,10 +255,7 @@ fn only_own_drafts_are_signed_and_no_signature_changes_its_form() {
     let mut long: Vec<_> = (0..8).map(|byte| draft(&bytes, &[byte])).collect();
     long[0] = draft(&bytes, &vec![0; MAX_BODY]);
     sign_drafts(&world.node(author).identity, &mut long);
-    assert!(matches!(
-        open(&world, &long[0]),
-        Err(Rejection::Malformed(_))
-    ));
+    assert!(matches!(open(&world, &long[0]), Err(Rejection::Malformed(_))));
     let deep = [&bytes[..], &[9], &[0; 9 * 32 + 64]].concat();
     assert!(matches!(open(&world, &deep), Err(Rejection::Malformed(_))));
 }
@@ -426,18 +417,8 @@ fn a_stored_vote_is_not_signed_and_finishes_the_certificate_once_it_is() {
     assert!(prepared(0, 4).finish(&parts[..3]).is_err());
     assert!(prepared(0, 4).finish(&parts[1..]).is_err());
     let foreign = [part(1, 1)];
-    assert!(
-        prepared(0, 4)
-            .finish(foreign.iter().chain(&parts[1..]))
-            .is_err()
-    );
+    assert!(prepared(0, 4).finish(foreign.iter().chain(&parts[1..])).is_err());
     let output = prepared(0, 4).finish(&parts).unwrap();
     let certificate = Certificate::decode(&output.certificate.encode()).unwrap();
-    assert!(
-        prepared(0, 3)
-            .activate(&certificate)
-            .unwrap()
-            .share
-            .is_some()
-    );
+    assert!(prepared(0, 3).activate(&certificate).unwrap().share.is_some());
 }

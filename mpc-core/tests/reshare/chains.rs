@@ -52,11 +52,7 @@ fn frost_signs(shares: &[Arc<KeyShare>]) {
 /// Signs with the shares of these nodes by ECDSA, over the setups that the reshares made; [`ecdsa::combine`] verifies.
 fn ecdsa_signs(world: &World, numbers: &[u16]) {
     let active = world.active();
-    let members: Vec<u16> = active
-        .nodes()
-        .values()
-        .map(|node| world.number(node))
-        .collect();
+    let members: Vec<u16> = active.nodes().values().map(|node| world.number(node)).collect();
     let roster = world.roster(&members);
     let signers: BTreeSet<_> = numbers.iter().map(|number| world.id(*number)).collect();
     let mut stage = Stage::new(signers.clone());

@@ -31,10 +31,7 @@ pub(super) fn forge_with_identity_keys(world: &World, request: &Request) -> Vec<
     let group_key = parent.view::<Ed25519>().unwrap().group_key;
     let point = |index| group_key + Point::mul_base(&Scalar::from_index(index));
     let shares = roster.by_index().map(|(index, _)| (index, point(index)));
-    let points = PublicPoints {
-        group_key,
-        verifying_shares: shares.collect(),
-    };
+    let points = PublicPoints { group_key, verifying_shares: shares.collect() };
     let encoded = points.verifying_shares.values();
     let messages = [0; 32];
     let name = transcript::hash(Tag::DKG_TRANSCRIPT)
@@ -54,12 +51,8 @@ pub(super) fn forge_with_identity_keys(world: &World, request: &Request) -> Vec<
         .list(encoded.map(|point| point.encode().as_slice().to_vec()))
         .field(messages)
         .digest();
-    let facts = KeyFacts {
-        sharing: SharingId::from_bytes(name),
-        epoch,
-        attempt,
-        ..*parent.facts()
-    };
+    let facts =
+        KeyFacts { sharing: SharingId::from_bytes(name), epoch, attempt, ..*parent.facts() };
     let package = PublicKeyPackage::new(facts, roster.by_index().collect(), points).unwrap();
     let mut out = Writer::default();
     out.u8(1).var(&request.encode()).var(&package.encode());
@@ -95,10 +88,7 @@ fn forged(victim: &PublicKeyPackage, attempt: u32) -> Certificate {
     let active = PublicKeyPackage::new(facts, own.nodes().clone(), points).unwrap();
     let request = Request::new(Proposal {
         active: active.clone(),
-        dealers: vec![
-            strangers.identity(1).public(),
-            strangers.identity(2).public(),
-        ],
+        dealers: vec![strangers.identity(1).public(), strangers.identity(2).public()],
         roster: strangers.roster.clone(),
         threshold: 2,
         attempt: Attempt(attempt),

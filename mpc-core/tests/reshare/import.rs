@@ -37,13 +37,7 @@ impl Import {
                 .to_vec(),
             chain_code: [9; 32],
         };
-        Self {
-            committee: Committee::new(parties, 8),
-            dealer,
-            announcement,
-            purpose,
-            threshold,
-        }
+        Self { committee: Committee::new(parties, 8), dealer, announcement, purpose, threshold }
     }
 
     fn setup(&self, me: NodeId) -> Setup {
@@ -60,21 +54,11 @@ impl Import {
     }
 
     fn deal(&self, secret: [u8; 32]) -> Result<(Dealer, Step<dkg::DkgCertificate>), Error> {
-        let (setup, dealer) = (
-            self.setup(self.dealer.public().node_id()),
-            Arc::clone(&self.dealer),
-        );
+        let (setup, dealer) =
+            (self.setup(self.dealer.public().node_id()), Arc::clone(&self.dealer));
         let secret = SecretBytes::take(&mut { secret });
         let announcement = self.announcement.clone();
-        Dealer::start(
-            setup,
-            announcement,
-            secret,
-            dealer,
-            &mut rng(5),
-            0,
-            TIMEOUT_MS,
-        )
+        Dealer::start(setup, announcement, secret, dealer, &mut rng(5), 0, TIMEOUT_MS)
     }
 
     /// Everything is delivered at once; `change` may alter what the dealer says.
@@ -88,14 +72,9 @@ impl Import {
         let mut members = Vec::new();
         let mut network: Vec<(NodeId, Recipient, Vec<u8>)> = Vec::new();
         let mut results: Vec<Option<Result<DkgOutput, Error>>> = Vec::new();
-        let Ready::Now(effects) = step.split() else {
-            panic!("a dealer stores nothing")
-        };
+        let Ready::Now(effects) = step.split() else { panic!("a dealer stores nothing") };
         network.extend(
-            effects
-                .send
-                .into_iter()
-                .filter_map(|out| Some((me, out.to, change(out.bytes)?))),
+            effects.send.into_iter().filter_map(|out| Some((me, out.to, change(out.bytes)?))),
         );
         for (number, identity) in (1..).zip(&self.committee.identities) {
             let setup = self.setup(self.committee.node(number));
@@ -111,10 +90,7 @@ impl Import {
         }
         while !network.is_empty() {
             for (from, to, bytes) in std::mem::take(&mut network) {
-                let inbound = || Inbound {
-                    from,
-                    bytes: bytes.clone(),
-                };
+                let inbound = || Inbound { from, bytes: bytes.clone() };
                 if from != me && to == Recipient::Everyone {
                     let step = dealer.handle(inbound(), 0).map(Step::split);
                     if let Ok(Ready::Now(effects)) = step {
@@ -165,39 +141,21 @@ fn stored<O>(step: Step<O>) -> (Vec<(Recipient, Vec<u8>)>, Option<O>) {
             held.release(write.stored()).unwrap()
         }
     };
-    (
-        effects
-            .send
-            .into_iter()
-            .map(|out| (out.to, out.bytes))
-            .collect(),
-        effects.output,
-    )
+    (effects.send.into_iter().map(|out| (out.to, out.bytes)).collect(), effects.output)
 }
 
 fn imports<G: KeyGroup>(purpose: Purpose) {
     let import = Import::new::<G>(purpose, 2, 3, 0x51_5EC2E7);
     let secret = Scalar::<G>::from_u64(0x51_5EC2E7).encode();
-    let outputs: Vec<_> = import
-        .run(secret, Some)
-        .into_iter()
-        .map(Result::unwrap)
-        .collect();
+    let outputs: Vec<_> = import.run(secret, Some).into_iter().map(Result::unwrap).collect();
     let public = outputs[0].share.public().clone();
-    assert_eq!(
-        public.chain_code(),
-        &[9; 32],
-        "its children stay what they are"
-    );
+    assert_eq!(public.chain_code(), &[9; 32], "its children stay what they are");
     assert_eq!(public.public_key(), import.announcement.public_key);
     for output in &outputs {
         assert_eq!(*output.share.public(), public);
         assert_eq!(output.certificate, outputs[0].certificate);
         output.certificate.verify(&import.committee.roster).unwrap();
-        assert_eq!(
-            output.pairs.len(),
-            if purpose.needs_pairs() { 2 } else { 0 }
-        );
+        assert_eq!(output.pairs.len(), if purpose.needs_pairs() { 2 } else { 0 });
     }
     leaves_again(&outputs, &public, &secret);
 }
@@ -231,10 +189,7 @@ fn leaves_again(outputs: &[DkgOutput], public: &PublicKeyPackage, secret: &[u8; 
     assert_eq!(refused(&gifts, &recipient, &[5; 32]), (0, both));
     let mut spoilt = gifts.to_vec();
     spoilt[1][120] ^= 1;
-    assert_eq!(
-        refused(&spoilt, &recipient, &reason),
-        (1, vec![(1, node(2), wrong)])
-    );
+    assert_eq!(refused(&spoilt, &recipient, &reason), (1, vec![(1, node(2), wrong)]));
     // A bad gift does not spoil the others.
     spoilt.push(gift(1, &recipient, &reason));
     let opened = export::open(&spoilt, &recipient, &reason, public).unwrap();
@@ -271,10 +226,7 @@ fn a_taproot_key_signs_for_the_output_key_that_it_had() {
     let outputs = import.run(secret, Some);
     let shares = outputs.into_iter().map(|output| output.unwrap().share);
     let shares: Vec<_> = shares.collect();
-    assert_eq!(
-        shares[0].public().public_key(),
-        import.announcement.public_key
-    );
+    assert_eq!(shares[0].public().public_key(), import.announcement.public_key);
     let tweak = Tweak::TaprootKeyPath { merkle_root: None };
     let request = SigningRequest::new(Purpose::Bip340, vec![7; 32], tweak).unwrap();
     let (mut nonces, mut commitments) = (Vec::new(), BTreeMap::new());
@@ -301,22 +253,13 @@ fn a_taproot_key_signs_for_the_output_key_that_it_had() {
 fn a_dealer_cannot_bring_another_key() {
     let import = Import::new::<Ed25519>(Purpose::Ed25519, 2, 3, 40);
     let other = Scalar::<Ed25519>::from_u64(41).encode();
-    assert!(matches!(
-        import.deal(other),
-        Err(Error::Misuse(Misuse::InvalidKey(_)))
-    ));
-    assert!(matches!(
-        import.deal([255; 32]),
-        Err(Error::Misuse(Misuse::InvalidKey(_)))
-    ));
+    assert!(matches!(import.deal(other), Err(Error::Misuse(Misuse::InvalidKey(_)))));
+    assert!(matches!(import.deal([255; 32]), Err(Error::Misuse(Misuse::InvalidKey(_)))));
     let mut inside = Import::new::<Ed25519>(Purpose::Ed25519, 2, 3, 40);
     inside.dealer = Arc::clone(inside.committee.identity(1));
     inside.announcement.dealer = inside.dealer.public();
     let secret = Scalar::<Ed25519>::from_u64(40).encode();
-    assert!(matches!(
-        inside.deal(secret),
-        Err(Error::Misuse(Misuse::InvalidRoster(_)))
-    ));
+    assert!(matches!(inside.deal(secret), Err(Error::Misuse(Misuse::InvalidRoster(_)))));
 }
 
 #[test]
@@ -329,10 +272,7 @@ fn a_dealer_that_deals_a_wrong_share_is_convicted_offline() {
         identity: identity.public(),
         exchange: ExchangeKey::generate(&mut rng(1)).public(),
     };
-    let both = [
-        Arc::clone(&dealer),
-        Arc::clone(import.committee.identity(1)),
-    ];
+    let both = [Arc::clone(&dealer), Arc::clone(import.committee.identity(1))];
     let directory = Roster::new((1..).zip(&both).map(seat).collect::<Vec<_>>()).unwrap();
     let results = import.run(secret, |bytes| {
         let Ok(envelope) = Envelope::open(&directory, &bytes) else {
@@ -350,9 +290,7 @@ fn a_dealer_that_deals_a_wrong_share_is_convicted_offline() {
     for result in results {
         let error = result.unwrap_err();
         assert_eq!(error.culprits(), [dealer.public().node_id()]);
-        let Error::Aborted(abort) = error else {
-            panic!("an abort")
-        };
+        let Error::Aborted(abort) = error else { panic!("an abort") };
         assert_eq!(abort.fault, Fault::InvalidShare);
         let proof = abort.evidence.unwrap().encode();
         let verdict = quorate_core::evidence::verify(&import.committee.roster, &proof).unwrap();

@@ -17,20 +17,11 @@ fn whatever_is_known_every_encoding_means_the_same_and_every_changed_byte_is_ref
         let (prepared, certificate) = (&stored[1].bytes, &stored[2].bytes);
         let new = Prepared::dangerous_from_bytes(prepared).unwrap();
         let roster = world.roster(&[1, 2, 3, 4]);
-        let all = Known::NOTHING
-            .roster(&roster)
-            .package(&world.base)
-            .package(new.package());
+        let all = Known::NOTHING.roster(&roster).package(&world.base).package(new.package());
 
         let plain = Certificate::decode(certificate).unwrap();
-        assert_eq!(
-            Certificate::decode_known(certificate, &all),
-            Ok(plain.clone())
-        );
-        assert_eq!(
-            Certificate::key_of(certificate),
-            Ok(plain.request().key_id())
-        );
+        assert_eq!(Certificate::decode_known(certificate, &all), Ok(plain.clone()));
+        assert_eq!(Certificate::key_of(certificate), Ok(plain.request().key_id()));
         for at in 0..certificate.len() {
             let mut changed = certificate.to_vec();
             changed[at] ^= 1;

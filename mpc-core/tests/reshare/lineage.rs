@@ -62,12 +62,7 @@ fn a_removed_holder_erases_and_a_member_without_its_share_says_so() {
     let activation = activated(lost.learn(certificate, &me).unwrap());
     assert!(activation.share_lost && !lost.holds_active());
     let next = world_after(&mut world, &lost, &[1, 2]);
-    assert_eq!(
-        lost.admit(&next, &me),
-        Err(Refusal::ShareLost {
-            active: lost.sharing()
-        })
-    );
+    assert_eq!(lost.admit(&next, &me), Err(Refusal::ShareLost { active: lost.sharing() }));
 }
 
 /// A request on top of what this lineage has.
@@ -75,10 +70,7 @@ fn world_after(world: &mut World, lineage: &Lineage, dealers: &[u16]) -> Request
     let request_id = world.request(&[1, 2], &[1, 2, 3], 2, 0).request_id();
     Request::new(Proposal {
         active: lineage.active().clone(),
-        dealers: dealers
-            .iter()
-            .map(|number| world.identity(*number))
-            .collect(),
+        dealers: dealers.iter().map(|number| world.identity(*number)).collect(),
         roster: world.roster(&[1, 2, 3]),
         threshold: 2,
         attempt: Attempt(0),
@@ -94,13 +86,9 @@ fn a68_one_signature_for_each_attempt_and_only_upward() {
     let (mut one, me) = (lineage(&world, 1), world.id(1));
     let third = world.request(&[1, 2], &[1, 2, 3], 2, 3);
     let certificate = certify(&mut world, &third);
-    let used = Refusal::AttemptUsed {
-        epoch: third.epoch(),
-        attempt: third.attempt(),
-    };
+    let used = Refusal::AttemptUsed { epoch: third.epoch(), attempt: third.attempt() };
     one.admit(&third, &me).unwrap();
-    one.prepare(certificate.sharing(), &third, &me, true)
-        .unwrap();
+    one.prepare(certificate.sharing(), &third, &me, true).unwrap();
     for attempt in [0, 2, 3] {
         let request = world.request(&[1, 2], &[1, 2, 3], 2, attempt);
         assert_eq!(one.admit(&request, &me), Err(used), "attempt {attempt}");
@@ -258,10 +246,7 @@ fn a_node_that_was_away_follows_the_chain_from_its_lowest_certificate() {
     let chain = lineage(&world, 4).chain().to_vec();
     let (mut lineage, me) = (away, world.id(3));
     let active = lineage.sharing();
-    assert_eq!(
-        lineage.learn(chain[1].clone(), &me),
-        Err(Refusal::Gap { active })
-    );
+    assert_eq!(lineage.learn(chain[1].clone(), &me), Err(Refusal::Gap { active }));
     for certificate in chain {
         activated(lineage.learn(certificate, &me).unwrap());
     }
@@ -277,10 +262,7 @@ fn two_sharings_for_one_place_are_a_conflict() {
     let (one, other) = (certify(&mut world, &one), certify(&mut world, &other));
     let (mut lineage, me) = (lineage(&world, 1), world.id(1));
     lineage.learn(one.clone(), &me).unwrap();
-    let conflict = Refusal::Conflict {
-        one: one.sharing(),
-        other: other.sharing(),
-    };
+    let conflict = Refusal::Conflict { one: one.sharing(), other: other.sharing() };
     assert_eq!(lineage.learn(other, &me), Err(conflict));
     assert_eq!(lineage.sharing(), one.sharing());
 }
@@ -359,20 +341,14 @@ fn what_was_signed_stays_signed_when_another_attempt_becomes_active() {
         });
         next.unwrap()
     };
-    let sharing = |id| Sharing {
-        epoch: Epoch(2),
-        attempt: Attempt(0),
-        id: SharingId::from_bytes([id; 32]),
-    };
+    let sharing =
+        |id| Sharing { epoch: Epoch(2), attempt: Attempt(0), id: SharingId::from_bytes([id; 32]) };
     activated(line.learn(low, &me).unwrap());
     let over_low = next(&world, &line);
     line.prepare(sharing(1), &over_low, &me, true).unwrap();
     activated(line.learn(high, &me).unwrap());
     let over_high = next(&world, &line);
-    let used = Refusal::AttemptUsed {
-        epoch: Epoch(2),
-        attempt: Attempt(0),
-    };
+    let used = Refusal::AttemptUsed { epoch: Epoch(2), attempt: Attempt(0) };
     assert_eq!(line.prepare(sharing(2), &over_high, &me, true), Err(used));
 }
 
@@ -427,8 +403,7 @@ fn a_lineage_is_stored_whole() {
     let request = world.request(&[1, 2], &[1, 2, 3], 2, 4);
     let certificate = certify(&mut world, &request);
     let (mut one, me) = (lineage(&world, 1), world.id(1));
-    one.prepare(certificate.sharing(), &request, &me, true)
-        .unwrap();
+    one.prepare(certificate.sharing(), &request, &me, true).unwrap();
     let bytes = one.encode();
     assert_eq!(Lineage::decode(&bytes).as_ref(), Ok(&one));
     for len in 0..bytes.len() {
@@ -523,10 +498,7 @@ fn a_prepared_share_is_activated_by_its_own_certificate_only() {
     // Another run of the same request, and another attempt.
     for other in [request, next] {
         let refused = prepared().activate(&certify(&mut world, &other));
-        assert!(matches!(
-            refused,
-            Err(Error::Rejected(Rejection::InvalidCertificate(_)))
-        ));
+        assert!(matches!(refused, Err(Error::Rejected(Rejection::InvalidCertificate(_)))));
     }
     let own = &stage.results[&me].as_ref().unwrap().certificate;
     assert!(prepared().activate(own).unwrap().share.is_some());

@@ -15,10 +15,7 @@ const MEMBERS: [u16; 3] = [2, 3, 4];
 
 fn kind_of(world: &World, bytes: &[u8]) -> Kind {
     let all: Vec<u16> = world.nodes.keys().copied().collect();
-    Envelope::open(&world.roster(&all), bytes)
-        .unwrap()
-        .header()
-        .kind
+    Envelope::open(&world.roster(&all), bytes).unwrap().header().kind
 }
 
 /// Runs a reshare in which the messages of one kind from `cheat` are changed and signed again.
@@ -60,9 +57,7 @@ fn assert_convicted(
         let Err(error) = &stage.results[&world.id(number)] else {
             panic!("node {number} has a result")
         };
-        let Error::Aborted(abort) = error else {
-            panic!("node {number}: {error:?}")
-        };
+        let Error::Aborted(abort) = error else { panic!("node {number}: {error:?}") };
         assert!(fault(&abort.fault), "node {number}: {:?}", abort.fault);
         assert_eq!(error.culprits(), [id], "node {number}");
         let proof = abort.evidence.as_ref().unwrap().encode();
@@ -103,9 +98,7 @@ fn every_field_of_round_one_is_bound() {
     // Its echo of round 1 shows that it had said something else.
     let stage = with_changed(&mut world, 2, Kind::ReshareRound1, |body| body[70] ^= 1);
     let message = Kind::ReshareRound1;
-    assert_convicted(&world, &stage, 2, |fault| {
-        *fault == Fault::Equivocated { message }
-    });
+    assert_convicted(&world, &stage, 2, |fault| *fault == Fault::Equivocated { message });
     for len in [0, 32, 64, 95] {
         let stage = with_changed(&mut world, 2, Kind::ReshareRound1, |body| {
             body.truncate(len);
@@ -138,24 +131,14 @@ fn a67_a_wrong_share_for_one_member_convicts_its_dealer_everywhere() {
 #[test]
 fn a_wrong_signature_of_a_member_or_dealer_convicts_it() {
     let mut world = World::new(Purpose::Ed25519, 2, 3, 4);
-    let invalid = |fault: &Fault| {
-        matches!(
-            fault,
-            Fault::InvalidProof {
-                proof: "certificate",
-                ..
-            }
-        )
-    };
+    let invalid = |fault: &Fault| matches!(fault, Fault::InvalidProof { proof: "certificate", .. });
     // Node 1 signs as a dealer, node 4 as a member, node 2 as both: 105 bytes and then the signatures.
     for (cheat, at) in [(1, 110), (4, 110), (2, 110), (2, 180)] {
         let stage = with_changed(&mut world, cheat, Kind::ReshareRound3, |body| body[at] ^= 1);
         assert_convicted(&world, &stage, cheat, invalid);
     }
     let stage = with_changed(&mut world, 4, Kind::ReshareRound3, |body| body[40] ^= 1);
-    assert_convicted(&world, &stage, 4, |fault| {
-        *fault == Fault::CertificateMismatch
-    });
+    assert_convicted(&world, &stage, 4, |fault| *fault == Fault::CertificateMismatch);
     // Epoch and attempt have to be those of the request.
     for at in [68, 72] {
         let stage = with_changed(&mut world, 4, Kind::ReshareRound3, |body| body[at] ^= 1);
@@ -177,19 +160,10 @@ fn an_equivocating_dealer_is_convicted_by_its_two_messages() {
         vec![flight]
     });
     let accused: Vec<_> = [2, 3, 4]
-        .map(|number| {
-            stage.results[&world.id(number)]
-                .as_ref()
-                .unwrap_err()
-                .culprits()
-        })
+        .map(|number| stage.results[&world.id(number)].as_ref().unwrap_err().culprits())
         .into();
     assert!(accused.iter().any(|named| named == &[cheat]), "{accused:?}");
-    assert!(
-        accused
-            .iter()
-            .all(|named| named.is_empty() || named == &[cheat])
-    );
+    assert!(accused.iter().all(|named| named.is_empty() || named == &[cheat]));
     world.assert_whole();
 }
 
@@ -239,10 +213,7 @@ fn a68_a_member_that_keeps_its_signature_back_only_delays() {
         let missing = [silent].into();
         let result = stage.results[&world.id(number)].as_ref();
         assert_eq!(result.unwrap_err(), &Error::TimedOut { missing });
-        let kinds: Vec<_> = stage.stores[&world.id(number)]
-            .iter()
-            .map(|s| s.kind)
-            .collect();
+        let kinds: Vec<_> = stage.stores[&world.id(number)].iter().map(|s| s.kind).collect();
         assert_eq!(
             kinds,
             [WriteKind::Replay, WriteKind::Share],
@@ -256,10 +227,7 @@ fn a68_a_member_that_keeps_its_signature_back_only_delays() {
     again.run();
     let late = kept.unwrap();
     let two = world.id(2);
-    let inbound = quorate_core::session::Inbound {
-        from: late.from,
-        bytes: late.bytes,
-    };
+    let inbound = quorate_core::session::Inbound { from: late.from, bytes: late.bytes };
     let refused = again.sessions.get_mut(&two).unwrap().handle(inbound, 0);
     assert!(matches!(refused, Err(Error::Rejected(_))));
     world.take_over(&mut again);
@@ -288,14 +256,8 @@ fn a66_messages_of_another_attempt_epoch_or_request_are_not_of_this_session() {
     let mut stage = world.start(&request);
     stage.network.clear();
     let members: Vec<NodeId> = request.participants().into_iter().collect();
-    for flight in replay
-        .into_iter()
-        .filter(|flight| members.contains(&flight.to))
-    {
+    for flight in replay.into_iter().filter(|flight| members.contains(&flight.to)) {
         assert!(stage.deliver(flight).is_err());
     }
-    assert!(
-        stage.results.is_empty(),
-        "nobody is accused, nothing is over"
-    );
+    assert!(stage.results.is_empty(), "nobody is accused, nothing is over");
 }

@@ -68,10 +68,7 @@ fn proofs_cannot_be_stripped_swapped_or_reused() {
     let mut downgraded = signed.to_vec();
     downgraded[5] = 1;
     let uncovered = "the name of the sharing does not cover its content";
-    assert_eq!(
-        Certificate::decode(&downgraded),
-        Err(Rejection::InvalidCertificate(uncovered))
-    );
+    assert_eq!(Certificate::decode(&downgraded), Err(Rejection::InvalidCertificate(uncovered)));
     let swapped = [signed, &proofs[64..], &proofs[..64]].concat();
     assert_eq!(Certificate::decode(&swapped), Err(NO_POSSESSION));
     let reused = [&forge_with_identity_keys(&world, &request), proofs].concat();
@@ -97,10 +94,7 @@ fn a_wrong_proof_blames_its_author_and_completes_no_certificate() {
         votes.extend(is_vote.then(|| frame.bytes.clone()));
         vec![frame]
     });
-    let fault = Fault::InvalidProof {
-        proof: "possession",
-        number: 0,
-    };
+    let fault = Fault::InvalidProof { proof: "possession", number: 0 };
     for number in [1, 2] {
         let id = world.id(number);
         let Err(Error::Aborted(abort)) = &stage.results[&id] else {
@@ -124,10 +118,7 @@ fn former_identity_keys_cannot_stop_a_key_with_proofs() {
     }
     world.with_proofs = false;
     let downgrade = world.request(&[4, 5], &[4, 5], 2, 0);
-    assert_eq!(
-        lineage.admit(&downgrade, &me),
-        Err(Refusal::Unproven { active })
-    );
+    assert_eq!(lineage.admit(&downgrade, &me), Err(Refusal::Unproven { active }));
     assert_eq!(lineage, before);
     let mut stored = lineage.encode();
     stored[0] = 1;
@@ -177,10 +168,7 @@ fn a_sharing_that_proofs_have_superseded_is_not_resumed() {
     let (retained, certified) = (lineage.sharing(), sibling.sharing());
     lineage.learn(sibling, &me).unwrap();
     assert_eq!(lineage.retained(), [retained]);
-    assert_eq!(
-        lineage.resume(&retained),
-        Err(Refusal::Passed { certified })
-    );
+    assert_eq!(lineage.resume(&retained), Err(Refusal::Passed { certified }));
 }
 
 /// A node that is at attempt 1 without proofs, and has noted attempt 0 with them.
@@ -277,10 +265,7 @@ fn a_node_follows_a_fork_of_many_epochs_with_proofs() {
     for certificate in higher.chain() {
         lineage = Lineage::decode(&lineage.encode()).unwrap();
         let learned = lineage.learn(certificate.clone(), &me);
-        assert!(matches!(
-            learned,
-            Ok(Learned::Noted | Learned::Activated(_))
-        ));
+        assert!(matches!(learned, Ok(Learned::Noted | Learned::Activated(_))));
     }
     assert_eq!(lineage.chain(), higher.chain());
     assert_eq!(lineage.retained(), [held]);

@@ -14,19 +14,12 @@ fn a_refresh_keeps_the_key_and_changes_every_share() {
     for purpose in PURPOSES {
         let mut world = World::new(purpose, 2, 3, 3);
         world.assert_whole();
-        let old: Vec<_> = world
-            .nodes
-            .values()
-            .map(|node| node.share.clone().unwrap())
-            .collect();
+        let old: Vec<_> = world.nodes.values().map(|node| node.share.clone().unwrap()).collect();
         world.reshare(&[1, 2, 3], &[1, 2, 3], 2);
         world.assert_whole();
         for (node, old) in world.nodes.values().zip(old) {
             let share = node.share.clone().unwrap();
-            assert_ne!(
-                share.dangerous_to_bytes()[..35],
-                old.dangerous_to_bytes()[..35]
-            );
+            assert_ne!(share.dangerous_to_bytes()[..35], old.dangerous_to_bytes()[..35]);
             assert_eq!(share.public().epoch().0, 1);
             assert!(!super::world::gives_key(&[old, share]));
         }
@@ -94,10 +87,7 @@ fn a_share_is_durable_before_its_signature_leaves_and_dealers_store_without_one(
         assert_eq!(kinds, expected, "node {number}");
         let prepared = Prepared::dangerous_from_bytes(&stored[1].bytes).unwrap();
         assert_eq!(prepared.holds_share(), holds);
-        assert_eq!(
-            (prepared.sharing().epoch.0, prepared.sharing().attempt.0),
-            (1, 7)
-        );
+        assert_eq!((prepared.sharing().epoch.0, prepared.sharing().attempt.0), (1, 7));
         assert_eq!(*prepared.request(), request);
         let certificate = Certificate::decode(&stored[2].bytes).unwrap();
         assert_eq!(certificate.sharing(), prepared.sharing());
@@ -115,11 +105,7 @@ fn a_node_that_misses_the_last_round_finishes_from_what_it_stored() {
     // Nobody's round 3 reaches node 3.
     stage.run_with(|flight| {
         let third = flight.bytes.windows(10).any(|bytes| bytes == b"RESHARE/R3");
-        if third && flight.to == late {
-            vec![]
-        } else {
-            vec![flight]
-        }
+        if third && flight.to == late { vec![] } else { vec![flight] }
     });
     assert!(!stage.results.contains_key(&late));
     stage.expire();
@@ -129,21 +115,13 @@ fn a_node_that_misses_the_last_round_finishes_from_what_it_stored() {
     let parts: Vec<_> = [1, 2, 4]
         .map(|number| stage.stores[&world.id(number)][1].bytes.clone())
         .iter()
-        .map(|bytes| {
-            Prepared::dangerous_from_bytes(bytes)
-                .unwrap()
-                .own_part()
-                .to_vec()
-        })
+        .map(|bytes| Prepared::dangerous_from_bytes(bytes).unwrap().own_part().to_vec())
         .collect();
     let output = open().finish(&parts).unwrap();
     assert_eq!(output.pairs.len(), 2);
     let other = stage.results[&world.id(4)].as_ref().unwrap();
     assert_eq!(output.certificate, other.certificate);
-    assert_eq!(
-        open().activate(&other.certificate).unwrap().certificate,
-        output.certificate
-    );
+    assert_eq!(open().activate(&other.certificate).unwrap().certificate, output.certificate);
     // A part is missing, or twice instead of another.
     let missing = open().finish(&parts[1..]).unwrap_err();
     let refused = Rejection::InvalidCertificate("a part is missing");
@@ -190,14 +168,8 @@ fn requests_that_cannot_be_are_refused() {
     assert!(matches!(twice, Misuse::InvalidSigners(why) if why.contains("twice")));
     let stranger = with(&|proposal| proposal.dealers[1] = world.identity(4));
     assert!(matches!(stranger, Misuse::InvalidSigners(why) if why.contains("no share")));
-    assert!(matches!(
-        with(&|proposal| proposal.threshold = 1),
-        Misuse::InvalidParams { .. }
-    ));
-    assert!(matches!(
-        with(&|proposal| proposal.threshold = 4),
-        Misuse::InvalidParams { .. }
-    ));
+    assert!(matches!(with(&|proposal| proposal.threshold = 1), Misuse::InvalidParams { .. }));
+    assert!(matches!(with(&|proposal| proposal.threshold = 4), Misuse::InvalidParams { .. }));
     let bytes = request.encode();
     for len in 0..bytes.len() {
         assert!(Request::decode(&bytes[..len]).is_err(), "length {len}");
@@ -212,15 +184,9 @@ fn whoever_brings_the_wrong_share_does_not_get_in() {
     let (one, four) = (world.id(1), world.id(4));
     let swap = world.node(3).share.clone();
     let own = std::mem::replace(&mut world.nodes.get_mut(&1).unwrap().share, swap);
-    assert!(matches!(
-        world.enter(&request, &one),
-        Err(Error::Misuse(Misuse::WrongKey))
-    ));
+    assert!(matches!(world.enter(&request, &one), Err(Error::Misuse(Misuse::WrongKey))));
     world.nodes.get_mut(&1).unwrap().share = None;
-    assert!(matches!(
-        world.enter(&request, &one),
-        Err(Error::Misuse(Misuse::WrongKey))
-    ));
+    assert!(matches!(world.enter(&request, &one), Err(Error::Misuse(Misuse::WrongKey))));
     world.nodes.get_mut(&1).unwrap().share = own;
     assert!(world.enter(&request, &one).is_ok() && world.enter(&request, &four).is_ok());
     let stranger = world.id(3);

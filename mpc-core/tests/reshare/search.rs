@@ -60,9 +60,7 @@ impl Search<'_> {
             return None;
         }
         let mut next = state.clone();
-        let prepared = next
-            .lineage
-            .prepare(step.sharing(), request, &self.me, holds);
+        let prepared = next.lineage.prepare(step.sharing(), request, &self.me, holds);
         prepared.unwrap();
         next.signed.insert(at);
         next.has_seen_proofs |= request.has_possession_proofs();
@@ -77,10 +75,7 @@ impl Search<'_> {
         let is_accepted = matches!(learned, Ok(Learned::Activated(_) | Learned::Noted));
         if step.is_forged {
             let stops = is_accepted || matches!(learned, Err(Refusal::Conflict { .. }));
-            self.check(
-                !(stops && state.has_seen_proofs),
-                "identity keys stop a key",
-            );
+            self.check(!(stops && state.has_seen_proofs), "identity keys stop a key");
             state.is_misled |= is_accepted;
         }
         if let Ok(Learned::Activated(activation)) = &learned {
@@ -175,10 +170,7 @@ impl Search<'_> {
             }
             if self.restarts {
                 let stored = Lineage::decode(&state.lineage.encode());
-                self.check(
-                    stored.as_ref() == Ok(&state.lineage),
-                    "a restart changes the lineage",
-                );
+                self.check(stored.as_ref() == Ok(&state.lineage), "a restart changes the lineage");
             }
             // Most certificates change nothing, so one copy serves until one does.
             let mut next = state.clone();

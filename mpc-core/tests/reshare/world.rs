@@ -66,22 +66,10 @@ impl World {
                 let record = |record: PairRecord| (record.peer(), Arc::new(record));
                 pairs = output.pairs.into_iter().map(record).collect();
             }
-            let node = Node {
-                identity,
-                exchange,
-                share,
-                lineage,
-                pairs,
-            };
+            let node = Node { identity, exchange, share, lineage, pairs };
             nodes.insert(number, node);
         }
-        Self {
-            nodes,
-            base,
-            batching: BTreeSet::new(),
-            with_proofs: false,
-            seed: 1000,
-        }
+        Self { nodes, base, batching: BTreeSet::new(), with_proofs: false, seed: 1000 }
     }
 
     pub(crate) fn node(&self, number: u16) -> &Node {
@@ -156,10 +144,7 @@ impl World {
         request_id[..8].copy_from_slice(&self.seed.to_be_bytes());
         Request::new(Proposal {
             active: parent.clone(),
-            dealers: dealers
-                .iter()
-                .map(|number| self.identity(*number))
-                .collect(),
+            dealers: dealers.iter().map(|number| self.identity(*number)).collect(),
             roster: self.roster(members),
             threshold,
             attempt: Attempt(attempt),
@@ -188,16 +173,11 @@ impl World {
         let number = self.number(id);
         let node = &self.nodes[&number];
         let status = |(peer, record): (&NodeId, &Arc<PairRecord>)| {
-            let status = PairStatus {
-                last_generation: record.generation(),
-                live: Some(Arc::clone(record)),
-            };
+            let status =
+                PairStatus { last_generation: record.generation(), live: Some(Arc::clone(record)) };
             (*peer, status)
         };
-        let peers = node
-            .pairs
-            .iter()
-            .filter(|(peer, _)| request.is_member(peer));
+        let peers = node.pairs.iter().filter(|(peer, _)| request.is_member(peer));
         let setup = Setup {
             request: request.clone(),
             me: *id,
@@ -205,11 +185,8 @@ impl World {
             pairs: peers.map(status).collect(),
         };
         let identity = Arc::clone(&node.identity);
-        let start = if self.batching.contains(&number) {
-            Session::start_batched
-        } else {
-            Session::start
-        };
+        let start =
+            if self.batching.contains(&number) { Session::start_batched } else { Session::start };
         start(setup, identity, &mut rng(self.seed), 0, TIMEOUT_MS)
     }
 
@@ -223,11 +200,7 @@ impl World {
         let (mut certificate, mut shares) = (None, BTreeMap::new());
         for (id, result) in stage.results {
             let output = result.unwrap();
-            shares.extend(
-                output
-                    .share
-                    .map(|share| (self.number(&id), Arc::new(share))),
-            );
+            shares.extend(output.share.map(|share| (self.number(&id), Arc::new(share))));
             certificate = Some(output.certificate);
         }
         (certificate.unwrap(), shares)
@@ -318,9 +291,7 @@ pub(crate) fn gives_key(shares: &[Arc<KeyShare>]) -> bool {
         }
         Some(sum == shares[0].view::<G>()?.0.group_key)
     }
-    on::<Ed25519>(shares)
-        .or_else(|| on::<Secp256k1>(shares))
-        .unwrap()
+    on::<Ed25519>(shares).or_else(|| on::<Secp256k1>(shares)).unwrap()
 }
 
 /// Signs a changed body under the header of `bytes`.

@@ -27,11 +27,7 @@ pub(super) fn words(script: &Script) -> Option<String> {
         })
         .collect();
     let parts = parts?;
-    let what = if parts.is_empty() {
-        "nothing".to_owned()
-    } else {
-        parts.join(", then ")
-    };
+    let what = if parts.is_empty() { "nothing".to_owned() } else { parts.join(", then ") };
     Some(format!(
         "writes data on the chain (OP_RETURN), which may tell a recipient what to do with the coins: {what}"
     ))

@@ -37,10 +37,7 @@ fn transaction(previous_output: OutPoint, script_sig: ScriptBuf, output: ScriptB
             sequence: Sequence::ZERO,
             witness: Witness::new(),
         }],
-        output: vec![TxOut {
-            value: Amount::ZERO,
-            script_pubkey: output,
-        }],
+        output: vec![TxOut { value: Amount::ZERO, script_pubkey: output }],
     }
 }
 
@@ -70,25 +67,14 @@ impl Proof {
         let nowhere = Builder::new().push_opcode(OP_RETURN).into_script();
         Some(Self {
             scheme,
-            spend: Spend {
-                previous,
-                path,
-                key,
-                all: false,
-            },
+            spend: Spend { previous, path, key, all: false },
             to_sign: transaction(spent, ScriptBuf::new(), nowhere),
         })
     }
 
     pub(crate) fn task(&self) -> Result<Task, Refusal> {
         let mut cache = SighashCache::new(&self.to_sign);
-        task(
-            &mut cache,
-            &[&self.spend.previous],
-            0,
-            &self.spend,
-            self.scheme,
-        )
+        task(&mut cache, &[&self.spend.previous], 0, &self.spend, self.scheme)
     }
 
     /// The signature in the simple form: the witness alone.
@@ -149,10 +135,7 @@ mod tests {
             let Address::Bitcoin(address) = address else {
                 panic!("a bitcoin address");
             };
-            assert_eq!(
-                proof.spend.previous.script_pubkey,
-                address.script().to_script()
-            );
+            assert_eq!(proof.spend.previous.script_pubkey, address.script().to_script());
         }
     }
 }

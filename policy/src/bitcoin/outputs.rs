@@ -34,12 +34,7 @@ impl Outputs {
     ) -> Result<Self, Refusal> {
         let spent: BTreeMap<_, &[u32]> = spends
             .iter()
-            .map(|spend| {
-                (
-                    spend.previous.script_pubkey.as_script(),
-                    spend.path.as_slice(),
-                )
-            })
+            .map(|spend| (spend.previous.script_pubkey.as_script(), spend.path.as_slice()))
             .collect();
         let (mut found, mut data, mut silent) = (Self::default(), 0_usize, BTreeSet::new());
         let mut change_paths = BTreeSet::new();
@@ -75,13 +70,7 @@ impl Outputs {
                 continue;
             }
             does();
-            end(
-                Way::Away,
-                format!(
-                    "transfer {satoshi} satoshi ({} BTC) to {to}",
-                    coins(satoshi)
-                ),
-            );
+            end(Way::Away, format!("transfer {satoshi} satoshi ({} BTC) to {to}", coins(satoshi)));
             if said.keys.is_empty() && discriminant(&script) == discriminant(&wallet.own.script) {
                 silent.insert(found.transfers.len());
             }
@@ -103,11 +92,7 @@ impl Outputs {
             terms: terms(&parsed.tx, spends, change_paths),
             has_data: data > 0,
             // One output alone is where everything was meant to go.
-            maybe_change: if back || parsed.outputs.len() == 1 {
-                BTreeSet::new()
-            } else {
-                silent
-            },
+            maybe_change: if back || parsed.outputs.len() == 1 { BTreeSet::new() } else { silent },
             ..Remarks::default()
         };
         Ok(found)
@@ -123,11 +108,7 @@ fn terms(tx: &bitcoin::Transaction, spends: &[Spend], change_paths: BTreeSet<Vec
     };
     Terms {
         version: tx.version.0,
-        lock_time: if tx.is_lock_time_enabled() {
-            tx.lock_time.to_consensus_u32()
-        } else {
-            0
-        },
+        lock_time: if tx.is_lock_time_enabled() { tx.lock_time.to_consensus_u32() } else { 0 },
         relative_locks: tx.input.iter().filter_map(relative_lock).collect(),
         input_paths: spends.iter().map(|spend| spend.path.clone()).collect(),
         change_paths,
@@ -148,10 +129,7 @@ fn change(
             _ => Ok(None),
         };
     };
-    if path
-        .strip_prefix(wallet.own.path.as_slice())
-        .is_some_and(is_near)
-    {
+    if path.strip_prefix(wallet.own.path.as_slice()).is_some_and(is_near) {
         Ok(Some(path))
     } else {
         let path = path_text(&path);
@@ -161,10 +139,7 @@ fn change(
 
 /// Whether wallet software finds change at a path again.
 fn is_near(below: &[u32]) -> bool {
-    matches!(
-        below,
-        [] | [0..=MAX_CHANGE_NUMBER] | [0 | 1, 0..=MAX_CHANGE_NUMBER]
-    )
+    matches!(below, [] | [0..=MAX_CHANGE_NUMBER] | [0 | 1, 0..=MAX_CHANGE_NUMBER])
 }
 
 pub(super) fn transfer(from: Address, (to, satoshi): (Address, u64), output: usize) -> Transfer {

@@ -64,9 +64,9 @@ pub(super) struct Named {
 
 impl Psbt {
     pub(super) fn parse(raw: &[u8]) -> Result<Self, Refusal> {
-        let mut rest = raw.strip_prefix(MAGIC).ok_or(Refusal::Malformed(
-            "the first bytes are not those of a psbt",
-        ))?;
+        let mut rest = raw
+            .strip_prefix(MAGIC)
+            .ok_or(Refusal::Malformed("the first bytes are not those of a psbt"))?;
         let global = Fields::read(&mut rest)?;
         let version = global.number(0xfb, "the version")?.unwrap_or(0);
         let (tx, inputs, outputs) = match version {
@@ -77,12 +77,7 @@ impl Psbt {
         if !rest.is_empty() {
             return Err(Refusal::Malformed("bytes behind the end"));
         }
-        Ok(Self {
-            version,
-            tx,
-            inputs,
-            outputs,
-        })
+        Ok(Self { version, tx, inputs, outputs })
     }
 }
 
@@ -90,14 +85,10 @@ type Parts = (Transaction, Vec<Input>, Vec<Output>);
 
 fn version0(global: &Fields<'_>, rest: &mut &[u8]) -> Result<Parts, Refusal> {
     global.without(&[2, 3, 4, 5, 6])?;
-    let bytes = global
-        .one(0)?
-        .ok_or(Refusal::Malformed("the unsigned transaction"))?;
+    let bytes = global.one(0)?.ok_or(Refusal::Malformed("the unsigned transaction"))?;
     let tx: Transaction = exact(bytes, "the unsigned transaction")?;
-    let signed = tx
-        .input
-        .iter()
-        .any(|input| !input.script_sig.is_empty() || !input.witness.is_empty());
+    let signed =
+        tx.input.iter().any(|input| !input.script_sig.is_empty() || !input.witness.is_empty());
     if signed || consensus::serialize(&tx) != bytes {
         return Err(Refusal::Malformed("the unsigned transaction"));
     }
@@ -128,9 +119,7 @@ fn version2(global: &Fields<'_>, rest: &mut &[u8]) -> Result<Parts, Refusal> {
         if bytes.is_empty() && count <= super::MAX_ENDS {
             Ok(count)
         } else {
-            Err(Refusal::TooMany {
-                max: super::MAX_ENDS,
-            })
+            Err(Refusal::TooMany { max: super::MAX_ENDS })
         }
     };
     let (ins, outs) = (count(4, "the input count")?, count(5, "the output count")?);
@@ -164,10 +153,7 @@ fn tx_in(fields: &Fields<'_>) -> Result<TxIn, Refusal> {
     let vout = fields.number(0x0f, "the spent output's index")?;
     let sequence = fields.number(0x10, "the sequence")?;
     Ok(TxIn {
-        previous_output: OutPoint {
-            txid: Txid::from_byte_array(txid),
-            vout: vout.ok_or(missing)?,
-        },
+        previous_output: OutPoint { txid: Txid::from_byte_array(txid), vout: vout.ok_or(missing)? },
         script_sig: ScriptBuf::new(),
         sequence: sequence.map_or(Sequence::MAX, Sequence),
         witness: Witness::new(),
@@ -179,9 +165,7 @@ fn tx_out(fields: &Fields<'_>) -> Result<TxOut, Refusal> {
         .one(3)?
         .and_then(|bytes| <[u8; 8]>::try_from(bytes).ok())
         .ok_or(Refusal::Malformed("an output's amount"))?;
-    let script = fields
-        .one(4)?
-        .ok_or(Refusal::Malformed("an output's script"))?;
+    let script = fields.one(4)?.ok_or(Refusal::Malformed("an output's script"))?;
     Ok(TxOut {
         value: Amount::from_sat(u64::from_le_bytes(amount)),
         script_pubkey: ScriptBuf::from_bytes(script.to_vec()),
@@ -194,21 +178,15 @@ fn input(fields: &Fields<'_>) -> Result<Input, Refusal> {
     let previous = fields.one(0)?;
     let witness = fields.one(1)?;
     Ok(Input {
-        previous: previous
-            .map(|bytes| exact(bytes, "a previous transaction"))
-            .transpose()?,
-        witness: witness
-            .map(|bytes| exact(bytes, "a spent output"))
-            .transpose()?,
+        previous: previous.map(|bytes| exact(bytes, "a previous transaction")).transpose()?,
+        witness: witness.map(|bytes| exact(bytes, "a spent output")).transpose()?,
         sighash: fields.number(3, "the sighash type")?,
         keys: keys(fields, [0x06, 0x16, 0x17]),
     })
 }
 
 fn output(fields: &Fields<'_>) -> Output {
-    Output {
-        keys: keys(fields, [0x02, 0x07, 0x05]),
-    }
+    Output { keys: keys(fields, [0x02, 0x07, 0x05]) }
 }
 
 /// The keys that an input or output names, by the types of the derivation, the taproot derivation and the internal key. What

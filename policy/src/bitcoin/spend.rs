@@ -29,9 +29,8 @@ impl Spend {
     /// The signature as the chain takes it, with the key beside it where the output does not say it.
     pub(super) fn witness(&self, signature: &[u8]) -> Result<Witness, &'static str> {
         if self.previous.script_pubkey.is_p2tr() {
-            let signature: [u8; 64] = signature
-                .try_into()
-                .map_err(|_| "it does not have 64 bytes")?;
+            let signature: [u8; 64] =
+                signature.try_into().map_err(|_| "it does not have 64 bytes")?;
             let mut element = signature.to_vec();
             if self.all {
                 element.push(1);
@@ -50,10 +49,7 @@ impl Spend {
             return Err("s is above half the order");
         }
         let element = ecdsa::Signature::sighash_all(parsed).serialize();
-        Ok(Witness::from_slice(&[
-            element.as_ref(),
-            self.key.as_slice(),
-        ]))
+        Ok(Witness::from_slice(&[element.as_ref(), self.key.as_slice()]))
     }
 }
 
@@ -69,10 +65,7 @@ pub(super) fn spends(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<Vec<Spend>, R
             (Scheme::Bip340, None | Some(0)) | (Scheme::Ecdsa, None) => false,
             (_, Some(1)) => true,
             (_, got) => {
-                return Err(Refusal::Sighash {
-                    input,
-                    got: got.unwrap_or(0),
-                });
+                return Err(Refusal::Sighash { input, got: got.unwrap_or(0) });
             }
         };
         let previous = previous(input, outer.previous_output, said, wallet.scheme)?;
@@ -84,12 +77,7 @@ pub(super) fn spends(parsed: &Psbt, wallet: &Wallet<'_>) -> Result<Vec<Spend>, R
         let Some(Own { path, key, .. }) = own else {
             return Err(not_ours(input, said, wallet));
         };
-        spends.push(Spend {
-            previous,
-            path,
-            key,
-            all,
-        });
+        spends.push(Spend { previous, path, key, all });
     }
     Ok(spends)
 }
@@ -101,13 +89,10 @@ fn not_ours(input: usize, said: &psbt::Input, wallet: &Wallet<'_>) -> Refusal {
         Some(named) => wallet.find(named),
     };
     match (own, said.keys.first()) {
-        (None, Some(named)) => Refusal::Path {
-            path: path_text(&named.path),
-        },
-        (own, _) => Refusal::NotOurs {
-            input,
-            path: path_text(&own.map_or_else(Vec::new, |own| own.path)),
-        },
+        (None, Some(named)) => Refusal::Path { path: path_text(&named.path) },
+        (own, _) => {
+            Refusal::NotOurs { input, path: path_text(&own.map_or_else(Vec::new, |own| own.path)) }
+        }
     }
 }
 
@@ -129,18 +114,14 @@ fn previous(
         };
     };
     if transaction.compute_txid() != outpoint.txid {
-        return Err(needs(
-            "the previous transaction that it names, and has another one",
-        ));
+        return Err(needs("the previous transaction that it names, and has another one"));
     }
     let output = usize::try_from(outpoint.vout)
         .ok()
         .and_then(|vout| transaction.output.get(vout))
         .ok_or_else(|| needs("a previous transaction with the output that it names"))?;
     if said.witness.as_ref().is_some_and(|said| said != output) {
-        return Err(needs(
-            "the spent output of its previous transaction, and says another one",
-        ));
+        return Err(needs("the spent output of its previous transaction, and says another one"));
     }
     Ok(output.clone())
 }
@@ -154,8 +135,7 @@ pub(super) fn tasks(
     let previous: Vec<&TxOut> = spends.iter().map(|spend| &spend.previous).collect();
     let mut cache = SighashCache::new(tx);
     let each = spends.iter().enumerate();
-    each.map(|(input, spend)| task(&mut cache, &previous, input, spend, scheme))
-        .collect()
+    each.map(|(input, spend)| task(&mut cache, &previous, input, spend, scheme)).collect()
 }
 
 /// What one input's signature is over; `previous` is what all of them spend.
@@ -169,11 +149,7 @@ pub(super) fn task(
     let digest = || Refusal::Malformed("the digest of an input");
     let (hash, message, tweak) = match scheme {
         Scheme::Bip340 => {
-            let kind = if spend.all {
-                TapSighashType::All
-            } else {
-                TapSighashType::Default
-            };
+            let kind = if spend.all { TapSighashType::All } else { TapSighashType::Default };
             let message = cache
                 .taproot_key_spend_signature_hash(input, &Prevouts::All(previous), kind)
                 .map_err(|_| digest())?;
@@ -181,10 +157,7 @@ pub(super) fn task(
             (Hash::None, message, Tweak::TaprootKeyPath)
         }
         Scheme::Ecdsa => {
-            let TxOut {
-                value,
-                script_pubkey,
-            } = &spend.previous;
+            let TxOut { value, script_pubkey } = &spend.previous;
             let code = script_pubkey.p2wpkh_script_code().ok_or_else(digest)?;
             let mut message = Vec::new();
             cache
@@ -200,11 +173,5 @@ pub(super) fn task(
         }
         Scheme::Ed25519 => return Err(digest()),
     };
-    Ok(Task {
-        scheme,
-        path: spend.path.clone(),
-        hash,
-        message,
-        tweak,
-    })
+    Ok(Task { scheme, path: spend.path.clone(), hash, message, tweak })
 }

@@ -55,10 +55,7 @@ pub(super) fn lines(ends: &[End], whole: &[String]) -> Vec<String> {
     }
     let hidden = [Way::Away, Way::Back, Way::Spent];
     let mut room = MAX_LINES.saturating_sub(size(&shown(&hidden, &none)));
-    let away = ends
-        .iter()
-        .enumerate()
-        .filter(|(_, end)| end.way == Way::Away);
+    let away = ends.iter().enumerate().filter(|(_, end)| end.way == Way::Away);
     let mut payments: Vec<(usize, &End)> = away.collect();
     payments.sort_by_key(|(index, end)| (Reverse(end.satoshi), *index));
     let mut largest = BTreeSet::new();

@@ -21,10 +21,8 @@ fn debit(to: u8, amount: u64) -> Debit {
 }
 
 fn wallet(counted: Counted) -> Meter {
-    let scope = ScopeKey::Wallet {
-        wallet: WalletId::parse("hot").unwrap(),
-        asset: Some(Asset::Native),
-    };
+    let scope =
+        ScopeKey::Wallet { wallet: WalletId::parse("hot").unwrap(), asset: Some(Asset::Native) };
     Meter::new(&scope, DAY, counted)
 }
 
@@ -38,33 +36,20 @@ fn a_signer_books_its_part_of_every_scope_also_of_those_that_no_limit_names() {
     let booking = Booking::of_signer(5_000, &[debit(9, 60), debit(8, 40)], 2);
     bookings.book([1; 32], [1; 32], booking);
     assert_eq!(bookings.used(&wallet(Counted::Amounts), 0), units(50));
-    assert_eq!(
-        bookings.used(&wallet(Counted::Requests), 0),
-        Part::of(Amount::from_u64(1), 2)
-    );
+    assert_eq!(bookings.used(&wallet(Counted::Requests), 0), Part::of(Amount::from_u64(1), 2));
     let to = |byte| ScopeKey::Destination {
         chain: Chain::SolanaDevnet,
         to: Address::from_bytes([byte; 32]),
         asset: Some(Asset::Native),
     };
-    assert_eq!(
-        bookings.used(&Meter::new(&to(9), DAY, Counted::Amounts), 0),
-        units(30)
-    );
-    assert_eq!(
-        bookings.used(&Meter::new(&to(7), DAY, Counted::Amounts), 0),
-        Part::ZERO
-    );
+    assert_eq!(bookings.used(&Meter::new(&to(9), DAY, Counted::Amounts), 0), units(30));
+    assert_eq!(bookings.used(&Meter::new(&to(7), DAY, Counted::Amounts), 0), Part::ZERO);
 }
 
 #[test]
 fn a_limit_with_another_window_finds_what_others_were_told() {
     let day = wallet(Counted::Amounts);
-    let two = Meter::named(
-        day.scope(),
-        Period::from_ms(2 * DAY.as_ms()),
-        Counted::Amounts,
-    );
+    let two = Meter::named(day.scope(), Period::from_ms(2 * DAY.as_ms()), Counted::Amounts);
     let two = two.unwrap();
     let vouched = |at_ms: u64, meter: &Meter, amount: u64| Booking {
         at_ms,
@@ -87,27 +72,14 @@ fn a_named_part_takes_the_place_of_the_share_on_that_meter_alone() {
     let mut booking = Booking::of_signer(5_000, &[debit(9, 100)], 2);
     booking.parts.insert(meter.clone(), units(7));
     bookings.book([1; 32], [1; 32], booking.clone());
-    bookings.book(
-        [2; 32],
-        [2; 32],
-        Booking::of_signer(6_000, &[debit(9, 10)], 2),
-    );
+    bookings.book([2; 32], [2; 32], Booking::of_signer(6_000, &[debit(9, 10)], 2));
     assert_eq!(bookings.used(&meter, 0), units(12));
     let hour = Meter::named(meter.scope(), Period::from_ms(3_600_000), Counted::Amounts).unwrap();
     assert_eq!(bookings.used(&hour, 0), units(55));
-    assert_eq!(
-        bookings.used_beside(&meter, &[1; 32], &[1; 32], 0),
-        (units(5), Part::ZERO)
-    );
-    assert_eq!(
-        bookings.steps(&meter, 0, 1_000),
-        [(5_999, units(7)), (6_999, units(5))]
-    );
+    assert_eq!(bookings.used_beside(&meter, &[1; 32], &[1; 32], 0), (units(5), Part::ZERO));
+    assert_eq!(bookings.steps(&meter, 0, 1_000), [(5_999, units(7)), (6_999, units(5))]);
     bookings.give_back(&[1; 32]);
-    assert_eq!(
-        (bookings.used(&meter, 0), bookings.used(&hour, 0)),
-        (units(5), units(5))
-    );
+    assert_eq!((bookings.used(&meter, 0), bookings.used(&hour, 0)), (units(5), units(5)));
 }
 
 #[test]
@@ -118,10 +90,7 @@ fn versions_of_which_the_chain_takes_one_count_as_the_largest_at_the_latest_time
     bookings.book([1; 32], [9; 32], pay(5_000, 100));
     bookings.book([2; 32], [9; 32], pay(90_000, 60));
     assert_eq!(bookings.used(&meter, 80_000), units(50));
-    assert_eq!(
-        bookings.used_beside(&meter, &[2; 32], &[9; 32], 0),
-        (Part::ZERO, units(50))
-    );
+    assert_eq!(bookings.used_beside(&meter, &[2; 32], &[9; 32], 0), (Part::ZERO, units(50)));
     bookings.give_back(&[1; 32]);
     assert_eq!(bookings.used(&meter, 0), units(30));
     bookings.settle(&[2; 32]);
@@ -147,10 +116,7 @@ fn a_settled_version_counts_on_whatever_becomes_of_the_others() {
     bookings.settle(&[1; 32]);
     bookings.book([2; 32], [9; 32], pay(7_000, 60));
     assert_eq!(bookings.used(&meter, 0), units(50));
-    assert_eq!(
-        bookings.used_beside(&meter, &[2; 32], &[9; 32], 0),
-        (Part::ZERO, units(50))
-    );
+    assert_eq!(bookings.used_beside(&meter, &[2; 32], &[9; 32], 0), (Part::ZERO, units(50)));
     bookings.give_back(&[2; 32]);
     assert_eq!(bookings.used(&meter, 0), units(50));
     assert!(bookings.versions.is_empty() && bookings.live.is_empty());

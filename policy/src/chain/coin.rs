@@ -27,10 +27,6 @@ impl Chain {
             (Family::Ethereum, _) => (18, UNNAMED, "wei"),
             (Family::Solana, _) => (9, "SOL", "lamports"),
         };
-        Coin {
-            decimals,
-            name,
-            base_unit,
-        }
+        Coin { decimals, name, base_unit }
     }
 }

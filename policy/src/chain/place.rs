@@ -81,15 +81,12 @@ impl Address {
         }
         let read = if let Some(digits) = text.strip_prefix("0x") {
             let mut bytes = [0; 20];
-            hex::decode_to_slice(digits, &mut bytes)
-                .ok()
-                .map(|()| Self::Ethereum(bytes))
+            hex::decode_to_slice(digits, &mut bytes).ok().map(|()| Self::Ethereum(bytes))
         } else {
             solana(text).or_else(|| BitcoinAddress::read(text).map(Self::Bitcoin))
         };
         // EIP-55's case, bech32's case: one address, one text.
-        read.filter(|address| address.to_string() == text)
-            .ok_or(ChainError::BadAddress)
+        read.filter(|address| address.to_string() == text).ok_or(ChainError::BadAddress)
     }
 
     /// Whether the address can be on the chain.
@@ -191,28 +188,13 @@ mod tests {
 
     /// Texts of every form on every network, with the chains they are addresses on.
     const GOOD: [(&str, &[&str]); 11] = [
-        (
-            "11111111111111111111111111111111",
-            &["solana:devnet", "solana:mainnet"],
-        ),
-        (
-            "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed",
-            &["ethereum:1", "ethereum:31337"],
-        ),
+        ("11111111111111111111111111111111", &["solana:devnet", "solana:mainnet"]),
+        ("0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed", &["ethereum:1", "ethereum:31337"]),
         ("1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2", &["bitcoin:mainnet"]),
         ("3J98t1WpEZ73CNmQviecrnyiWrnqRhWNLy", &["bitcoin:mainnet"]),
-        (
-            "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4",
-            &["bitcoin:mainnet"],
-        ),
-        (
-            "bc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxqkedrcr",
-            &["bitcoin:mainnet"],
-        ),
-        (
-            "bc1qrp33g0q5c5txsp9arysrx4k6zdkfs4nce4xj0gdcccefvpysxf3qccfmv3",
-            &["bitcoin:mainnet"],
-        ),
+        ("bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4", &["bitcoin:mainnet"]),
+        ("bc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxqkedrcr", &["bitcoin:mainnet"]),
+        ("bc1qrp33g0q5c5txsp9arysrx4k6zdkfs4nce4xj0gdcccefvpysxf3qccfmv3", &["bitcoin:mainnet"]),
         (
             "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn",
             &["bitcoin:testnet", "bitcoin:signet", "bitcoin:regtest"],
@@ -221,14 +203,8 @@ mod tests {
             "2MzQwSSnBHWHqSAqtTVQ6v47XtaisrJa1Vc",
             &["bitcoin:testnet", "bitcoin:signet", "bitcoin:regtest"],
         ),
-        (
-            "tb1qw508d6qejxtdg4y5r3zarvary0c5xw7kxpjzsx",
-            &["bitcoin:testnet", "bitcoin:signet"],
-        ),
-        (
-            "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080",
-            &["bitcoin:regtest"],
-        ),
+        ("tb1qw508d6qejxtdg4y5r3zarvary0c5xw7kxpjzsx", &["bitcoin:testnet", "bitcoin:signet"]),
+        ("bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080", &["bitcoin:regtest"]),
     ];
 
     #[test]
@@ -287,11 +263,7 @@ mod tests {
             "bc1zw508d6qejxtdg4y5r3zarvaryvaxxpcs",
             "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN3",
         ] {
-            assert_eq!(
-                Address::parse(text),
-                Err(ChainError::BadAddress),
-                "{text:?}"
-            );
+            assert_eq!(Address::parse(text), Err(ChainError::BadAddress), "{text:?}");
         }
     }
 }

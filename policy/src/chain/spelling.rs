@@ -115,10 +115,7 @@ mod tests {
             let said = Address::read(&text).unwrap_err().to_string();
             assert!(said.ends_with(&format!("write {right}")), "{said}");
         }
-        assert_eq!(
-            Address::read(RIGHT),
-            Address::parse(RIGHT).map_err(Misspelt::Unknown)
-        );
+        assert_eq!(Address::read(RIGHT), Address::parse(RIGHT).map_err(Misspelt::Unknown));
     }
 
     #[test]
@@ -161,11 +158,7 @@ mod tests {
         assert!(said.ends_with(&format!("write erc20:{RIGHT}")), "{said}");
         let typo = lower.replacen("aaeb", "aAeb", 1);
         assert_eq!(Asset::read(&typo), Err(Misspelt::Checksum(right)));
-        for text in [
-            "Native",
-            "erc20:",
-            "erc20:BC1QW508D6QEJXTDG4Y5R3ZARVARY0C5XW7KV8F3T4",
-        ] {
+        for text in ["Native", "erc20:", "erc20:BC1QW508D6QEJXTDG4Y5R3ZARVARY0C5XW7KV8F3T4"] {
             let error = Err(Misspelt::Unknown(ChainError::BadAsset));
             assert_eq!(Asset::read(text), error, "{text}");
         }

@@ -16,9 +16,7 @@ pub(super) fn parse(text: &str) -> Result<String, CredentialError> {
     match key.algorithm() {
         Algorithm::Ed25519
         | Algorithm::SkEd25519
-        | Algorithm::Ecdsa {
-            curve: EcdsaCurve::NistP256,
-        }
+        | Algorithm::Ecdsa { curve: EcdsaCurve::NistP256 }
         | Algorithm::SkEcdsaSha2NistP256 => {}
         _ => return Err(CredentialError::SshAlgorithm),
     }
@@ -35,9 +33,7 @@ pub(super) fn parse(text: &str) -> Result<String, CredentialError> {
         _ => {}
     }
     key.set_comment("");
-    key.to_openssh()
-        .map(|line| line.trim_end().to_owned())
-        .map_err(|_| CredentialError::NotSsh)
+    key.to_openssh().map(|line| line.trim_end().to_owned()).map_err(|_| CredentialError::NotSsh)
 }
 
 /// The curve and the point.

@@ -28,19 +28,12 @@ pub(super) fn read_asset(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
     let chain = table.required("chain", problems, |v, p| v.parsed(p, Chain::parse));
     let asset = table.required("asset", problems, |v, p| v.parsed(p, Asset::read));
     let name = table.required("name", problems, |v, p| v.parsed(p, parse_name));
-    let decimals = table.required("decimals", problems, |v, p| {
-        match u8::try_from(v.number(p)?) {
-            Ok(decimals @ ..=MAX_DECIMALS) => Some(decimals),
-            _ => v.fault(format!("a token has at most {MAX_DECIMALS} decimals"), p),
-        }
+    let decimals = table.required("decimals", problems, |v, p| match u8::try_from(v.number(p)?) {
+        Ok(decimals @ ..=MAX_DECIMALS) => Some(decimals),
+        _ => v.fault(format!("a token has at most {MAX_DECIMALS} decimals"), p),
     });
     table.finish(problems);
-    let entry = AssetEntry {
-        chain: chain?,
-        asset: asset?,
-        name: name?,
-        decimals: decimals?,
-    };
+    let entry = AssetEntry { chain: chain?, asset: asset?, name: name?, decimals: decimals? };
     match check_on_chain(&entry) {
         Ok(()) => Some(entry),
         Err(message) => value.fault(message, problems),
@@ -51,14 +44,12 @@ pub(super) fn read_asset(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
 fn check_on_chain(entry: &AssetEntry) -> Result<(), String> {
     let (chain, coin) = (entry.chain, entry.chain.coin());
     match (entry.asset, chain.family()) {
-        (Asset::Native, _) if coin.is_named() => Err(format!(
-            "the coin of {chain} is {}; leave this entry out",
-            coin.name
-        )),
-        (Asset::Native, _) if entry.decimals != coin.decimals => Err(format!(
-            "the coin of {chain} has {} decimals",
-            coin.decimals
-        )),
+        (Asset::Native, _) if coin.is_named() => {
+            Err(format!("the coin of {chain} is {}; leave this entry out", coin.name))
+        }
+        (Asset::Native, _) if entry.decimals != coin.decimals => {
+            Err(format!("the coin of {chain} has {} decimals", coin.decimals))
+        }
         (Asset::Native, _) => Ok(()),
         _ if entry.name.eq_ignore_ascii_case(coin.name) => Err(format!(
             "{} stands for the coin of {chain}; give the token another name",
@@ -75,9 +66,7 @@ fn parse_name(text: &str) -> Result<String, String> {
     let word = word.unwrap_or(text);
     let is_name = text.len() <= MAX_NAME
         && word.starts_with(|c: char| c.is_ascii_alphabetic())
-        && word
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "+-._".contains(c));
+        && word.chars().all(|c| c.is_ascii_alphanumeric() || "+-._".contains(c));
     is_name.then(|| text.to_owned()).ok_or_else(|| {
         format!(
             "a name has at most {MAX_NAME} ASCII letters, digits and + - . _, and begins with a letter, or with one digit and a letter"

@@ -100,13 +100,8 @@ fn read_clause(
     let delay = if needs_delay {
         table.required("delay", problems, read)
     } else {
-        table
-            .optional("delay", problems, read)
-            .map(Option::unwrap_or_default)
+        table.optional("delay", problems, read).map(Option::unwrap_or_default)
     };
     table.finish(problems);
-    Some(Clause {
-        quorum: quorum?,
-        delay: delay?,
-    })
+    Some(Clause { quorum: quorum?, delay: delay? })
 }

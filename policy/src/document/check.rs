@@ -72,11 +72,7 @@ fn check_principals(parts: &Parts, problems: &mut Problems<'_>) {
     let mut names = BTreeMap::new();
     let mut keys = BTreeMap::new();
     for person in &parts.people {
-        let Placed {
-            value,
-            offset,
-            path,
-        } = person;
+        let Placed { value, offset, path } = person;
         unique(
             problems,
             &mut names,
@@ -102,22 +98,12 @@ fn check_principals(parts: &Parts, problems: &mut Problems<'_>) {
     }
     let machines = parts.machines.iter().map(|it| {
         let machine = &it.value;
-        (
-            machine.id.as_str(),
-            machine.key,
-            it.offset,
-            it.path.as_str(),
-        )
+        (machine.id.as_str(), machine.key, it.offset, it.path.as_str())
     });
     for (id, key, offset, path) in machines.chain(parts.defence.keys()) {
-        unique(
-            problems,
-            &mut names,
-            id.to_owned(),
-            offset,
-            &format!("{path}.id"),
-            |first| format!("the name {id} is already taken by {first}"),
-        );
+        unique(problems, &mut names, id.to_owned(), offset, &format!("{path}.id"), |first| {
+            format!("the name {id} is already taken by {first}")
+        });
         unique(
             problems,
             &mut keys,
@@ -133,19 +119,10 @@ fn check_wallets(parts: &Parts, problems: &mut Problems<'_>) {
     let mut names = BTreeMap::new();
     let mut by_key: BTreeMap<[u8; 32], Vec<&Placed<Wallet>>> = BTreeMap::new();
     for placed in &parts.wallets {
-        let Placed {
-            value,
-            offset,
-            path,
-        } = placed;
-        unique(
-            problems,
-            &mut names,
-            &value.id,
-            *offset,
-            &format!("{path}.id"),
-            |first| format!("wallet {} is already defined by {first}", value.id),
-        );
+        let Placed { value, offset, path } = placed;
+        unique(problems, &mut names, &value.id, *offset, &format!("{path}.id"), |first| {
+            format!("wallet {} is already defined by {first}", value.id)
+        });
         let before = by_key.entry(value.key_id).or_default();
         let twin = before.iter().find(|other| overlap(&other.value, value));
         if let Some(first) = twin {
@@ -172,12 +149,7 @@ fn overlap(one: &Wallet, other: &Wallet) -> bool {
 fn check_addresses(parts: &Parts, problems: &mut Problems<'_>) {
     let mut targets = BTreeMap::new();
     let mut labels = BTreeMap::new();
-    for Placed {
-        value,
-        offset,
-        path,
-    } in &parts.addresses
-    {
+    for Placed { value, offset, path } in &parts.addresses {
         unique(
             problems,
             &mut targets,
@@ -200,12 +172,7 @@ fn check_addresses(parts: &Parts, problems: &mut Problems<'_>) {
 fn check_assets(parts: &Parts, problems: &mut Problems<'_>) {
     let mut assets = BTreeMap::new();
     let mut names = BTreeMap::new();
-    for Placed {
-        value,
-        offset,
-        path,
-    } in &parts.assets
-    {
+    for Placed { value, offset, path } in &parts.assets {
         unique(
             problems,
             &mut assets,
@@ -226,64 +193,31 @@ fn check_assets(parts: &Parts, problems: &mut Problems<'_>) {
 }
 
 fn check_rules(parts: &Parts, problems: &mut Problems<'_>) {
-    let wallets: BTreeSet<&WalletId> = parts
-        .wallets
-        .iter()
-        .map(|wallet| &wallet.value.id)
-        .collect();
-    let people = parts
-        .people
-        .iter()
-        .map(|person| PrincipalId::from(person.value.id.clone()));
-    let machines = parts
-        .machines
-        .iter()
-        .map(|machine| PrincipalId::from(machine.value.id.clone()));
+    let wallets: BTreeSet<&WalletId> =
+        parts.wallets.iter().map(|wallet| &wallet.value.id).collect();
+    let people = parts.people.iter().map(|person| PrincipalId::from(person.value.id.clone()));
+    let machines = parts.machines.iter().map(|machine| PrincipalId::from(machine.value.id.clone()));
     let principals: BTreeSet<PrincipalId> = people.chain(machines).collect();
     let groups = named_groups(parts);
     let mut names = BTreeMap::new();
-    for Placed {
-        value,
-        offset,
-        path,
-    } in &parts.rules
-    {
-        unique(
-            problems,
-            &mut names,
-            &value.id,
-            *offset,
-            &format!("{path}.id"),
-            |first| format!("rule {} is already defined by {first}", value.id),
-        );
-        for wallet in value
-            .matches
-            .wallets
-            .iter()
-            .flatten()
-            .filter(|id| !wallets.contains(id))
-        {
+    for Placed { value, offset, path } in &parts.rules {
+        unique(problems, &mut names, &value.id, *offset, &format!("{path}.id"), |first| {
+            format!("rule {} is already defined by {first}", value.id)
+        });
+        for wallet in value.matches.wallets.iter().flatten().filter(|id| !wallets.contains(id)) {
             problems.add(
                 *offset,
                 &format!("{path}.match.wallet"),
                 format!("there is no wallet {wallet}"),
             );
         }
-        for initiator in value
-            .matches
-            .initiators
-            .iter()
-            .flatten()
-            .filter(|id| !principals.contains(id))
+        for initiator in
+            value.matches.initiators.iter().flatten().filter(|id| !principals.contains(id))
         {
             let message = format!("there is no person or machine {initiator}");
             problems.add(*offset, &format!("{path}.match.initiator"), message);
         }
-        for one in value
-            .require
-            .iter()
-            .filter(|one| !groups.contains(&one.group))
-        {
+        for one in value.require.iter().filter(|one| !groups.contains(&one.group)) {
             let message = format!("nobody is in group {}", one.group);
             problems.add(*offset, &format!("{path}.require"), message);
         }
@@ -292,31 +226,17 @@ fn check_rules(parts: &Parts, problems: &mut Problems<'_>) {
 
 pub(super) fn named_groups(parts: &Parts) -> BTreeSet<&GroupId> {
     let people = parts.people.iter().flat_map(|person| &person.value.groups);
-    let machines = parts
-        .machines
-        .iter()
-        .flat_map(|machine| &machine.value.groups);
+    let machines = parts.machines.iter().flat_map(|machine| &machine.value.groups);
     people.chain(machines).collect()
 }
 
 /// A group is of people or of machines, unless each of its machines may count as a human.
 fn check_groups(parts: &Parts, problems: &mut Problems<'_>) {
-    let human: BTreeSet<&GroupId> = parts
-        .people
-        .iter()
-        .flat_map(|person| &person.value.groups)
-        .collect();
-    for Placed {
-        value,
-        offset,
-        path,
-    } in &parts.machines
-    {
-        let mixed: Vec<&GroupId> = value
-            .groups
-            .iter()
-            .filter(|group| human.contains(group))
-            .collect();
+    let human: BTreeSet<&GroupId> =
+        parts.people.iter().flat_map(|person| &person.value.groups).collect();
+    for Placed { value, offset, path } in &parts.machines {
+        let mixed: Vec<&GroupId> =
+            value.groups.iter().filter(|group| human.contains(group)).collect();
         if value.may_count_as_human {
             continue;
         }
@@ -333,12 +253,7 @@ fn check_groups(parts: &Parts, problems: &mut Problems<'_>) {
 fn check_group_options(parts: &Parts, problems: &mut Problems<'_>) {
     let groups = named_groups(parts);
     let mut names = BTreeMap::new();
-    for Placed {
-        value: GroupTable { id, .. },
-        offset,
-        path,
-    } in &parts.groups
-    {
+    for Placed { value: GroupTable { id, .. }, offset, path } in &parts.groups {
         let path = format!("{path}.id");
         unique(problems, &mut names, id, *offset, &path, |first| {
             format!("group {id} is already defined by {first}")
@@ -350,11 +265,7 @@ fn check_group_options(parts: &Parts, problems: &mut Problems<'_>) {
 }
 
 fn check_authority(authority: &Placed<Authority>, parts: &Parts, problems: &mut Problems<'_>) {
-    let Placed {
-        value,
-        offset,
-        path,
-    } = authority;
+    let Placed { value, offset, path } = authority;
     let quorums: [(&str, &[Requirement]); 5] = [
         ("loosen", &value.loosen.quorum),
         ("tighten", &value.tighten.quorum),
@@ -364,27 +275,15 @@ fn check_authority(authority: &Placed<Authority>, parts: &Parts, problems: &mut 
     ];
     for (name, quorum) in quorums {
         for one in quorum {
-            let table = parts
-                .groups
-                .iter()
-                .find(|table| table.value.id == one.group);
+            let table = parts.groups.iter().find(|table| table.value.id == one.group);
             let options = table.map(|table| table.value.options).unwrap_or_default();
             let people = parts.people.iter().map(|person| &person.value);
             let (able, unable): (Vec<&Person>, Vec<&Person>) = people
                 .filter(|person| person.groups.contains(&one.group))
-                .partition(|person| {
-                    person
-                        .credentials
-                        .values()
-                        .any(|key| options.may_count(key))
-                });
+                .partition(|person| person.credentials.values().any(|key| options.may_count(key)));
             let members = able.len();
             if u32::try_from(members).unwrap_or(u32::MAX) < one.min {
-                let which = if unable.is_empty() {
-                    ""
-                } else {
-                    " whose credentials count there"
-                };
+                let which = if unable.is_empty() { "" } else { " whose credentials count there" };
                 let message = format!(
                     "{} people of group {} are asked for and it has {members}{which}: nobody could ever do this",
                     one.min, one.group

@@ -169,9 +169,7 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
     parts::visit(&mut walk);
     let mut differences = walk.found;
     if whole.change == Change::Loosen
-        && differences
-            .iter()
-            .all(|one| one.direction != Direction::Loosens)
+        && differences.iter().all(|one| one.direction != Direction::Loosens)
     {
         // They only do so together.
         for one in &mut differences {
@@ -303,12 +301,7 @@ impl Visitor for Walk<'_> {
                 }
                 (before, after) => {
                     let action = before.map_or(Action::Added, |_| Action::Removed);
-                    note(
-                        action,
-                        said(part, before, after),
-                        after.cloned(),
-                        before.cloned(),
-                    );
+                    note(action, said(part, before, after), after.cloned(), before.cloned());
                 }
             }
         }

@@ -156,16 +156,9 @@ impl Defence {
             problems.add(beyond.offset, &beyond.path, message);
         }
         let gate = table.optional("gate", problems, |v, p| {
-            Some(Placed {
-                value: read_gate(v, p)?,
-                offset: v.offset,
-                path: v.path.clone(),
-            })
+            Some(Placed { value: read_gate(v, p)?, offset: v.offset, path: v.path.clone() })
         });
-        Self {
-            guardians,
-            gate: gate.flatten(),
-        }
+        Self { guardians, gate: gate.flatten() }
     }
 
     /// Name and key of each, with its place.
@@ -231,10 +224,7 @@ fn read_gate(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Gate>
     let timeout = table.required("timeout", problems, |v, p| {
         let timeout = v.parsed(p, Period::parse)?;
         if timeout == Period::ZERO || timeout > Gate::MAX_TIMEOUT {
-            return v.fault(
-                format!("timeout must be from 1s to {}", Gate::MAX_TIMEOUT),
-                p,
-            );
+            return v.fault(format!("timeout must be from 1s to {}", Gate::MAX_TIMEOUT), p);
         }
         Some(timeout)
     });
@@ -251,10 +241,7 @@ fn read_gate(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Gate>
         rule: Rule {
             id: id?,
             effect: Effect::Allow,
-            matches: Match {
-                wallets: wallets?,
-                ..Match::default()
-            },
+            matches: Match { wallets: wallets?, ..Match::default() },
             limits: Vec::new(),
             require: ask?,
             delay: Period::ZERO,

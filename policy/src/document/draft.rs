@@ -50,10 +50,7 @@ pub fn with_credential(
     credential: &CredentialId,
     key: &CredentialKey,
 ) -> Result<String, DraftError> {
-    if !Document::parse(text.as_bytes())?
-        .people()
-        .contains_key(person)
-    {
+    if !Document::parse(text.as_bytes())?.people().contains_key(person) {
         return Err(DraftError::NoPerson(person.clone()));
     }
     let mut pairs = key.toml_pairs();
@@ -116,13 +113,8 @@ fn add_lines(text: &str, value: Range<usize>, lines: &[String]) -> Option<String
     let line = text.get(..value.start)?.rsplit('\n').next()?;
     let indent = line.strip_suffix(line.trim_start())?;
     let rest = text.get(value.end..)?;
-    let end = value
-        .end
-        .checked_add(rest.find(['\r', '\n']).unwrap_or(rest.len()))?;
+    let end = value.end.checked_add(rest.find(['\r', '\n']).unwrap_or(rest.len()))?;
     let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
-    let added: String = lines
-        .iter()
-        .flat_map(|line| [line_end, indent, line])
-        .collect();
+    let added: String = lines.iter().flat_map(|line| [line_end, indent, line]).collect();
     replace(text, end..end, &added)
 }

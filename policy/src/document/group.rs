@@ -31,11 +31,7 @@ pub(super) struct GroupTable {
 
 impl Default for GroupOptions {
     fn default() -> Self {
-        Self {
-            synced_passkeys: true,
-            user_verification: false,
-            passkeys: true,
-        }
+        Self { synced_passkeys: true, user_verification: false, passkeys: true }
     }
 }
 
@@ -76,11 +72,11 @@ impl Document {
             Assurance::Passkey { synced: true } if !options.synced_passkeys => Some(format!(
                 "group {group} takes no synced passkey; sign with one that is bound to its device"
             )),
-            Assurance::SecurityKey {
-                user_verified: false,
-            } if options.user_verification => Some(format!(
-                "group {group} asks for user verification; sign with a security key made with `-O verify-required`"
-            )),
+            Assurance::SecurityKey { user_verified: false } if options.user_verification => {
+                Some(format!(
+                    "group {group} asks for user verification; sign with a security key made with `-O verify-required`"
+                ))
+            }
             _ => None,
         }
     }
@@ -91,9 +87,8 @@ impl Document {
         groups: impl Iterator<Item = &'g GroupId>,
         assurance: Assurance,
     ) -> Option<String> {
-        let objections: Option<Vec<String>> = groups
-            .map(|group| self.objection(group, assurance))
-            .collect();
+        let objections: Option<Vec<String>> =
+            groups.map(|group| self.objection(group, assurance)).collect();
         objections?.into_iter().next()
     }
 }
@@ -111,9 +106,5 @@ pub(super) fn read_group(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
         user_verification: verification?.unwrap_or(default.user_verification),
         passkeys: passkeys?.unwrap_or(default.passkeys),
     };
-    Some(GroupTable {
-        id: id?,
-        options,
-        has_passkeys_key: passkeys?.is_some(),
-    })
+    Some(GroupTable { id: id?, options, has_passkeys_key: passkeys?.is_some() })
 }

@@ -21,10 +21,7 @@ pub(super) struct Ledger {
 
 impl Default for Ledger {
     fn default() -> Self {
-        Self {
-            keepers: None,
-            names: Period::parse(NAMES).unwrap_or_default(),
-        }
+        Self { keepers: None, names: Period::parse(NAMES).unwrap_or_default() }
     }
 }
 
@@ -37,10 +34,7 @@ pub(super) fn read_ledger(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
             let known = u16::try_from(number).ok();
             match known.filter(|node| (1..=MAX_NODES).contains(&usize::from(*node))) {
                 Some(node) => Some(node),
-                None => item.fault(
-                    format!("a node is a number from 1 to {MAX_NODES}"),
-                    problems,
-                ),
+                None => item.fault(format!("a node is a number from 1 to {MAX_NODES}"), problems),
             }
         })?;
         if nodes.len() < usize::from(MIN_THRESHOLD) {
@@ -50,8 +44,5 @@ pub(super) fn read_ledger(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
     });
     let names = table.optional("names", problems, |v, p| v.parsed(p, Period::parse));
     table.finish(problems);
-    Some(Ledger {
-        keepers: keepers?,
-        names: names?.unwrap_or_else(|| Ledger::default().names),
-    })
+    Some(Ledger { keepers: keepers?, names: names?.unwrap_or_else(|| Ledger::default().names) })
 }

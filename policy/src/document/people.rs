@@ -39,11 +39,7 @@ pub(super) fn read_person(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
     let groups = read_groups(&mut table, problems);
     let credentials = table.required("credential", problems, read_credentials);
     table.finish(problems);
-    Some(Person {
-        id: id?,
-        groups: groups?,
-        credentials: credentials?,
-    })
+    Some(Person { id: id?, groups: groups?, credentials: credentials? })
 }
 
 fn read_groups(
@@ -51,9 +47,7 @@ fn read_groups(
     problems: &mut Problems<'_>,
 ) -> Option<BTreeSet<GroupId>> {
     table
-        .optional("groups", problems, |v, p| {
-            v.set(p, |item, p| item.parsed(p, GroupId::parse))
-        })
+        .optional("groups", problems, |v, p| v.set(p, |item, p| item.parsed(p, GroupId::parse)))
         .map(Option::unwrap_or_default)
 }
 
@@ -74,10 +68,7 @@ fn read_credentials(
         };
         if all.contains_key(&id) {
             good = false;
-            item.fault::<()>(
-                format!("credential {id} is defined twice for this person"),
-                problems,
-            );
+            item.fault::<()>(format!("credential {id} is defined twice for this person"), problems);
         }
         all.insert(id, key);
     }
@@ -122,10 +113,5 @@ pub(super) fn read_machine(value: &Value<'_, '_>, problems: &mut Problems<'_>) -
         CredentialKey::Ed25519(bytes) => bytes,
         CredentialKey::Ssh(_) => return None,
     };
-    Some(Machine {
-        id: id?,
-        groups: groups?,
-        key,
-        may_count_as_human: human?.unwrap_or(false),
-    })
+    Some(Machine { id: id?, groups: groups?, key, may_count_as_human: human?.unwrap_or(false) })
 }

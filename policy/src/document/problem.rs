@@ -57,10 +57,7 @@ pub(crate) struct Problems<'s> {
 
 impl<'s> Problems<'s> {
     pub(crate) const fn new(source: &'s str) -> Self {
-        Self {
-            source,
-            list: Vec::new(),
-        }
+        Self { source, list: Vec::new() }
     }
 
     /// Notes a fault at a byte offset of the source.
@@ -70,19 +67,8 @@ impl<'s> Problems<'s> {
         }
         let before = self.source.get(..offset).unwrap_or(self.source);
         let line = before.matches('\n').count().saturating_add(1);
-        let column = before
-            .rsplit('\n')
-            .next()
-            .unwrap_or("")
-            .chars()
-            .count()
-            .saturating_add(1);
-        self.list.push(Problem {
-            line,
-            column,
-            path: path.to_owned(),
-            message: message.into(),
-        });
+        let column = before.rsplit('\n').next().unwrap_or("").chars().count().saturating_add(1);
+        self.list.push(Problem { line, column, path: path.to_owned(), message: message.into() });
     }
 
     /// Notes each character that lets the source look like another text to the person who reads it.
@@ -91,10 +77,7 @@ impl<'s> Problems<'s> {
             let message = if (offset, hidden) == (0, '\u{feff}') {
                 "the file begins with a byte-order mark; save it as UTF-8 without one".to_owned()
             } else {
-                format!(
-                    "invisible or direction-changing character U+{:04X}",
-                    u32::from(hidden)
-                )
+                format!("invisible or direction-changing character U+{:04X}", u32::from(hidden))
             };
             self.add(offset, "", message);
         }
@@ -108,8 +91,6 @@ impl<'s> Problems<'s> {
     pub(crate) fn into_error(mut self) -> DocumentError {
         self.list.sort();
         self.list.dedup();
-        DocumentError {
-            problems: self.list,
-        }
+        DocumentError { problems: self.list }
     }
 }

@@ -35,31 +35,18 @@ pub(crate) struct Table<'t, 'i> {
 
 impl<'t, 'i> Table<'t, 'i> {
     pub(crate) const fn root(entries: &'t DeTable<'i>) -> Self {
-        Self {
-            entries,
-            known: BTreeSet::new(),
-            offset: 0,
-            path: String::new(),
-        }
+        Self { entries, known: BTreeSet::new(), offset: 0, path: String::new() }
     }
 
     fn path_of(&self, key: &str) -> String {
-        if self.path.is_empty() {
-            key.to_owned()
-        } else {
-            format!("{}.{key}", self.path)
-        }
+        if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) }
     }
 
     /// The value of a key, if it is there.
     pub(crate) fn take(&mut self, key: &'static str) -> Option<Value<'t, 'i>> {
         self.known.insert(key);
         let found: &Spanned<DeValue<'i>> = self.entries.get(key)?;
-        Some(Value {
-            value: found.get_ref(),
-            offset: found.span().start,
-            path: self.path_of(key),
-        })
+        Some(Value { value: found.get_ref(), offset: found.span().start, path: self.path_of(key) })
     }
 
     /// The value of a key that must be there.
@@ -162,10 +149,8 @@ impl<'t, 'i> Value<'t, 'i> {
     pub(crate) fn label(&self, max: usize, problems: &mut Problems<'_>) -> Option<String> {
         let text = self.text(problems)?;
         if text.is_empty() || text.len() > max || text.chars().any(|c| !matches!(c, ' '..='~')) {
-            return self.fault(
-                format!("text must be 1 to {max} printable ASCII characters"),
-                problems,
-            );
+            return self
+                .fault(format!("text must be 1 to {max} printable ASCII characters"), problems);
         }
         Some(text.to_owned())
     }
@@ -249,10 +234,7 @@ impl<'t, 'i> Value<'t, 'i> {
         };
         if items.len() > MAX_ITEMS {
             return self.fault(
-                format!(
-                    "list has {} items; at most {MAX_ITEMS} are allowed",
-                    items.len()
-                ),
+                format!("list has {} items; at most {MAX_ITEMS} are allowed", items.len()),
                 problems,
             );
         }
@@ -270,11 +252,8 @@ impl<'t, 'i> Value<'t, 'i> {
         problems: &mut Problems<'_>,
         mut read: impl FnMut(&Self, &mut Problems<'_>) -> Option<T>,
     ) -> Option<Vec<T>> {
-        let read: Vec<Option<T>> = self
-            .items(problems)?
-            .iter()
-            .map(|item| read(item, problems))
-            .collect();
+        let read: Vec<Option<T>> =
+            self.items(problems)?.iter().map(|item| read(item, problems)).collect();
         read.into_iter().collect()
     }
 
@@ -308,9 +287,7 @@ impl<'t, 'i> Value<'t, 'i> {
         parse: impl Fn(&str) -> Result<T, E>,
     ) -> Option<BTreeSet<T>> {
         if self.is_text() {
-            return self
-                .parsed(problems, parse)
-                .map(|one| BTreeSet::from([one]));
+            return self.parsed(problems, parse).map(|one| BTreeSet::from([one]));
         }
         let all = self.set(problems, |item, problems| item.parsed(problems, &parse))?;
         if all.is_empty() {

@@ -107,9 +107,7 @@ impl Restriction {
     /// # Errors
     /// Every fault with its line and path.
     pub fn parse(bytes: &[u8]) -> Result<Self, DocumentError> {
-        parse_toml(bytes, MAX_LIST_BYTES, |table, problems| {
-            read(table, bytes, problems)
-        })
+        parse_toml(bytes, MAX_LIST_BYTES, |table, problems| read(table, bytes, problems))
     }
 
     /// What its signer says.
@@ -187,10 +185,7 @@ fn read(mut table: Table<'_, '_>, bytes: &[u8], p: &mut Problems<'_>) -> Option<
         (None, None, None, None, Some(list)) => Measure::BlockList(list),
         (None, None, None, Some(deny), None) => Measure::Deny(rule(Effect::Deny, deny, None, None)),
         (wallets, limit, delay, None, None) if limit.is_some() != delay.is_some() => {
-            let matches = Match {
-                wallets,
-                ..Match::default()
-            };
+            let matches = Match { wallets, ..Match::default() };
             Measure::Bound(rule(Effect::Allow, matches, limit, delay))
         }
         _ => {
@@ -238,20 +233,13 @@ fn read_list(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Block
     });
     let addresses = table.required("addresses", problems, |v, p| v.parsed(p, parse_addresses));
     table.finish(problems);
-    Some(BlockList {
-        name: name?,
-        source: source?,
-        date: date?,
-        addresses: addresses?,
-    })
+    Some(BlockList { name: name?, source: source?, date: date?, addresses: addresses? })
 }
 
 /// One text with an address on each line: a list of TOML would take several times the memory to read.
 fn parse_addresses(text: &str) -> Result<BTreeSet<Address>, String> {
     if !(1..=MAX_ADDRESSES).contains(&text.lines().count()) {
-        return Err(format!(
-            "a block list has 1 to {MAX_ADDRESSES} lines, each one address"
-        ));
+        return Err(format!("a block list has 1 to {MAX_ADDRESSES} lines, each one address"));
     }
     let read = |line| Address::read(line).map_err(|error| format!("`{}`: {error}", shown(line)));
     text.lines().map(read).collect()
@@ -307,9 +295,7 @@ impl fmt::Display for Measure {
 
 impl fmt::Display for BlockList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            name, source, date, ..
-        } = self;
+        let Self { name, source, date, .. } = self;
         write!(f, "block list {name} (source {source:?}, dated {date})")
     }
 }

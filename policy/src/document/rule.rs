@@ -184,10 +184,8 @@ pub(super) fn read_rule(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> O
         );
     }
     if rule.expires.is_some_and(|expires| expires <= rule.delay) {
-        return value.fault(
-            "expires must be longer than delay, or nothing can ever be signed",
-            problems,
-        );
+        return value
+            .fault("expires must be longer than delay, or nothing can ever be signed", problems);
     }
     Some(rule)
 }
@@ -197,12 +195,9 @@ pub(super) fn read_match(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
     let wallets = table.optional("wallet", problems, |v, p| v.one_or_more(p, WalletId::parse));
     let kinds = table.optional("kind", problems, |v, p| v.one_or_more(p, Kind::parse));
     let to = table.optional("to", problems, read_destinations);
-    let initiators = table.optional("initiator", problems, |v, p| {
-        v.one_or_more(p, PrincipalId::parse)
-    });
-    let contracts = table.optional("contract", problems, |v, p| {
-        v.one_or_more(p, parse_contract)
-    });
+    let initiators =
+        table.optional("initiator", problems, |v, p| v.one_or_more(p, PrincipalId::parse));
+    let contracts = table.optional("contract", problems, |v, p| v.one_or_more(p, parse_contract));
     let selectors = table.optional("selector", problems, |v, p| {
         let contracts = contracts.as_ref().and_then(Option::as_ref);
         v.one_or_more(p, |text| parse_selector(text, contracts))
@@ -241,15 +236,10 @@ pub(super) fn read_match(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
             problems,
         );
     } else if matches.contracts.is_some() != matches.selectors.is_some() {
-        return value.fault(
-            "contract and selector stand together: a function is named by both",
-            problems,
-        );
+        return value
+            .fault("contract and selector stand together: a function is named by both", problems);
     }
-    let one_asset = matches
-        .assets
-        .as_ref()
-        .is_some_and(|assets| assets.len() == 1);
+    let one_asset = matches.assets.as_ref().is_some_and(|assets| assets.len() == 1);
     if matches.amount_over.is_some() && !one_asset {
         return value.fault(
             "amount_over needs exactly one asset beside it: amounts of different assets cannot be compared",
@@ -329,36 +319,11 @@ pub(super) fn read_limit(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
     let max = table.optional("max", problems, |v, p| v.parsed(p, Amount::parse));
     let count = table.optional("count", problems, Value::number);
     table.finish(problems);
-    let limit = Limit {
-        scope: scope?,
-        window: window?,
-        asset: asset?,
-        max: max?,
-        count: count?,
-    };
+    let limit = Limit { scope: scope?, window: window?, asset: asset?, max: max?, count: count? };
     let fault = match (limit.scope, &limit) {
-        (
-            _,
-            Limit {
-                max: None,
-                count: None,
-                ..
-            },
-        ) => "limit needs max or count",
-        (
-            _,
-            Limit {
-                max: Some(_),
-                asset: None,
-                ..
-            },
-        ) => "max needs the asset it is counted in",
-        (
-            Scope::Tx,
-            Limit {
-                window: Some(_), ..
-            },
-        ) => "scope \"tx\" has no window",
+        (_, Limit { max: None, count: None, .. }) => "limit needs max or count",
+        (_, Limit { max: Some(_), asset: None, .. }) => "max needs the asset it is counted in",
+        (Scope::Tx, Limit { window: Some(_), .. }) => "scope \"tx\" has no window",
         (Scope::Tx, Limit { count: Some(_), .. }) => "scope \"tx\" has no count",
         (Scope::Asset, Limit { asset: None, .. }) => "scope \"asset\" needs the asset",
         (Scope::Asset | Scope::Destination | Scope::Wallet, Limit { window: None, .. }) => {
@@ -389,11 +354,7 @@ fn read_requirement(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Optio
     let group = table.required("group", problems, |v, p| v.parsed(p, GroupId::parse));
     let min = table.required("min", problems, |v, p| {
         let min = v.number(p)?;
-        if min == 0 {
-            v.fault("min must be at least 1", p)
-        } else {
-            Some(min)
-        }
+        if min == 0 { v.fault("min must be at least 1", p) } else { Some(min) }
     });
     table.optional("exclude", problems, |v, p| {
         v.parsed(p, |text| match text {
@@ -402,8 +363,5 @@ fn read_requirement(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Optio
         })
     });
     table.finish(problems);
-    Some(Requirement {
-        group: group?,
-        min: min?,
-    })
+    Some(Requirement { group: group?, min: min? })
 }

@@ -25,9 +25,9 @@ impl Allowed {
     pub(crate) fn has(&self, field: &Field) -> bool {
         match self {
             Self::AtMost(max) => field.amount.is_some_and(|amount| amount <= *max),
-            Self::OneOf(texts) if field.is_bytes => texts
-                .iter()
-                .any(|text| text.eq_ignore_ascii_case(&field.text)),
+            Self::OneOf(texts) if field.is_bytes => {
+                texts.iter().any(|text| text.eq_ignore_ascii_case(&field.text))
+            }
             Self::OneOf(texts) => texts.contains(&field.text),
         }
     }

@@ -55,9 +55,7 @@ impl Document {
     pub(crate) fn wallets_matching(&self, matches: &Match) -> impl Iterator<Item = &Wallet> {
         let named = matches.wallets.iter().flatten();
         let all = matches.wallets.is_none().then(|| self.wallets.values());
-        named
-            .filter_map(|id| self.wallets.get(id))
-            .chain(all.into_iter().flatten())
+        named.filter_map(|id| self.wallets.get(id)).chain(all.into_iter().flatten())
     }
 }
 
@@ -69,23 +67,15 @@ pub(super) fn read_wallet(value: &Value<'_, '_>, problems: &mut Problems<'_>) ->
     let chain = table.required("chain", problems, |v, p| v.parsed(p, Chain::parse));
     let kinds = table.required("kinds", problems, |v, p| {
         let kinds = v.set(p, |item, p| item.parsed(p, Kind::parse))?;
-        if kinds.is_empty() {
-            v.fault("a wallet needs at least one kind", p)
-        } else {
-            Some(kinds)
-        }
+        if kinds.is_empty() { v.fault("a wallet needs at least one kind", p) } else { Some(kinds) }
     });
     let max_fee = table.required("max_fee", problems, |v, p| v.parsed(p, Amount::parse));
-    let max_replacement_fee = table.optional("max_replacement_fee", problems, |v, p| {
-        v.parsed(p, Amount::parse)
-    });
+    let max_replacement_fee =
+        table.optional("max_replacement_fee", problems, |v, p| v.parsed(p, Amount::parse));
     let refresh_every = table.optional("refresh_every", problems, |v, p| {
         let every = v.parsed(p, Period::parse)?;
         if every.as_ms() == 0 {
-            return v.fault(
-                "the interval must not be zero; left out, there is no refresh",
-                p,
-            );
+            return v.fault("the interval must not be zero; left out, there is no refresh", p);
         }
         Some(every)
     });

@@ -119,12 +119,7 @@ impl Call {
         };
         account(function, owner)?;
         narrow::<1>(function, v)?;
-        Ok(Self::Approve {
-            function,
-            token: None,
-            spender: account(function, spender)?,
-            amount,
-        })
+        Ok(Self::Approve { function, token: None, spender: account(function, spender)?, amount })
     }
 
     /// `approve` of Permit2, which passes the allowance of any token on.
@@ -149,26 +144,18 @@ pub(crate) fn is_understood(contract: [u8; 20], selector: [u8; 4]) -> bool {
 
 /// Whether a call adds to an allowance, where the others replace it.
 pub(crate) fn raises_allowance(data: &[u8]) -> bool {
-    matches!(
-        data.first_chunk::<4>(),
-        Some(&(INCREASE_ALLOWANCE | INCREASE_APPROVAL))
-    )
+    matches!(data.first_chunk::<4>(), Some(&(INCREASE_ALLOWANCE | INCREASE_APPROVAL)))
 }
 
 /// Whether a call would also be understood by a collection of single tokens.
 pub(super) fn may_be_erc721(data: &[u8]) -> bool {
-    data.first_chunk()
-        .is_some_and(|selector| ALSO_ERC721.contains(selector))
+    data.first_chunk().is_some_and(|selector| ALSO_ERC721.contains(selector))
 }
 
 /// What Permit2 lets go for an allowance of 160 bits: all of them ones are never used up.
 pub(crate) fn permit2_allowance(amount: Amount) -> Amount {
     let bytes = amount.to_be_bytes();
-    if bytes.starts_with(&[0; 12]) && bytes.ends_with(&[0xff; 20]) {
-        Amount::MAX
-    } else {
-        amount
-    }
+    if bytes.starts_with(&[0; 12]) && bytes.ends_with(&[0xff; 20]) { Amount::MAX } else { amount }
 }
 
 /// Exactly so many words of 32 bytes.
@@ -226,14 +213,8 @@ mod tests {
             ("transferFrom(address,address,uint256)", TRANSFER_FROM),
             ("increaseApproval(address,uint256)", INCREASE_APPROVAL),
             ("approve(address,address,uint160,uint48)", PERMIT2_APPROVE),
-            (
-                "permit(address,address,uint256,uint256,uint8,bytes32,bytes32)",
-                PERMIT,
-            ),
-            (
-                "permit(address,address,uint256,uint256,bool,uint8,bytes32,bytes32)",
-                DAI_PERMIT,
-            ),
+            ("permit(address,address,uint256,uint256,uint8,bytes32,bytes32)", PERMIT),
+            ("permit(address,address,uint256,uint256,bool,uint8,bytes32,bytes32)", DAI_PERMIT),
         ] {
             assert_eq!(keccak256(signature)[..4], selector, "{signature}");
             assert!(is_understood(PERMIT2, selector), "{signature}");
@@ -253,9 +234,7 @@ mod tests {
                 amount: Amount::from_u64(5)
             })
         );
-        let refused = Err(Refusal::Arguments {
-            function: "transfer",
-        });
+        let refused = Err(Refusal::Arguments { function: "transfer" });
         for end in 4..good.len() {
             assert_eq!(Call::read([7; 20], &good[..end]), refused, "{end} bytes");
         }
@@ -269,10 +248,7 @@ mod tests {
             assert_eq!(Call::read([7; 20], &dirty), refused, "dirty byte {at}");
         }
         for len in 1..4 {
-            assert_eq!(
-                Call::read([7; 20], &good[..len]),
-                Err(Refusal::DataTooShort { len })
-            );
+            assert_eq!(Call::read([7; 20], &good[..len]), Err(Refusal::DataTooShort { len }));
         }
     }
 }

@@ -13,14 +13,7 @@ const GWEI: u8 = 9;
 const DATA_PER_LINE: usize = 64;
 
 pub(super) fn transfer(transfer: &Transfer, called: &Address, data: &[u8]) -> Vec<String> {
-    let Transfer {
-        kind,
-        asset,
-        from,
-        to,
-        amount,
-        ..
-    } = transfer;
+    let Transfer { kind, asset, from, to, amount, .. } = transfer;
     // The two standards share functions, and the contract alone knows which one it follows.
     let or_single = if may_be_erc721(data) {
         format!(" (or number {amount}, if it is a collection of single tokens)")
@@ -60,11 +53,7 @@ pub(super) fn transfer(transfer: &Transfer, called: &Address, data: &[u8]) -> Ve
 
 /// An allowance in words.
 pub(crate) fn all_or(amount: Amount) -> String {
-    if amount == Amount::MAX {
-        "everything".to_owned()
-    } else {
-        format!("{amount} base units")
-    }
+    if amount == Amount::MAX { "everything".to_owned() } else { format!("{amount} base units") }
 }
 
 pub(super) fn fee(

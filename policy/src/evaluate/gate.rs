@@ -120,8 +120,5 @@ fn strictest(
     };
     let outdated = others.iter().filter(|(signed, _)| !is_by_voter(signed));
     let valid = valid.into_iter().map(|(_, said)| said);
-    (
-        valid.max_by_key(|said| said.answer),
-        outdated.map(|(_, said)| said.answer).max(),
-    )
+    (valid.max_by_key(|said| said.answer), outdated.map(|(_, said)| said.answer).max())
 }

@@ -24,17 +24,11 @@ pub(super) fn check(
     for found in matched.allow() {
         for limit in &found.rule.limits {
             let mut note = |asked: &Metered| {
-                let known = metered
-                    .entry(asked.meter.clone())
-                    .or_insert_with(|| asked.clone());
+                let known = metered.entry(asked.meter.clone()).or_insert_with(|| asked.clone());
                 known.limit = known.limit.min(asked.limit);
             };
             let reasons = check_limit(limit, found, request, facts, &mut note);
-            denials.extend(
-                reasons
-                    .into_iter()
-                    .map(|reason| reason.rule(&found.rule.id)),
-            );
+            denials.extend(reasons.into_iter().map(|reason| reason.rule(&found.rule.id)));
         }
     }
     metered.into_values().collect()
@@ -54,31 +48,20 @@ fn check_limit(
     match limit.scope {
         Scope::Tx => Vec::new(),
         Scope::Asset => {
-            let asset = limit.asset.map(|asset| ScopeKey::Asset {
-                chain: wallet.chain,
-                asset,
-            });
+            let asset = limit.asset.map(|asset| ScopeKey::Asset { chain: wallet.chain, asset });
             asset
                 .into_iter()
                 .flat_map(|scope| check_window(&scope, (limit, window), request, facts, note))
                 .collect()
         }
         Scope::Wallet => {
-            let scope = ScopeKey::Wallet {
-                wallet: wallet.id.clone(),
-                asset: limit.asset,
-            };
+            let scope = ScopeKey::Wallet { wallet: wallet.id.clone(), asset: limit.asset };
             check_window(&scope, (limit, window), request, facts, note)
         }
         Scope::Destination => {
-            let scopes =
-                Matched::destinations(found, request)
-                    .into_iter()
-                    .map(|to| ScopeKey::Destination {
-                        chain: wallet.chain,
-                        to,
-                        asset: limit.asset,
-                    });
+            let scopes = Matched::destinations(found, request)
+                .into_iter()
+                .map(|to| ScopeKey::Destination { chain: wallet.chain, to, asset: limit.asset });
             scopes
                 .flat_map(|scope| check_window(&scope, (limit, window), request, facts, note))
                 .collect()
@@ -98,15 +81,10 @@ fn check_transaction(limit: &Limit, request: &Request<'_>) -> Option<Reason> {
 /// What this request adds to a scope.
 fn asked(scope: &ScopeKey, request: &Request<'_>) -> Amount {
     match scope {
-        ScopeKey::Asset { asset, .. }
-        | ScopeKey::Wallet {
-            asset: Some(asset), ..
-        } => request.total(*asset),
-        ScopeKey::Destination {
-            to,
-            asset: Some(asset),
-            ..
-        } => request.total_to(*to, *asset),
+        ScopeKey::Asset { asset, .. } | ScopeKey::Wallet { asset: Some(asset), .. } => {
+            request.total(*asset)
+        }
+        ScopeKey::Destination { to, asset: Some(asset), .. } => request.total_to(*to, *asset),
         ScopeKey::Destination { asset: None, .. } | ScopeKey::Wallet { asset: None, .. } => {
             Amount::ZERO
         }
@@ -155,10 +133,9 @@ fn check_window(
 fn exceeds(weighed: Weighed) -> Option<Reason> {
     match weighed {
         Weighed::Fits => None,
-        Weighed::Exceeds { message, remedy } => Some(Reason {
-            remedy,
-            ..Reason::new(Code::Limit, message)
-        }),
+        Weighed::Exceeds { message, remedy } => {
+            Some(Reason { remedy, ..Reason::new(Code::Limit, message) })
+        }
     }
 }
 
@@ -174,13 +151,8 @@ fn check_sum(scope: &ScopeKey, metered: &Metered, start: u64, facts: &Facts<'_>)
     let left = cap.saturating_sub(used);
     let message = format!("{} has {left} left; this asks {asked}", metered.name);
     let mut remedy = format!("ask for at most {left}");
-    if let Some(ms) = unlocks(start, window, |since_ms| {
-        fits(facts.ledger.sum(scope, since_ms))
-    }) {
-        remedy.push_str(&format!(
-            ", or wait until {} while nothing else is spent",
-            format_utc(ms)
-        ));
+    if let Some(ms) = unlocks(start, window, |since_ms| fits(facts.ledger.sum(scope, since_ms))) {
+        remedy.push_str(&format!(", or wait until {} while nothing else is spent", format_utc(ms)));
     }
     Some(Reason::new(Code::Limit, message).remedy(remedy))
 }
@@ -198,28 +170,22 @@ fn check_count(
     if fits(used) {
         return None;
     }
-    let message = format!(
-        "{} is {cap} transactions and {used} were made",
-        metered.name
-    );
+    let message = format!("{} is {cap} transactions and {used} were made", metered.name);
     let reason = Reason::new(Code::Limit, message);
     let later = unlocks(start, metered.meter.window(), |since_ms| {
         fits(facts.ledger.count(scope, since_ms))
     });
     Some(match later {
-        Some(ms) => reason.remedy(format!(
-            "wait until {} while nothing else is signed",
-            format_utc(ms)
-        )),
+        Some(ms) => {
+            reason.remedy(format!("wait until {} while nothing else is signed", format_utc(ms)))
+        }
         None => reason,
     })
 }
 
 fn name(scope: &ScopeKey) -> String {
     let of = |asset: &Option<_>| {
-        asset.map_or_else(String::new, |asset: crate::chain::Asset| {
-            format!(" for {asset}")
-        })
+        asset.map_or_else(String::new, |asset: crate::chain::Asset| format!(" for {asset}"))
     };
     match scope {
         ScopeKey::Asset { chain, asset } => format!("{asset} on {chain}"),

@@ -39,10 +39,7 @@ pub(super) fn no_rule(transfer: &Transfer, request: &Request<'_>) -> Option<Reas
         (Kind::Message, _) => ("a text".to_owned(), "kind = \"message\"".to_owned()),
         (Kind::TypedData, Some(typed)) => (
             format!("typed data {} for {}", typed.name, typed.contract),
-            format!(
-                "contract = \"{}\", type = \"{}\"",
-                typed.contract, typed.name
-            ),
+            format!("contract = \"{}\", type = \"{}\"", typed.contract, typed.name),
         ),
         _ => return None,
     };

@@ -13,11 +13,8 @@ use crate::transaction::Transfer;
 
 /// How an address can be reached: by itself, or by the account that follows from it under a token program. Which program keeps a
 /// mint is not known here; it keeps no account that follows from the other one.
-const WAYS: [Option<TokenProgram>; 3] = [
-    None,
-    Some(TokenProgram::Token),
-    Some(TokenProgram::Token2022),
-];
+const WAYS: [Option<TokenProgram>; 3] =
+    [None, Some(TokenProgram::Token), Some(TokenProgram::Token2022)];
 
 /// Token accounts by owner, mint and program, each derived once: it costs some ten microseconds, and a policy may name thousands of
 /// owners in many rules.

@@ -122,12 +122,7 @@ impl fmt::Display for Code {
 
 impl Reason {
     pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
-        Self {
-            code,
-            rule: None,
-            message: message.into(),
-            remedy: None,
-        }
+        Self { code, rule: None, message: message.into(), remedy: None }
     }
 
     #[must_use]

@@ -53,9 +53,8 @@ impl<'d> Request<'d> {
             );
         }
         let initiator = check_initiator(document, signed, &mut reasons);
-        let wallet = WalletId::parse(&intent.wallet)
-            .ok()
-            .and_then(|id| document.wallets().get(&id));
+        let wallet =
+            WalletId::parse(&intent.wallet).ok().and_then(|id| document.wallets().get(&id));
         let Some(wallet) = wallet else {
             reasons.push(Reason::new(
                 Code::UnknownWallet,
@@ -64,10 +63,8 @@ impl<'d> Request<'d> {
             return Err(reasons);
         };
         if intent.key_id != wallet.key_id {
-            let message = format!(
-                "the request names another key than that of wallet {}",
-                wallet.id
-            );
+            let message =
+                format!("the request names another key than that of wallet {}", wallet.id);
             reasons.push(Reason::new(Code::KeyMismatch, message));
         }
         if intent.chain != wallet.chain.to_string() {
@@ -115,21 +112,11 @@ impl<'d> Request<'d> {
             *total = total.checked_add(debit.amount).ok_or_else(|| {
                 Reason::new(
                     Code::Undecodable,
-                    format!(
-                        "the transfers of {} add up to more than 2^256 - 1",
-                        debit.asset
-                    ),
+                    format!("the transfers of {} add up to more than 2^256 - 1", debit.asset),
                 )
             })?;
         }
-        Ok(Self {
-            wallet,
-            initiator,
-            transaction,
-            remarks,
-            debits,
-            totals,
-        })
+        Ok(Self { wallet, initiator, transaction, remarks, debits, totals })
     }
 
     /// All that leaves of an asset, the highest possible fee and rent included.

@@ -50,11 +50,7 @@ pub(super) struct Matched<'d> {
 
 impl<'d> Matched<'d> {
     pub(super) fn find(document: &'d Document, request: &Request<'d>, now_ms: u64) -> Self {
-        let mut matched = Self {
-            allow: Vec::new(),
-            deny: Vec::new(),
-            near: Vec::new(),
-        };
+        let mut matched = Self { allow: Vec::new(), deny: Vec::new(), near: Vec::new() };
         let reach = Reach::default();
         let transfers = request.transaction.transfers.iter();
         let reached: Vec<_> = transfers.map(|_| OnceCell::new()).collect();
@@ -87,11 +83,7 @@ impl<'d> Matched<'d> {
             if transfers.is_empty() && indirect.is_empty() {
                 continue;
             }
-            let found = RuleMatch {
-                rule,
-                transfers,
-                indirect,
-            };
+            let found = RuleMatch { rule, transfers, indirect };
             match rule.effect {
                 Effect::Allow => matched.allow.push(found),
                 Effect::Deny => matched.deny.push(found),
@@ -105,11 +97,7 @@ impl<'d> Matched<'d> {
     pub(super) fn add(&mut self, rule: &'d Rule, request: &Request<'_>) {
         if in_set(rule.matches.wallets.as_ref(), &request.wallet.id) {
             let transfers = (0..request.transaction.transfers.len()).collect();
-            self.allow.push(RuleMatch {
-                rule,
-                transfers,
-                indirect: BTreeSet::new(),
-            });
+            self.allow.push(RuleMatch { rule, transfers, indirect: BTreeSet::new() });
         }
     }
 
@@ -160,9 +148,7 @@ impl<'d> Matched<'d> {
         if let Some((until_ms, rule)) = cooling.min_by_key(|(until_ms, _)| *until_ms) {
             let message = format!("{} is on the allow-list but in its cool-off", transfer.to);
             let remedy = format!("usable from {}", format_utc(until_ms));
-            return Reason::new(Code::AddressCoolingOff, message)
-                .rule(&rule.id)
-                .remedy(remedy);
+            return Reason::new(Code::AddressCoolingOff, message).rule(&rule.id).remedy(remedy);
         }
         if let Some(reason) = messages::no_rule(transfer, request) {
             return reason;
@@ -192,19 +178,12 @@ impl<'d> Matched<'d> {
             "this may be your change: the psbt does not name its path; have your wallet write the paths of outputs too".to_owned()
         });
         let remedies: Vec<String> = change.into_iter().chain(listed).collect();
-        if remedies.is_empty() {
-            reason
-        } else {
-            reason.remedy(remedies.join("; or "))
-        }
+        if remedies.is_empty() { reason } else { reason.remedy(remedies.join("; or ")) }
     }
 
     /// The longest delay of the allow rules that apply.
     pub(super) fn delay(&self) -> Period {
-        self.allows()
-            .map(|rule| rule.delay)
-            .max()
-            .unwrap_or_default()
+        self.allows().map(|rule| rule.delay).max().unwrap_or_default()
     }
 
     /// The shortest expiry of the allow rules that apply.
@@ -241,12 +220,7 @@ fn in_set<T: Ord>(set: Option<&BTreeSet<T>>, value: &T) -> bool {
 /// Whether a rule speaks of the function that is called, or of the message that is signed. A call whose effect nobody knows is let
 /// through only by a rule that names contract and selector, also where a Safe makes it.
 fn fits_call(rule: &Rule, transfer: &Transfer, typed: Option<&Typed>) -> bool {
-    let Match {
-        contracts,
-        selectors,
-        types,
-        ..
-    } = &rule.matches;
+    let Match { contracts, selectors, types, .. } = &rule.matches;
     let is_known = transfer.kind != Kind::ContractCall || rule.effect == Effect::Deny;
     if types.is_some() {
         return is_known && typed.is_some_and(|typed| messages::is_named(&rule.matches, typed));
@@ -273,9 +247,7 @@ fn fit(
         && in_set(matches.kinds.as_ref(), &transfer.kind)
         && in_set(matches.initiators.as_ref(), &request.initiator)
         && in_set(matches.assets.as_ref(), &transfer.asset)
-        && matches
-            .amount_over
-            .is_none_or(|over| request.total(transfer.asset) > over);
+        && matches.amount_over.is_none_or(|over| request.total(transfer.asset) > over);
     if !rest {
         return Fit::No;
     }
@@ -311,9 +283,7 @@ fn fit_indirectly(
             matches!(*recipient, Recipient::Owner { mint } if reach.owns(owner, transfer.to, mint))
         })
     };
-    let has_owner = reached
-        .iter()
-        .any(|it| matches!(it, Recipient::Owner { .. }));
+    let has_owner = reached.iter().any(|it| matches!(it, Recipient::Owner { .. }));
     let is_listed_owner = |entry: &AddressEntry| {
         entry.chain == chain
             && entry.usable_after_ms <= now_ms

@@ -81,9 +81,7 @@ impl Votes {
                 Err(why) => {
                     let message =
                         format!("the statement by {} does not count: {why}", signed.person());
-                    votes
-                        .ignored
-                        .push(Reason::new(Code::ApprovalIgnored, message));
+                    votes.ignored.push(Reason::new(Code::ApprovalIgnored, message));
                 }
             }
         }
@@ -158,9 +156,7 @@ impl Missing {
         let more = self.min.saturating_sub(self.have);
         let message = format!("{} of {} {} approved", self.have, self.min, self.group);
         let remedy = format!("needs {more} more of {} ({})", self.group, names.join(", "));
-        Reason::new(Code::ApprovalsMissing, message)
-            .rule(&self.rule)
-            .remedy(remedy)
+        Reason::new(Code::ApprovalsMissing, message).rule(&self.rule).remedy(remedy)
     }
 }
 
@@ -176,28 +172,20 @@ fn vote(
     let Statement::Approval(approval) = signed.statement() else {
         return Err("it is not an approval".to_owned());
     };
-    let (voter, key) = document
-        .credential(signed.person(), signed.credential())
-        .ok_or_else(|| {
+    let (voter, key) =
+        document.credential(signed.person(), signed.credential()).ok_or_else(|| {
             let credential = signed.credential();
             match document.enrolled(signed.person(), credential) {
                 Some(_) => format!("the credential {credential} is suspended"),
                 None => format!("the policy has no credential {credential} of that name"),
             }
         })?;
-    let assurance = signed
-        .authenticate(&key)
-        .map_err(|error| error.to_string())?;
+    let assurance = signed.authenticate(&key).map_err(|error| error.to_string())?;
     match approval.decision {
         Decision::Reject => reject(voter, matched, intent, approval),
         Decision::Approve => {
-            lines
-                .check(approval, intent, hash.as_bytes())
-                .map_err(|error| error.to_string())?;
-            approval
-                .common
-                .check_time(now_ms, MAX_SKEW_MS)
-                .map_err(|error| error.to_string())?;
+            lines.check(approval, intent, hash.as_bytes()).map_err(|error| error.to_string())?;
+            approval.common.check_time(now_ms, MAX_SKEW_MS).map_err(|error| error.to_string())?;
             if signed.person() == intent.initiator {
                 return Err("the initiator cannot approve the own request".to_owned());
             }

@@ -76,11 +76,7 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     compare_assets(old, new, &mut loosened);
     compare_rules(old, new, &mut loosened);
     compare_defence(old, new, &mut loosened);
-    let change = if loosened.is_empty() {
-        Change::Tighten
-    } else {
-        Change::Loosen
-    };
+    let change = if loosened.is_empty() { Change::Tighten } else { Change::Loosen };
     Classification { change, loosened }
 }
 
@@ -99,23 +95,17 @@ fn compare_authority(old: &Document, new: &Document, loosened: &mut Vec<String>)
     ];
     for (name, before, after) in clauses {
         if !same_clause(old, before, new, after) {
-            loosened.push(format!(
-                "governance.{name} or the people of its groups change"
-            ));
+            loosened.push(format!("governance.{name} or the people of its groups change"));
         }
     }
-    let quorums = [
-        ("reshare", &before.reshare, &after.reshare),
-        ("export", &before.export, &after.export),
-    ];
+    let quorums =
+        [("reshare", &before.reshare, &after.reshare), ("export", &before.export, &after.export)];
     for (name, before, after) in quorums {
         let kept = before == after && same_people(old, before.as_deref().unwrap_or_default(), new);
         // That nobody may hand out a key any more is tighter whoever could before.
         let closed = name == "export" && after.is_none();
         if !kept && !closed {
-            loosened.push(format!(
-                "governance.{name} or the people of its groups change"
-            ));
+            loosened.push(format!("governance.{name} or the people of its groups change"));
         }
     }
     if new.names() < old.names() {
@@ -139,21 +129,13 @@ fn same_clause(old: &Document, before: &Clause, new: &Document, after: &Clause) 
 }
 
 fn same_people(old: &Document, quorum: &[Requirement], new: &Document) -> bool {
-    quorum
-        .iter()
-        .all(|one| old.people_of(&one.group) == new.people_of(&one.group))
+    quorum.iter().all(|one| old.people_of(&one.group) == new.people_of(&one.group))
 }
 
 /// Every person and machine that lists the group, whether or not it counts there.
 fn everybody(document: &Document, group: &GroupId) -> BTreeSet<String> {
-    let people = document
-        .people()
-        .values()
-        .filter(|person| person.groups.contains(group));
-    let machines = document
-        .machines()
-        .values()
-        .filter(|machine| machine.groups.contains(group));
+    let people = document.people().values().filter(|person| person.groups.contains(group));
+    let machines = document.machines().values().filter(|machine| machine.groups.contains(group));
     people
         .map(|person| person.id.to_string())
         .chain(machines.map(|machine| machine.id.to_string()))
@@ -170,11 +152,7 @@ fn compare_people(old: &Document, new: &Document, loosened: &mut Vec<String>) {
             Some(_) => {}
         }
     }
-    for person in old
-        .people()
-        .keys()
-        .filter(|id| !new.people().contains_key(id))
-    {
+    for person in old.people().keys().filter(|id| !new.people().contains_key(id)) {
         loosened.push(format!(
             "{person} is gone and can no longer reject; leave the person in, without groups"
         ));
@@ -189,10 +167,7 @@ fn compare_machines(old: &Document, new: &Document, loosened: &mut Vec<String>) 
                 if before.key != machine.key
                     || before.may_count_as_human != machine.may_count_as_human =>
             {
-                loosened.push(format!(
-                    "the key or the standing of machine {} changes",
-                    machine.id
-                ));
+                loosened.push(format!("the key or the standing of machine {} changes", machine.id));
             }
             Some(_) => {}
         }
@@ -232,10 +207,7 @@ fn compare_groups(old: &Document, new: &Document, loosened: &mut Vec<String>) {
 }
 
 fn compare_group_options(old: &Document, new: &Document, loosened: &mut Vec<String>) {
-    let groups: BTreeSet<_> = old
-        .groups_with_options()
-        .chain(new.groups_with_options())
-        .collect();
+    let groups: BTreeSet<_> = old.groups_with_options().chain(new.groups_with_options()).collect();
     for group in groups {
         let (before, after) = (old.group_options(group), new.group_options(group));
         if after.passkeys && !before.passkeys {
@@ -245,15 +217,11 @@ fn compare_group_options(old: &Document, new: &Document, loosened: &mut Vec<Stri
             loosened.push(format!("synced passkeys count in group {group}"));
         }
         if before.user_verification && !after.user_verification {
-            loosened.push(format!(
-                "group {group} no longer asks for user verification"
-            ));
+            loosened.push(format!("group {group} no longer asks for user verification"));
         }
         // Otherwise the few who may tighten could shut the other governors out.
         if before != after && old.authority().quorum_groups().any(|one| one == group) {
-            loosened.push(format!(
-                "other credentials count in group {group}, which governs"
-            ));
+            loosened.push(format!("other credentials count in group {group}, which governs"));
         }
     }
 }
@@ -270,10 +238,7 @@ fn compare_wallets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
                 && wallet.refresh_every == before.refresh_every
         });
         if !tighter {
-            loosened.push(format!(
-                "wallet {} is new, another, or may do more",
-                wallet.id
-            ));
+            loosened.push(format!("wallet {} is new, another, or may do more", wallet.id));
         }
     }
 }
@@ -285,9 +250,7 @@ fn compare_assets(old: &Document, new: &Document, loosened: &mut Vec<String>) {
         keyed.collect::<BTreeMap<_, _>>()
     });
     let all = before.keys().chain(after.keys());
-    let changed: BTreeSet<_> = all
-        .filter(|key| before.get(key) != after.get(key))
-        .collect();
+    let changed: BTreeSet<_> = all.filter(|key| before.get(key) != after.get(key)).collect();
     loosened.extend(changed.into_iter().map(|(chain, asset)| {
         format!("approvers see {asset} on {chain} under another name or with other decimals")
     }));

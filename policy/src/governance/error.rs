@@ -54,10 +54,7 @@ pub enum GovernanceError {
         ignored: Vec<String>,
     },
     /// Nobody who governs the document in force signed.
-    #[error(
-        "nobody who may change the policy in force signed this document{}",
-        listed(ignored)
-    )]
+    #[error("nobody who may change the policy in force signed this document{}", listed(ignored))]
     Unsigned {
         /// The signatures that were handed in and do not count, with the reason.
         ignored: Vec<String>,

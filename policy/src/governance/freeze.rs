@@ -51,18 +51,14 @@ pub(crate) fn check_stopper(
     }
     // Whoever may suspend may suspend every governor, and a stolen guardian must not be able to.
     if document.guardian(signed.person()).is_some() {
-        return Err(FreezeError::NotEntitled {
-            name: signed.person().to_owned(),
-        });
+        return Err(FreezeError::NotEntitled { name: signed.person().to_owned() });
     }
     let (voter, key) = document
         .credential(signed.person(), signed.credential())
         .ok_or_else(|| unknown_signer(signed))?;
     signed.verify(&key)?;
     if voter.groups().is_disjoint(&document.authority().freeze) {
-        return Err(FreezeError::NotEntitled {
-            name: signed.person().to_owned(),
-        });
+        return Err(FreezeError::NotEntitled { name: signed.person().to_owned() });
     }
     Ok(when.check_time(common)?)
 }
@@ -114,10 +110,9 @@ pub(crate) fn resuming_quorum(
         };
         let issued_ms = statement.common().issued_ms;
         match since_ms {
-            Some(since_ms) if issued_ms <= since_ms => Err(format!(
-                "it was issued before the freeze of {}",
-                format_utc(since_ms)
-            )),
+            Some(since_ms) if issued_ms <= since_ms => {
+                Err(format!("it was issued before the freeze of {}", format_utc(since_ms)))
+            }
             _ if issued_ms > when.now_ms() => Err("it is issued in the future".to_owned()),
             _ => Ok(()),
         }
@@ -126,14 +121,9 @@ pub(crate) fn resuming_quorum(
     let all = Consent::count(document, signatures, when, about).for_quorum(document, clause);
     let missing = all.missing(document, clause);
     if !missing.is_empty() {
-        return Err(FreezeError::Quorum {
-            missing,
-            ignored: all.ignored_by(document, clause),
-        });
+        return Err(FreezeError::Quorum { missing, ignored: all.ignored_by(document, clause) });
     }
-    let issued = signatures
-        .iter()
-        .map(|one| one.statement().common().issued_ms);
+    let issued = signatures.iter().map(|one| one.statement().common().issued_ms);
     let mut issued: Vec<u64> = issued.collect();
     issued.sort_unstable();
     issued.dedup();
@@ -164,10 +154,7 @@ impl FreezeState {
     /// Signing goes on and nothing was ever frozen.
     #[must_use]
     pub const fn new() -> Self {
-        Self {
-            phase: Phase::Running,
-            followed: BTreeMap::new(),
-        }
+        Self { phase: Phase::Running, followed: BTreeMap::new() }
     }
 
     /// The phase at that time.
@@ -209,10 +196,7 @@ impl FreezeState {
         if followed.len() < MAX_FOLLOWED {
             followed.insert(id, freeze.common.expires_ms);
         }
-        Ok(Self {
-            phase: Phase::Frozen { since_ms: now_ms },
-            followed,
-        })
+        Ok(Self { phase: Phase::Frozen { since_ms: now_ms }, followed })
     }
 
     /// Begins the wait before signing goes on, once the unfreeze clause of the policy in force is fulfilled.
@@ -234,21 +218,10 @@ impl FreezeState {
             Phase::Thawing { resumes_ms, .. } => return Err(FreezeError::Thawing { resumes_ms }),
             Phase::Frozen { since_ms } => since_ms,
         };
-        resuming_quorum(
-            document,
-            signatures,
-            Some(since_ms),
-            SignatureCheck::Fresh(now_ms),
-        )?;
+        resuming_quorum(document, signatures, Some(since_ms), SignatureCheck::Fresh(now_ms))?;
         let delay_ms = document.authority().unfreeze.delay.as_ms();
         let resumes_ms = now_ms.saturating_add(delay_ms);
-        Ok(Self {
-            phase: Phase::Thawing {
-                since_ms,
-                resumes_ms,
-            },
-            followed: self.followed.clone(),
-        })
+        Ok(Self { phase: Phase::Thawing { since_ms, resumes_ms }, followed: self.followed.clone() })
     }
 
     /// Encodes for the store: version 1, phase, two instants, the followed freezes.
@@ -257,10 +230,7 @@ impl FreezeState {
         let (phase, since_ms, resumes_ms) = match self.phase {
             Phase::Running => (0, 0, 0),
             Phase::Frozen { since_ms } => (1, since_ms, 0),
-            Phase::Thawing {
-                since_ms,
-                resumes_ms,
-            } => (2, since_ms, resumes_ms),
+            Phase::Thawing { since_ms, resumes_ms } => (2, since_ms, resumes_ms),
         };
         let count = u64::try_from(self.followed.len()).unwrap_or(u64::MAX);
         let writer = Writer::new()
@@ -284,38 +254,22 @@ impl FreezeState {
         match reader.byte("version")? {
             VERSION => {}
             value => {
-                return Err(CodecError::UnknownValue {
-                    field: "version",
-                    value,
-                });
+                return Err(CodecError::UnknownValue { field: "version", value });
             }
         }
-        let (tag, since_ms, resumes_ms) = (
-            reader.byte("phase")?,
-            reader.number("since")?,
-            reader.number("resumes")?,
-        );
+        let (tag, since_ms, resumes_ms) =
+            (reader.byte("phase")?, reader.number("since")?, reader.number("resumes")?);
         let phase = match (tag, since_ms, resumes_ms) {
             (0, 0, 0) => Phase::Running,
             (1, _, 0) => Phase::Frozen { since_ms },
-            (2, _, _) => Phase::Thawing {
-                since_ms,
-                resumes_ms,
-            },
+            (2, _, _) => Phase::Thawing { since_ms, resumes_ms },
             _ => {
-                return Err(CodecError::UnknownValue {
-                    field: "phase",
-                    value: tag,
-                });
+                return Err(CodecError::UnknownValue { field: "phase", value: tag });
             }
         };
         let count = usize::try_from(reader.number("followed")?).unwrap_or(usize::MAX);
         if count > MAX_FOLLOWED {
-            return Err(CodecError::TooLong {
-                field: "followed",
-                len: count,
-                max: MAX_FOLLOWED,
-            });
+            return Err(CodecError::TooLong { field: "followed", len: count, max: MAX_FOLLOWED });
         }
         let mut followed = BTreeMap::new();
         let mut last: Option<[u8; 32]> = None;

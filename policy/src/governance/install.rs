@@ -32,10 +32,7 @@ impl SignedDocument {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let count = u64::try_from(self.signatures.len()).unwrap_or(u64::MAX);
-        let writer = Writer::new()
-            .byte(VERSION)
-            .bytes(&self.document)
-            .number(count);
+        let writer = Writer::new().byte(VERSION).bytes(&self.document).number(count);
         self.signatures
             .iter()
             .fold(writer, |writer, signed| writer.bytes(&signed.encode()))
@@ -51,11 +48,7 @@ impl SignedDocument {
         match reader.byte("version")? {
             VERSION => {}
             value => {
-                return Err(CodecError::UnknownValue {
-                    field: "version",
-                    value,
-                }
-                .into());
+                return Err(CodecError::UnknownValue { field: "version", value }.into());
             }
         }
         let document = reader.bytes("document", MAX_DOCUMENT)?.to_vec();
@@ -70,15 +63,11 @@ impl SignedDocument {
         }
         let mut signatures = Vec::with_capacity(count);
         for _ in 0..count {
-            signatures.push(SignedStatement::decode(
-                reader.bytes("signature", statement::MAX_SIGNED)?,
-            )?);
+            signatures
+                .push(SignedStatement::decode(reader.bytes("signature", statement::MAX_SIGNED)?)?);
         }
         reader.finish()?;
-        Ok(Self {
-            document,
-            signatures,
-        })
+        Ok(Self { document, signatures })
     }
 }
 
@@ -108,14 +97,7 @@ impl Installed {
         reinstated.extend(before.iter().flat_map(|before| &before.reinstated));
         let mut lifted = document.lifts().clone();
         lifted.extend(before.iter().flat_map(|before| &before.lifted));
-        Self {
-            document,
-            hash,
-            change,
-            effective_ms,
-            reinstated,
-            lifted,
-        }
+        Self { document, hash, change, effective_ms, reinstated, lifted }
     }
 
     /// Checks that `next` may take the place of this waiting document; see [`Policies::install`].
@@ -250,13 +232,7 @@ pub(crate) fn install_after(
         }
     };
     let effective_ms = ready_ms.max(document.not_before_ms());
-    Ok(Installed::after(
-        current,
-        document,
-        hash,
-        change,
-        effective_ms,
-    ))
+    Ok(Installed::after(current, document, hash, change, effective_ms))
 }
 
 /// Whether the nodes that a document names as keepers of the limits are there, and as many as must sign.
@@ -280,16 +256,8 @@ pub fn check_keepers(document: &Document, cluster: &ClusterFile) -> Result<(), G
         ),
         None => return Ok(()),
     };
-    let problem = Problem {
-        line: 1,
-        column: 1,
-        path: "ledger.nodes".to_owned(),
-        message,
-    };
-    Err(DocumentError {
-        problems: vec![problem],
-    }
-    .into())
+    let problem = Problem { line: 1, column: 1, path: "ledger.nodes".to_owned(), message };
+    Err(DocumentError { problems: vec![problem] }.into())
 }
 
 /// Whether a statement consents to exactly this document.
@@ -318,16 +286,10 @@ fn check_first(
     when: SignatureCheck,
 ) -> Result<(), GovernanceError> {
     if document.version() != 1 {
-        return Err(GovernanceError::NotFirst {
-            version: document.version(),
-        });
+        return Err(GovernanceError::NotFirst { version: document.version() });
     }
     governors(cluster, &signed.signatures, when, consents(document, hash)).map_err(
-        |(missing, ignored)| GovernanceError::Quorum {
-            change: Change::Loosen,
-            missing,
-            ignored,
-        },
+        |(missing, ignored)| GovernanceError::Quorum { change: Change::Loosen, missing, ignored },
     )
 }
 
@@ -351,9 +313,8 @@ pub(super) fn governors(
         let counted =
             quorum::check(statement, cluster.cluster_id.as_str(), when, &about).and_then(|()| {
                 let governor = key.ok_or("the cluster file names no such governor")?;
-                let assurance = statement
-                    .authenticate(&governor.key)
-                    .map_err(|error| error.to_string())?;
+                let assurance =
+                    statement.authenticate(&governor.key).map_err(|error| error.to_string())?;
                 Ok((governor.person.clone(), assurance))
             });
         consent.note(statement, counted);
@@ -371,11 +332,8 @@ pub(super) fn governors(
         .map(PersonId::as_str)
         .collect();
     let able: Vec<&str> = able.into_iter().collect();
-    let missing = vec![format!(
-        "{} more of the governors ({})",
-        min.saturating_sub(have),
-        able.join(", ")
-    )];
+    let missing =
+        vec![format!("{} more of the governors ({})", min.saturating_sub(have), able.join(", "))];
     Err((missing, consent.ignored))
 }
 
@@ -386,9 +344,7 @@ fn check_succession(
 ) -> Result<(), GovernanceError> {
     let before = &current.document;
     if *hash == current.hash {
-        return Err(GovernanceError::AlreadyInstalled {
-            version: document.version(),
-        });
+        return Err(GovernanceError::AlreadyInstalled { version: document.version() });
     }
     if document.policy_id() != before.policy_id() {
         return Err(GovernanceError::WrongPolicy {
@@ -398,21 +354,12 @@ fn check_succession(
     }
     let expected = before.version().saturating_add(1);
     if document.version() != expected {
-        return Err(GovernanceError::Version {
-            expected,
-            found: document.version(),
-        });
+        return Err(GovernanceError::Version { expected, found: document.version() });
     }
     match document.prev_hash() {
         Some(found) if *found == current.hash => Ok(()),
-        Some(found) => Err(GovernanceError::PrevHash {
-            expected: current.hash,
-            found: *found,
-        }),
-        None => Err(GovernanceError::Version {
-            expected,
-            found: document.version(),
-        }),
+        Some(found) => Err(GovernanceError::PrevHash { expected: current.hash, found: *found }),
+        None => Err(GovernanceError::Version { expected, found: document.version() }),
     }
 }
 
@@ -421,21 +368,13 @@ fn check_any_governor(before: &Document, consent: &Consent) -> Result<(), Govern
     let authority = before.authority();
     let governs = |person: &PersonId| {
         let groups = before.people().get(person).map(|person| &person.groups);
-        let asked = authority
-            .loosen
-            .quorum
-            .iter()
-            .chain(&authority.tighten.quorum);
-        asked
-            .into_iter()
-            .any(|one| groups.is_some_and(|groups| groups.contains(&one.group)))
+        let asked = authority.loosen.quorum.iter().chain(&authority.tighten.quorum);
+        asked.into_iter().any(|one| groups.is_some_and(|groups| groups.contains(&one.group)))
     };
     if consent.people.keys().any(governs) {
         Ok(())
     } else {
-        Err(GovernanceError::Unsigned {
-            ignored: consent.ignored.clone(),
-        })
+        Err(GovernanceError::Unsigned { ignored: consent.ignored.clone() })
     }
 }
 
@@ -498,10 +437,7 @@ impl Policies {
         signed: &SignedDocument,
         now_ms: u64,
     ) -> Result<Self, GovernanceError> {
-        install(None, cluster, signed, now_ms).map(|active| Self {
-            active,
-            pending: None,
-        })
+        install(None, cluster, signed, now_ms).map(|active| Self { active, pending: None })
     }
 
     /// Rebuilds the state from the accepted documents, each with the time of its acceptance in Unix milliseconds, in the
@@ -539,9 +475,7 @@ impl Policies {
     ) -> Result<&Installed, GovernanceError> {
         let waiting = self.pending(now_ms);
         if let Some(waiting) = waiting.filter(|it| it.hash == PolicyHash::of(&signed.document)) {
-            return Err(GovernanceError::AlreadyInstalled {
-                version: waiting.document.version(),
-            });
+            return Err(GovernanceError::AlreadyInstalled { version: waiting.document.version() });
         }
         let next = install(Some(self.in_force(now_ms)), cluster, signed, now_ms)?;
         waiting.map_or(Ok(()), |waiting| waiting.check_veto(&next))?;
@@ -561,8 +495,6 @@ impl Policies {
     /// The document that waits to come into force.
     #[must_use]
     pub fn pending(&self, now_ms: u64) -> Option<&Installed> {
-        self.pending
-            .as_ref()
-            .filter(|pending| now_ms < pending.effective_ms)
+        self.pending.as_ref().filter(|pending| now_ms < pending.effective_ms)
     }
 }

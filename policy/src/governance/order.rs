@@ -160,9 +160,7 @@ pub(crate) fn authorise_under(
     when: SignatureCheck,
 ) -> Result<Matter, OrderError> {
     if signatures.len() > MAX_STATEMENTS {
-        return Err(OrderError::TooMany {
-            count: signatures.len(),
-        });
+        return Err(OrderError::TooMany { count: signatures.len() });
     }
     let first = signatures.first().ok_or(OrderError::Empty)?;
     let matter = Matter::of(first.statement()).ok_or(OrderError::Empty)?;
@@ -174,11 +172,7 @@ pub(crate) fn authorise_under(
         }
     };
     let word = matter.word();
-    let quorum = |missing, ignored| OrderError::Quorum {
-        word,
-        missing,
-        ignored,
-    };
+    let quorum = |missing, ignored| OrderError::Quorum { word, missing, ignored };
     let Some(document) = document else {
         if matches!(matter, Matter::Export(_)) {
             return Err(OrderError::Never);
@@ -193,11 +187,7 @@ pub(crate) fn authorise_under(
     if matches!(matter, Matter::Export(_)) && consent.people.len() < EXPORT_PEOPLE {
         missing.push(format!("at least {EXPORT_PEOPLE} people"));
     }
-    if missing.is_empty() {
-        Ok(matter)
-    } else {
-        Err(quorum(missing, consent.ignored))
-    }
+    if missing.is_empty() { Ok(matter) } else { Err(quorum(missing, consent.ignored)) }
 }
 
 fn clause<'d>(document: &'d Document, matter: &Matter) -> Option<&'d [Requirement]> {
@@ -205,12 +195,9 @@ fn clause<'d>(document: &'d Document, matter: &Matter) -> Option<&'d [Requiremen
     match matter {
         Matter::Export(_) => authority.export.as_deref(),
         Matter::Reshare(plan) if plan.is_refresh() => Some(&authority.tighten.quorum),
-        Matter::Reshare(_) | Matter::Retire(_) => Some(
-            authority
-                .reshare
-                .as_deref()
-                .unwrap_or(&authority.loosen.quorum),
-        ),
+        Matter::Reshare(_) | Matter::Retire(_) => {
+            Some(authority.reshare.as_deref().unwrap_or(&authority.loosen.quorum))
+        }
     }
 }
 
@@ -218,10 +205,7 @@ fn clause<'d>(document: &'d Document, matter: &Matter) -> Option<&'d [Requiremen
 #[must_use]
 pub fn refresh_every(document: &Document, key: &[u8; 32]) -> Option<Period> {
     let wallets = document.wallets().values();
-    wallets
-        .filter(|wallet| wallet.key_id == *key)
-        .filter_map(|wallet| wallet.refresh_every)
-        .min()
+    wallets.filter(|wallet| wallet.key_id == *key).filter_map(|wallet| wallet.refresh_every).min()
 }
 
 /// Why a refresh that nobody signed for does not take place.

@@ -64,18 +64,15 @@ impl Consent {
         when: SignatureCheck,
         about: impl Fn(&Statement) -> Result<(), String>,
     ) -> Self {
-        let mut consent = Self {
-            is_legacy: matches!(when, SignatureCheck::Legacy(_)),
-            ..Self::default()
-        };
+        let mut consent =
+            Self { is_legacy: matches!(when, SignatureCheck::Legacy(_)), ..Self::default() };
         for signed in signatures {
             let counted =
                 check(signed, document.cluster_id().as_str(), when, &about).and_then(|()| {
                     match document.enrolled(signed.person(), signed.credential()) {
                         Some((Voter::Person(person), key)) => {
-                            let assurance = signed
-                                .authenticate(&key)
-                                .map_err(|error| error.to_string())?;
+                            let assurance =
+                                signed.authenticate(&key).map_err(|error| error.to_string())?;
                             if document.is_suspended(&key) {
                                 consent
                                     .only_suspended
@@ -139,9 +136,7 @@ impl Consent {
                 keys.any(|key| self.is_legacy || options.may_count(key))
                     && !agreed(&self.people, id)
             };
-            let able = members
-                .iter()
-                .filter(|id| document.can_sign(id, &one.group));
+            let able = members.iter().filter(|id| document.can_sign(id, &one.group));
             let is_short = |count: usize| u32::try_from(count).is_ok_and(|count| count < one.min);
             let too_few = document.has_too_few(one);
             let too_few_others = is_short(able.filter(|id| !was_refused(id)).count());
@@ -157,11 +152,7 @@ impl Consent {
                     .map(PersonId::as_str)
                     .collect();
                 let more = one.min.saturating_sub(have);
-                missing.push(format!(
-                    "{more} more of {} ({})",
-                    one.group,
-                    able.join(", ")
-                ));
+                missing.push(format!("{more} more of {} ({})", one.group, able.join(", ")));
             }
         }
         if missing.is_empty() && self.is_only_suspended(document, quorum) {
@@ -175,16 +166,10 @@ impl Consent {
     /// suspended.
     fn is_only_suspended(&self, document: &Document, quorum: &[Requirement]) -> bool {
         let authority = document.authority();
-        let governing = authority
-            .loosen
-            .quorum
-            .iter()
-            .chain(&authority.tighten.quorum);
+        let governing = authority.loosen.quorum.iter().chain(&authority.tighten.quorum);
         let has_signed = |one: &Requirement| {
             let members = document.people_of(&one.group);
-            members
-                .iter()
-                .any(|id| counts_in(document, &one.group, &self.people, id))
+            members.iter().any(|id| counts_in(document, &one.group, &self.people, id))
         };
         !self.is_legacy
             && !self.suspended.is_empty()
@@ -194,16 +179,8 @@ impl Consent {
     /// Whether somebody whom a quorum for policies needs has signed with a suspended credential.
     pub(super) fn has_needed_governor(&self, document: &Document) -> bool {
         let authority = document.authority();
-        let mut asked = authority
-            .loosen
-            .quorum
-            .iter()
-            .chain(&authority.tighten.quorum);
-        asked.any(|one| {
-            self.suspended
-                .keys()
-                .any(|id| document.needs(id.as_str(), one))
-        })
+        let mut asked = authority.loosen.quorum.iter().chain(&authority.tighten.quorum);
+        asked.any(|one| self.suspended.keys().any(|id| document.needs(id.as_str(), one)))
     }
 
     /// What does not count, without the suspended credentials that this quorum counts all the same.
@@ -230,8 +207,7 @@ impl Consent {
             assurances.retain(|assurance| {
                 let groups = quorum.iter().map(|one| &one.group).filter(is_theirs);
                 let objection = document.objection_of_all(groups, *assurance);
-                self.ignored
-                    .extend(objection.iter().map(|why| format!("{id} ({why})")));
+                self.ignored.extend(objection.iter().map(|why| format!("{id} ({why})")));
                 objection.is_none()
             });
             !assurances.is_empty()

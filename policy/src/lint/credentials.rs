@@ -26,12 +26,7 @@ pub struct Advice {
 impl Advice {
     fn new(level: Level, message: String, details: &[&str]) -> Self {
         let details = details.iter().copied().map(str::to_owned).collect();
-        Self {
-            level,
-            rule: None,
-            message,
-            details,
-        }
+        Self { level, rule: None, message, details }
     }
 
     /// The first sentence, with the rule that it is about.
@@ -61,18 +56,11 @@ impl fmt::Display for Advice {
 /// Every remark about the credentials of a document's people.
 #[must_use]
 pub fn credentials(document: &Document) -> Vec<Advice> {
-    let keys = document
-        .people()
-        .values()
-        .flat_map(|person| person.credentials.values());
+    let keys = document.people().values().flat_map(|person| person.credentials.values());
     let passkeys = keys.filter_map(CredentialKey::passkey);
     let domains: BTreeSet<String> = passkeys.map(|passkey| passkey.rp_id().to_owned()).collect();
     let mut found = Vec::from_iter(single_credential(document));
-    found.extend(
-        domains
-            .iter()
-            .filter_map(|domain| single_domain(document, domain)),
-    );
+    found.extend(domains.iter().filter_map(|domain| single_domain(document, domain)));
     found.extend(passkeys_alone(document));
     for group in document.groups_with_options() {
         found.extend(never_counted(document, group));
@@ -90,29 +78,20 @@ fn names(document: &Document, is_meant: impl Fn(&Person) -> bool) -> Option<Stri
 
 fn single_credential(document: &Document) -> Option<Advice> {
     // Whoever has left stays in the document without groups, and needs no spare.
-    let names = names(document, |person| {
-        person.credentials.len() == 1 && !person.groups.is_empty()
-    })?;
+    let names =
+        names(document, |person| person.credentials.len() == 1 && !person.groups.is_empty())?;
     // A document that passes `--strict` with a build without passkeys must pass it with this one.
-    let level = if document.needs_passkey_support() {
-        Level::Warning
-    } else {
-        Level::Note
-    };
+    let level = if document.needs_passkey_support() { Level::Warning } else { Level::Note };
     Some(Advice::new(
         level,
         format!("only one credential is enrolled for {names}"),
-        &[
-            "replacing a lost one is a loosening and waits for its delay",
-            "enrol a second one",
-        ],
+        &["replacing a lost one is a loosening and waits for its delay", "enrol a second one"],
     ))
 }
 
 fn single_domain(document: &Document, domain: &str) -> Option<Advice> {
     let is_there = |key: &CredentialKey| {
-        key.passkey()
-            .is_some_and(|passkey| is_within(passkey.rp_id(), domain))
+        key.passkey().is_some_and(|passkey| is_within(passkey.rp_id(), domain))
     };
     let depends = |person: &Person| person.credentials.values().all(is_there);
     let names = names(document, depends)?;
@@ -122,15 +101,9 @@ fn single_domain(document: &Document, domain: &str) -> Option<Advice> {
         u32::try_from(others.count()).is_ok_and(|others| others < one.min)
     });
     let (level, loss) = if locks {
-        (
-            Level::Warning,
-            "if that domain is lost, too few are left to enrol other credentials",
-        )
+        (Level::Warning, "if that domain is lost, too few are left to enrol other credentials")
     } else {
-        (
-            Level::Note,
-            "if that domain is lost, they cannot sign until others are enrolled",
-        )
+        (Level::Note, "if that domain is lost, they cannot sign until others are enrolled")
     };
     Some(Advice::new(
         level,

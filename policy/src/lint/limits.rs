@@ -26,10 +26,7 @@ pub(super) fn check(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint,
         return; // nothing moves
     }
     if limits.is_empty() {
-        say(
-            Lint::NoLimit,
-            "it has no limit: one request can empty the wallet".to_owned(),
-        );
+        say(Lint::NoLimit, "it has no limit: one request can empty the wallet".to_owned());
     } else {
         check_assets(document, rule, &limits, say);
     }
@@ -39,10 +36,8 @@ pub(super) fn check(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint,
 /// A limit on one transaction that a window never lets it reach.
 fn check_order(document: &Document, rule: &Rule, say: &mut impl FnMut(Lint, String)) {
     for tx in rule.limits.iter().filter(|limit| limit.scope == Scope::Tx) {
-        let windows = rule
-            .limits
-            .iter()
-            .filter(|limit| limit.scope != Scope::Tx && limit.asset == tx.asset);
+        let windows =
+            rule.limits.iter().filter(|limit| limit.scope != Scope::Tx && limit.asset == tx.asset);
         for window in windows {
             if let (Some(one), Some(all)) = (tx.max, window.max)
                 && one > all
@@ -95,10 +90,7 @@ fn check_assets(
     let made: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| makes(*kind)).collect();
     for asset in named.unwrap_or_else(|| BTreeSet::from([Asset::Native])) {
         if made.iter().any(|kind| kind.moves(&asset)) && !bounded.contains(&asset) {
-            say(
-                Lint::AssetWithoutLimit,
-                format!("nothing limits how much of {asset} it moves"),
-            );
+            say(Lint::AssetWithoutLimit, format!("nothing limits how much of {asset} it moves"));
         }
     }
     if any_token {
@@ -110,9 +102,7 @@ fn check_assets(
 }
 
 fn describe(limit: &Limit) -> String {
-    let window = limit
-        .window
-        .map_or_else(String::new, |window| format!("{window} "));
+    let window = limit.window.map_or_else(String::new, |window| format!("{window} "));
     format!("{window}{}", limit.scope.as_str())
 }
 
@@ -160,11 +150,8 @@ fn outcomes(
 ) -> Vec<String> {
     let each = Part::of(whole, keepers);
     let others = keepers.saturating_sub(1);
-    let without_one = if others < threshold {
-        "nothing".to_owned()
-    } else {
-        write(each.times(others).floor())
-    };
+    let without_one =
+        if others < threshold { "nothing".to_owned() } else { write(each.times(others).floor()) };
     let mut outcomes = vec![
         "all of it passes while they are up".to_owned(),
         format!("{without_one} with one of them away"),

@@ -35,17 +35,8 @@ impl Units {
         };
         match coins.as_slice() {
             [] => format!("{amount} base units"),
-            [
-                Coin {
-                    decimals,
-                    name,
-                    base_unit,
-                },
-            ] => {
-                format!(
-                    "{} {name} ({amount} {base_unit})",
-                    decimal(amount, *decimals)
-                )
+            [Coin { decimals, name, base_unit }] => {
+                format!("{} {name} ({amount} {base_unit})", decimal(amount, *decimals))
             }
             // One number, and it means another sum on each of the chains.
             several => {

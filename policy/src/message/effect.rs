@@ -56,41 +56,25 @@ pub(super) fn of(
         TRANSFER | RECEIVE => authorization(message, data.contract),
         _ if data.contract == PERMIT2 => permit2(data, wallet, caveats),
         _ => {
-            let transfer = movement(
-                Kind::TypedData,
-                Asset::Native,
-                (wallet, contract),
-                Amount::ZERO,
-            );
+            let transfer =
+                movement(Kind::TypedData, Asset::Native, (wallet, contract), Amount::ZERO);
             return Ok((vec![transfer], [data.heading(), data.fields()].concat()));
         }
     };
     // What moves nothing would need no rule.
     let (transfers, lines) = known
         .filter(|(transfers, _)| !transfers.is_empty())
-        .ok_or_else(|| Refusal::Permit {
-            name: data.name.clone(),
-        })?;
+        .ok_or_else(|| Refusal::Permit { name: data.name.clone() })?;
     Ok((transfers, [lines, data.heading(), data.fields()].concat()))
 }
 
 const fn movement(kind: Kind, asset: Asset, ends: (Address, Address), amount: Amount) -> Transfer {
-    Transfer {
-        kind,
-        asset,
-        from: ends.0,
-        to: ends.1,
-        amount,
-        instruction: 0,
-        selector: None,
-    }
+    Transfer { kind, asset, from: ends.0, to: ends.1, amount, instruction: 0, selector: None }
 }
 
 /// An instant in seconds, as contracts have it.
 fn instant(seconds: Amount) -> String {
-    let ms = seconds
-        .to_u64()
-        .and_then(|seconds| seconds.checked_mul(1000));
+    let ms = seconds.to_u64().and_then(|seconds| seconds.checked_mul(1000));
     match ms.filter(|ms| *ms <= MAX_INSTANT_MS) {
         Some(ms) => format_utc(ms),
         None => "the end of time".to_owned(),
@@ -118,12 +102,8 @@ fn permit(message: &Struct, token: [u8; 20]) -> Option<Effect> {
     let account = |name| message.account(name).map(Address::Ethereum);
     let ends = (account("owner")?, account("spender")?);
     let used = instant(message.amount("deadline")?);
-    let (transfer, line) = leave(
-        token,
-        ends,
-        message.amount("value")?,
-        (&used, "at any time after"),
-    );
+    let (transfer, line) =
+        leave(token, ends, message.amount("value")?, (&used, "at any time after"));
     Some((vec![transfer], vec![line]))
 }
 
@@ -136,11 +116,7 @@ fn dai_permit(message: &Struct, token: [u8; 20]) -> Option<Effect> {
     };
     // DAI takes 0 for no end.
     let expiry = message.amount("expiry")?;
-    let expiry = if expiry.is_zero() {
-        Amount::MAX
-    } else {
-        expiry
-    };
+    let expiry = if expiry.is_zero() { Amount::MAX } else { expiry };
     let (transfer, line) = leave(token, ends, amount, (&instant(expiry), "at any time after"));
     Some((vec![transfer], vec![line]))
 }
@@ -171,11 +147,8 @@ fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<E
     // By the type and not by what is there: the name of a witness is for the spender to choose.
     let is_lasting = matches!(data.name.as_str(), "PermitSingle" | "PermitBatch");
     caveats.is_one_time = !is_lasting;
-    let (permitted, deadline) = if is_lasting {
-        ("details", "sigDeadline")
-    } else {
-        ("permitted", "deadline")
-    };
+    let (permitted, deadline) =
+        if is_lasting { ("details", "sigDeadline") } else { ("permitted", "deadline") };
     let used = instant(message.amount(deadline)?);
     let one = |value: &Value| {
         let Value::Struct(details) = value else {
@@ -186,17 +159,8 @@ fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<E
             Some(end) => format!("until {}", instant(end)),
             None => "once".to_owned(),
         };
-        let amount = if is_lasting {
-            ethereum::permit2_allowance(amount)
-        } else {
-            amount
-        };
-        Some(leave(
-            details.account("token")?,
-            (wallet, spender),
-            amount,
-            (&used, &lasts),
-        ))
+        let amount = if is_lasting { ethereum::permit2_allowance(amount) } else { amount };
+        Some(leave(details.account("token")?, (wallet, spender), amount, (&used, &lasts)))
     };
     let all: Option<Vec<(Transfer, String)>> = match message.get(permitted)? {
         Value::List(items) => items.iter().map(one).collect(),
@@ -205,15 +169,7 @@ fn permit2(data: &TypedData, wallet: Address, caveats: &mut Caveats) -> Option<E
     let numbered = all?.into_iter().enumerate();
     Some(
         numbered
-            .map(|(instruction, (transfer, line))| {
-                (
-                    Transfer {
-                        instruction,
-                        ..transfer
-                    },
-                    line,
-                )
-            })
+            .map(|(instruction, (transfer, line))| (Transfer { instruction, ..transfer }, line))
             .unzip(),
     )
 }
@@ -228,26 +184,11 @@ mod tests {
     #[test]
     fn types_are_those_of_the_contracts() {
         for (text, hash) in [
-            (
-                SAFE_TX,
-                "bb8310d486368db6bd6f849402fdd73ad53d316b5a4b2644ad6efe0f941286d8",
-            ),
-            (
-                PERMIT,
-                "6e71edae12b1b97f4d1f60370fef10105fa2faae0126114a169c64845d6126c9",
-            ),
-            (
-                DAI_PERMIT,
-                "ea2aa0a1be11a07ed86d755c93467f4f82362b452371d1ba94d1715123511acb",
-            ),
-            (
-                TRANSFER,
-                "7c7c6cdb67a18743f49ec6fa9b35f50d52ed05cbed4cc592e13b44501c1a2267",
-            ),
-            (
-                RECEIVE,
-                "d099cc98ef71107a616c4f0f941f04c322d8e254fe26b3c6668db87aae413de8",
-            ),
+            (SAFE_TX, "bb8310d486368db6bd6f849402fdd73ad53d316b5a4b2644ad6efe0f941286d8"),
+            (PERMIT, "6e71edae12b1b97f4d1f60370fef10105fa2faae0126114a169c64845d6126c9"),
+            (DAI_PERMIT, "ea2aa0a1be11a07ed86d755c93467f4f82362b452371d1ba94d1715123511acb"),
+            (TRANSFER, "7c7c6cdb67a18743f49ec6fa9b35f50d52ed05cbed4cc592e13b44501c1a2267"),
+            (RECEIVE, "d099cc98ef71107a616c4f0f941f04c322d8e254fe26b3c6668db87aae413de8"),
         ] {
             assert_eq!(hex::encode(keccak256(text)), hash, "{text}");
         }

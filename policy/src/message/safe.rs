@@ -47,11 +47,9 @@ pub(super) fn confirmation(
     caveats: &mut Caveats,
 ) -> Result<Effect, transaction::Refusal> {
     let (message, safe) = (&data.message, Address::Ethereum(data.contract));
-    let (Some(to), Some(value), Some(Value::Bytes(call))) = (
-        message.account("to"),
-        message.amount("value"),
-        message.get("data"),
-    ) else {
+    let (Some(to), Some(value), Some(Value::Bytes(call))) =
+        (message.account("to"), message.amount("value"), message.get("data"))
+    else {
         return Err(Refusal::Malformed.into());
     };
     let number = |name| message.amount(name).unwrap_or(Amount::MAX);
@@ -61,15 +59,9 @@ pub(super) fn confirmation(
     }
     let operation = number("operation");
     let calls = if operation.is_zero() {
-        vec![Call {
-            to: Address::Ethereum(to),
-            value,
-            data: call,
-        }]
+        vec![Call { to: Address::Ethereum(to), value, data: call }]
     } else if operation == Amount::from_u64(1) && BATCHES.contains(&to) && value.is_zero() {
-        batch(call)
-            .filter(|calls| !calls.is_empty())
-            .ok_or(Refusal::Batch)?
+        batch(call).filter(|calls| !calls.is_empty()).ok_or(Refusal::Batch)?
     } else {
         return Err(Refusal::Delegate {
             to: Address::Ethereum(to).to_string(),
@@ -84,10 +76,7 @@ pub(super) fn confirmation(
     let mut transfers = Vec::new();
     for (instruction, Call { to, value, data }) in calls.into_iter().enumerate() {
         let (transfer, words) = ethereum::call(safe, to, value, data)?;
-        transfers.push(Transfer {
-            instruction,
-            ..transfer
-        });
+        transfers.push(Transfer { instruction, ..transfer });
         lines.extend(words);
         if ethereum::raises_allowance(data) {
             caveats.raises.insert(instruction);

@@ -43,18 +43,12 @@ mod tests {
         assert_eq!(quoted("text:", ""), ["text: \"\""]);
         assert_eq!(
             quoted("text:", "a\n\"b\" \\ \u{e9}\u{202e}\n"),
-            [
-                "text: \"a\\n\"",
-                "text: \"\\\"b\\\" \\\\ \\u{e9}\\u{202e}\\n\""
-            ]
+            ["text: \"a\\n\"", "text: \"\\\"b\\\" \\\\ \\u{e9}\\u{202e}\\n\""]
         );
         let long = "x".repeat(PER_LINE * 2 + 1);
         let lines = quoted("text:", &long);
         assert_eq!(lines.len(), 3);
-        let shown: String = lines
-            .iter()
-            .flat_map(|line| line.split('"').nth(1))
-            .collect();
+        let shown: String = lines.iter().flat_map(|line| line.split('"').nth(1)).collect();
         assert_eq!(shown, long);
     }
 }

@@ -74,23 +74,14 @@ impl TypedData {
                 ));
             }
             Some(got) if got != Amount::from_u64(chain_id) => {
-                return Err(Refusal::ChainId {
-                    expected: chain_id,
-                    got: got.to_string(),
-                });
+                return Err(Refusal::ChainId { expected: chain_id, got: got.to_string() });
             }
             Some(_) => {}
         }
         let contract = domain.account("verifyingContract").ok_or(Refusal::Domain(
             "names no verifying contract, by which a rule could let it through",
         ))?;
-        Ok(Self {
-            contract,
-            name: name.to_owned(),
-            type_text: types.text(name)?,
-            message,
-            domain,
-        })
+        Ok(Self { contract, name: name.to_owned(), type_text: types.text(name)?, message, domain })
     }
 
     /// What is hashed and signed.
@@ -137,10 +128,7 @@ fn shown(label: &str, all: &Struct) -> Vec<String> {
             Value::Bytes(bytes) if bytes.len() > BYTES_PER_LINE => {
                 for (line, part) in bytes.chunks(BYTES_PER_LINE).enumerate() {
                     let from = line.saturating_mul(BYTES_PER_LINE);
-                    lines.push(format!(
-                        "{label} {at} from byte {from}: {}",
-                        hex::encode(part)
-                    ));
+                    lines.push(format!("{label} {at} from byte {from}: {}", hex::encode(part)));
                 }
             }
             _ => lines.push(format!("{label} {at}: {value}")),
@@ -166,9 +154,7 @@ fn without_numbers(at: &str) -> String {
 #[must_use]
 pub fn find(text: &str) -> Option<Vec<u8>> {
     let text = text.trim();
-    let unquoted = text
-        .strip_prefix('\'')
-        .and_then(|text| text.strip_suffix('\''));
+    let unquoted = text.strip_prefix('\'').and_then(|text| text.strip_suffix('\''));
     let text = unquoted.unwrap_or(text).trim();
     if !text.contains("primaryType") {
         return None;
@@ -190,9 +176,7 @@ fn search(json: &Json, strings: u8, found: &mut Vec<Json>) {
             let is_part = |(name, _): &(&String, &Json)| PARTS.contains(&name.as_str());
             let parts = members.iter().filter(is_part);
             found.push(Json::Object(
-                parts
-                    .map(|(name, part)| (name.clone(), part.clone()))
-                    .collect(),
+                parts.map(|(name, part)| (name.clone(), part.clone())).collect(),
             ));
         }
         Json::Object(members) => members.values().for_each(|one| search(one, strings, found)),

@@ -28,14 +28,8 @@ pub fn standing(document: &Document) -> BTreeMap<Meter, Amount> {
 /// The meters of a limit for one wallet, with what it lets through on each.
 fn meters_of(limit: &Limit, wallet: &Wallet) -> Vec<(Meter, Amount)> {
     let scope = match (limit.scope, limit.asset) {
-        (Scope::Asset, Some(asset)) => ScopeKey::Asset {
-            chain: wallet.chain,
-            asset,
-        },
-        (Scope::Wallet, asset) => ScopeKey::Wallet {
-            wallet: wallet.id.clone(),
-            asset,
-        },
+        (Scope::Asset, Some(asset)) => ScopeKey::Asset { chain: wallet.chain, asset },
+        (Scope::Wallet, asset) => ScopeKey::Wallet { wallet: wallet.id.clone(), asset },
         _ => return Vec::new(),
     };
     let Some(window) = limit.window else {
@@ -45,6 +39,5 @@ fn meters_of(limit: &Limit, wallet: &Wallet) -> Vec<(Meter, Amount)> {
     let count = limit.count.map(|count| Amount::from_u64(count.into()));
     let requests = count.map(|count| (Counted::Requests, count));
     let both = amounts.into_iter().chain(requests);
-    both.map(|(counted, most)| (Meter::new(&scope, window, counted), most))
-        .collect()
+    both.map(|(counted, most)| (Meter::new(&scope, window, counted), most)).collect()
 }

@@ -45,11 +45,7 @@ impl Assertion {
         signature: &[u8],
     ) -> Result<Self, AssertionError> {
         for (field, bytes, max) in [
-            (
-                "authenticator_data",
-                authenticator_data,
-                MAX_AUTHENTICATOR_DATA,
-            ),
+            ("authenticator_data", authenticator_data, MAX_AUTHENTICATOR_DATA),
             ("client_data_json", client_data_json, MAX_CLIENT_DATA),
             ("signature", signature, MAX_SIGNATURE),
         ] {
@@ -97,15 +93,8 @@ impl Assertion {
 
     /// The line that a signed statement holds.
     pub(crate) fn to_line(&self) -> String {
-        let parts = [
-            self.authenticator_data(),
-            self.client_data_json(),
-            self.signature(),
-        ];
-        format!(
-            "{PREFIX}{}",
-            parts.map(|part| BASE64URL.encode(part)).join(" ")
-        )
+        let parts = [self.authenticator_data(), self.client_data_json(), self.signature()];
+        format!("{PREFIX}{}", parts.map(|part| BASE64URL.encode(part)).join(" "))
     }
 
     /// Reads that line. The decoder takes neither padding nor spare bits, so there is one spelling.

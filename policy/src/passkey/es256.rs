@@ -27,10 +27,9 @@ fn low_der(signature: &Signature) -> Vec<u8> {
 
 pub(super) fn verify(point: &[u8; 65], message: &[u8], der: &[u8]) -> bool {
     verified::once(point, message, der, || {
-        let (Ok(key), Ok(signature)) = (
-            VerifyingKey::from_sec1_bytes(point),
-            Signature::from_der(der),
-        ) else {
+        let (Ok(key), Ok(signature)) =
+            (VerifyingKey::from_sec1_bytes(point), Signature::from_der(der))
+        else {
             return false;
         };
         low_der(&signature) == der && key.verify(message, &signature).is_ok()

@@ -9,9 +9,7 @@ const MAX_LABEL: usize = 63;
 fn is_domain(text: &str) -> bool {
     let is_label = |label: &str| {
         (1..=MAX_LABEL).contains(&label.len())
-            && label
-                .bytes()
-                .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+            && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
     };
     // A host that ends in a number is an IP address, for which browsers make no passkey.
     let is_name = |last: &str| last.starts_with(|c: char| c.is_ascii_lowercase());
@@ -22,8 +20,7 @@ fn is_domain(text: &str) -> bool {
 
 /// Whether a host is a domain or lies below it.
 pub(crate) fn is_within(host: &str, domain: &str) -> bool {
-    host.strip_suffix(domain)
-        .is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+    host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
 pub(super) fn check_rp_id(rp_id: &str) -> Result<(), PasskeyError> {
@@ -32,9 +29,8 @@ pub(super) fn check_rp_id(rp_id: &str) -> Result<(), PasskeyError> {
 
 pub(super) fn check(origin: &str, rp_id: &str) -> Result<(), PasskeyError> {
     let (scheme, authority) = origin.split_once("://").ok_or(PasskeyError::Origin)?;
-    let (host, port) = authority
-        .split_once(':')
-        .map_or((authority, None), |(host, port)| (host, Some(port)));
+    let (host, port) =
+        authority.split_once(':').map_or((authority, None), |(host, port)| (host, Some(port)));
     let default_port = match scheme {
         "https" => 443,
         "http" if is_within(host, "localhost") => 80,
@@ -47,7 +43,5 @@ pub(super) fn check(origin: &str, rp_id: &str) -> Result<(), PasskeyError> {
     if !is_domain(host) || !port.is_none_or(is_port) {
         return Err(PasskeyError::Origin);
     }
-    is_within(host, rp_id)
-        .then_some(())
-        .ok_or(PasskeyError::ForeignOrigin)
+    is_within(host, rp_id).then_some(()).ok_or(PasskeyError::ForeignOrigin)
 }

@@ -23,10 +23,7 @@ impl SoftwareAuthenticator {
     pub fn new(secret: &[u8; 32], rp_id: &str, origin: &str) -> Result<Self, PasskeyError> {
         let key = SigningKey::from_slice(secret).map_err(|_| PasskeyError::Point)?;
         let point = key.verifying_key().to_sec1_point(false);
-        let point = point
-            .as_bytes()
-            .try_into()
-            .map_err(|_| PasskeyError::Point)?;
+        let point = point.as_bytes().try_into().map_err(|_| PasskeyError::Point)?;
         let passkey = Passkey::new(&PublicKey::P256(point).to_spki(), rp_id, &[origin])?;
         Ok(Self { key, passkey })
     }
@@ -66,13 +63,8 @@ impl SoftwareAuthenticator {
         authenticator_data: &[u8],
         client_data_json: &[u8],
     ) -> Result<Assertion, AssertionError> {
-        let signature: Signature = self
-            .key
-            .sign(&signed_with(authenticator_data, client_data_json));
-        Assertion::new(
-            authenticator_data,
-            client_data_json,
-            signature.to_der().as_bytes(),
-        )
+        let signature: Signature =
+            self.key.sign(&signed_with(authenticator_data, client_data_json));
+        Assertion::new(authenticator_data, client_data_json, signature.to_der().as_bytes())
     }
 }

@@ -10,13 +10,8 @@ use crate::document::reader::{Table, Value};
 fn read_bytes(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Vec<u8>> {
     value.parsed(problems, |text| {
         // Browsers write base64url; OpenSSL and `btoa` write the other alphabet, with padding.
-        let text = text
-            .trim_end_matches('=')
-            .replace('+', "-")
-            .replace('/', "_");
-        BASE64URL
-            .decode(text)
-            .map_err(|_| "must be base64url or base64")
+        let text = text.trim_end_matches('=').replace('+', "-").replace('/', "_");
+        BASE64URL.decode(text).map_err(|_| "must be base64url or base64")
     })
 }
 
@@ -27,9 +22,7 @@ pub(crate) fn read(
 ) -> Option<CredentialKey> {
     let key = table.required("key", problems, read_bytes);
     let rp_id = table.required("rp_id", problems, |v, p| v.text(p));
-    let origins = table.required("origins", problems, |v, p| {
-        v.list(p, |item, p| item.text(p))
-    });
+    let origins = table.required("origins", problems, |v, p| v.list(p, |item, p| item.text(p)));
     let id = table.optional("credential_id", problems, read_bytes);
     let synced = table.optional("synced", problems, Value::boolean);
     let mut passkey = Passkey::new(&key?, rp_id?, &origins?);
@@ -38,19 +31,14 @@ pub(crate) fn read(
     }
     match passkey {
         Ok(passkey) => Some((&passkey.with_synced(synced?.unwrap_or(false))).into()),
-        Err(error) => table
-            .take(error.field())?
-            .fault(error.to_string(), problems),
+        Err(error) => table.take(error.field())?.fault(error.to_string(), problems),
     }
 }
 
 /// What [`read`] reads, and the kind. No value can hold a character that TOML would need escaped.
 pub(crate) fn pairs(passkey: &Passkey) -> Vec<String> {
-    let origins: Vec<String> = passkey
-        .origins
-        .iter()
-        .map(|origin| format!("\"{origin}\""))
-        .collect();
+    let origins: Vec<String> =
+        passkey.origins.iter().map(|origin| format!("\"{origin}\"")).collect();
     let mut pairs = vec![
         format!("kind = \"{KIND}\""),
         format!("key = \"{}\"", BASE64URL.encode(passkey.key.to_spki())),

@@ -37,22 +37,13 @@ impl<'d> Names<'d> {
         created_ms: u64,
         caveats: &'d Caveats,
     ) -> Self {
-        Self {
-            document,
-            chain,
-            created_ms,
-            caveats,
-            reach: Reach::default(),
-        }
+        Self { document, chain, created_ms, caveats, reach: Reach::default() }
     }
 
     /// One line about the whole. Of several movements then one for each, or for the largest as far as `room` bytes go.
     pub(super) fn headlines(&self, transfers: &[Transfer], room: usize) -> Vec<String> {
-        let memo = if self.caveats.has_memo {
-            "; with data that a recipient may act on"
-        } else {
-            ""
-        };
+        let memo =
+            if self.caveats.has_memo { "; with data that a recipient may act on" } else { "" };
         if let [only] = transfers {
             return vec![self.movement(only) + memo];
         }
@@ -74,11 +65,7 @@ impl<'d> Names<'d> {
         }
         let hidden = transfers.len().saturating_sub(shown.len());
         let rest = (hidden > 0 && !shown.is_empty()).then(|| rest(hidden));
-        [whole]
-            .into_iter()
-            .chain(shown.into_values())
-            .chain(rest)
-            .collect()
+        [whole].into_iter().chain(shown.into_values()).chain(rest).collect()
     }
 
     fn total(&self, transfers: &[Transfer]) -> String {
@@ -88,9 +75,7 @@ impl<'d> Names<'d> {
             *sum = sum.saturating_add(transfer.amount);
         }
         let first = sums.iter().take(MAX_SUMS);
-        let mut words: Vec<String> = first
-            .map(|(asset, sum)| self.amount(*asset, *sum))
-            .collect();
+        let mut words: Vec<String> = first.map(|(asset, sum)| self.amount(*asset, *sum)).collect();
         if sums.len() > MAX_SUMS {
             words.push("other assets".to_owned());
         }
@@ -101,11 +86,7 @@ impl<'d> Names<'d> {
     }
 
     fn whole(&self, transfers: &[Transfer]) -> String {
-        let mut line = format!(
-            "{} movements, in all {}",
-            transfers.len(),
-            self.total(transfers)
-        );
+        let mut line = format!("{} movements, in all {}", transfers.len(), self.total(transfers));
         let mut remark = |what: &str, is_one: &dyn Fn(&Transfer) -> bool| {
             let count = transfers.iter().filter(|it| is_one(it)).count();
             if count > 0 {
@@ -113,9 +94,7 @@ impl<'d> Names<'d> {
             }
         };
         let adds = |it: &Transfer| self.caveats.is_one_time || self.raises(it);
-        remark("as an allowance", &|it| {
-            it.kind == Kind::Erc20Approve && !adds(it)
-        });
+        remark("as an allowance", &|it| it.kind == Kind::Erc20Approve && !adds(it));
         remark("as a further allowance", &adds);
         remark("as stake", &|it| it.kind == Kind::Stake);
         remark("within the wallet", &|it| it.kind == Kind::OwnAccount);
@@ -126,9 +105,7 @@ impl<'d> Names<'d> {
         remark("of an unnamed token, whose numbers may name items", &|it| {
             self.may_be_item(it.asset)
         });
-        remark("with other decimals than the policy's", &|it| {
-            self.has_other_decimals(it.asset)
-        });
+        remark("with other decimals than the policy's", &|it| self.has_other_decimals(it.asset));
         remark("not on the allow-list", &|it| {
             let stays = it.kind == Kind::OwnAccount || it.is_empty();
             !stays && !self.entry(it).is_some_and(|entry| self.is_usable(entry))

@@ -17,10 +17,7 @@ impl<'d> Labels<'d> {
     /// Those of this document.
     #[must_use]
     pub fn new(document: &'d Document) -> Self {
-        Self {
-            document,
-            reach: Reach::default(),
-        }
+        Self { document, reach: Reach::default() }
     }
 
     /// The label of an address that is listed for this asset, or of the owner of such a token account.
@@ -35,10 +32,7 @@ impl<'d> Labels<'d> {
             instruction: 0,
             selector: None,
         };
-        let entry = self
-            .reach
-            .listed(self.document.addresses(), chain, &transfer)
-            .next()?;
+        let entry = self.reach.listed(self.document.addresses(), chain, &transfer).next()?;
         Some(&entry.label)
     }
 }

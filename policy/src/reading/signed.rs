@@ -15,9 +15,7 @@ pub(super) const LINE: &str = "line";
 
 /// The bytes that a value takes under a key.
 pub(super) const fn size(key: &str, value: &str) -> usize {
-    key.len()
-        .saturating_add(": \n".len())
-        .saturating_add(value.len())
+    key.len().saturating_add(": \n".len()).saturating_add(value.len())
 }
 
 /// What a node reads in a request under a policy. It has no time: for these two it is true for ever.
@@ -34,13 +32,7 @@ impl Reading {
     /// What the node with this number in the cluster file has rendered.
     #[must_use]
     pub fn new(node: u16, intent: &Intent, policy: PolicyHash, lines: Lines) -> Self {
-        Self {
-            cluster: intent.cluster_id.clone(),
-            node,
-            request: intent.digest(),
-            policy,
-            lines,
-        }
+        Self { cluster: intent.cluster_id.clone(), node, request: intent.digest(), policy, lines }
     }
 
     /// Reads the text; total on any bytes.
@@ -58,18 +50,8 @@ impl Reading {
         let policy = PolicyHash::from_bytes(parse_hex("policy", reader.value("policy")?)?);
         let headlines = reader.run(HEADLINE, MAX_BODY)?.into_iter();
         let lines = Lines::join(headlines.map(str::to_owned).collect(), reader.values(LINE)?);
-        let reading = Self {
-            cluster,
-            node,
-            request,
-            policy,
-            lines,
-        };
-        if reading.render() == text {
-            Ok(reading)
-        } else {
-            Err(StatementError::NotCanonical)
-        }
+        let reading = Self { cluster, node, request, policy, lines };
+        if reading.render() == text { Ok(reading) } else { Err(StatementError::NotCanonical) }
     }
 
     /// The text.

@@ -122,11 +122,7 @@ impl Readings {
     /// The lines of a vote.
     #[must_use]
     pub fn to_sign(&self) -> &[String] {
-        if self.sign_headlines() {
-            self.lines.all()
-        } else {
-            self.lines.details()
-        }
+        if self.sign_headlines() { self.lines.all() } else { self.lines.details() }
     }
 
     /// Every node of the cluster file, in its order.

@@ -63,11 +63,7 @@ impl Acceptance {
         let moment = |writer: Writer, it: Moment| writer.number(it.wall_ms).number(it.witnessed_ms);
         let writer = moment(moment(Writer::new().byte(VERSION), self.at), self.decided);
         match &self.effect {
-            Effect::Version {
-                base,
-                change,
-                effective_ms,
-            } => {
+            Effect::Version { base, change, effective_ms } => {
                 let kind = if *change == Change::Tighten { 1 } else { 2 };
                 let base = base.as_ref().map_or(&[][..], |base| base.as_bytes());
                 writer.byte(kind).number(*effective_ms).bytes(base)
@@ -78,10 +74,9 @@ impl Acceptance {
             }
             Effect::Freeze { dated_ms } => writer.byte(4).number(*dated_ms),
             Effect::Suspension { key } => writer.byte(5).bytes(key.as_bytes()),
-            Effect::Unfreeze {
-                before_ms,
-                resumes_ms,
-            } => writer.byte(6).number(*before_ms).number(*resumes_ms),
+            Effect::Unfreeze { before_ms, resumes_ms } => {
+                writer.byte(6).number(*before_ms).number(*resumes_ms)
+            }
             Effect::Retirement => writer.byte(7),
         }
         .finish()
@@ -111,11 +106,7 @@ impl Acceptance {
         let (at, decided) = (moment()?, moment()?);
         let effect = match reader.byte("kind")? {
             kind @ (1 | 2) => Effect::Version {
-                change: if kind == 1 {
-                    Change::Tighten
-                } else {
-                    Change::Loosen
-                },
+                change: if kind == 1 { Change::Tighten } else { Change::Loosen },
                 effective_ms: reader.number("effective")?,
                 base: match reader.bytes("base", 32)? {
                     [] => None,
@@ -128,12 +119,8 @@ impl Acceptance {
             3 => Effect::Restriction {
                 guardian: Some(reader.text("guardian", MAX_TEXT)?).filter(|it| !it.is_empty()),
             },
-            4 => Effect::Freeze {
-                dated_ms: reader.number("dated")?,
-            },
-            5 => Effect::Suspension {
-                key: reader.text("key", MAX_TEXT)?,
-            },
+            4 => Effect::Freeze { dated_ms: reader.number("dated")? },
+            5 => Effect::Suspension { key: reader.text("key", MAX_TEXT)? },
             6 => Effect::Unfreeze {
                 before_ms: reader.number("before")?,
                 resumes_ms: reader.number("resumes")?,
@@ -142,10 +129,6 @@ impl Acceptance {
             value => return Err(unknown("kind", value)),
         };
         reader.finish()?;
-        Ok(Some(Self {
-            at,
-            decided,
-            effect,
-        }))
+        Ok(Some(Self { at, decided, effect }))
     }
 }

@@ -141,22 +141,8 @@ impl Book {
         let id = record.id();
         if record.kind() == StatementKind::Retire && !self.follows(&id) {
             let (decided, effect) = (at, Effect::Retirement);
-            let (record, outcome) = (
-                Arc::new(record),
-                Ok(Acceptance {
-                    at,
-                    decided,
-                    effect,
-                }),
-            );
-            self.entries.insert(
-                id,
-                Entry {
-                    record,
-                    at,
-                    outcome,
-                },
-            );
+            let (record, outcome) = (Arc::new(record), Ok(Acceptance { at, decided, effect }));
+            self.entries.insert(id, Entry { record, at, outcome });
         }
     }
 
@@ -170,35 +156,16 @@ impl Book {
     ) -> Result<(), RecordError> {
         let Acceptance { at, decided, .. } = acceptance;
         let first = record.statements().first();
-        let by = || {
-            first
-                .map(SignedStatement::person)
-                .unwrap_or_default()
-                .to_owned()
-        };
-        match (
-            acceptance.effect.clone(),
-            first.map(SignedStatement::statement),
-        ) {
-            (
-                Effect::Version {
-                    base,
-                    change,
-                    effective_ms,
-                },
-                _,
-            ) => {
-                self.chain
-                    .push((id, record), base, change, effective_ms, decided)?;
+        let by = || first.map(SignedStatement::person).unwrap_or_default().to_owned();
+        match (acceptance.effect.clone(), first.map(SignedStatement::statement)) {
+            (Effect::Version { base, change, effective_ms }, _) => {
+                self.chain.push((id, record), base, change, effective_ms, decided)?;
                 self.mark_suspended();
             }
             (Effect::Restriction { guardian }, _) => self.restrict(record, guardian, at)?,
-            (Effect::Freeze { dated_ms }, _) => self.freezes.freeze(Freeze {
-                record: id,
-                by: by(),
-                dated_ms,
-                at,
-            }),
+            (Effect::Freeze { dated_ms }, _) => {
+                self.freezes.freeze(Freeze { record: id, by: by(), dated_ms, at })
+            }
             (Effect::Suspension { key }, Some(Statement::Suspend(suspend))) => {
                 self.suspended.push(Suspension {
                     record: id,
@@ -212,13 +179,7 @@ impl Book {
                 self.mark_suspended();
             }
             (Effect::Suspension { .. }, _) => return Err(OrderError::Empty.into()),
-            (
-                Effect::Unfreeze {
-                    before_ms,
-                    resumes_ms,
-                },
-                statement,
-            ) => self.freezes.lift(Lift {
+            (Effect::Unfreeze { before_ms, resumes_ms }, statement) => self.freezes.lift(Lift {
                 record: id,
                 lifted: match statement {
                     Some(Statement::Lift(lift)) => Lifted::Named(lift.freezes.clone()),
@@ -230,27 +191,13 @@ impl Book {
             (Effect::Retirement, _) => {}
         }
         let (record, outcome) = (Arc::clone(record), Ok(acceptance));
-        self.entries.insert(
-            id,
-            Entry {
-                record,
-                at,
-                outcome,
-            },
-        );
+        self.entries.insert(id, Entry { record, at, outcome });
         Ok(())
     }
 
     fn leave_out(&mut self, id: RecordId, record: Arc<Record>, at: Moment, error: RecordError) {
         let outcome = Err(error);
-        self.entries.insert(
-            id,
-            Entry {
-                record,
-                at,
-                outcome,
-            },
-        );
+        self.entries.insert(id, Entry { record, at, outcome });
     }
 
     /// Tells the version in force and the one that waits which keys do not count under them.
@@ -317,9 +264,7 @@ impl Book {
             true => testimony::waiting(id),
             false => *id,
         };
-        entries
-            .map(|(id, entry)| (name(id), entry.at.wall_ms))
-            .collect()
+        entries.map(|(id, entry)| (name(id), entry.at.wall_ms)).collect()
     }
 
     /// One hash over the applied and the waiting records. Parties with the same hash have nothing

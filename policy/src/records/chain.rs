@@ -136,8 +136,7 @@ impl Chain {
         let hash = PolicyHash::from_bytes(*id.as_bytes());
         let newest = Installed::after(previous.as_deref(), document, hash, change, effective_ms);
         let position = self.links.iter().rposition(|link| Some(link.id) == base);
-        self.links
-            .truncate(position.map_or(0, |at| at.saturating_add(1)));
+        self.links.truncate(position.map_or(0, |at| at.saturating_add(1)));
         self.links.push(Arc::new(Link {
             id,
             record: Arc::clone(record),

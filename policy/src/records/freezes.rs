@@ -129,10 +129,7 @@ impl Freezes {
         match (since_ms, resumes_ms) {
             (None, _) => Phase::Running,
             (Some(since_ms), None) => Phase::Frozen { since_ms },
-            (Some(since_ms), Some(resumes_ms)) => Phase::Thawing {
-                since_ms,
-                resumes_ms,
-            },
+            (Some(since_ms), Some(resumes_ms)) => Phase::Thawing { since_ms, resumes_ms },
         }
     }
 }

@@ -16,12 +16,8 @@ use crate::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement};
 use crate::time::Period;
 
 /// What one guardian, or all people together, may have in force.
-pub const ROOM: Room = Room {
-    restrictions: 128,
-    addresses: 100_000,
-    solana_addresses: 10_000,
-    bytes: 8 << 20,
-};
+pub const ROOM: Room =
+    Room { restrictions: 128, addresses: 100_000, solana_addresses: 10_000, bytes: 8 << 20 };
 
 /// An amount of restrictions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,17 +65,11 @@ impl Room {
         let all = [
             ("restrictions", self.restrictions, ROOM.restrictions),
             ("listed addresses", self.addresses, ROOM.addresses),
-            (
-                "listed Solana addresses",
-                self.solana_addresses,
-                ROOM.solana_addresses,
-            ),
+            ("listed Solana addresses", self.solana_addresses, ROOM.solana_addresses),
             ("bytes of restrictions", self.bytes, ROOM.bytes),
         ];
         let over = all.into_iter().find(|(_, would, most)| would > most);
-        over.map_or(Ok(()), |(what, would, most)| {
-            Err(RestrictionError::Full { what, would, most })
-        })
+        over.map_or(Ok(()), |(what, would, most)| Err(RestrictionError::Full { what, would, most }))
     }
 }
 
@@ -140,12 +130,8 @@ impl From<RestrictionError> for RecordError {
         if let RestrictionError::Record(error) = error {
             return error;
         }
-        let problems = vec![Problem {
-            line: 1,
-            column: 1,
-            path: String::new(),
-            message: error.to_string(),
-        }];
+        let problems =
+            vec![Problem { line: 1, column: 1, path: String::new(), message: error.to_string() }];
         Self::Policy(DocumentError { problems }.into())
     }
 }

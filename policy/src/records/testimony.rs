@@ -64,9 +64,7 @@ impl Testimony {
             .count(self.entries.len());
         self.entries
             .iter()
-            .fold(hasher, |hasher, (record, at_ms)| {
-                hasher.field(record.as_bytes()).number(*at_ms)
-            })
+            .fold(hasher, |hasher, (record, at_ms)| hasher.field(record.as_bytes()).number(*at_ms))
             .finish()
     }
 
@@ -82,16 +80,11 @@ impl Testimony {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let count = u64::try_from(self.entries.len()).unwrap_or(u64::MAX);
-        let writer = Writer::new()
-            .byte(VERSION)
-            .number(self.node.into())
-            .number(self.said_ms)
-            .number(count);
+        let writer =
+            Writer::new().byte(VERSION).number(self.node.into()).number(self.said_ms).number(count);
         self.entries
             .iter()
-            .fold(writer, |writer, (record, at_ms)| {
-                writer.array(record.as_bytes()).number(*at_ms)
-            })
+            .fold(writer, |writer, (record, at_ms)| writer.array(record.as_bytes()).number(*at_ms))
             .array(&self.signature)
             .finish()
     }
@@ -105,10 +98,7 @@ impl Testimony {
         match reader.byte("version")? {
             VERSION => {}
             value => {
-                return Err(CodecError::UnknownValue {
-                    field: "version",
-                    value,
-                });
+                return Err(CodecError::UnknownValue { field: "version", value });
             }
         }
         let node = reader.number("node")?;
@@ -116,31 +106,19 @@ impl Testimony {
         let said_ms = reader.number("time")?;
         let count = usize::try_from(reader.number("records")?).unwrap_or(usize::MAX);
         if count > MAX_ENTRIES {
-            return Err(CodecError::TooLong {
-                field: "records",
-                len: count,
-                max: MAX_ENTRIES,
-            });
+            return Err(CodecError::TooLong { field: "records", len: count, max: MAX_ENTRIES });
         }
         let mut entries = BTreeMap::new();
         for _ in 0..count {
             let record = RecordId::from_bytes(reader.array("record")?);
-            if entries
-                .last_key_value()
-                .is_some_and(|(last, _)| *last >= record)
-            {
+            if entries.last_key_value().is_some_and(|(last, _)| *last >= record) {
                 return Err(CodecError::BadText { field: "record" });
             }
             entries.insert(record, reader.number("time of record")?);
         }
         let signature = reader.array("signature")?;
         reader.finish()?;
-        Ok(Self {
-            node,
-            said_ms,
-            entries,
-            signature,
-        })
+        Ok(Self { node, said_ms, entries, signature })
     }
 }
 
@@ -169,10 +147,6 @@ pub fn moment_of(
     };
     let (first_ms, last_ms) = (record.signed_ms(), record.last_ms());
     // Of more signatures than were needed, some may never have been in force together.
-    let at_ms = if first_ms <= last_ms {
-        at_ms.clamp(first_ms, last_ms)
-    } else {
-        at_ms
-    };
+    let at_ms = if first_ms <= last_ms { at_ms.clamp(first_ms, last_ms) } else { at_ms };
     Some(at_ms.min(now_ms))
 }

@@ -45,11 +45,7 @@ pub struct Instruction {
 
 impl Instruction {
     const fn new(program: Program, accounts: Vec<Account>, data: Vec<u8>) -> Self {
-        Self {
-            program: program.address(),
-            accounts,
-            data,
-        }
+        Self { program: program.address(), accounts, data }
     }
 
     /// System `Transfer`.
@@ -96,11 +92,7 @@ impl Instruction {
     /// that can be sent until the nonce changes.
     #[must_use]
     pub fn advance_nonce(account: Address, wallet: Address) -> Self {
-        let accounts = vec![
-            writable(account),
-            readonly(RECENT_BLOCKHASHES),
-            readonly(wallet),
-        ];
+        let accounts = vec![writable(account), readonly(RECENT_BLOCKHASHES), readonly(wallet)];
         Self::new(Program::System, accounts, vec![4, 0, 0, 0])
     }
 
@@ -120,16 +112,8 @@ impl Instruction {
             SYSTEM.solana()?,
         ]
         .concat();
-        let create = Self::new(
-            Program::System,
-            vec![writable(wallet), writable(account)],
-            data,
-        );
-        let accounts = vec![
-            writable(account),
-            readonly(RECENT_BLOCKHASHES),
-            readonly(RENT),
-        ];
+        let create = Self::new(Program::System, vec![writable(wallet), writable(account)], data);
+        let accounts = vec![writable(account), readonly(RECENT_BLOCKHASHES), readonly(RENT)];
         let data = [&[6, 0, 0, 0], authority.as_slice()].concat();
         Some([create, Self::new(Program::System, accounts, data)])
     }
@@ -198,17 +182,11 @@ pub fn nonce_account(wallet: Address, seed: &str) -> Option<Address> {
 }
 
 const fn writable(address: Address) -> Account {
-    Account {
-        address,
-        writable: true,
-    }
+    Account { address, writable: true }
 }
 
 const fn readonly(address: Address) -> Account {
-    Account {
-        address,
-        writable: false,
-    }
+    Account { address, writable: false }
 }
 
 /// A message with one transfer of the native coin.
@@ -222,12 +200,7 @@ pub fn transfer(
     blockhash: [u8; 32],
     version: Version,
 ) -> Result<Vec<u8>, BuildError> {
-    message(
-        from,
-        &[Instruction::transfer(from, to, lamports)],
-        blockhash,
-        version,
-    )
+    message(from, &[Instruction::transfer(from, to, lamports)], blockhash, version)
 }
 
 /// A message of these instructions, paid and signed by `payer` alone.
@@ -249,16 +222,10 @@ pub fn message(
     }
     writable.remove(&payer);
     let class = |wanted: bool| {
-        writable
-            .iter()
-            .filter(move |(_, is)| **is == wanted)
-            .map(|(address, _)| *address)
+        writable.iter().filter(move |(_, is)| **is == wanted).map(|(address, _)| *address)
     };
-    let accounts: Vec<Address> = [payer]
-        .into_iter()
-        .chain(class(true))
-        .chain(class(false))
-        .collect();
+    let accounts: Vec<Address> =
+        [payer].into_iter().chain(class(true)).chain(class(false)).collect();
     let readonly_unsigned = u8::try_from(class(false).count()).map_err(|_| BuildError::TooLong)?;
 
     let index = |address: &Address| {
@@ -292,9 +259,5 @@ pub fn message(
         accounts,
     };
     let bytes = message.encode();
-    if bytes.len() > MAX_MESSAGE {
-        Err(BuildError::TooLong)
-    } else {
-        Ok(bytes)
-    }
+    if bytes.len() > MAX_MESSAGE { Err(BuildError::TooLong) } else { Ok(bytes) }
 }

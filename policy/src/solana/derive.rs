@@ -45,11 +45,7 @@ pub fn associated_token_account(
     let deriver = deriver.solana()?;
     // Half of all hashes could be keys: the first that cannot is the address.
     (1..=u8::MAX).rev().find_map(|bump| {
-        let hash = seeds
-            .clone()
-            .chain_update([bump])
-            .chain_update(deriver)
-            .chain_update(MARKER);
+        let hash = seeds.clone().chain_update([bump]).chain_update(deriver).chain_update(MARKER);
         let address = Address::from_bytes(hash.finalize().into());
         (!is_possible_key(&address)).then_some(address)
     })
@@ -58,9 +54,7 @@ pub fn associated_token_account(
 /// Whether a Solana account could have a private key. Token accounts that follow from an owner cannot.
 #[must_use]
 pub(crate) fn is_possible_key(address: &Address) -> bool {
-    address
-        .solana()
-        .is_some_and(|bytes| VerifyingKey::from_bytes(bytes).is_ok())
+    address.solana().is_some_and(|bytes| VerifyingKey::from_bytes(bytes).is_ok())
 }
 
 /// The account of a program that follows from a key and a text. `None` for addresses of other chains.

@@ -69,26 +69,15 @@ impl Draft {
     }
 
     pub(super) fn add(&mut self, action: Action, instruction: usize) -> Result<(), Refusal> {
-        self.changed
-            .extend(action.changes(&self.wallet).into_iter().flatten());
+        self.changed.extend(action.changes(&self.wallet).into_iter().flatten());
         match action {
             Action::AdvanceNonce(account) => {
                 self.lines.push(render::nonce(&account));
                 self.nonce_account = Some(account);
                 Ok(())
             }
-            Action::Create {
-                account,
-                purpose,
-                lamports,
-                signs,
-            } => {
-                let created = Created {
-                    instruction,
-                    purpose,
-                    signs,
-                    is_owned: false,
-                };
+            Action::Create { account, purpose, lamports, signs } => {
+                let created = Created { instruction, purpose, signs, is_owned: false };
                 if self.created.insert(account, created).is_some() {
                     return Err(Refusal::NewAccount { instruction });
                 }
@@ -97,14 +86,8 @@ impl Draft {
                 if signs && purpose == Purpose::Nonce && lamports > NONCE_ACCOUNT_LAMPORTS {
                     self.overfunded_nonce = Some(account);
                 }
-                self.lines
-                    .push(render::create(purpose, &account, lamports, &self.wallet));
-                self.native(
-                    Kind::OwnAccount,
-                    (self.wallet, account),
-                    lamports,
-                    instruction,
-                )
+                self.lines.push(render::create(purpose, &account, lamports, &self.wallet));
+                self.native(Kind::OwnAccount, (self.wallet, account), lamports, instruction)
             }
             Action::Deactivate(stake) => {
                 self.lines.push(render::deactivate(&stake));
@@ -123,18 +106,14 @@ impl Draft {
             }
             Action::OpenTokenAccount(opening) => {
                 self.lines.push(render::open(&opening));
-                match self
-                    .openings
-                    .insert(opening.account, (instruction, opening))
-                {
+                match self.openings.insert(opening.account, (instruction, opening)) {
                     None => Ok(()),
                     Some(_) => Err(repeated(instruction, Program::AssociatedToken)),
                 }
             }
             Action::Transfer { transfer, token } => {
                 self.lines.push(render::transfer(&transfer, token));
-                self.decimals
-                    .extend(token.map(|it| (transfer.asset, it.decimals)));
+                self.decimals.extend(token.map(|it| (transfer.asset, it.decimals)));
                 self.push(transfer)
             }
             Action::UnitLimit(limit) => {
@@ -145,14 +124,8 @@ impl Draft {
                 let slot = &mut self.unit_price;
                 set_once(slot, price, instruction, Program::ComputeBudget)
             }
-            Action::Withdraw {
-                account,
-                purpose,
-                to,
-                lamports,
-            } => {
-                self.lines
-                    .push(render::withdraw(purpose, &account, lamports, &to));
+            Action::Withdraw { account, purpose, to, lamports } => {
+                self.lines.push(render::withdraw(purpose, &account, lamports, &to));
                 // What comes back to the wallet is not spent.
                 let (kind, spent) = if to == self.wallet {
                     (Kind::OwnAccount, 0)
@@ -217,9 +190,7 @@ impl Draft {
     /// Holds what the instructions mean together against the message, and says what it costs.
     pub(super) fn finish(&mut self, message: &Message) -> Result<Costs, Refusal> {
         if let Some(created) = self.created.values().find(|it| !it.is_owned) {
-            return Err(Refusal::NewAccount {
-                instruction: created.instruction,
-            });
+            return Err(Refusal::NewAccount { instruction: created.instruction });
         }
         let rent = self.settle_openings(message)?;
         if let (Some(account), []) = (self.nonce_account, self.transfers.as_slice()) {
@@ -233,15 +204,10 @@ impl Draft {
             *signer == self.wallet || self.created.get(signer).is_some_and(|it| it.signs)
         };
         if !message.signers().iter().skip(1).all(is_expected) {
-            return Err(Refusal::Signers {
-                required: message.required_signatures,
-            });
+            return Err(Refusal::Signers { required: message.required_signatures });
         }
         message.check_access(&self.changed)?;
-        Ok(Costs {
-            fee: self.fee(message)?,
-            rent,
-        })
+        Ok(Costs { fee: self.fee(message)?, rent })
     }
 
     /// What the wallet leaves in new token accounts, whose owners may close them and keep it. Whoever allows a payment allows the
@@ -253,10 +219,7 @@ impl Draft {
                 if message.signers().first() == Some(&opening.payer) {
                     continue;
                 }
-                return Err(Refusal::NotFromWallet {
-                    instruction,
-                    from: opening.payer,
-                });
+                return Err(Refusal::NotFromWallet { instruction, from: opening.payer });
             }
             let is_paid_into = self.transfers.iter().any(|it| {
                 it.to == opening.account
@@ -295,10 +258,7 @@ impl Draft {
 }
 
 const fn repeated(instruction: usize, program: Program) -> Refusal {
-    Refusal::Repeated {
-        instruction,
-        program: program.name(),
-    }
+    Refusal::Repeated { instruction, program: program.name() }
 }
 
 fn set_once<T>(

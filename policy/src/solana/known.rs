@@ -55,9 +55,7 @@ impl Program {
     }
 
     pub(super) fn find(address: &Address) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .find(|program| program.address() == *address)
+        Self::ALL.into_iter().find(|program| program.address() == *address)
     }
 }
 

@@ -155,10 +155,8 @@ impl<'a> Context<'a> {
         let program = resolve(compiled.program)?;
         Ok(Self {
             instruction,
-            program: Program::find(&program).ok_or(Refusal::UnknownProgram {
-                instruction,
-                program,
-            })?,
+            program: Program::find(&program)
+                .ok_or(Refusal::UnknownProgram { instruction, program })?,
             accounts: compiled
                 .accounts
                 .iter()
@@ -175,10 +173,7 @@ impl<'a> Context<'a> {
 
     /// The program's own number for what it is asked, and what follows it.
     fn code<const N: usize>(&self) -> Result<([u8; N], &'a [u8]), Refusal> {
-        let (code, rest) = self
-            .data
-            .split_first_chunk()
-            .ok_or_else(|| self.bad_data())?;
+        let (code, rest) = self.data.split_first_chunk().ok_or_else(|| self.bad_data())?;
         Ok((*code, rest))
     }
 
@@ -199,10 +194,7 @@ impl<'a> Context<'a> {
         if authority == *self.wallet {
             Ok(())
         } else {
-            Err(Refusal::AuthorityNotWallet {
-                instruction: self.instruction,
-                authority,
-            })
+            Err(Refusal::AuthorityNotWallet { instruction: self.instruction, authority })
         }
     }
 
@@ -215,10 +207,7 @@ impl<'a> Context<'a> {
     }
 
     const fn bad_data(&self) -> Refusal {
-        Refusal::InstructionData {
-            instruction: self.instruction,
-            program: self.program.name(),
-        }
+        Refusal::InstructionData { instruction: self.instruction, program: self.program.name() }
     }
 
     const fn unknown(&self, code: u32) -> Refusal {
@@ -259,7 +248,5 @@ fn memo(context: &Context<'_>) -> Result<Action, Refusal> {
     }
     core::str::from_utf8(context.data)
         .map(|text| Action::Memo(text.to_owned()))
-        .map_err(|_| Refusal::MemoNotUtf8 {
-            instruction: context.instruction,
-        })
+        .map_err(|_| Refusal::MemoNotUtf8 { instruction: context.instruction })
 }

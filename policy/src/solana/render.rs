@@ -16,13 +16,7 @@ fn lamports(amount: Amount) -> String {
 }
 
 pub(super) fn transfer(transfer: &Transfer, token: Option<Token>) -> String {
-    let Transfer {
-        asset,
-        from,
-        to,
-        amount,
-        ..
-    } = transfer;
+    let Transfer { asset, from, to, amount, .. } = transfer;
     match asset {
         // No token of another chain comes out of a Solana message.
         Asset::Erc20(_) | Asset::Native => {
@@ -37,10 +31,9 @@ pub(super) fn transfer(transfer: &Transfer, token: Option<Token>) -> String {
             };
             let mint = Address::from_bytes(*mint);
             let (program, less) = match token {
-                Some(Token {
-                    withheld: Some(fee),
-                    ..
-                }) => ("Token-2022 ", format!(", of which the mint keeps {fee}")),
+                Some(Token { withheld: Some(fee), .. }) => {
+                    ("Token-2022 ", format!(", of which the mint keeps {fee}"))
+                }
                 Some(Token { is_2022: true, .. }) => {
                     ("Token-2022 ", ", less any fee of the mint".to_owned())
                 }
@@ -86,19 +79,8 @@ pub(super) fn deactivate(stake: &Address) -> String {
 }
 
 pub(super) fn open(opening: &Opening) -> String {
-    let Opening {
-        account,
-        owner,
-        mint,
-        payer,
-        is_optional,
-        rent,
-    } = opening;
-    let condition = if *is_optional {
-        ", if there is none"
-    } else {
-        ""
-    };
+    let Opening { account, owner, mint, payer, is_optional, rent } = opening;
+    let condition = if *is_optional { ", if there is none" } else { "" };
     format!(
         "open token account {account} of token {mint} for {owner}{condition}: at most {} stay in it, paid by {payer}",
         lamports(Amount::from_u64(*rent))
@@ -120,10 +102,7 @@ pub(super) fn envelope(version: Version, len: usize, blockhash: &[u8; 32]) -> St
             "{version} message of {len} bytes, a recent blockhash is put in when everything else holds"
         );
     }
-    format!(
-        "{version} message of {len} bytes, blockhash {}",
-        Address::from_bytes(*blockhash)
-    )
+    format!("{version} message of {len} bytes, blockhash {}", Address::from_bytes(*blockhash))
 }
 
 #[cfg(test)]
@@ -149,9 +128,6 @@ mod tests {
 
     #[test]
     fn a104_a_memo_cannot_forge_a_line() {
-        assert_eq!(
-            memo("a\"\nline: b\u{202e}\u{7f}"),
-            "memo \"a\\\"\\nline: b\\u{202e}\\u{7f}\""
-        );
+        assert_eq!(memo("a\"\nline: b\u{202e}\u{7f}"), "memo \"a\\\"\\nline: b\\u{202e}\\u{7f}\"");
     }
 }

@@ -38,9 +38,7 @@ impl Message {
             0 => (Version::Legacy, first),
             _ if first == VERSION_BIT => (Version::V0, reader.byte("header")?),
             _ => {
-                return Err(Refusal::UnknownVersion {
-                    version: first & !VERSION_BIT,
-                });
+                return Err(Refusal::UnknownVersion { version: first & !VERSION_BIT });
             }
         };
         let readonly_signed = reader.byte("header")?;
@@ -127,10 +125,7 @@ impl Message {
             }
             let mut indices = compiled.accounts.iter().chain([&compiled.program]);
             if let Some(index) = indices.find(|index| usize::from(**index) >= self.accounts.len()) {
-                return Err(Refusal::AccountIndex {
-                    instruction,
-                    index: *index,
-                });
+                return Err(Refusal::AccountIndex { instruction, index: *index });
             }
         }
         Ok(())
@@ -138,9 +133,7 @@ impl Message {
 
     /// Who signs: first whoever pays the fee.
     pub(super) fn signers(&self) -> &[Address] {
-        self.accounts
-            .get(..usize::from(self.required_signatures))
-            .unwrap_or_default()
+        self.accounts.get(..usize::from(self.required_signatures)).unwrap_or_default()
     }
 
     fn is_writable(&self, index: usize) -> bool {
@@ -173,12 +166,7 @@ impl Message {
             .map(usize::from)
             .chain([0])
             .collect();
-        match self
-            .accounts
-            .iter()
-            .enumerate()
-            .find(|(index, _)| !used.contains(index))
-        {
+        match self.accounts.iter().enumerate().find(|(index, _)| !used.contains(index)) {
             None => Ok(()),
             Some((_, address)) => Err(Refusal::UnusedAccount { address: *address }),
         }
@@ -190,9 +178,7 @@ fn length(reader: &mut Reader<'_>, field: &'static str) -> Result<usize, Refusal
     let mut value: u32 = 0;
     for shift in [0_u32, 7, 14] {
         let byte = reader.byte(field)?;
-        value |= u32::from(byte & 0x7f)
-            .checked_shl(shift)
-            .unwrap_or(u32::MAX);
+        value |= u32::from(byte & 0x7f).checked_shl(shift).unwrap_or(u32::MAX);
         if byte & 0x80 == 0 {
             let shortest = byte != 0 || shift == 0;
             return match u16::try_from(value) {
@@ -268,9 +254,6 @@ mod tests {
             );
         }
         let cut = length(&mut Reader::new(&[0x80]), "x");
-        assert_eq!(
-            cut,
-            Err(Refusal::Malformed(CodecError::Truncated { field: "x" }))
-        );
+        assert_eq!(cut, Err(Refusal::Malformed(CodecError::Truncated { field: "x" })));
     }
 }

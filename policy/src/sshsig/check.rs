@@ -52,18 +52,13 @@ pub(crate) fn authenticate(
     }
     let assurance = if matches!(key, KeyData::SkEd25519(_) | KeyData::SkEcdsaSha2NistP256(_)) {
         let flags = signature.signature_bytes().iter().rev().nth(FLAGS_FROM_END);
-        let flags = flags
-            .filter(|flags| *flags & USER_PRESENT != 0)
-            .ok_or(SshSigError::NotTouched)?;
-        Assurance::SecurityKey {
-            user_verified: flags & USER_VERIFIED != 0,
-        }
+        let flags =
+            flags.filter(|flags| *flags & USER_PRESENT != 0).ok_or(SshSigError::NotTouched)?;
+        Assurance::SecurityKey { user_verified: flags & USER_VERIFIED != 0 }
     } else {
         Assurance::PlainKey
     };
-    enrolled
-        .verify(NAMESPACE, body, &signature)
-        .map_err(|_| SshSigError::Invalid)?;
+    enrolled.verify(NAMESPACE, body, &signature).map_err(|_| SshSigError::Invalid)?;
     strict(key, body, &signature)?;
     Ok(assurance)
 }
@@ -77,7 +72,5 @@ fn strict(key: &KeyData, body: &[u8], signature: &SshSig) -> Result<(), SshSigEr
         .map_err(|_| SshSigError::Malformed)?;
     let bytes =
         <[u8; 64]>::try_from(signature.signature_bytes()).map_err(|_| SshSigError::Malformed)?;
-    verify_ed25519(&key.0, &message, &bytes)
-        .then_some(())
-        .ok_or(SshSigError::Invalid)
+    verify_ed25519(&key.0, &message, &bytes).then_some(()).ok_or(SshSigError::Invalid)
 }

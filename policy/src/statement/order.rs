@@ -25,10 +25,7 @@ impl Cancel {
         reader: &mut TextReader<'_>,
     ) -> Result<Self, StatementError> {
         let request = parse_hex("request", reader.value("request")?)?;
-        Ok(Self {
-            common: Common::read(cluster, reader)?,
-            request,
-        })
+        Ok(Self { common: Common::read(cluster, reader)?, request })
     }
 }
 
@@ -46,10 +43,9 @@ pub struct LateBlockhash {
 
 impl LateBlockhash {
     pub(super) fn write(&self, writer: TextWriter) -> TextWriter {
-        writer.line("request", &hex::encode(self.request)).line(
-            "blockhash",
-            &Address::from_bytes(self.blockhash).to_string(),
-        )
+        writer
+            .line("request", &hex::encode(self.request))
+            .line("blockhash", &Address::from_bytes(self.blockhash).to_string())
     }
 
     pub(super) fn read(
@@ -112,10 +108,7 @@ impl Lift {
         if freezes.is_empty() || !freezes.is_sorted_by(|one, next| one < next) {
             return Err(StatementError::BadValue { key: "freeze" });
         }
-        Ok(Self {
-            common: Common::read(cluster, reader)?,
-            freezes,
-        })
+        Ok(Self { common: Common::read(cluster, reader)?, freezes })
     }
 }
 
@@ -132,24 +125,15 @@ pub struct Suspend {
 
 impl Suspend {
     pub(super) fn write(&self, writer: TextWriter) -> TextWriter {
-        writer
-            .line("holder", &self.holder)
-            .line("suspended", &self.suspended)
+        writer.line("holder", &self.holder).line("suspended", &self.suspended)
     }
 
     pub(super) fn read(
         cluster: String,
         reader: &mut TextReader<'_>,
     ) -> Result<Self, StatementError> {
-        let (holder, suspended) = (
-            identifier(reader, "holder")?,
-            identifier(reader, "suspended")?,
-        );
-        Ok(Self {
-            common: Common::read(cluster, reader)?,
-            holder,
-            suspended,
-        })
+        let (holder, suspended) = (identifier(reader, "holder")?, identifier(reader, "suspended")?);
+        Ok(Self { common: Common::read(cluster, reader)?, holder, suspended })
     }
 }
 
@@ -184,11 +168,6 @@ impl PolicyConsent {
             .parse()
             .map_err(|_| StatementError::BadValue { key: "version" })?;
         let policy = parse_hex("policy", reader.value("policy")?)?;
-        Ok(Self {
-            common: Common::read(cluster, reader)?,
-            policy_id,
-            version,
-            policy,
-        })
+        Ok(Self { common: Common::read(cluster, reader)?, policy_id, version, policy })
     }
 }

@@ -102,11 +102,7 @@ impl Plan {
         };
         let mut lines = vec![format!(
             "{} {keys}",
-            if refresh {
-                "refresh the shares of"
-            } else {
-                "replace the shares of"
-            }
+            if refresh { "refresh the shares of" } else { "replace the shares of" }
         )];
         let holders = nodes(self.holders.iter().map(|seat| seat.node));
         let members = nodes(self.members.iter().map(|seat| seat.node));
@@ -116,10 +112,7 @@ impl Plan {
                 self.threshold
             ));
         } else {
-            lines.push(format!(
-                "before: {holders} hold them, any {} of them sign",
-                self.threshold
-            ));
+            lines.push(format!("before: {holders} hold them, any {} of them sign", self.threshold));
             lines.push(format!(
                 "after: {members} hold them, any {} of them sign",
                 self.new_threshold
@@ -127,10 +120,8 @@ impl Plan {
             let (old, new) = (ids(&self.holders), ids(&self.members));
             let gone = self.holders.iter().filter(|seat| !new.contains(&seat.id));
             let come = self.members.iter().filter(|seat| !old.contains(&seat.id));
-            let (gone, come): (Vec<u16>, Vec<u16>) = (
-                gone.map(|seat| seat.node).collect(),
-                come.map(|seat| seat.node).collect(),
-            );
+            let (gone, come): (Vec<u16>, Vec<u16>) =
+                (gone.map(|seat| seat.node).collect(), come.map(|seat| seat.node).collect());
             if !gone.is_empty() {
                 lines.push(format!("{} can no longer take part", nodes(gone)));
             }
@@ -163,24 +154,19 @@ impl Plan {
         });
         let writer =
             seats("holder", writer, &self.holders).line("threshold", &self.threshold.to_string());
-        let writer = self.dealers.iter().fold(writer, |writer, node| {
-            writer.line("dealer", &format!("node {node}"))
-        });
+        let writer = self
+            .dealers
+            .iter()
+            .fold(writer, |writer, node| writer.line("dealer", &format!("node {node}")));
         seats("member", writer, &self.members)
             .line("new_threshold", &self.new_threshold.to_string())
-            .line(
-                "pair_setups",
-                if self.fresh_pairs { "fresh" } else { "kept" },
-            )
+            .line("pair_setups", if self.fresh_pairs { "fresh" } else { "kept" })
     }
 
     fn read(reader: &mut TextReader<'_>) -> Result<Self, StatementError> {
         let request = parse_hex("request", reader.value("request")?)?;
-        let keys = reader
-            .run("key", MAX_KEYS)?
-            .into_iter()
-            .map(read_key)
-            .collect::<Result<_, _>>()?;
+        let keys =
+            reader.run("key", MAX_KEYS)?.into_iter().map(read_key).collect::<Result<_, _>>()?;
         let holders = read_seats("holder", reader)?;
         let threshold = number("threshold", reader.value("threshold")?)?;
         let dealers = reader
@@ -225,10 +211,7 @@ impl Plan {
         };
         if self.keys.is_empty()
             || self.keys.len() > MAX_KEYS
-            || !self
-                .keys
-                .iter()
-                .all(|one| sound(one) && names.insert(one.key.key))
+            || !self.keys.iter().all(|one| sound(one) && names.insert(one.key.key))
         {
             return bad("key");
         }
@@ -249,16 +232,10 @@ impl Plan {
         {
             return bad("dealer");
         }
-        let in_order = self
-            .members
-            .iter()
-            .zip(1_u16..)
-            .all(|(seat, due)| seat.index == due);
+        let in_order = self.members.iter().zip(1_u16..).all(|(seat, due)| seat.index == due);
         // One number, one node: the cluster file does not change within an order.
         let same = |seat: &Seat| {
-            self.holders
-                .iter()
-                .all(|old| (old.node == seat.node) == (old.id == seat.id))
+            self.holders.iter().all(|old| (old.node == seat.node) == (old.id == seat.id))
         };
         if !is_committee(&self.members) || !in_order || !self.members.iter().all(same) {
             return bad("member");
@@ -299,11 +276,9 @@ fn read_key(text: &str) -> Result<ReshareKey, StatementError> {
     let key = KeyRef::read(&mut words)?;
     let rest: Vec<&str> = words.collect();
     match rest.as_slice() {
-        ["next", first, "to", last] => Ok(ReshareKey {
-            key,
-            first: number("key", first)?,
-            last: number("key", last)?,
-        }),
+        ["next", first, "to", last] => {
+            Ok(ReshareKey { key, first: number("key", first)?, last: number("key", last)? })
+        }
         _ => Err(bad),
     }
 }

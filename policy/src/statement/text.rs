@@ -31,9 +31,7 @@ impl TextWriter {
     /// What a statement comes to, in words.
     #[must_use]
     pub(crate) fn words(self, words: &[String]) -> Self {
-        words
-            .iter()
-            .fold(self, |writer, line| writer.line("line", line))
+        words.iter().fold(self, |writer, line| writer.line("line", line))
     }
 
     pub(crate) fn finish(self) -> Vec<u8> {
@@ -52,29 +50,21 @@ impl<'a> TextReader<'a> {
     /// Checks size and characters and returns the first line with a reader over the rest.
     pub(crate) fn new(body: &'a [u8]) -> Result<(&'a str, Self), StatementError> {
         if body.len() > MAX_BODY {
-            return Err(StatementError::TooLong {
-                len: body.len(),
-                max: MAX_BODY,
-            });
+            return Err(StatementError::TooLong { len: body.len(), max: MAX_BODY });
         }
-        let text = core::str::from_utf8(body).map_err(|error| StatementError::NotText {
-            offset: error.valid_up_to(),
-        })?;
+        let text = core::str::from_utf8(body)
+            .map_err(|error| StatementError::NotText { offset: error.valid_up_to() })?;
         let mut start = 0_usize;
         for line in text.split('\n') {
             let printable = |byte| (0x20..=0x7e).contains(&byte);
             if !line.strip_prefix("line: ").is_some_and(is_note)
                 && let Some(at) = line.bytes().position(|byte| !printable(byte))
             {
-                return Err(StatementError::NotText {
-                    offset: start.saturating_add(at),
-                });
+                return Err(StatementError::NotText { offset: start.saturating_add(at) });
             }
             start = start.saturating_add(line.len()).saturating_add(1);
         }
-        let text = text
-            .strip_suffix('\n')
-            .ok_or(StatementError::NoFinalNewline)?;
+        let text = text.strip_suffix('\n').ok_or(StatementError::NoFinalNewline)?;
         let mut lines = text.split('\n').peekable();
         let first = lines.next().unwrap_or_default();
         Ok((first, Self { lines, number: 1 }))
@@ -113,10 +103,7 @@ impl<'a> TextReader<'a> {
         most: usize,
     ) -> Result<Vec<&'a str>, StatementError> {
         let mut values = Vec::new();
-        let mine = |text: &&str| {
-            text.strip_prefix(key)
-                .is_some_and(|rest| rest.starts_with(": "))
-        };
+        let mine = |text: &&str| text.strip_prefix(key).is_some_and(|rest| rest.starts_with(": "));
         while self.lines.peek().is_some_and(mine) {
             if values.len() >= most {
                 return Err(StatementError::BadValue { key });
@@ -139,9 +126,7 @@ impl<'a> TextReader<'a> {
     pub(crate) fn finish(mut self) -> Result<(), StatementError> {
         match self.lines.next() {
             None => Ok(()),
-            Some(_) => Err(StatementError::Unexpected {
-                line: self.number.saturating_add(1),
-            }),
+            Some(_) => Err(StatementError::Unexpected { line: self.number.saturating_add(1) }),
         }
     }
 }
@@ -154,8 +139,7 @@ pub(crate) fn is_value(text: &str) -> bool {
 /// Whether a text is the line with the note of a request. Notes are in people's own scripts; amounts and addresses never are, so that no
 /// letter that looks like another one can stand among them.
 pub(crate) fn is_note(text: &str) -> bool {
-    text.strip_prefix(NOTE)
-        .is_some_and(|note| !note.is_empty() && check_line(note).is_ok())
+    text.strip_prefix(NOTE).is_some_and(|note| !note.is_empty() && check_line(note).is_ok())
 }
 
 /// An instant in its one spelling.
@@ -171,11 +155,7 @@ pub(crate) fn parse_hex<const N: usize>(
     let bad = StatementError::BadValue { key };
     let bytes = hex::decode(text).map_err(|_| bad.clone())?;
     let bytes = <[u8; N]>::try_from(bytes).map_err(|_| bad.clone())?;
-    if hex::encode(bytes) == text {
-        Ok(bytes)
-    } else {
-        Err(bad)
-    }
+    if hex::encode(bytes) == text { Ok(bytes) } else { Err(bad) }
 }
 
 #[cfg(test)]
@@ -184,10 +164,7 @@ mod tests {
 
     #[test]
     fn times_have_one_spelling() {
-        assert_eq!(
-            parse_time("t", "2026-11-20T10:00:00.123Z"),
-            Ok(1_795_168_800_123)
-        );
+        assert_eq!(parse_time("t", "2026-11-20T10:00:00.123Z"), Ok(1_795_168_800_123));
         for bad in [
             "2026-11-20T10:00:00.000Z",
             "2026-11-20T10:00:00.1230Z",
@@ -198,11 +175,7 @@ mod tests {
             "1795168800123",
             "",
         ] {
-            assert_eq!(
-                parse_time("t", bad),
-                Err(StatementError::BadValue { key: "t" }),
-                "{bad}"
-            );
+            assert_eq!(parse_time("t", bad), Err(StatementError::BadValue { key: "t" }), "{bad}");
         }
     }
 

@@ -53,9 +53,7 @@ impl Memory {
 
     fn recall(&self, question: &Question<'_>) -> Option<(Transaction, Remarks)> {
         let mut entries = self.entries();
-        let place = entries
-            .iter()
-            .position(|entry| entry.question == *question)?;
+        let place = entries.iter().position(|entry| entry.question == *question)?;
         let entry = entries.remove(place)?;
         let answer = entry.answer.clone();
         entries.push_front(entry);
@@ -71,11 +69,7 @@ impl Memory {
             ..question
         };
         let mut entries = self.entries();
-        entries.push_front(Entry {
-            question,
-            answer,
-            bytes,
-        });
+        entries.push_front(Entry { question, answer, bytes });
         let all = |entries: &VecDeque<Entry>| {
             let each = entries.iter().map(|entry| entry.bytes);
             each.fold(0, usize::saturating_add)
@@ -90,9 +84,7 @@ impl Memory {
 fn size(transaction: &Transaction) -> usize {
     let tasks = transaction.tasks.iter().map(|task| {
         let path = task.path.len().saturating_mul(size_of::<u32>());
-        size_of::<Task>()
-            .saturating_add(task.message.len())
-            .saturating_add(path)
+        size_of::<Task>().saturating_add(task.message.len()).saturating_add(path)
     });
     let conflicts = transaction.conflicts.iter().map(|key| match key {
         ConflictKey::Outpoint { txid, .. } => size_of::<ConflictKey>().saturating_add(txid.len()),
@@ -117,11 +109,7 @@ impl<'m, K: WalletKeys> Remembering<'m, K> {
     /// `identity` is all that the keys at every path follow from: of a key with children its public key and its chain code.
     #[must_use]
     pub const fn new(keys: K, identity: Vec<u8>, memory: &'m Memory) -> Self {
-        Self {
-            keys,
-            identity,
-            memory,
-        }
+        Self { keys, identity, memory }
     }
 }
 

@@ -27,9 +27,7 @@ fn nothing_changes(change: impl Fn(&mut Maps, &Case)) {
 fn fields_without_a_part_in_the_digest_are_passed_over() {
     nothing_changes(|maps, _| {
         // Partial signatures, scripts, preimages, taproot scripts and roots, MuSig2, silent payments, proprietary, unknown.
-        for kind in [
-            0x02, 0x04, 0x05, 0x09, 0x0a, 0x13, 0x14, 0x15, 0x18, 0x1a, 0x1d, 0x7a, 0xfc,
-        ] {
+        for kind in [0x02, 0x04, 0x05, 0x09, 0x0a, 0x13, 0x14, 0x15, 0x18, 0x1a, 0x1d, 0x7a, 0xfc] {
             maps.inputs[0].push((vec![kind], vec![1, 2, 3]));
             maps.inputs[1].push((vec![kind, 7, 7], vec![]));
         }
@@ -46,10 +44,7 @@ fn fields_without_a_part_in_the_digest_are_passed_over() {
 #[test]
 fn keys_of_others_beside_ours_are_passed_over() {
     let other = Local::new(Scheme::Ecdsa, 50);
-    let foreign = Case {
-        keys: other,
-        ..Case::new(Scheme::Ecdsa)
-    };
+    let foreign = Case { keys: other, ..Case::new(Scheme::Ecdsa) };
     nothing_changes(|maps, _| {
         maps.inputs[1].push(foreign.hint(0x06, 0x16, &[0, 1]));
         maps.outputs[1].push(foreign.hint(0x02, 0x07, &[0, 1]));
@@ -65,23 +60,13 @@ fn keys_are_compared_and_not_origins() {
     for scheme in SCHEMES {
         let case = Case::new(scheme);
         let before = decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base).unwrap();
-        for before_it in [
-            vec![],
-            vec![HARD + 84, HARD, HARD],
-            vec![45, 9, 9, 9],
-            vec![HARD + 3],
-        ] {
+        for before_it in [vec![], vec![HARD + 84, HARD, HARD], vec![45, 9, 9, 9], vec![HARD + 3]] {
             let mut maps = case.maps(0);
             let bytes = |below: &[u32]| -> Vec<u8> {
                 let path = before_it.iter().chain(below);
                 let path = path.flat_map(|step| step.to_le_bytes());
                 let leaves: &[u8] = if scheme == Scheme::Bip340 { &[0] } else { &[] };
-                leaves
-                    .iter()
-                    .copied()
-                    .chain([1, 2, 3, 4])
-                    .chain(path)
-                    .collect()
+                leaves.iter().copied().chain([1, 2, 3, 4]).chain(path).collect()
             };
             maps.inputs[1].last_mut().unwrap().1 = bytes(&[0, 9]);
             maps.outputs[1].last_mut().unwrap().1 = bytes(&[1, 4]);
@@ -123,11 +108,7 @@ fn change_back_to_an_address_that_is_spent_from_needs_no_path() {
         case.outputs[1].hint = None;
         let decoded = decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base).unwrap();
         assert_eq!(decoded.transfers.len(), 1);
-        assert!(
-            decoded.rendering[1].contains("back to"),
-            "{:?}",
-            decoded.rendering
-        );
+        assert!(decoded.rendering[1].contains("back to"), "{:?}", decoded.rendering);
     }
 }
 
@@ -156,10 +137,7 @@ fn version_3_is_signed_and_no_transaction_is_called_final() {
         }
         let decoded = decode(CHAIN, &case.maps(2).write(), &case.keys, &case.base).unwrap();
         let words = decoded.rendering.join("\n");
-        assert!(
-            words.contains("version 3") && !words.contains("final"),
-            "{words}"
-        );
+        assert!(words.contains("version 3") && !words.contains("final"), "{words}");
         assert_eq!(words.contains("does not signal"), !signals, "{words}");
     }
 }
@@ -169,34 +147,21 @@ fn data_carries_no_coins_and_is_short_enough_to_be_read() {
     let with = |data: &[u8], satoshi| {
         let mut case = Case::new(Scheme::Ecdsa);
         let data = <&bitcoin::script::PushBytes>::try_from(data).unwrap();
-        case.outputs.push(Output {
-            script: ScriptBuf::new_op_return(data),
-            satoshi,
-            hint: None,
-        });
+        case.outputs.push(Output { script: ScriptBuf::new_op_return(data), satoshi, hint: None });
         decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base)
     };
     let refused = |refusal| Err(transaction::Refusal::Bitcoin(refusal));
     assert_eq!(with(b"memo", 0).unwrap().transfers.len(), 1);
-    assert_eq!(
-        with(b"memo", 1),
-        refused(Refusal::NotAnAddress { output: 2 })
-    );
+    assert_eq!(with(b"memo", 1), refused(Refusal::NotAnAddress { output: 2 }));
     assert!(with(&[0xff; 2_900], 0).is_ok());
     let long = with(&[0xff; 3_000], 0);
-    assert!(matches!(
-        long,
-        Err(transaction::Refusal::Bitcoin(Refusal::Malformed(_)))
-    ));
+    assert!(matches!(long, Err(transaction::Refusal::Bitcoin(Refusal::Malformed(_)))));
 }
 
 #[test]
 fn a_payment_to_another_wallet_that_the_psbt_knows_is_a_payment() {
     let other = Local::new(Scheme::Ecdsa, 101);
-    let foreign = Case {
-        keys: other,
-        ..Case::new(Scheme::Ecdsa)
-    };
+    let foreign = Case { keys: other, ..Case::new(Scheme::Ecdsa) };
     let case = Case::new(Scheme::Ecdsa);
     assert_eq!(script(&foreign.keys, &[]), stranger(1));
     let mut maps = case.maps(0);

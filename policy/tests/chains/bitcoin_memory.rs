@@ -38,10 +38,7 @@ fn read(
     raw: &[u8],
 ) -> (Result<Transaction, Refusal>, usize) {
     let derived = Cell::new(0);
-    let counted = Counted {
-        keys,
-        derived: &derived,
-    };
+    let counted = Counted { keys, derived: &derived };
     let remembering = Remembering::new(counted, vec![name; 32], memory);
     let read = decode(chain, raw, &remembering, path);
     (read, derived.get())
@@ -50,11 +47,8 @@ fn read(
 /// So many coins of the wallet, each at an address of its own.
 fn coins(scheme: Scheme, inputs: u32) -> Case {
     let mut case = Case::new(scheme);
-    let input = |number| Input {
-        satoshi: 100_000,
-        path: vec![3, 0, number],
-        sequence: 0xffff_fffd,
-    };
+    let input =
+        |number| Input { satoshi: 100_000, path: vec![3, 0, number], sequence: 0xffff_fffd };
     case.inputs = (0..inputs).map(input).collect();
     case.outputs[0].satoshi = u64::from(inputs) * 100_000 - 30_000;
     case
@@ -139,10 +133,7 @@ fn little_is_remembered_and_the_oldest_goes_first() {
     };
     let keys = Local::new(Scheme::Ecdsa, 7);
     // By number, and by size.
-    for transactions in [
-        (0..17).map(small).collect::<Vec<_>>(),
-        (0..12).map(large).collect(),
-    ] {
+    for transactions in [(0..17).map(small).collect::<Vec<_>>(), (0..12).map(large).collect()] {
         let memory = Memory::default();
         let ask = |raw: &[u8]| read(&memory, (&keys, 1), (CHAIN, &[3]), raw).1;
         assert!(transactions.iter().all(|raw| ask(raw) > 0));

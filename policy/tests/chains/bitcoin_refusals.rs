@@ -50,19 +50,13 @@ fn a101_a_lie_about_the_amount_is_refused() {
         let mut output = case.previous(1).output[1].clone();
         output.value = bitcoin::Amount::from_sat(1);
         maps.inputs[1][0].1 = serialize(&output);
-        assert!(matches!(
-            refusal(&case, &maps.write()),
-            Refusal::Previous { input: 1, .. }
-        ));
+        assert!(matches!(refusal(&case, &maps.write()), Refusal::Previous { input: 1, .. }));
         // The whole transaction is another one.
         let mut maps = case.maps(0);
         let mut previous = case.previous(1);
         previous.output[1].value = bitcoin::Amount::from_sat(1);
         maps.inputs[1][1].1 = serialize(&previous);
-        assert!(matches!(
-            refusal(&case, &maps.write()),
-            Refusal::Previous { input: 1, .. }
-        ));
+        assert!(matches!(refusal(&case, &maps.write()), Refusal::Previous { input: 1, .. }));
     }
 }
 
@@ -77,10 +71,7 @@ fn a101_only_all_of_the_transaction_is_signed() {
             if fine {
                 assert!(decode(CHAIN, &raw, &case.keys, &case.base).is_ok());
             } else {
-                let expected = Refusal::Sighash {
-                    input: 0,
-                    got: kind,
-                };
+                let expected = Refusal::Sighash { input: 0, got: kind };
                 assert_eq!(refusal(&case, &raw), expected);
             }
         }
@@ -96,19 +87,13 @@ fn a101_an_input_of_somebody_else_is_refused() {
         let other = decode(CHAIN, &raw, &case.keys, &[4]);
         assert!(matches!(
             other,
-            Err(transaction::Refusal::Bitcoin(Refusal::NotOurs {
-                input: 0,
-                ..
-            }))
+            Err(transaction::Refusal::Bitcoin(Refusal::NotOurs { input: 0, .. }))
         ));
         let keys = Local::new(scheme, 8);
         let other = decode(CHAIN, &raw, &keys, &case.base);
         assert!(matches!(
             other,
-            Err(transaction::Refusal::Bitcoin(Refusal::NotOurs {
-                input: 0,
-                ..
-            }))
+            Err(transaction::Refusal::Bitcoin(Refusal::NotOurs { input: 0, .. }))
         ));
     }
 }
@@ -118,26 +103,17 @@ fn a101_foreign_change_is_refused() {
     for scheme in SCHEMES {
         let mut case = Case::new(scheme);
         case.outputs[1].script = stranger(2);
-        assert_eq!(
-            refusal(&case, &case.maps(0).write()),
-            Refusal::ForeignChange { output: 1 }
-        );
+        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::ForeignChange { output: 1 });
     }
 }
 
 #[test]
 fn a101_a_key_of_the_other_type_of_output_is_no_change() {
-    for (scheme, other) in [
-        (Scheme::Bip340, Scheme::Ecdsa),
-        (Scheme::Ecdsa, Scheme::Bip340),
-    ] {
+    for (scheme, other) in [(Scheme::Bip340, Scheme::Ecdsa), (Scheme::Ecdsa, Scheme::Bip340)] {
         let mut case = Case::new(scheme);
         // The same key under the other type of output: another purpose signs for it.
         case.outputs[1].script = script(&Local::new(other, 7), &[3, 1, 4]);
-        assert_eq!(
-            refusal(&case, &case.maps(0).write()),
-            Refusal::ForeignChange { output: 1 }
-        );
+        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::ForeignChange { output: 1 });
     }
 }
 
@@ -155,10 +131,7 @@ fn a_path_outside_of_the_wallet_is_refused() {
         let field = maps.inputs[1].last_mut().unwrap();
         let at = field.1.len() - 1;
         field.1[at] = 0x80;
-        assert!(matches!(
-            refusal(&case, &maps.write()),
-            Refusal::Path { .. }
-        ));
+        assert!(matches!(refusal(&case, &maps.write()), Refusal::Path { .. }));
     }
 }
 
@@ -224,10 +197,7 @@ fn a100_trailing_and_missing_bytes_are_refused() {
                 assert!(cut.is_err(), "the first {end} bytes");
             }
             let long = [raw.as_slice(), &[0]].concat();
-            assert_eq!(
-                refusal(&case, &long),
-                Refusal::Malformed("bytes behind the end")
-            );
+            assert_eq!(refusal(&case, &long), Refusal::Malformed("bytes behind the end"));
         }
     }
 }
@@ -252,10 +222,7 @@ fn the_same_output_twice_is_refused() {
         let mut maps = case.maps(0);
         maps.global[0].1 = serialize(&unsigned);
         maps.inputs[1] = maps.inputs[0].clone();
-        assert_eq!(
-            refusal(&case, &maps.write()),
-            Refusal::DoubleSpend { input: 1 }
-        );
+        assert_eq!(refusal(&case, &maps.write()), Refusal::DoubleSpend { input: 1 });
     }
 }
 
@@ -270,10 +237,7 @@ fn a101_outputs_that_no_address_names_are_refused() {
     for script in unknown {
         let mut case = Case::new(Scheme::Bip340);
         case.outputs[0].script = script;
-        assert_eq!(
-            refusal(&case, &case.maps(0).write()),
-            Refusal::NotAnAddress { output: 0 }
-        );
+        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::NotAnAddress { output: 0 });
     }
 }
 
@@ -317,10 +281,7 @@ fn other_versions_of_transactions_are_refused() {
     for version in [-1, 0, 4] {
         let mut case = Case::new(Scheme::Bip340);
         case.version = version;
-        assert_eq!(
-            refusal(&case, &case.maps(0).write()),
-            Refusal::TransactionVersion(version)
-        );
+        assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::TransactionVersion(version));
     }
 }
 
@@ -329,11 +290,7 @@ fn more_than_nodes_relay_is_refused() {
     // 31 bytes each, four units of weight a byte.
     let mut case = Case::new(Scheme::Bip340);
     let most = MAX_WEIGHT as usize / 124;
-    let payment = || Output {
-        script: stranger(1),
-        satoshi: 1,
-        hint: None,
-    };
+    let payment = || Output { script: stranger(1), satoshi: 1, hint: None };
     case.outputs.extend((0..most).map(|_| payment()));
     let too_many = Refusal::TooMany { max: MAX_ENDS };
     for version in [0, 2] {
@@ -359,10 +316,7 @@ fn a_transaction_that_is_signed_already_is_refused() {
     unsigned.input[0].script_sig = ScriptBuf::from_bytes(vec![1, 2]);
     let mut maps = case.maps(0);
     maps.global[0].1 = serialize(&unsigned);
-    assert_eq!(
-        refusal(&case, &maps.write()),
-        Refusal::Malformed("the unsigned transaction")
-    );
+    assert_eq!(refusal(&case, &maps.write()), Refusal::Malformed("the unsigned transaction"));
 }
 
 #[test]
@@ -383,10 +337,7 @@ fn a101_a_fee_beyond_reason_is_refused_whatever_the_wallets_bound() {
         case.inputs[0].satoshi = most;
         assert!(decode(CHAIN, &case.maps(0).write(), &case.keys, &case.base).is_ok());
         case.inputs[0].satoshi = most + 1;
-        assert!(matches!(
-            refusal(&case, &case.maps(0).write()),
-            Refusal::FeeRate { .. }
-        ));
+        assert!(matches!(refusal(&case, &case.maps(0).write()), Refusal::FeeRate { .. }));
     }
 }
 
@@ -412,10 +363,7 @@ fn change_goes_back_where_wallets_look_for_it() {
                 assert_eq!(decoded.transfers.len(), 1, "{path:?}");
             } else {
                 let found = refusal(&case, &raw);
-                assert!(
-                    matches!(found, Refusal::FarChange { output: 1, .. }),
-                    "{path:?}"
-                );
+                assert!(matches!(found, Refusal::FarChange { output: 1, .. }), "{path:?}");
             }
         }
     }

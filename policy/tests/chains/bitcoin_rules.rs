@@ -119,10 +119,7 @@ fn a_consolidation_is_a_payment_of_its_fee() {
         let waits = ask(&rule(listed, people)).unwrap_err();
         assert!(waits[0].contains("0 of 1 desk approved"), "{waits:?}");
         let deny = "[[rule]]\nid = \"no\"\neffect = \"deny\"\nmatch = { wallet = \"btc\" }\n";
-        assert!(
-            ask(&format!("{}{deny}", rule(listed, ""))).is_err(),
-            "{name}"
-        );
+        assert!(ask(&format!("{}{deny}", rule(listed, ""))).is_err(), "{name}");
     }
 }
 
@@ -130,10 +127,7 @@ fn a_consolidation_is_a_payment_of_its_fee() {
 fn data_needs_a_rule_that_lets_coins_go_anywhere() {
     let (account, raw) = case("memo");
     let lines = ask(&rule("", ""), &account, "m", raw.clone()).unwrap();
-    assert!(
-        lines.iter().any(|line| line.contains("=:ETH.ETH:0x5aAeb6")),
-        "{lines:?}"
-    );
+    assert!(lines.iter().any(|line| line.contains("=:ETH.ETH:0x5aAeb6")), "{lines:?}");
     assert!(ask(&rule(", to = \"any\"", ""), &account, "m", raw.clone()).is_ok());
 
     // The recipient is listed, and the data could tell it to pay somebody who is not.
@@ -148,10 +142,7 @@ fn data_needs_a_rule_that_lets_coins_go_anywhere() {
         let [reason] = reasons.as_slice() else {
             panic!("{reasons:?}");
         };
-        assert!(
-            reason.contains("data") && reason.contains("to = \"any\""),
-            "{reason}"
-        );
+        assert!(reason.contains("data") && reason.contains("to = \"any\""), "{reason}");
     }
 }
 
@@ -162,17 +153,11 @@ fn change_without_a_path_is_explained() {
     let rules = rule(", to = \"allowlist\"", "");
     let reasons = ask(&rules, &case.keys, "m/3", case.maps(0).write()).unwrap_err();
     let said = "this may be your change: the psbt does not name its path";
-    assert!(
-        reasons.iter().any(|reason| reason.contains(said)),
-        "{reasons:?}"
-    );
+    assert!(reasons.iter().any(|reason| reason.contains(said)), "{reasons:?}");
     // Where some output is known to be change, the others are payments.
     let case = Case::new(quorate_policy::transaction::Scheme::Ecdsa);
     let reasons = ask(&rules, &case.keys, "m/3", case.maps(0).write()).unwrap_err();
-    assert!(
-        !reasons.iter().any(|reason| reason.contains(said)),
-        "{reasons:?}"
-    );
+    assert!(!reasons.iter().any(|reason| reason.contains(said)), "{reasons:?}");
 }
 
 #[test]

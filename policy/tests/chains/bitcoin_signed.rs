@@ -14,18 +14,13 @@ const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 
 fn signatures(case: &Case, raw: &[u8]) -> Vec<Vec<u8>> {
     let decoded = decode(CHAIN, raw, &case.keys, &case.base).unwrap();
-    decoded
-        .tasks
-        .iter()
-        .map(|task| case.keys.sign(task))
-        .collect()
+    decoded.tasks.iter().map(|task| case.keys.sign(task)).collect()
 }
 
 /// Bitcoin's consensus code on one input of a signed transaction.
 fn accepted(case: &Case, signed: &[u8], index: usize) -> bool {
-    let spent: Vec<bitcoin::TxOut> = (0..case.inputs.len())
-        .map(|index| case.previous(index).output[1].clone())
-        .collect();
+    let spent: Vec<bitcoin::TxOut> =
+        (0..case.inputs.len()).map(|index| case.previous(index).output[1].clone()).collect();
     accepts(&spent, signed, index)
 }
 
@@ -42,15 +37,7 @@ pub(crate) fn accepts(spent: &[bitcoin::TxOut], signed: &[u8], index: usize) -> 
     let flags = VERIFY_ALL_PRE_TAPROOT | VERIFY_TAPROOT;
     let output = &spent[index];
     let script = output.script_pubkey.as_bytes();
-    verify_with_flags(
-        script,
-        output.value.to_sat(),
-        signed,
-        Some(&utxos),
-        index,
-        flags,
-    )
-    .is_ok()
+    verify_with_flags(script, output.value.to_sat(), signed, Some(&utxos), index, flags).is_ok()
 }
 
 fn all_accepted(case: &Case, signed: &[u8]) -> bool {
@@ -68,10 +55,7 @@ fn bitcoins_consensus_code_accepts_what_is_assembled() {
                 let raw = case.maps(version).write();
                 let signatures = signatures(&case, &raw);
                 let signed = assemble(CHAIN, &raw, &case.keys, &case.base, &signatures).unwrap();
-                assert!(
-                    all_accepted(&case, &signed),
-                    "{scheme:?} {version} {hash_type:?}"
-                );
+                assert!(all_accepted(&case, &signed), "{scheme:?} {version} {hash_type:?}");
                 let transaction: Transaction = deserialize(&signed).unwrap();
                 let unsigned = case.unsigned();
                 assert_eq!(transaction.compute_txid(), unsigned.compute_txid());
@@ -182,15 +166,7 @@ fn a101_change_is_what_is_derived_here_and_nothing_else() {
         assert_eq!((payment.to, payment.amount), (to, Amount::from_u64(70_000)));
         assert_eq!(decoded.fee_max, Amount::from_u64(2_000));
         let words = decoded.rendering.join("\n");
-        for word in [
-            "70000",
-            "28000",
-            "m/3/1/4",
-            "m/3/0/9",
-            "60000",
-            "2000",
-            &to.to_string(),
-        ] {
+        for word in ["70000", "28000", "m/3/1/4", "m/3/0/9", "60000", "2000", &to.to_string()] {
             assert!(words.contains(word), "{word} is missing in\n{words}");
         }
 
@@ -204,10 +180,8 @@ fn a101_change_is_what_is_derived_here_and_nothing_else() {
 
 /// What a property test puts together.
 fn cases() -> impl Strategy<Value = Case> {
-    let input = (
-        1_000_u64..1 << 40,
-        prop_oneof![Just(None), (0_u32..2, 0_u32..1_000).prop_map(Some)],
-    );
+    let input =
+        (1_000_u64..1 << 40, prop_oneof![Just(None), (0_u32..2, 0_u32..1_000).prop_map(Some)]);
     let output = (1_u64..1_000_000, 0_u8..8, any::<bool>());
     (
         prop::sample::select(&SCHEMES),
@@ -227,19 +201,11 @@ fn cases() -> impl Strategy<Value = Case> {
                     sequence,
                 })
                 .collect();
-            let first = Output {
-                script: stranger(pays),
-                satoshi: amount,
-                hint: None,
-            };
+            let first = Output { script: stranger(pays), satoshi: amount, hint: None };
             let rest = outputs.into_iter().map(|(satoshi, seed, own)| {
                 let path = vec![3, 1, seed.into()];
                 Output {
-                    script: if own {
-                        script(&case.keys, &path)
-                    } else {
-                        stranger(seed)
-                    },
+                    script: if own { script(&case.keys, &path) } else { stranger(seed) },
                     satoshi,
                     hint: own.then_some(path),
                 }

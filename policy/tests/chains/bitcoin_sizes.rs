@@ -56,24 +56,15 @@ fn of_hundreds_of_payments_the_largest_are_shown_and_the_rest_is_summed_up() {
     assert!(shown > 80, "{shown}");
     for number in 1_500 - shown..1_500 {
         let payment = format!("transfer {} satoshi", 1_000_000 + number);
-        assert!(
-            lines.iter().any(|line| line.starts_with(&payment)),
-            "{payment}"
-        );
+        assert!(lines.iter().any(|line| line.starts_with(&payment)), "{payment}");
     }
     let left = 1_500 - shown;
     let sum: u64 = (0..left).map(|number| 1_000_000 + number).sum();
     let words = lines.join("\n");
     for word in [
         format!("transfer {sum} satoshi"),
-        format!(
-            "in {left} more payments, none above {} satoshi",
-            1_000_000 + left - 1
-        ),
-        format!(
-            "spends 100 coins of the wallet, together {} satoshi",
-            100_u64 << 40
-        ),
+        format!("in {left} more payments, none above {} satoshi", 1_000_000 + left - 1),
+        format!("spends 100 coins of the wallet, together {} satoshi", 100_u64 << 40),
     ] {
         assert!(words.contains(&word), "{word} is missing in\n{words}");
     }
@@ -84,10 +75,7 @@ fn hundreds_of_coins_become_one() {
     for scheme in [Scheme::Bip340, Scheme::Ecdsa] {
         let (_, decoded) = many(scheme, 200, 0);
         let words = decoded.rendering.join("\n");
-        assert!(
-            words.contains("pays nobody but the wallet itself"),
-            "{words}"
-        );
+        assert!(words.contains("pays nobody but the wallet itself"), "{words}");
     }
 }
 
@@ -112,11 +100,7 @@ fn data_and_payments_together_still_fit() {
     let (mut case, _) = many(Scheme::Bip340, 3, 300);
     // Each of these opcodes takes a dozen characters to show.
     let numbers = bitcoin::ScriptBuf::from_bytes([&[0x6a][..], &[0x5d; 350]].concat());
-    case.outputs.push(Output {
-        script: numbers,
-        satoshi: 0,
-        hint: None,
-    });
+    case.outputs.push(Output { script: numbers, satoshi: 0, hint: None });
     let decoded = decode(CHAIN, &case.maps(2).write(), &case.keys, &case.base).unwrap();
     assert!(fits(&decoded));
     case.outputs.extend((0..60).map(|_| Output {

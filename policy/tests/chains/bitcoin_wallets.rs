@@ -131,12 +131,7 @@ fn what_goes_to_the_nodes_is_smaller_and_says_the_same() {
         // The witness of the transaction that paid the wallet, which taproot does not need at all.
         let saved = if case.scheme == "ecdsa" { 100 } else { 0 };
         assert!(slim.len() + saved <= raw.len(), "{}", case.name);
-        assert_eq!(
-            quorate_policy::bitcoin::slim(&slim).as_ref(),
-            Ok(&slim),
-            "{}",
-            case.name
-        );
+        assert_eq!(quorate_policy::bitcoin::slim(&slim).as_ref(), Ok(&slim), "{}", case.name);
     }
     assert!(slim(b"psbt").is_err());
 }
@@ -171,10 +166,7 @@ fn descriptors_give_the_addresses_of_the_standards() {
         ),
     ] {
         let account: Xpub = account.parse().unwrap();
-        let key = (
-            account.public_key.serialize(),
-            account.chain_code.to_bytes(),
-        );
+        let key = (account.public_key.serialize(), account.chain_code.to_bytes());
         let told = descriptor::of(Network::Mainnet, scheme, (&key.0, &key.1), &[]).unwrap();
         let found = [(&told.receive, 0), (&told.receive, 1), (&told.change, 0)]
             .map(|(text, index)| at(text, index).address(bitcoin::Network::Bitcoin).unwrap());
@@ -209,10 +201,8 @@ fn what_a_watch_only_wallet_writes_is_signed() {
                 let mut unsigned = previous.clone();
                 unsigned.input[0].previous_output =
                     bitcoin::OutPoint::new(previous.compute_txid(), 0);
-                unsigned.output = vec![
-                    output(70_000, stranger(1)),
-                    output(29_000, back.script_pubkey()),
-                ];
+                unsigned.output =
+                    vec![output(70_000, stranger(1)), output(29_000, back.script_pubkey())];
                 let mut psbt = Psbt::from_unsigned_tx(unsigned).unwrap();
                 psbt.inputs[0].witness_utxo = Some(previous.output[0].clone());
                 psbt.inputs[0].non_witness_utxo = Some(previous.clone());
@@ -222,10 +212,8 @@ fn what_a_watch_only_wallet_writes_is_signed() {
                 let raw = psbt.serialize();
                 let decoded =
                     decode(CHAIN, &raw, &keys, base).unwrap_or_else(|e| panic!("{from}: {e}"));
-                let paid: Vec<u64> = payments(&decoded)
-                    .iter()
-                    .map(|(_, satoshi)| *satoshi)
-                    .collect();
+                let paid: Vec<u64> =
+                    payments(&decoded).iter().map(|(_, satoshi)| *satoshi).collect();
                 assert_eq!(paid, [70_000], "{back} is change");
                 let signatures: Vec<_> = decoded.tasks.iter().map(|task| keys.sign(task)).collect();
                 let signed = assemble(CHAIN, &raw, &keys, base, &signatures).unwrap();

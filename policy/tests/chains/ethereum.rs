@@ -19,11 +19,7 @@ fn secret() -> SigningKey {
 fn keys() -> RootKey {
     RootKey {
         scheme: Scheme::Ecdsa,
-        public_key: secret()
-            .verifying_key()
-            .to_sec1_point(true)
-            .as_bytes()
-            .to_vec(),
+        public_key: secret().verifying_key().to_sec1_point(true).as_bytes().to_vec(),
     }
 }
 
@@ -43,10 +39,7 @@ fn sign(decoded: &Transaction) -> Vec<u8> {
     let [task] = decoded.tasks.as_slice() else {
         panic!("one signature");
     };
-    assert_eq!(
-        (task.scheme, task.hash, task.tweak),
-        (Scheme::Ecdsa, Hash::Keccak256, Tweak::None)
-    );
+    assert_eq!((task.scheme, task.hash, task.tweak), (Scheme::Ecdsa, Hash::Keccak256, Tweak::None));
     let digest = keccak256(&task.message);
     let (signature, id) = secret().sign_prehash_recoverable(digest.as_slice());
     [signature.to_bytes().as_slice(), &[id.to_byte()]].concat()
@@ -92,12 +85,7 @@ impl Draft {
     }
 
     fn call(data: Vec<u8>) -> Self {
-        Self {
-            to: token().to_vec(),
-            value: U256::ZERO,
-            data,
-            ..Self::new(2)
-        }
+        Self { to: token().to_vec(), value: U256::ZERO, data, ..Self::new(2) }
     }
 
     fn items(&self) -> Vec<Vec<u8>> {
@@ -152,11 +140,7 @@ impl Draft {
 fn list(items: &[Vec<u8>]) -> Vec<u8> {
     let payload = items.concat();
     let mut out = Vec::new();
-    alloy_rlp::Header {
-        list: true,
-        payload_length: payload.len(),
-    }
-    .encode(&mut out);
+    alloy_rlp::Header { list: true, payload_length: payload.len() }.encode(&mut out);
     out.extend(payload);
     out
 }
@@ -231,14 +215,8 @@ fn eip_155s_example_hashes_to_the_published_digest() {
     };
     assert_eq!(transfer.from, Address::parse(WALLET).unwrap());
     assert_eq!(transfer.to, Address::Ethereum(TO));
-    assert_eq!(
-        transfer.amount,
-        Amount::parse("1000000000000000000").unwrap()
-    );
-    assert_eq!(
-        (transfer.kind, transfer.asset),
-        (Kind::Transfer, Asset::Native)
-    );
+    assert_eq!(transfer.amount, Amount::parse("1000000000000000000").unwrap());
+    assert_eq!((transfer.kind, transfer.asset), (Kind::Transfer, Asset::Native));
     // 21000 units at 20 gwei.
     assert_eq!(decoded.fee_max, Amount::parse("420000000000000").unwrap());
 }
@@ -266,10 +244,8 @@ fn a_transaction_of_the_main_network_comes_out_as_it_was_mined() {
     let signature = Signature::from_slice(&both).unwrap();
     let id = RecoveryId::from_byte(0).unwrap();
     let key = VerifyingKey::recover_from_prehash(digest.as_slice(), &signature, id).unwrap();
-    let keys = RootKey {
-        scheme: Scheme::Ecdsa,
-        public_key: key.to_sec1_point(true).as_bytes().to_vec(),
-    };
+    let keys =
+        RootKey { scheme: Scheme::Ecdsa, public_key: key.to_sec1_point(true).as_bytes().to_vec() };
     let chain = Chain::Ethereum(1);
     let decoded = decode(chain, &raw, &keys, &[]).unwrap();
     assert_eq!(
@@ -295,12 +271,7 @@ fn a102_a_token_transfer_moves_the_token_and_not_the_coin() {
     assert_eq!(transfer.to, Address::Ethereum(TO));
     assert_eq!(transfer.amount, Amount::from_u64(1_500_000));
     let words = decoded.rendering.join("\n");
-    for word in [
-        TOKEN,
-        "1500000",
-        "0x3535353535353535353535353535353535353535",
-        "nonce 300",
-    ] {
+    for word in [TOKEN, "1500000", "0x3535353535353535353535353535353535353535", "nonce 300"] {
         assert!(words.contains(word), "{word} is missing in\n{words}");
     }
 }
@@ -312,28 +283,12 @@ fn a102_leave_to_spend_counts_as_spending_all_of_it() {
     let all = vec![0xff; 32];
     let end = [number(1), number(27), vec![1; 32], vec![2; 32]];
     let permit = [&[owner.clone(), spender.clone(), number(500)], &end[..]].concat();
-    let dai = [
-        &[owner, spender.clone(), number(0), number(0), number(1)],
-        &end[1..],
-    ]
-    .concat();
-    let permit2 = [
-        word_address(token()),
-        spender.clone(),
-        [&[0; 12][..], &[0xff; 20]].concat(),
-        number(9),
-    ];
+    let dai = [&[owner, spender.clone(), number(0), number(0), number(1)], &end[1..]].concat();
+    let permit2 =
+        [word_address(token()), spender.clone(), [&[0; 12][..], &[0xff; 20]].concat(), number(9)];
     for (signature, words, amount) in [
-        (
-            "approve(address,uint256)",
-            vec![spender.clone(), all],
-            Amount::MAX,
-        ),
-        (
-            "approve(address,uint256)",
-            vec![spender.clone(), number(0)],
-            Amount::ZERO,
-        ),
+        ("approve(address,uint256)", vec![spender.clone(), all], Amount::MAX),
+        ("approve(address,uint256)", vec![spender.clone(), number(0)], Amount::ZERO),
         (
             "increaseAllowance(address,uint256)",
             vec![spender.clone(), number(500)],
@@ -344,26 +299,14 @@ fn a102_leave_to_spend_counts_as_spending_all_of_it() {
             vec![spender.clone(), number(500)],
             Amount::from_u64(500),
         ),
-        (
-            "setApprovalForAll(address,bool)",
-            vec![spender, number(1)],
-            Amount::MAX,
-        ),
+        ("setApprovalForAll(address,bool)", vec![spender, number(1)], Amount::MAX),
         (
             "permit(address,address,uint256,uint256,uint8,bytes32,bytes32)",
             permit,
             Amount::from_u64(500),
         ),
-        (
-            "permit(address,address,uint256,uint256,bool,uint8,bytes32,bytes32)",
-            dai,
-            Amount::MAX,
-        ),
-        (
-            "approve(address,address,uint160,uint48)",
-            permit2.to_vec(),
-            Amount::MAX,
-        ),
+        ("permit(address,address,uint256,uint256,bool,uint8,bytes32,bytes32)", dai, Amount::MAX),
+        ("approve(address,address,uint160,uint48)", permit2.to_vec(), Amount::MAX),
     ] {
         let mut draft = Draft::call(call(signature, &words));
         if words == permit2 {
@@ -393,18 +336,12 @@ fn a102_arguments_are_those_of_the_abi_to_the_last_bit() {
         }
         for len in 4..data.len() {
             let found = read(1, &Draft::call(data[..len].to_vec()).write());
-            assert!(
-                matches!(found, Err(Refusal::Arguments { .. })),
-                "{len} bytes"
-            );
+            assert!(matches!(found, Err(Refusal::Arguments { .. })), "{len} bytes");
         }
         let long = [data.as_slice(), &[0]].concat();
         let found = read(1, &Draft::call(long).write());
         assert!(matches!(found, Err(Refusal::Arguments { .. })));
-        let coins = Draft {
-            value: U256::from(1),
-            ..Draft::call(data)
-        };
+        let coins = Draft { value: U256::from(1), ..Draft::call(data) };
         let found = read(1, &coins.write());
         assert!(matches!(found, Err(Refusal::ValueWithToken { .. })));
     }
@@ -451,10 +388,7 @@ fn a102_types_that_are_not_signed() {
         assert_eq!(read(1, &raw), Err(Refusal::Type { number: kind, why }));
     }
     for kind in 0..3 {
-        let creation = Draft {
-            to: Vec::new(),
-            ..Draft::new(kind)
-        };
+        let creation = Draft { to: Vec::new(), ..Draft::new(kind) };
         assert_eq!(read(1, &creation.write()), Err(Refusal::Creation));
     }
 }
@@ -464,13 +398,7 @@ fn a102_the_chain_id_is_there_and_the_wallets() {
     for kind in 0..3 {
         let raw = Draft::new(kind).write();
         assert!(read(1, &raw).is_ok());
-        assert_eq!(
-            read(2, &raw),
-            Err(Refusal::ChainId {
-                expected: 2,
-                got: 1
-            })
-        );
+        assert_eq!(read(2, &raw), Err(Refusal::ChainId { expected: 2, got: 1 }));
     }
     // Before EIP-155: six fields, good on every chain. And with chain id zero.
     let draft = Draft::new(0);
@@ -482,20 +410,13 @@ fn a102_the_chain_id_is_there_and_the_wallets() {
 
 #[test]
 fn a_tip_above_the_whole_price_is_refused() {
-    let draft = Draft {
-        tip: 31,
-        ..Draft::new(2)
-    };
+    let draft = Draft { tip: 31, ..Draft::new(2) };
     assert_eq!(read(1, &draft.write()), Err(Refusal::Priority));
 }
 
 #[test]
 fn the_fee_is_bounded_by_all_the_gas_at_the_highest_price() {
-    let draft = Draft {
-        gas: u64::MAX,
-        price: u128::MAX,
-        ..Draft::new(2)
-    };
+    let draft = Draft { gas: u64::MAX, price: u128::MAX, ..Draft::new(2) };
     let decoded = read(1, &draft.write()).unwrap();
     let product = U256::from(u64::MAX) * U256::from(u128::MAX);
     assert_eq!(decoded.fee_max.to_be_bytes(), product.to_be_bytes::<32>());
@@ -520,27 +441,18 @@ fn a100_only_the_one_encoding_is_read() {
         ] {
             let mut items = draft.items();
             items[at] = item;
-            assert!(
-                read(1, &draft.wrap(&items)).is_err(),
-                "type {kind}, item {at}"
-            );
+            assert!(read(1, &draft.wrap(&items)).is_err(), "type {kind}, item {at}");
         }
         let mut items = draft.items();
         items.push(vec![0x80]);
         assert!(read(1, &draft.wrap(&items)).is_err());
         // An address of 19 bytes.
-        let short = Draft {
-            to: vec![1; 19],
-            ..draft
-        };
+        let short = Draft { to: vec![1; 19], ..draft };
         assert!(read(1, &short.write()).is_err());
     }
     // A signed transaction is no signing payload.
     for (name, chain, _, signed, _) in VECTORS {
-        assert!(
-            read(chain, &hex::decode(signed).unwrap()).is_err(),
-            "{name}"
-        );
+        assert!(read(chain, &hex::decode(signed).unwrap()).is_err(), "{name}");
     }
 }
 
@@ -559,17 +471,9 @@ fn signatures_of_another_form_are_not_put_in() {
     high[32..64].copy_from_slice(&(order - s).to_be_bytes::<32>());
     let mut id = good.clone();
     id[64] = 2;
-    for bad in [
-        high,
-        id,
-        good[..64].to_vec(),
-        [good.as_slice(), &[0]].concat(),
-    ] {
+    for bad in [high, id, good[..64].to_vec(), [good.as_slice(), &[0]].concat()] {
         let made = assemble(chain, &raw, &keys(), &[], &[bad]);
-        assert!(matches!(
-            made,
-            Err(AssembleError::Signature { index: 0, .. })
-        ));
+        assert!(matches!(made, Err(AssembleError::Signature { index: 0, .. })));
     }
     assert_eq!(
         assemble(chain, &raw, &keys(), &[], &[]),
@@ -588,10 +492,7 @@ fn keys_of_other_schemes_are_refused() {
 
 fn drafts() -> impl Strategy<Value = Draft> {
     let listed = prop::collection::vec(
-        (
-            any::<[u8; 20]>(),
-            prop::collection::vec(any::<[u8; 32]>(), 0..3),
-        ),
+        (any::<[u8; 20]>(), prop::collection::vec(any::<[u8; 32]>(), 0..3)),
         0..3,
     );
     (
@@ -606,27 +507,21 @@ fn drafts() -> impl Strategy<Value = Draft> {
             )),
         ],
     )
-        .prop_map(
-            |((kind, chain, nonce, tip, more), (gas, to, value, listed), data)| {
-                let token = data.starts_with(&[0xa9, 0x05, 0x9c, 0xbb]);
-                Draft {
-                    kind,
-                    chain,
-                    nonce,
-                    tip: tip.into(),
-                    price: u128::from(tip) + u128::from(more),
-                    gas,
-                    to: to.to_vec(),
-                    value: if token {
-                        U256::ZERO
-                    } else {
-                        U256::from_be_bytes(value)
-                    },
-                    data,
-                    listed,
-                }
-            },
-        )
+        .prop_map(|((kind, chain, nonce, tip, more), (gas, to, value, listed), data)| {
+            let token = data.starts_with(&[0xa9, 0x05, 0x9c, 0xbb]);
+            Draft {
+                kind,
+                chain,
+                nonce,
+                tip: tip.into(),
+                price: u128::from(tip) + u128::from(more),
+                gas,
+                to: to.to_vec(),
+                value: if token { U256::ZERO } else { U256::from_be_bytes(value) },
+                data,
+                listed,
+            }
+        })
 }
 
 /// ERC-721 has the same functions, and there the last argument is the number of one token.
@@ -636,9 +531,7 @@ fn a104_a_single_token_is_not_shown_as_an_amount_alone() {
     let line = |data: Vec<u8>| read(1, &Draft::call(data).write()).unwrap().rendering[0].clone();
     let single = "(or number 7, if it is a collection of single tokens)";
     let moved = line(call("transferFrom(address,address,uint256)", &words));
-    assert!(moved.starts_with(&format!(
-        "transfer 7 base units of token {TOKEN} {single} from "
-    )));
+    assert!(moved.starts_with(&format!("transfer 7 base units of token {TOKEN} {single} from ")));
     let approved = line(call("approve(address,uint256)", &words[1..]));
     assert!(approved.contains(single), "{approved}");
     let plain = line(call("transfer(address,uint256)", &words[1..]));

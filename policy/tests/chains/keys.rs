@@ -23,10 +23,8 @@ impl Local {
     }
 
     fn secret(&self, path: &[u32]) -> Option<SecretKey> {
-        let steps: Option<Vec<ChildNumber>> = path
-            .iter()
-            .map(|step| ChildNumber::from_normal_idx(*step).ok())
-            .collect();
+        let steps: Option<Vec<ChildNumber>> =
+            path.iter().map(|step| ChildNumber::from_normal_idx(*step).ok()).collect();
         let child = self.root.derive_priv(&self.secp, &steps?).ok()?;
         Some(child.private_key)
     }

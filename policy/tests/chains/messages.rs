@@ -30,11 +30,7 @@ fn cow() -> SigningKey {
 fn keys() -> RootKey {
     RootKey {
         scheme: Scheme::Ecdsa,
-        public_key: cow()
-            .verifying_key()
-            .to_sec1_point(true)
-            .as_bytes()
-            .to_vec(),
+        public_key: cow().verifying_key().to_sec1_point(true).as_bytes().to_vec(),
     }
 }
 
@@ -55,10 +51,7 @@ fn sign(chain: u64, raw: &[u8]) -> (String, String) {
     let signature = [signature.to_bytes().as_slice(), &[id.to_byte()]].concat();
     assert!(task.is_signed_by(&keys(), &signature));
     let signed = assemble(Chain::Ethereum(chain), raw, &keys(), &[], &[signature]).unwrap();
-    (
-        digest.to_string(),
-        message::printed(Family::Ethereum, &signed),
-    )
+    (digest.to_string(), message::printed(Family::Ethereum, &signed))
 }
 
 #[test]
@@ -139,10 +132,7 @@ fn bip_322s_signatures_are_good_for_what_is_signed_here() {
     let chain = Chain::Bitcoin(Network::Mainnet);
     for (scheme, text, address, secret, printed) in BIP_322 {
         let secret = PrivateKey::from_wif(secret).unwrap();
-        let keys = RootKey {
-            scheme,
-            public_key: secret.public_key(&Secp256k1::new()).to_bytes(),
-        };
+        let keys = RootKey { scheme, public_key: secret.public_key(&Secp256k1::new()).to_bytes() };
         let raw = message::from_text(Family::Bitcoin, text);
         let decoded = decode(chain, &raw, &keys, &[]).unwrap();
         assert_eq!(decoded.transfers[0].from.to_string(), address);
@@ -159,11 +149,7 @@ fn bip_322s_signatures_are_good_for_what_is_signed_here() {
         assert!(decoded.tasks[0].is_signed_by(&keys, &signature), "{text}");
         let signed = assemble(chain, &raw, &keys, &[], &[signature]).unwrap();
         let ours = message::printed(Family::Bitcoin, &signed);
-        assert_eq!(
-            ours.trim_end_matches('='),
-            printed.trim_end_matches('='),
-            "{text}"
-        );
+        assert_eq!(ours.trim_end_matches('='), printed.trim_end_matches('='), "{text}");
 
         let other = message::from_text(Family::Bitcoin, "another text");
         let other = decode(chain, &other, &keys, &[]).unwrap();
@@ -187,10 +173,8 @@ const SOLANA: [(&str, &[u8]); 2] = [
 #[test]
 fn solanas_messages_have_the_bytes_of_its_own_tools() {
     let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
-    let keys = RootKey {
-        scheme: Scheme::Ed25519,
-        public_key: key.verifying_key().to_bytes().to_vec(),
-    };
+    let keys =
+        RootKey { scheme: Scheme::Ed25519, public_key: key.verifying_key().to_bytes().to_vec() };
     for (text, rest) in SOLANA {
         let raw = message::from_text(Family::Solana, text);
         assert_eq!(raw, [b"\xffsolana offchain", rest].concat());
@@ -198,13 +182,8 @@ fn solanas_messages_have_the_bytes_of_its_own_tools() {
         assert_eq!(decoded.tasks[0].message, raw);
         let signature = ed25519_dalek::Signer::sign(&key, &raw).to_bytes().to_vec();
         assert!(decoded.tasks[0].is_signed_by(&keys, &signature));
-        let signed = assemble(
-            Chain::SolanaDevnet,
-            &raw,
-            &keys,
-            &[],
-            std::slice::from_ref(&signature),
-        );
+        let signed =
+            assemble(Chain::SolanaDevnet, &raw, &keys, &[], std::slice::from_ref(&signature));
         assert_eq!(signed, Ok(signature));
         for (at, to) in [(16, 1), (17, 2), (18, 1), (19, 1)] {
             let mut other = raw.clone();
@@ -300,74 +279,44 @@ fn a100_typed_data_that_two_libraries_could_hash_differently_is_refused() {
     );
     for (raw, expected) in [
         (twice, "contents is there twice"),
-        (
-            put("/message", "amount", json!(1)),
-            "without amount, which its type does not have",
-        ),
+        (put("/message", "amount", json!(1)), "without amount, which its type does not have"),
         (
             put("/message/from", "age", json!(1)),
             "message.from of the typed data must be without age",
         ),
-        (
-            set("/message/from", json!({"name": "Cow"})),
-            "wallet is missing",
-        ),
+        (set("/message/from", json!({"name": "Cow"})), "wallet is missing"),
         (set("/message/from", Value::Null), "must be an object"),
+        (set("/message/contents", json!(7)), "must be a text in quotes"),
         (
-            set("/message/contents", json!(7)),
-            "must be a text in quotes",
-        ),
-        (
-            set(
-                "/message/to/wallet",
-                json!("0xbbbbBBBBbbBBBbbbBbbBbbbbBBbBbbbbBbBbbBBbB"),
-            ),
+            set("/message/to/wallet", json!("0xbbbbBBBBbbBBBbbbBbbBbbbbBBbBbbbbBbBbbBBbB")),
             "must be an address",
         ),
         (
-            set(
-                "/message/to/wallet",
-                json!("0xbbBBBBBbbBBBbbbBbbBbbbbBBbBbbbbBbBbbBBbB"),
-            ),
+            set("/message/to/wallet", json!("0xbbBBBBBbbBBBbbbBbbBbbbbBBbBbbbbBbBbbBBbB")),
             "must be an address",
         ),
         (
             set("/primaryType", json!("Letter")),
             "type Letter of the typed data is none of the types",
         ),
-        (
-            set("/primaryType", json!("EIP712Domain")),
-            "primaryType must name one of the types",
-        ),
+        (set("/primaryType", json!("EIP712Domain")), "primaryType must name one of the types"),
         (
             put("", "extra", json!(1)),
             "it must have types, primaryType, domain, message and nothing else",
         ),
-        (
-            set("/domain/chainId", json!(5)),
-            "the typed data is for chain id 5, the wallet is on 1",
-        ),
+        (set("/domain/chainId", json!(5)), "the typed data is for chain id 5, the wallet is on 1"),
         (put("/domain", "origin", json!("x")), "without origin"),
         (
             mail(|data| {
                 data["domain"].as_object_mut().unwrap().remove("chainId");
-                data["types"]["EIP712Domain"]
-                    .as_array_mut()
-                    .unwrap()
-                    .remove(2);
+                data["types"]["EIP712Domain"].as_array_mut().unwrap().remove(2);
             }),
             "names no chain id",
         ),
         (
             mail(|data| {
-                data["domain"]
-                    .as_object_mut()
-                    .unwrap()
-                    .remove("verifyingContract");
-                data["types"]["EIP712Domain"]
-                    .as_array_mut()
-                    .unwrap()
-                    .remove(3);
+                data["domain"].as_object_mut().unwrap().remove("verifyingContract");
+                data["types"]["EIP712Domain"].as_array_mut().unwrap().remove(3);
             }),
             "names no verifying contract",
         ),
@@ -379,25 +328,13 @@ fn a100_typed_data_that_two_libraries_could_hash_differently_is_refused() {
         ),
         (
             mail(|data| {
-                data["types"]["EIP712Domain"]
-                    .as_array_mut()
-                    .unwrap()
-                    .swap(0, 1);
+                data["types"]["EIP712Domain"].as_array_mut().unwrap().swap(0, 1);
             }),
             "in the order of EIP-712",
         ),
-        (
-            put("/types", "uint", json!([{"name": "a", "type": "bool"}])),
-            "reads as something else",
-        ),
-        (
-            put("/types", "A b", json!([{"name": "a", "type": "bool"}])),
-            "reads as something else",
-        ),
-        (
-            put("/types", "Empty", json!([])),
-            "must be a list of fields",
-        ),
+        (put("/types", "uint", json!([{"name": "a", "type": "bool"}])), "reads as something else"),
+        (put("/types", "A b", json!([{"name": "a", "type": "bool"}])), "reads as something else"),
+        (put("/types", "Empty", json!([])), "must be a list of fields"),
         (
             put(
                 "/types",
@@ -406,28 +343,15 @@ fn a100_typed_data_that_two_libraries_could_hash_differently_is_refused() {
             ),
             "must be a list of fields",
         ),
+        (put("/types", "Odd", json!([{"name": "a", "type": "uint"}])), "must be a list of fields"),
         (
-            put("/types", "Odd", json!([{"name": "a", "type": "uint"}])),
-            "must be a list of fields",
-        ),
-        (
-            put(
-                "/types",
-                "Odd",
-                json!([{"name": "a,uint8 b", "type": "bool"}]),
-            ),
+            put("/types", "Odd", json!([{"name": "a,uint8 b", "type": "bool"}])),
             "must be a list of fields",
         ),
         (uint("uint8", json!(256)), "must be a whole number of uint8"),
-        (
-            uint("uint8", json!("-1")),
-            "must be a whole number of uint8",
-        ),
+        (uint("uint8", json!("-1")), "must be a whole number of uint8"),
         (uint("int8", json!("128")), "must be a whole number of int8"),
-        (
-            uint("int8", json!("-129")),
-            "must be a whole number of int8",
-        ),
+        (uint("int8", json!("-129")), "must be a whole number of int8"),
         (uint("int8", json!("-0")), "must be a whole number of int8"),
         (uint("uint256", json!("07")), "must be a whole number"),
         (uint("uint256", json!("1e3")), "must be a whole number"),
@@ -435,26 +359,11 @@ fn a100_typed_data_that_two_libraries_could_hash_differently_is_refused() {
         (uint("uint256", json!("0x")), "must be a whole number"),
         (uint("uint256", json!("0x1_0")), "must be a whole number"),
         (uint("uint256", json!(1.5)), "write it in quotes"),
-        (
-            uint("uint256", json!(9_007_199_254_740_992_u64)),
-            "write it in quotes",
-        ),
-        (
-            uint("bool", json!("true")),
-            "must be true or false, without quotes",
-        ),
-        (
-            uint("bytes4", json!("0x0102")),
-            "must be 0x and the digits of 4 bytes",
-        ),
-        (
-            uint("bytes", json!("text")),
-            "must be 0x and hexadecimal digits",
-        ),
-        (
-            uint("uint8[2]", json!([1])),
-            "must be a list, of the length that its type says",
-        ),
+        (uint("uint256", json!(9_007_199_254_740_992_u64)), "write it in quotes"),
+        (uint("bool", json!("true")), "must be true or false, without quotes"),
+        (uint("bytes4", json!("0x0102")), "must be 0x and the digits of 4 bytes"),
+        (uint("bytes", json!("text")), "must be 0x and hexadecimal digits"),
+        (uint("uint8[2]", json!([1])), "must be a list, of the length that its type says"),
         ("{\"types\":".to_owned(), "the typed data does not parse"),
     ] {
         let refused = refused(&raw);
@@ -533,16 +442,10 @@ fn a102_what_typed_data_brings_about_is_what_is_counted() {
         ("permit", vec![leave(token, some)]),
         ("dai", vec![leave(dai, all)]),
         ("permit2_single", vec![leave(token, all)]),
-        (
-            "permit2_batch",
-            vec![leave(token, some), leave(other, Amount::from_u64(7))],
-        ),
+        ("permit2_batch", vec![leave(token, some), leave(other, Amount::from_u64(7))]),
         ("permit2_transfer", vec![leave(token, some)]),
         ("permit2_witness", vec![leave(token, some)]),
-        (
-            "authorization",
-            vec![(Kind::Erc20Transfer, token, spender.clone(), some)],
-        ),
+        ("authorization", vec![(Kind::Erc20Transfer, token, spender.clone(), some)]),
         (
             "safe",
             vec![(
@@ -555,12 +458,7 @@ fn a102_what_typed_data_brings_about_is_what_is_counted() {
         (
             "safe_batch",
             vec![
-                (
-                    Kind::Transfer,
-                    Asset::Native,
-                    spender.clone(),
-                    Amount::from_u64(5),
-                ),
+                (Kind::Transfer, Asset::Native, spender.clone(), Amount::from_u64(5)),
                 (Kind::Erc20Transfer, token, spender.clone(), some),
             ],
         ),
@@ -584,10 +482,7 @@ fn a102_what_typed_data_brings_about_is_what_is_counted() {
         )
     );
     let (_, lines) = effect("permit2_witness");
-    assert!(
-        lines.iter().any(|line| line == "field witness.least: 3"),
-        "{lines:#?}"
-    );
+    assert!(lines.iter().any(|line| line == "field witness.least: 3"), "{lines:#?}");
 }
 
 /// The spender chooses what stands in a witness, and what it is called.
@@ -650,11 +545,7 @@ fn a102_a_safe_transaction_is_a_plain_call_without_refunds() {
     };
     let somebody = json!(TOKEN);
     for (name, value, expected) in [
-        (
-            "operation",
-            json!(1),
-            "would run the code of 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed",
-        ),
+        ("operation", json!(1), "would run the code of 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"),
         ("gasPrice", json!("1"), "refund its gas"),
         ("gasToken", somebody.clone(), "refund its gas"),
         ("refundReceiver", somebody, "refund its gas"),
@@ -668,10 +559,7 @@ fn a102_a_safe_transaction_is_a_plain_call_without_refunds() {
     let call = safe("data", json!("0x01020304ff")).unwrap();
     assert_eq!(call.kind, Kind::ContractCall);
     assert_eq!(call.selector.map(|selector| selector.0), Some([1, 2, 3, 4]));
-    assert_eq!(
-        call.from.to_string(),
-        "0x41675C099F32341bf84BFc5382aF534df5C7461a"
-    );
+    assert_eq!(call.from.to_string(), "0x41675C099F32341bf84BFc5382aF534df5C7461a");
 }
 
 #[test]
@@ -683,16 +571,12 @@ fn a102_a_safes_batch_is_one_of_plain_calls_by_the_code_that_makes_no_others() {
         decoded.map(|decoded| decoded.transfers.len())
     };
     assert_eq!(batch(&|_| {}), Ok(2));
-    let delegate = |refused| {
-        matches!(
-            refused,
-            Err(transaction::Refusal::Message(Refusal::Delegate { .. }))
-        )
-    };
+    let delegate =
+        |refused| matches!(refused, Err(transaction::Refusal::Message(Refusal::Delegate { .. })));
     // MultiSend itself, which also runs the code of others as the Safe's own.
-    assert!(delegate(batch(
-        &|all| all["to"] = json!("0xA238CBeb142c10Ef7Ad8442C6D1f9E89e07e7761")
-    )));
+    assert!(delegate(
+        batch(&|all| all["to"] = json!("0xA238CBeb142c10Ef7Ad8442C6D1f9E89e07e7761"))
+    ));
     assert!(delegate(batch(&|all| all["value"] = json!("1"))));
     assert!(delegate(batch(&|all| all["operation"] = json!("2"))));
 
@@ -751,12 +635,7 @@ fn typed_data_is_found_however_it_is_written() {
     // What does not parse is left to the decoder, which says why.
     let broken = data.to_string().replace("\"7\"", "1.5");
     let given = typed::find(&broken).unwrap();
-    assert!(
-        read(31_337, &given)
-            .unwrap_err()
-            .to_string()
-            .contains("write it in quotes")
-    );
+    assert!(read(31_337, &given).unwrap_err().to_string().contains("write it in quotes"));
 }
 
 #[test]
@@ -766,10 +645,7 @@ fn a_message_takes_one_signature_of_its_own_form() {
     let none = assemble(chain, &raw, &keys(), &[], &[]);
     assert_eq!(none, Err(AssembleError::Count { needed: 1, got: 0 }));
     let short = assemble(chain, &raw, &keys(), &[], &[vec![1; 64]]);
-    assert!(matches!(
-        short,
-        Err(AssembleError::Signature { index: 0, .. })
-    ));
+    assert!(matches!(short, Err(AssembleError::Signature { index: 0, .. })));
 }
 
 /// Draws from a fixed list of bytes, so that a failure can be made smaller.
@@ -789,28 +665,16 @@ impl Dice<'_> {
     ) -> String {
         let n = self.below(200);
         let (kind, value) = match self.below(9) {
-            0 => (
-                "address".to_owned(),
-                json!(format!("0x{}", format!("{n:02x}").repeat(20))),
-            ),
+            0 => ("address".to_owned(), json!(format!("0x{}", format!("{n:02x}").repeat(20)))),
             1 => ("bool".to_owned(), json!(n < 100)),
             2 => ("bytes".to_owned(), json!(format!("0x{}", "a7".repeat(n)))),
             3 => {
                 let len = n % 32 + 1;
-                (
-                    format!("bytes{len}"),
-                    json!(format!("0x{}", "5c".repeat(len))),
-                )
+                (format!("bytes{len}"), json!(format!("0x{}", "5c".repeat(len))))
             }
             4 => ("string".to_owned(), json!("\u{e9}".repeat(n))),
-            5 => (
-                format!("int{}", (n % 32 + 1) * 8),
-                json!((n % 128).to_string()),
-            ),
-            6 => (
-                format!("int{}", (n % 32 + 1) * 8),
-                json!(format!("-{}", n % 127 + 1)),
-            ),
+            5 => (format!("int{}", (n % 32 + 1) * 8), json!((n % 128).to_string())),
+            6 => (format!("int{}", (n % 32 + 1) * 8), json!(format!("-{}", n % 127 + 1))),
             7 if from < structs.len() => {
                 let which = from + n % (structs.len() - from);
                 (format!("S{which}"), json!({"struct": which}))
@@ -851,12 +715,7 @@ fn drawn(bytes: &[u8]) -> Value {
         let mut values = Vec::new();
         let fields = dice.below(5) + 1;
         let members: Vec<(String, String)> = (0..fields)
-            .map(|field| {
-                (
-                    format!("f{field}"),
-                    dice.field(&structs, number + 1, &mut values),
-                )
-            })
+            .map(|field| (format!("f{field}"), dice.field(&structs, number + 1, &mut values)))
             .collect();
         let named = members.iter().zip(&values);
         complete[number] = named
@@ -869,9 +728,7 @@ fn drawn(bytes: &[u8]) -> Value {
         .iter()
         .enumerate()
         .map(|(number, members)| {
-            let members = members
-                .iter()
-                .map(|(name, kind)| json!({"name": name, "type": kind}));
+            let members = members.iter().map(|(name, kind)| json!({"name": name, "type": kind}));
             (format!("S{number}"), members.collect())
         })
         .collect();

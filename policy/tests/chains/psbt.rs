@@ -59,26 +59,14 @@ impl Case {
         let keys = Local::new(scheme, 7);
         let base = vec![3];
         let change = vec![3, 1, 4];
-        let output = |script, satoshi, hint| Output {
-            script,
-            satoshi,
-            hint,
-        };
+        let output = |script, satoshi, hint| Output { script, satoshi, hint };
         let outputs = vec![
             output(stranger(1), 70_000, None),
             output(script(&keys, &change), 28_000, Some(change)),
         ];
         let inputs = vec![
-            Input {
-                satoshi: 60_000,
-                path: vec![3],
-                sequence: 0xffff_fffd,
-            },
-            Input {
-                satoshi: 40_000,
-                path: vec![3, 0, 9],
-                sequence: 0xffff_ffff,
-            },
+            Input { satoshi: 60_000, path: vec![3], sequence: 0xffff_fffd },
+            Input { satoshi: 40_000, path: vec![3, 0, 9], sequence: 0xffff_ffff },
         ];
         Self {
             keys,
@@ -95,10 +83,8 @@ impl Case {
     /// The transaction that made the output which an input spends.
     pub(crate) fn previous(&self, index: usize) -> Transaction {
         let input = &self.inputs[index];
-        let txout = |script_pubkey, satoshi| TxOut {
-            value: Amount::from_sat(satoshi),
-            script_pubkey,
-        };
+        let txout =
+            |script_pubkey, satoshi| TxOut { value: Amount::from_sat(satoshi), script_pubkey };
         Transaction {
             version: Version::TWO,
             lock_time: LockTime::ZERO,
@@ -181,11 +167,7 @@ impl Case {
             }
             fields
         });
-        Maps {
-            global,
-            inputs: inputs.collect(),
-            outputs: outputs.collect(),
-        }
+        Maps { global, inputs: inputs.collect(), outputs: outputs.collect() }
     }
 
     /// Says that the key at a path is whose a script is.
@@ -194,10 +176,9 @@ impl Case {
         let steps = path.iter().flat_map(|step| step.to_le_bytes());
         let origin = [0xaa; 4].into_iter().chain(steps);
         match self.keys.scheme().unwrap() {
-            Scheme::Bip340 => (
-                [&[taproot], &key[1..]].concat(),
-                [0].into_iter().chain(origin).collect(),
-            ),
+            Scheme::Bip340 => {
+                ([&[taproot], &key[1..]].concat(), [0].into_iter().chain(origin).collect())
+            }
             _ => ([&[plain], key.as_slice()].concat(), origin.collect()),
         }
     }
@@ -206,11 +187,7 @@ impl Case {
 impl Maps {
     pub(crate) fn write(&self) -> Vec<u8> {
         let mut out = b"psbt\xff".to_vec();
-        for map in [&self.global]
-            .into_iter()
-            .chain(&self.inputs)
-            .chain(&self.outputs)
-        {
+        for map in [&self.global].into_iter().chain(&self.inputs).chain(&self.outputs) {
             for (key, value) in map {
                 string(&mut out, key);
                 string(&mut out, value);

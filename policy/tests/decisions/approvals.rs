@@ -18,10 +18,7 @@ fn setup() -> (Installed, SignedIntent) {
 fn have(verdict: &Verdict) -> (u32, Option<String>) {
     match verdict {
         Verdict::Needs(needs) => {
-            let ignored = needs
-                .reasons
-                .iter()
-                .find(|reason| reason.code == Code::ApprovalIgnored);
+            let ignored = needs.reasons.iter().find(|reason| reason.code == Code::ApprovalIgnored);
             (needs.groups[0].have, ignored.map(ToString::to_string))
         }
         other => panic!("{other:?}"),
@@ -32,19 +29,9 @@ fn have(verdict: &Verdict) -> (u32, Option<String>) {
 fn two_people_of_the_group_are_two() {
     let (policy, intent) = setup();
     let case = Case::new(&policy);
-    let votes = [
-        approve(&intent, &policy, "alice"),
-        approve(&intent, &policy, "bob"),
-    ];
-    let Verdict::Approved(approved) = case.decide(&intent, &votes) else {
-        panic!()
-    };
-    let names: Vec<String> = approved
-        .outline()
-        .approvers
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let votes = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "bob")];
+    let Verdict::Approved(approved) = case.decide(&intent, &votes) else { panic!() };
+    let names: Vec<String> = approved.outline().approvers.iter().map(ToString::to_string).collect();
     assert_eq!(names, ["alice", "bob"]);
     let verdict = case.decide(&intent, &votes[..1]);
     assert_eq!(
@@ -52,10 +39,7 @@ fn two_people_of_the_group_are_two() {
         ["1 of 2 treasury approved (rule two); needs 1 more of treasury (bob, carol)"]
     );
     // Somebody outside the group is heard and does not help.
-    let outside = [
-        approve(&intent, &policy, "alice"),
-        approve(&intent, &policy, "dave"),
-    ];
+    let outside = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "dave")];
     assert_eq!(have(&case.decide(&intent, &outside)), (1, None));
 }
 
@@ -92,10 +76,7 @@ fn a92_the_initiator_is_nobody() {
         ignored.unwrap(),
         "the statement by alice does not count: the initiator cannot approve the own request"
     );
-    let votes = [
-        approve(&intent, &policy, "bob"),
-        approve(&intent, &policy, "carol"),
-    ];
+    let votes = [approve(&intent, &policy, "bob"), approve(&intent, &policy, "carol")];
     assert!(is_approved(&Case::new(&policy).decide(&intent, &votes)));
 }
 
@@ -114,10 +95,7 @@ fn a92_a_group_that_cannot_approve_without_its_initiator_says_so() {
 
 #[test]
 fn a92_a_machine_counts_only_in_a_group_of_machines() {
-    let rules = TWO.replace(
-        "{ group = \"treasury\", min = 2 }",
-        "{ group = \"aml\", min = 1 }",
-    );
+    let rules = TWO.replace("{ group = \"treasury\", min = 2 }", "{ group = \"aml\", min = 1 }");
     let policy = installed(&document(&rules));
     let intent = pay(place(1), SOL);
     assert!(is_approved(
@@ -139,10 +117,7 @@ fn a92_a_machine_counts_only_in_a_group_of_machines() {
 fn one_no_ends_it_and_does_not_age() {
     let (policy, intent) = setup();
     let mut case = Case::new(&policy);
-    let yes = [
-        approve(&intent, &policy, "alice"),
-        approve(&intent, &policy, "bob"),
-    ];
+    let yes = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "bob")];
     let with = |no: SignedStatement| yes.iter().cloned().chain([no]).collect::<Vec<_>>();
     // A member of the group, any other person, and the initiator's own second thoughts.
     for name in ["carol", "dave", "alice"] {
@@ -150,14 +125,10 @@ fn one_no_ends_it_and_does_not_age() {
         assert_eq!(denied(&verdict), [Code::Rejected], "{name}");
     }
     // A machine that no rule asks has no say.
-    assert!(is_approved(
-        &case.decide(&intent, &with(reject(&intent, &policy, "siem-1")))
-    ));
+    assert!(is_approved(&case.decide(&intent, &with(reject(&intent, &policy, "siem-1")))));
     // A no about another request is no no to this one.
     let other = pay(place(2), SOL);
-    assert!(is_approved(
-        &case.decide(&intent, &with(reject(&other, &policy, "carol")))
-    ));
+    assert!(is_approved(&case.decide(&intent, &with(reject(&other, &policy, "carol")))));
     // A forged no does nothing.
     let statement = Statement::Approval(vote(
         intent.intent(),
@@ -181,17 +152,10 @@ fn a91_altering_any_field_of_an_approval_makes_it_nothing() {
     let (policy, intent) = setup();
     let case = Case::new(&policy);
     let first = approve(&intent, &policy, "alice");
-    let good = vote(
-        intent.intent(),
-        policy.hash(),
-        "bob",
-        "laptop",
-        Decision::Approve,
-    );
-    assert!(is_approved(&case.decide(
-        &intent,
-        &[first.clone(), sign(&Statement::Approval(good.clone()))]
-    )));
+    let good = vote(intent.intent(), policy.hash(), "bob", "laptop", Decision::Approve);
+    assert!(is_approved(
+        &case.decide(&intent, &[first.clone(), sign(&Statement::Approval(good.clone()))])
+    ));
 
     // Signed again by the same person, as an approval for something else would be.
     let mut altered = Vec::new();
@@ -212,10 +176,8 @@ fn a91_altering_any_field_of_an_approval_makes_it_nothing() {
     other.display = display_digest(&other.lines);
     altered.push(("display", other));
     for (field, approval) in altered {
-        let (have, ignored) = have(&case.decide(
-            &intent,
-            &[first.clone(), sign(&Statement::Approval(approval))],
-        ));
+        let (have, ignored) =
+            have(&case.decide(&intent, &[first.clone(), sign(&Statement::Approval(approval))]));
         assert_eq!(have, 1, "{field}");
         let expected = format!(
             "the statement by bob does not count: the approval was given for another {field} than the one at hand"
@@ -227,15 +189,9 @@ fn a91_altering_any_field_of_an_approval_makes_it_nothing() {
     let signed = sign(&Statement::Approval(good.clone()));
     type Alter = Box<dyn Fn(&mut Approval)>;
     let mut changes: Vec<(&str, Alter)> = Vec::new();
-    changes.push((
-        "cluster",
-        Box::new(|a| a.common.cluster = "c-02".to_owned()),
-    ));
+    changes.push(("cluster", Box::new(|a| a.common.cluster = "c-02".to_owned())));
     changes.push(("person", Box::new(|a| a.common.person = "carol".to_owned())));
-    changes.push((
-        "credential",
-        Box::new(|a| a.common.credential = "phone".to_owned()),
-    ));
+    changes.push(("credential", Box::new(|a| a.common.credential = "phone".to_owned())));
     changes.push(("nonce", Box::new(|a| a.common.nonce[0] ^= 1)));
     changes.push(("issued", Box::new(|a| a.common.issued_ms += 1)));
     changes.push(("expires", Box::new(|a| a.common.expires_ms += 1)));
@@ -265,10 +221,7 @@ fn a91_altering_any_field_of_an_approval_makes_it_nothing() {
 fn a91_an_approval_is_for_one_request_only() {
     let (policy, intent) = setup();
     let case = Case::new(&policy);
-    let votes = [
-        approve(&intent, &policy, "alice"),
-        approve(&intent, &policy, "bob"),
-    ];
+    let votes = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "bob")];
     assert!(is_approved(&case.decide(&intent, &votes)));
     // The same transfer under another idempotency key, note, expiry, initiator, blockhash is another request.
     let mut others = Vec::new();
@@ -293,13 +246,7 @@ fn a91_an_approval_is_for_one_request_only() {
 fn a91_an_approval_counts_from_its_issue_to_its_expiry_by_this_clock() {
     let (policy, intent) = setup();
     let first = approve(&intent, &policy, "alice");
-    let mut approval = vote(
-        intent.intent(),
-        policy.hash(),
-        "bob",
-        "laptop",
-        Decision::Approve,
-    );
+    let mut approval = vote(intent.intent(), policy.hash(), "bob", "laptop", Decision::Approve);
     approval.common.issued_ms = NOW;
     approval.common.expires_ms = NOW + MINUTE;
     let second = sign(&Statement::Approval(approval));
@@ -325,34 +272,15 @@ fn a104_an_approver_who_was_shown_something_else_has_not_approved_this() {
     let case = Case::new(&policy);
     // The approver's side was handed other bytes under the same names: it signs the request id and lines of those bytes.
     let shown = pay(place(7), SOL);
-    let votes = [
-        approve(&shown, &policy, "alice"),
-        approve(&shown, &policy, "bob"),
-    ];
+    let votes = [approve(&shown, &policy, "alice"), approve(&shown, &policy, "bob")];
     assert_eq!(have(&case.decide(&intent, &votes)).0, 0);
     // Even with the right request id, lines that this side does not render itself are not an approval.
-    let mut approval = vote(
-        intent.intent(),
-        policy.hash(),
-        "bob",
-        "laptop",
-        Decision::Approve,
-    );
-    approval.lines = vote(
-        shown.intent(),
-        policy.hash(),
-        "bob",
-        "laptop",
-        Decision::Approve,
-    )
-    .lines;
+    let mut approval = vote(intent.intent(), policy.hash(), "bob", "laptop", Decision::Approve);
+    approval.lines = vote(shown.intent(), policy.hash(), "bob", "laptop", Decision::Approve).lines;
     approval.display = display_digest(&approval.lines);
     let (have, ignored) = have(&case.decide(
         &intent,
-        &[
-            approve(&intent, &policy, "alice"),
-            sign(&Statement::Approval(approval)),
-        ],
+        &[approve(&intent, &policy, "alice"), sign(&Statement::Approval(approval))],
     ));
     assert_eq!(have, 1);
     assert!(ignored.unwrap().contains("another display"));
@@ -361,42 +289,21 @@ fn a104_an_approver_who_was_shown_something_else_has_not_approved_this() {
 #[test]
 fn a93_approvals_die_with_the_policy_they_were_given_under() {
     let (policy, intent) = setup();
-    let votes = [
-        approve(&intent, &policy, "alice"),
-        approve(&intent, &policy, "bob"),
-    ];
+    let votes = [approve(&intent, &policy, "alice"), approve(&intent, &policy, "bob")];
     assert!(is_approved(&Case::new(&policy).decide(&intent, &votes)));
     // Bob leaves the group: a tightening, in force at once.
-    let without_bob = people().replacen(
-        "id = \"bob\"\ngroups = [\"treasury\"]",
-        "id = \"bob\"\ngroups = []",
-        1,
-    );
-    let text = document_of(
-        2,
-        Some(policy.hash()),
-        &[GOVERNANCE, &without_bob, &wallet(), TWO],
-    );
-    let next = install(
-        Some(&policy),
-        &cluster(),
-        &signed_document(&text, &["erin"], NOW),
-        NOW,
-    )
-    .unwrap();
+    let without_bob =
+        people().replacen("id = \"bob\"\ngroups = [\"treasury\"]", "id = \"bob\"\ngroups = []", 1);
+    let text = document_of(2, Some(policy.hash()), &[GOVERNANCE, &without_bob, &wallet(), TWO]);
+    let next =
+        install(Some(&policy), &cluster(), &signed_document(&text, &["erin"], NOW), NOW).unwrap();
     assert_eq!(next.effective_ms(), NOW);
     let case = Case::new(&next);
     assert_eq!(have(&case.decide(&intent, &votes)).0, 0);
     // Given again under the new policy, only alice's counts.
-    let again = [
-        approve(&intent, &next, "alice"),
-        approve(&intent, &next, "bob"),
-    ];
+    let again = [approve(&intent, &next, "alice"), approve(&intent, &next, "bob")];
     assert_eq!(have(&case.decide(&intent, &again)), (1, None));
-    let carol = [
-        approve(&intent, &next, "alice"),
-        approve(&intent, &next, "carol"),
-    ];
+    let carol = [approve(&intent, &next, "alice"), approve(&intent, &next, "carol")];
     assert!(is_approved(&case.decide(&intent, &carol)));
     // A no outlives the change.
     let no = reject(&intent, &policy, "bob");
@@ -417,15 +324,8 @@ fn statements_of_other_kinds_and_strangers_do_not_count() {
         Decision::Approve,
     ));
     let votes = [freeze("erin", "laptop", NOW), sign(&stranger)];
-    let Verdict::Needs(needs) = Case::new(&policy).decide(&intent, &votes) else {
-        panic!()
-    };
-    let said: Vec<String> = needs
-        .reasons
-        .iter()
-        .skip(1)
-        .map(ToString::to_string)
-        .collect();
+    let Verdict::Needs(needs) = Case::new(&policy).decide(&intent, &votes) else { panic!() };
+    let said: Vec<String> = needs.reasons.iter().skip(1).map(ToString::to_string).collect();
     assert_eq!(
         said,
         [

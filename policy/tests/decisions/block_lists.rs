@@ -62,14 +62,8 @@ fn a_solana_owner_stands_for_its_token_accounts() {
 /// The accounts of wrapped SOL that follow from an owner.
 fn wrapped(owner: Address) -> [Address; 2] {
     [
-        (
-            "So11111111111111111111111111111111111111112",
-            TokenProgram::Token,
-        ),
-        (
-            "9pan9bMn5HatX4EJdBwg9VgCa7Uz5HL8N1m5D3NdXejP",
-            TokenProgram::Token2022,
-        ),
+        ("So11111111111111111111111111111111111111112", TokenProgram::Token),
+        ("9pan9bMn5HatX4EJdBwg9VgCa7Uz5HL8N1m5D3NdXejP", TokenProgram::Token2022),
     ]
     .map(|(mint, program)| {
         associated_token_account(&owner, &Address::read(mint).unwrap(), program).unwrap()
@@ -83,9 +77,7 @@ fn stopping(text: &str, address: Address) -> [Book; 3] {
     [
         restrict(&book(&text), &list(&[address])),
         restrict(&book(&text), &format!("deny = {matches}")),
-        book(&format!(
-            "{text}[[rule]]\nid = 'no'\neffect = 'deny'\nmatch = {matches}\n"
-        )),
+        book(&format!("{text}[[rule]]\nid = 'no'\neffect = 'deny'\nmatch = {matches}\n")),
     ]
 }
 
@@ -114,10 +106,8 @@ fn an_allow_rule_does_not_allow_wrapped_sol_but_its_conditions_apply() {
             "{listed}[[rule]]\nid = 'desk'\neffect = 'allow'\nmatch = {{ to = {to} }}\nrequire = [{{ group = 'risk', min = 1 }}]\n\
              limits = [{{ scope = 'destination', window = '1h', asset = 'native', max = '5' }}]\n"
         );
-        let (alone, beside) = (
-            installed(&document(&rule)),
-            installed(&document(&(rule.clone() + ALL))),
-        );
+        let (alone, beside) =
+            (installed(&document(&rule)), installed(&document(&(rule.clone() + ALL))));
         let decide = |policy, to, lamports| Case::new(policy).decide(&pay(to, lamports), &[]);
         for (other, own) in wrapped(place(1)).into_iter().zip(wrapped(place(2))) {
             assert_eq!(denied(&decide(&alone, own, 1)), [Code::NoRule]);
@@ -131,9 +121,8 @@ fn an_allow_rule_does_not_allow_wrapped_sol_but_its_conditions_apply() {
 #[test]
 fn a_stopped_bitcoin_key_is_not_paid_at_its_other_address() {
     let chain = psbt::CHAIN.to_string();
-    let text = document(ALL)
-        .replace("solana:devnet", &chain)
-        .replace("kinds =", "path = 'm/3'\nkinds =");
+    let text =
+        document(ALL).replace("solana:devnet", &chain).replace("kinds =", "path = 'm/3'\nkinds =");
     let forms = [BitcoinScript::P2pkh, BitcoinScript::P2wpkh];
     for (stopped, paid) in [(forms[0], forms[1]), (forms[1], forms[0])] {
         let stopped = BitcoinAddress::new(Network::Regtest, stopped([2; 20]));
@@ -249,9 +238,6 @@ fn a_list_is_bounded_and_holds_addresses_only() {
     refusal(&case.decide(&pay(many[MAX_ADDRESSES], 1), &[]));
     assert!(matches!(
         full.with_restriction(&restriction(&one, SIEM), at(NOW)),
-        Err(RestrictionError::Full {
-            what: "listed Solana addresses",
-            ..
-        })
+        Err(RestrictionError::Full { what: "listed Solana addresses", .. })
     ));
 }

@@ -39,15 +39,9 @@ fn the_blockhash_is_the_last_thing_that_is_missing() {
     let last = blockhash("svc:payout", &intent, 9, NOW);
     assert_eq!(needs(&case.decide(&intent, &[])), [Code::ApprovalsMissing]);
     let only = [last.clone()];
-    assert_eq!(
-        needs(&case.decide(&intent, &only)),
-        [Code::ApprovalsMissing]
-    );
+    assert_eq!(needs(&case.decide(&intent, &only)), [Code::ApprovalsMissing]);
     let people = [yes.clone()];
-    assert_eq!(
-        needs(&case.decide(&intent, &people)),
-        [Code::BlockhashMissing]
-    );
+    assert_eq!(needs(&case.decide(&intent, &people)), [Code::BlockhashMissing]);
 
     let approved = approved(&policy, &intent, &[yes, last]);
     // Exactly what the wallet would have signed, had the blockhash been there from the start.
@@ -75,10 +69,7 @@ fn nobody_but_the_initiator_puts_it_in_and_the_first_one_counts() {
     let elsewhere = submit(intent_of(message(&[(place(1), 8)], &[], 0), "svc:payout"));
     for (why, wrong) in [
         ("another machine", blockhash("aml-1", &intent, 5, NOW)),
-        (
-            "another request",
-            blockhash("svc:payout", &elsewhere, 5, NOW),
-        ),
+        ("another request", blockhash("svc:payout", &elsewhere, 5, NOW)),
         ("a forged name", {
             let Statement::LateBlockhash(late) = good.statement() else {
                 panic!("a blockhash");
@@ -91,17 +82,11 @@ fn nobody_but_the_initiator_puts_it_in_and_the_first_one_counts() {
         let verdict = case.decide(&intent, &shown);
         assert_eq!(needs(&verdict), [Code::BlockhashMissing], "{why}");
         let approved = approved(&policy, &intent, &[yes.clone(), wrong, good.clone()]);
-        assert_eq!(
-            approved.tasks()[0].message,
-            message(&[(place(1), 7)], &[], 9)
-        );
+        assert_eq!(approved.tasks()[0].message, message(&[(place(1), 7)], &[], 9));
     }
     let second = blockhash("svc:payout", &intent, 5, NOW);
     let approved = approved(&policy, &intent, &[yes.clone(), good, second]);
-    assert_eq!(
-        approved.tasks()[0].message,
-        message(&[(place(1), 7)], &[], 9)
-    );
+    assert_eq!(approved.tasks()[0].message, message(&[(place(1), 7)], &[], 9));
 
     let old = blockhash("svc:payout", &intent, 9, NOW - HOUR);
     assert_eq!(denied(&case.decide(&intent, &[yes, old])), [Code::Expired]);

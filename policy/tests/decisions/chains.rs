@@ -25,10 +25,7 @@ pub(crate) fn at(bytes: [u8; 20]) -> Address {
 pub(crate) fn keys() -> RootKey {
     // The point of the secret key 1.
     let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
-    RootKey {
-        scheme: Scheme::Ecdsa,
-        public_key: hex::decode(point).unwrap(),
-    }
+    RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() }
 }
 
 pub(crate) fn ethereum(rules: &str) -> String {
@@ -109,13 +106,7 @@ pub(crate) fn number(value: u64) -> [u8; 32] {
 }
 
 pub(crate) fn transfer(to: [u8; 20], amount: u64) -> SignedIntent {
-    call_at(
-        5,
-        TOKEN,
-        "transfer(address,uint256)",
-        &[word(to), number(amount)],
-        0,
-    )
+    call_at(5, TOKEN, "transfer(address,uint256)", &[word(to), number(amount)], 0)
 }
 
 fn decide(policy: &Installed, intent: &SignedIntent) -> Verdict {
@@ -154,36 +145,19 @@ fn coins_and_tokens_are_counted_apart_and_go_where_the_list_says() {
             (None, Asset::Native, fee)
         ]
     );
-    assert_eq!(
-        denied(&decide(&policy, &transfer(DESK, 1_001))),
-        [Code::Limit]
-    );
-    assert_eq!(
-        denied(&decide(&policy, &transfer(OTHER, 1))),
-        [Code::NoRule]
-    );
+    assert_eq!(denied(&decide(&policy, &transfer(DESK, 1_001))), [Code::Limit]);
+    assert_eq!(denied(&decide(&policy, &transfer(OTHER, 1))), [Code::NoRule]);
     // The same transfer of another token.
-    let other = call(
-        OTHER,
-        "transfer(address,uint256)",
-        &[word(DESK), number(1)],
-        0,
-    );
+    let other = call(OTHER, "transfer(address,uint256)", &[word(DESK), number(1)], 0);
     assert_eq!(denied(&decide(&policy, &other)), [Code::NoRule]);
 }
 
 #[test]
 fn a_fee_above_the_wallets_and_a_chain_that_is_not_the_wallets() {
     let policy = installed(&ethereum(&listed_rule()));
-    let dear = ask(&TxEip1559 {
-        gas_limit: 100_001,
-        ..draft()
-    });
+    let dear = ask(&TxEip1559 { gas_limit: 100_001, ..draft() });
     assert!(denied(&decide(&policy, &dear)).contains(&Code::FeeTooHigh));
-    let elsewhere = ask(&TxEip1559 {
-        chain_id: 10,
-        ..draft()
-    });
+    let elsewhere = ask(&TxEip1559 { chain_id: 10, ..draft() });
     assert_eq!(denied(&decide(&policy, &elsewhere)), [Code::Undecodable]);
 }
 
@@ -196,14 +170,8 @@ fn a102_leave_to_spend_uses_the_limit_up() {
     let policy = installed(&ethereum(&rule));
     let approve =
         |amount: [u8; 32]| call(TOKEN, "approve(address,uint256)", &[word(OTHER), amount], 0);
-    assert_eq!(
-        denied(&decide(&policy, &approve([0xff; 32]))),
-        [Code::Limit]
-    );
-    assert_eq!(
-        denied(&decide(&policy, &approve(number(1_001)))),
-        [Code::Limit]
-    );
+    assert_eq!(denied(&decide(&policy, &approve([0xff; 32]))), [Code::Limit]);
+    assert_eq!(denied(&decide(&policy, &approve(number(1_001)))), [Code::Limit]);
     let all = [word(OTHER), number(1)];
     let forever = call(TOKEN, "setApprovalForAll(address,bool)", &all, 0);
     assert_eq!(denied(&decide(&policy, &forever)), [Code::Limit]);
@@ -244,24 +212,14 @@ fn a102_an_unknown_call_needs_a_rule_that_names_contract_and_function() {
     // A deny rule without names is about everything, calls included.
     let deny = "[[rule]]\nid = \"no\"\neffect = \"deny\"\nmatch = { wallet = \"eth\" }\n";
     let policy = installed(&ethereum(&format!("{named}{deny}")));
-    assert_eq!(
-        denied(&decide(&policy, &stake(OTHER, 1))),
-        [Code::DeniedByRule]
-    );
+    assert_eq!(denied(&decide(&policy, &stake(OTHER, 1))), [Code::DeniedByRule]);
 }
 
 #[test]
 fn a102_the_approve_of_permit2_is_an_unknown_call_at_any_other_contract() {
     let permit2 = alloy_primitives::hex!("000000000022d473030f116ddee9f6b43ac78ba3");
     let words = [word(TOKEN), word(DESK), number(5), number(9)];
-    let approve = |contract| {
-        call(
-            contract,
-            "approve(address,address,uint160,uint48)",
-            &words,
-            0,
-        )
-    };
+    let approve = |contract| call(contract, "approve(address,address,uint160,uint48)", &words, 0);
     let policy = installed(&ethereum(&listed_rule()));
     assert!(is_approved(&decide(&policy, &approve(permit2))));
     for contract in [OTHER, TOKEN, DESK] {
@@ -273,10 +231,7 @@ fn a102_the_approve_of_permit2_is_an_unknown_call_at_any_other_contract() {
             at(contract)
         ))
     };
-    assert!(is_approved(&decide(
-        &installed(&naming(OTHER)),
-        &approve(OTHER)
-    )));
+    assert!(is_approved(&decide(&installed(&naming(OTHER)), &approve(OTHER))));
     let error = Document::parse(naming(permit2).as_bytes()).unwrap_err();
     assert!(error.to_string().contains("are understood"), "{error}");
 }
@@ -310,51 +265,19 @@ fn a94_naming_a_function_in_a_rule_is_no_tightening() {
         ))
     };
     let name = |contracts: &str, selectors: &str| {
-        rule(&format!(
-            ", contract = [{contracts}], selector = [{selectors}]"
-        ))
+        rule(&format!(", contract = [{contracts}], selector = [{selectors}]"))
     };
     let [one, two] = [OTHER, DESK].map(|contract| format!("\"{}\"", at(contract)));
     let (first, second) = ("\"0x00000001\"", "\"0x00000002\"");
     let both = format!("{one}, {two}");
     let selectors = format!("{first}, {second}");
     for (why, old, new, expected) in [
-        (
-            "names where there were none",
-            rule(""),
-            name(&one, first),
-            Change::Loosen,
-        ),
-        (
-            "no names where there were some",
-            name(&one, first),
-            rule(""),
-            Change::Loosen,
-        ),
-        (
-            "fewer contracts",
-            name(&both, first),
-            name(&one, first),
-            Change::Tighten,
-        ),
-        (
-            "more contracts",
-            name(&one, first),
-            name(&both, first),
-            Change::Loosen,
-        ),
-        (
-            "fewer functions",
-            name(&one, &selectors),
-            name(&one, first),
-            Change::Tighten,
-        ),
-        (
-            "more functions",
-            name(&one, first),
-            name(&one, &selectors),
-            Change::Loosen,
-        ),
+        ("names where there were none", rule(""), name(&one, first), Change::Loosen),
+        ("no names where there were some", name(&one, first), rule(""), Change::Loosen),
+        ("fewer contracts", name(&both, first), name(&one, first), Change::Tighten),
+        ("more contracts", name(&one, first), name(&both, first), Change::Loosen),
+        ("fewer functions", name(&one, &selectors), name(&one, first), Change::Tighten),
+        ("more functions", name(&one, first), name(&one, &selectors), Change::Loosen),
     ] {
         let change = classify(&parse(&old), &parse(&new)).change;
         assert_eq!(change, expected, "{why}");
@@ -403,11 +326,8 @@ fn a_bitcoin_payment_counts_without_its_change_and_with_its_fee() {
             .iter()
             .fold(Amount::ZERO, |sum, debit| sum.saturating_add(debit.amount));
         assert_eq!(total, Amount::from_u64(72_000));
-        let signatures: Vec<Vec<u8>> = approved
-            .tasks()
-            .iter()
-            .map(|task| case.keys.sign(task))
-            .collect();
+        let signatures: Vec<Vec<u8>> =
+            approved.tasks().iter().map(|task| case.keys.sign(task)).collect();
         for (task, signature) in approved.tasks().iter().zip(&signatures) {
             assert!(task.is_signed_by(&case.keys, signature));
         }
@@ -415,10 +335,9 @@ fn a_bitcoin_payment_counts_without_its_change_and_with_its_fee() {
         let signed: bitcoin::Transaction = bitcoin::consensus::deserialize(&signed).unwrap();
         assert_eq!(signed.compute_txid(), case.unsigned().compute_txid());
 
-        for (max, max_fee, code) in [
-            (71_999, 2_000, Code::Limit),
-            (72_000, 1_999, Code::FeeTooHigh),
-        ] {
+        for (max, max_fee, code) in
+            [(71_999, 2_000, Code::Limit), (72_000, 1_999, Code::FeeTooHigh)]
+        {
             let policy = installed(&bitcoin(max, max_fee));
             let verdict = Case::new(&policy).decide_with(&case.keys, &intent, &[]);
             assert_eq!(denied(&verdict), [code]);
@@ -442,11 +361,7 @@ fn a_bitcoin_payment_to_somebody_who_is_not_listed_is_denied() {
 
 /// The same request under another name, with other bytes.
 fn another(intent: &SignedIntent, raw_tx: Vec<u8>) -> SignedIntent {
-    submit(Intent {
-        raw_tx,
-        idempotency_key: "another".to_owned(),
-        ..intent.intent().clone()
-    })
+    submit(Intent { raw_tx, idempotency_key: "another".to_owned(), ..intent.intent().clone() })
 }
 
 #[test]
@@ -469,10 +384,7 @@ fn a96_versions_with_one_nonce_are_signed_side_by_side() {
     }
     // Bytes that were recorded once are another request's for ever.
     let twin = another(&raised, first.intent().raw_tx.clone());
-    assert_eq!(
-        denied(&case.decide_with(&keys(), &twin, &[])),
-        [Code::Conflict]
-    );
+    assert_eq!(denied(&case.decide_with(&keys(), &twin, &[])), [Code::Conflict]);
 }
 
 #[test]
@@ -510,10 +422,7 @@ fn a96_who_shares_an_output_spends_all_that_names_the_version_or_waits() {
         later.expires_ms = first.intent().expires_ms + 3_600_000;
         let later = submit(later);
         case.now_ms = first.intent().expires_ms + quorate_policy::conflict::MARGIN_MS - 1;
-        assert_eq!(
-            denied(&case.decide_with(&coin.keys, &later, &[])),
-            [Code::Conflict]
-        );
+        assert_eq!(denied(&case.decide_with(&coin.keys, &later, &[])), [Code::Conflict]);
         case.now_ms += 1;
         assert!(is_approved(&case.decide_with(&coin.keys, &later, &[])));
     }

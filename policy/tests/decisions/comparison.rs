@@ -16,15 +16,9 @@ const FULL: &str = include_str!("../data/full.toml");
 const LISTED: &str = "2026-11-20T00:00:00Z";
 
 fn said(edits: &[(&str, &str)]) -> Vec<String> {
-    let new = edits.iter().fold(FULL.to_owned(), |text, (old, new)| {
-        text.replacen(old, new, 1)
-    });
+    let new = edits.iter().fold(FULL.to_owned(), |text, (old, new)| text.replacen(old, new, 1));
     let line = |one: &Difference| format!("{}: {one}", one.direction.as_str());
-    compare(&parse(FULL), &parse(&new))
-        .differences
-        .iter()
-        .map(line)
-        .collect()
+    compare(&parse(FULL), &parse(&new)).differences.iter().map(line).collect()
 }
 
 #[test]
@@ -52,10 +46,7 @@ fn each_change_is_said_with_what_it_counts_as() {
         renamed[0].starts_with("neutral: removed rule cold; effect: allow; wallets: cold-sol"),
         "{renamed:?}"
     );
-    assert!(
-        renamed[1].starts_with("neutral: new rule vault"),
-        "{renamed:?}"
-    );
+    assert!(renamed[1].starts_with("neutral: new rule vault"), "{renamed:?}");
 }
 
 #[test]
@@ -65,10 +56,7 @@ fn who_signs_and_how_long_it_waits_is_the_old_documents_word() {
         .replace("groups = [\"risk\"]", "groups = [\"risk\", \"board\"]");
     let comparison = compare(&parse(FULL), &parse(&new));
     let signers: Vec<_> = comparison.signers.iter().map(ToString::to_string).collect();
-    assert_eq!(
-        signers,
-        ["2 of security (erin, frank)", "1 of board (grace, ivan)"]
-    );
+    assert_eq!(signers, ["2 of security (erin, frank)", "1 of board (grace, ivan)"]);
     assert_eq!(comparison.delay.to_string(), "2d");
 }
 
@@ -86,9 +74,8 @@ fn nothing_that_changes_is_left_unsaid() {
             let digit = if stem.ends_with('1') { 2 } else { 1 };
             edits.push(format!("{rest}{digit}{}", text.split_at(stem.len()).1));
         }
-        if let Some((line, rest)) = after
-            .strip_prefix('\n')
-            .and_then(|after| after.split_once('\n'))
+        if let Some((line, rest)) =
+            after.strip_prefix('\n').and_then(|after| after.split_once('\n'))
             && line.contains('=')
         {
             let (key, value) = line.split_once('=').unwrap();
@@ -114,18 +101,10 @@ fn nothing_that_changes_is_left_unsaid() {
 
 #[test]
 fn every_part_and_key_has_its_words() {
-    let all = describe(&parse(&FULL.replacen(
-        "delay = \"0s\"",
-        "delay = \"1s\"",
-        1,
-    )));
+    let all = describe(&parse(&FULL.replacen("delay = \"0s\"", "delay = \"1s\"", 1)));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());
-    let keys: BTreeSet<_> = all
-        .iter()
-        .flat_map(|one| &one.fields)
-        .map(|field| field.key)
-        .collect();
+    let keys: BTreeSet<_> = all.iter().flat_map(|one| &one.fields).map(|field| field.key).collect();
     assert_eq!(keys, KEYS.iter().map(|(key, _)| *key).collect());
 }
 
@@ -145,10 +124,7 @@ fn a_successor_differs_in_two_lines_however_the_file_was_saved() {
             };
             assert_eq!(rest(&next), rest(&text));
             let comparison = compare(&old, &new);
-            assert_eq!(
-                (comparison.change, comparison.differences),
-                (Change::Tighten, Vec::new())
-            );
+            assert_eq!((comparison.change, comparison.differences), (Change::Tighten, Vec::new()));
         }
     }
 }
@@ -159,23 +135,12 @@ fn a_credential_is_added_to_its_person_and_nothing_else_changes() {
         SoftwareAuthenticator::new(&[7; 32], "example.org", "https://pay.example.org").unwrap();
     let key = CredentialKey::from(device.passkey());
     let add = |text: &str, person: &str| {
-        with_credential(
-            text,
-            &person.parse().unwrap(),
-            &"tablet".parse().unwrap(),
-            &key,
-        )
+        with_credential(text, &person.parse().unwrap(), &"tablet".parse().unwrap(), &key)
     };
-    let own = format!(
-        "id = 'a', kind = 'ed25519', key = '{}'",
-        hex::encode(public("zoe", "a"))
-    );
+    let own = format!("id = 'a', kind = 'ed25519', key = '{}'", hex::encode(public("zoe", "a")));
     for (person, text) in [
         ("alice", FULL.replace('\n', "\r\n")),
-        (
-            "zoe",
-            format!("{FULL}[[person]]\nid = 'zoe'\ncredential = [\n  {{ {own} }}, # first\n]"),
-        ),
+        ("zoe", format!("{FULL}[[person]]\nid = 'zoe'\ncredential = [\n  {{ {own} }}, # first\n]")),
         (
             "zoe",
             format!(
@@ -186,20 +151,12 @@ fn a_credential_is_added_to_its_person_and_nothing_else_changes() {
     ] {
         let next = add(&text, person).unwrap();
         let differences = compare(&parse(&text), &parse(&next)).differences;
-        let [one] = differences.as_slice() else {
-            panic!("{differences:?}")
-        };
+        let [one] = differences.as_slice() else { panic!("{differences:?}") };
         let words = one.to_string();
-        assert!(
-            words.starts_with(&format!("new credential {person}/tablet")),
-            "{words}"
-        );
+        assert!(words.starts_with(&format!("new credential {person}/tablet")), "{words}");
         assert!(words.contains("https://pay.example.org"), "{words}");
         assert_eq!(next.matches('#').count(), text.matches('#').count());
-        assert!(
-            matches!(add(&next, "bob"), Err(DraftError::Document(_))),
-            "one key in two hands"
-        );
+        assert!(matches!(add(&next, "bob"), Err(DraftError::Document(_))), "one key in two hands");
     }
     assert!(matches!(add(FULL, "zoe"), Err(DraftError::NoPerson(_))));
 }
@@ -207,16 +164,9 @@ fn a_credential_is_added_to_its_person_and_nothing_else_changes() {
 #[test]
 fn a_key_that_is_new_to_its_holder_has_a_check_code() {
     let old = parse(FULL);
-    let new = FULL
-        .replace("\"bob\"", "\"rob\"")
-        .replace("\"yubikey\"", "\"token\"");
+    let new = FULL.replace("\"bob\"", "\"rob\"").replace("\"yubikey\"", "\"token\"");
     let found = cautions(Some(&old), &parse(&new), None);
-    let keys = Vec::from_iter(
-        found
-            .new_keys
-            .iter()
-            .map(|key| (&*key.name, &*key.check_code)),
-    );
+    let keys = Vec::from_iter(found.new_keys.iter().map(|key| (&*key.name, &*key.check_code)));
     // By Python's hashlib.
     assert_eq!(keys, [("rob/laptop", "9571 2AF8 832D 1E35 3143")]);
     assert!(found.reinstated.is_empty());
@@ -240,16 +190,9 @@ fn keepers_are_to_change_one_at_a_time() {
         ("nodes = [1, 2, 3, 4, 5]", true),
         ("", true),
     ] {
-        let (one, other) = (
-            parse(FULL),
-            parse(&FULL.replace("nodes = [1, 2, 3]", nodes)),
-        );
+        let (one, other) = (parse(FULL), parse(&FULL.replace("nodes = [1, 2, 3]", nodes)));
         for (old, new) in [(&one, &other), (&other, &one)] {
-            assert_eq!(
-                cautions(Some(old), new, None).several_keepers_change,
-                several,
-                "{nodes}"
-            );
+            assert_eq!(cautions(Some(old), new, None).several_keepers_change, several, "{nodes}");
         }
     }
 }
@@ -262,9 +205,7 @@ fn two_chains(more: &str) -> String {
         )
     };
     let parts = [
-        wallet()
-            .replace("hot-sol", "eth")
-            .replace("solana:devnet", "ethereum:1"),
+        wallet().replace("hot-sol", "eth").replace("solana:devnet", "ethereum:1"),
         address("desk", place(1), LISTED),
         ethereum_entry("exchange", 1),
         rule("hot-sol"),
@@ -293,10 +234,7 @@ fn a_new_address_is_the_only_reason_and_names_no_rule() {
 #[test]
 fn a_removed_address_names_only_rules_of_its_chain() {
     let open = "[[rule]]\nid = 'open'\neffect = 'allow'\nmatch = { wallet = 'hot-sol' }\n";
-    let (desk, exchange) = (
-        address("desk", place(1), LISTED),
-        ethereum_entry("exchange", 1),
-    );
+    let (desk, exchange) = (address("desk", place(1), LISTED), ethereum_entry("exchange", 1));
     let unnamed =
         "an allow-list entry is removed or narrowed while a rule allows unlisted addresses";
     let named = "rule hot-sol: fewer approvals of group treasury are asked";

@@ -27,13 +27,7 @@ fn asked(intent: &SignedIntent) -> String {
     let intent = intent.intent();
     question(
         intent,
-        &decode(
-            Chain::SolanaDevnet,
-            &intent.raw_tx,
-            &root(wallet_key()),
-            &[],
-        )
-        .unwrap(),
+        &decode(Chain::SolanaDevnet, &intent.raw_tx, &root(wallet_key()), &[]).unwrap(),
     )
 }
 
@@ -51,11 +45,7 @@ fn envelope(policy: &Installed, intent: &SignedIntent, said: &Said) -> SignedSta
 
 fn says(policy: &Installed, intent: &SignedIntent, answer: Answer) -> SignedStatement {
     let signature = signature(answer.as_str(), &asked(intent));
-    envelope(
-        policy,
-        intent,
-        &Said::new(answer, " score 9\u{e9}\n", signature),
-    )
+    envelope(policy, intent, &Said::new(answer, " score 9\u{e9}\n", signature))
 }
 
 /// The verdict when the gate's time is over.
@@ -84,21 +74,14 @@ fn the_question_is_json_in_one_spelling() {
 fn a_request_goes_on_waits_for_people_or_ends_as_the_gate_says() {
     let policy = installed(&gated("refuse"));
     let (case, intent) = (Case::new(&policy), pay(place(1), 1));
-    let Verdict::Needs(waits) = case.decide(&intent, &[]) else {
-        panic!("no wait")
-    };
+    let Verdict::Needs(waits) = case.decide(&intent, &[]) else { panic!("no wait") };
     assert_eq!(waits.not_before_ms, NOW + 5_000);
     let [go, ask, refuse] =
         [Answer::Go, Answer::Ask, Answer::Refuse].map(|answer| says(&policy, &intent, answer));
-    assert!(is_approved(
-        &case.decide(&intent, core::slice::from_ref(&go))
-    ));
+    assert!(is_approved(&case.decide(&intent, core::slice::from_ref(&go))));
 
     let waits = sentences(&case.decide(&intent, core::slice::from_ref(&ask)));
-    assert!(
-        waits[0].contains("needs 1 more of risk (dave)"),
-        "{waits:?}"
-    );
+    assert!(waits[0].contains("needs 1 more of risk (dave)"), "{waits:?}");
     assert!(waits[1].contains("said ask: \"score 9?\""), "{waits:?}");
     let dave = approve(&intent, &policy, "dave");
     assert!(is_approved(&case.decide(&intent, &[ask, dave.clone()])));
@@ -150,10 +133,9 @@ fn a_new_key_or_name_of_the_gate_turns_no_objection_into_a_go() {
     let (text, intent) = (gated("go"), pay(place(1), 1));
     let before = installed(&text);
     let key = |name| hex::encode(public(name, "key"));
-    for changed in [
-        text.replace(&key("risk-1"), &key("risk-2")),
-        text.replace("\"risk-1\"", "\"risk-2\""),
-    ] {
+    for changed in
+        [text.replace(&key("risk-1"), &key("risk-2")), text.replace("\"risk-1\"", "\"risk-2\"")]
+    {
         let after = installed(&changed);
         let go = says(&before, &intent, Answer::Go);
         assert!(is_approved(&late(&after, &intent, &[go])));
@@ -185,13 +167,7 @@ fn a_voter_cannot_speak_as_an_earlier_gate() {
 fn a_suspended_gate_lets_nothing_go_on_and_still_refuses() {
     let held = book(&gated("ask")).with(suspension("risk-1", "key", "erin"), at(NOW));
     let (held, intent) = (held.unwrap(), pay(place(1), 1));
-    let verdict = |answer| {
-        late(
-            policy(&held),
-            &intent,
-            &[says(policy(&held), &intent, answer)],
-        )
-    };
+    let verdict = |answer| late(policy(&held), &intent, &[says(policy(&held), &intent, answer)]);
     assert_eq!(needs(&verdict(Answer::Go)), [Code::ApprovalsMissing; 2]);
     assert_eq!(denied(&verdict(Answer::Refuse)), [Code::DeniedByRule]);
 }
@@ -216,10 +192,7 @@ fn a_gate_may_come_and_hold_more_back_as_a_tightening() {
     for (wrong, why) in [
         (gated("maybe"), "silence must be"),
         (ask.replace("\"5s\"", "\"6m\""), "timeout must be"),
-        (
-            ask.replace("group = \"risk\"", "group = \"x\""),
-            "nobody is in group x",
-        ),
+        (ask.replace("group = \"risk\"", "group = \"x\""), "nobody is in group x"),
         (ask.replace("\"risk-1\"", "\"alice\""), "already taken"),
         (ask.clone() + "wallet = \"cold\"\n", "no wallet cold"),
     ] {

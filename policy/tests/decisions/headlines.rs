@@ -20,9 +20,7 @@ const DATA: &str = "with data that a recipient may act on";
 
 fn on_ethereum(intent: &Intent) -> Vec<String> {
     let document = parse(&ethereum(&token("USDC", 6)));
-    Lines::new(&document, intent, &decoded(intent, &keys()))
-        .headlines()
-        .to_vec()
+    Lines::new(&document, intent, &decoded(intent, &keys())).headlines().to_vec()
 }
 
 /// Typed data of the vectors, with one field replaced.
@@ -41,26 +39,13 @@ fn typed(name: &str, field: &str, value: Value) -> Vec<String> {
 fn safe_batch(contract: [u8; 20], functions: [&str; 2]) -> Vec<String> {
     let calls = functions.map(|name| {
         let hash = keccak256(format!("{name}(address,uint256)"));
-        [
-            &[0][..],
-            &contract,
-            &number(0),
-            &number(68),
-            &hash[..4],
-            &word(DESK),
-            &number(0),
-        ]
-        .concat()
+        [&[0][..], &contract, &number(0), &number(68), &hash[..4], &word(DESK), &number(0)].concat()
     });
     let mut packed = calls.concat();
     let head = [number(32), number(packed.len() as u64)].concat();
     packed.resize(packed.len().next_multiple_of(32), 0);
     let data = [&keccak256("multiSend(bytes)")[..4], &head, &packed].concat();
-    typed(
-        "safe_batch",
-        "data",
-        json!(format!("0x{}", hex::encode(data))),
-    )
+    typed("safe_batch", "data", json!(format!("0x{}", hex::encode(data))))
 }
 
 fn me() -> Address {
@@ -123,25 +108,15 @@ fn the_number_of_an_unnamed_token_may_be_an_item() {
 
 #[test]
 fn data_for_a_recipient_is_in_the_first_headline() {
-    let output = |script, satoshi| Output {
-        script,
-        satoshi,
-        hint: None,
-    };
+    let output = |script, satoshi| Output { script, satoshi, hint: None };
     for (payments, before) in [(1, UNLISTED), (2, "2 not on the allow-list")] {
         let mut case = psbt::Case::new(Scheme::Bip340);
         case.inputs[0].satoshi = 20_000;
-        case.outputs = (0..payments)
-            .map(|seed| output(stranger(seed), 9_000))
-            .collect();
-        case.outputs
-            .push(output(ScriptBuf::new_op_return(b"hi"), 0));
+        case.outputs = (0..payments).map(|seed| output(stranger(seed), 9_000)).collect();
+        case.outputs.push(output(ScriptBuf::new_op_return(b"hi"), 0));
         let read = decode(psbt::CHAIN, &case.maps(2).write(), &case.keys, &case.base).unwrap();
         let lines = fitting(psbt::CHAIN, &read);
-        assert!(
-            lines.headlines()[0].ends_with(&format!("{before}; {DATA}")),
-            "{lines:?}"
-        );
+        assert!(lines.headlines()[0].ends_with(&format!("{before}; {DATA}")), "{lines:?}");
     }
     let nothing = Instruction::transfer(me(), me(), 0);
     assert_eq!(
@@ -154,13 +129,7 @@ fn data_for_a_recipient_is_in_the_first_headline() {
 fn decimals_that_the_transaction_contradicts_are_not_used() {
     let (to, mint) = (place(1), place(9));
     let pay = |mint, decimals| {
-        let accounts = TokenTransfer {
-            from: place(8),
-            mint,
-            to,
-            authority: me(),
-            decimals,
-        };
+        let accounts = TokenTransfer { from: place(8), mint, to, authority: me(), decimals };
         Instruction::token_transfer(&accounts, 25_000_000_000)
     };
     assert_eq!(
@@ -190,10 +159,7 @@ fn what_older_accounts_hold_is_not_summed_up_as_nothing() {
     let delegate = |stake| Instruction {
         program: Address::parse("Stake11111111111111111111111111111111111111").unwrap(),
         accounts: [stake, vote, me()]
-            .map(|address| Account {
-                address,
-                writable: address == stake,
-            })
+            .map(|address| Account { address, writable: address == stake })
             .to_vec(),
         data: vec![2, 0, 0, 0],
     };
@@ -209,11 +175,7 @@ fn what_older_accounts_hold_is_not_summed_up_as_nothing() {
     let [create, initialize] = Instruction::create_nonce_account(me(), "a", SOL).unwrap();
     let new = build::nonce_account(me(), "a").unwrap();
     assert_eq!(
-        solana(&[
-            create,
-            initialize,
-            Instruction::withdraw_nonce(first, me(), me(), SOL)
-        ]),
+        solana(&[create, initialize, Instruction::withdraw_nonce(first, me(), me(), SOL)]),
         [
             "2 movements, in all 1 SOL and amounts not stated here; 2 within the wallet".to_owned(),
             format!("1 SOL into the wallet's own account {new}"),
@@ -234,9 +196,6 @@ fn new_stake_has_its_amount() {
     let lines = Lines::new(&parse(&document("")), signed.intent(), &transaction);
     assert_eq!(
         lines.headlines(),
-        [format!(
-            "1 SOL of stake delegated to {}, {UNLISTED}",
-            place(1)
-        )]
+        [format!("1 SOL of stake delegated to {}, {UNLISTED}", place(1))]
     );
 }

@@ -19,10 +19,7 @@ fn rule(limits: &str) -> String {
 
 /// A payment that differs from others of the same amount.
 fn payment(n: u8, to: u8, lamports: u64) -> SignedIntent {
-    submit(intent_of(
-        message(&[(place(to), lamports)], &[], n),
-        "svc:payout",
-    ))
+    submit(intent_of(message(&[(place(to), lamports)], &[], n), "svc:payout"))
 }
 
 #[test]
@@ -47,9 +44,7 @@ fn a86_fifty_requests_of_six_tenths_pass_once() {
         format!("{{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"{SOL}\" }}");
     let policy = installed(&document(&rule(&limit)));
     let mut case = Case::new(&policy);
-    let passed = (0..50)
-        .filter(|n| case.spend(&payment(*n, *n, SOL / 10 * 6), &[]))
-        .count();
+    let passed = (0..50).filter(|n| case.spend(&payment(*n, *n, SOL / 10 * 6), &[])).count();
     assert_eq!(passed, 1);
 }
 
@@ -60,9 +55,7 @@ fn a87_splitting_into_ten_does_not_help() {
     let policy = installed(&document(&rule(&limit)));
     // In ten requests: the fees leave no room for the tenth.
     let mut case = Case::new(&policy);
-    let passed = (0..10)
-        .filter(|n| case.spend(&payment(*n, *n, SOL / 10), &[]))
-        .count();
+    let passed = (0..10).filter(|n| case.spend(&payment(*n, *n, SOL / 10), &[])).count();
     assert_eq!(passed, 9);
     let verdict = case.decide(&payment(99, 1, SOL / 10), &[]);
     assert_eq!(denied(&verdict), [Code::Limit]);
@@ -73,10 +66,7 @@ fn a87_splitting_into_ten_does_not_help() {
     // In ten transfers of one transaction.
     let ten: Vec<_> = (0..10).map(|n| (place(n + 1), SOL / 10)).collect();
     let at_once = submit(intent_of(message(&ten, &[], 3), "svc:payout"));
-    assert_eq!(
-        denied(&Case::new(&policy).decide(&at_once, &[])),
-        [Code::Limit]
-    );
+    assert_eq!(denied(&Case::new(&policy).decide(&at_once, &[])), [Code::Limit]);
 }
 
 #[test]
@@ -107,9 +97,7 @@ fn a87_requests_around_the_edge_of_a_window() {
     let verdict = case.decide(&second, &[]);
     // The refusal names the instant from which it would pass, and that is exact.
     let unlocks = NOW + day.as_ms() + bucket_ms(day);
-    let Verdict::Denied(denial) = &verdict else {
-        panic!()
-    };
+    let Verdict::Denied(denial) = &verdict else { panic!() };
     let remedy = denial.reasons[0].remedy.clone().unwrap();
     assert_eq!(
         remedy,
@@ -129,12 +117,7 @@ fn a87_requests_around_the_edge_of_a_window() {
         (unlocks, true),
     ] {
         case.now_ms = at;
-        assert_eq!(
-            is_approved(&case.decide(&second, &[])),
-            passes,
-            "{}",
-            at - NOW
-        );
+        assert_eq!(is_approved(&case.decide(&second, &[])), passes, "{}", at - NOW);
     }
     assert!(window_start(unlocks, day) > NOW);
 }
@@ -154,13 +137,8 @@ fn a87_destination_and_asset_limits_count_on_their_own() {
     assert_eq!(denied(&verdict), [Code::Limit]);
     assert!(sentences(&verdict)[0].contains(&format!("destination {}", place(1))));
     // Another destination has its own, and the asset's total is shared.
-    assert_eq!(
-        denied(&case.decide(&payment(3, 2, SOL), &[])),
-        [Code::Limit]
-    );
-    assert!(is_approved(
-        &case.decide(&payment(4, 2, SOL - 2 * FEE), &[])
-    ));
+    assert_eq!(denied(&case.decide(&payment(3, 2, SOL), &[])), [Code::Limit]);
+    assert!(is_approved(&case.decide(&payment(4, 2, SOL - 2 * FEE), &[])));
     // Two transfers to one destination within one transaction add up.
     let twice = submit(intent_of(
         message(&[(place(2), SOL / 2), (place(2), SOL / 2 + 1)], &[], 9),
@@ -171,13 +149,9 @@ fn a87_destination_and_asset_limits_count_on_their_own() {
 
 #[test]
 fn a_count_limit_counts_requests() {
-    let policy = installed(&document(&rule(
-        "{ scope = \"wallet\", window = \"1h\", count = 3 }",
-    )));
+    let policy = installed(&document(&rule("{ scope = \"wallet\", window = \"1h\", count = 3 }")));
     let mut case = Case::new(&policy);
-    let passed = (1..=10)
-        .filter(|n| case.spend(&payment(*n, 1, 1), &[]))
-        .count();
+    let passed = (1..=10).filter(|n| case.spend(&payment(*n, 1, 1), &[])).count();
     assert_eq!(passed, 3);
     // The same request again is not a fourth one.
     assert!(is_approved(&case.decide(&payment(1, 1, 1), &[])));
@@ -240,16 +214,10 @@ fn a_share_is_of_windows_and_not_of_single_transactions() {
     assert!(case.spend(&payment(1, 1, SOL - FEE), &[]));
     assert!(case.spend(&payment(2, 1, SOL - FEE), &[]));
     // Two of four by the share, and two SOL of three.
-    assert_eq!(
-        denied(&case.decide(&payment(3, 1, 1), &[])),
-        [Code::Limit, Code::Limit]
-    );
+    assert_eq!(denied(&case.decide(&payment(3, 1, 1), &[])), [Code::Limit, Code::Limit]);
     assert_eq!(Fraction::new(3, 2), None);
     assert_eq!(Fraction::new(0, 0), None);
-    assert_eq!(
-        Fraction::new(2, 3).unwrap().of(Amount::from_u64(100)),
-        Amount::from_u64(66)
-    );
+    assert_eq!(Fraction::new(2, 3).unwrap().of(Amount::from_u64(100)), Amount::from_u64(66));
 }
 
 /// A message of the wallet with this key: a token transfer, paid in lamports.
@@ -262,13 +230,8 @@ fn token_message(mint: u8, to: u8, amount: u64) -> Vec<u8> {
         authority: wallet,
         decimals: 6,
     };
-    build::message(
-        wallet,
-        &[Instruction::token_transfer(&token, amount)],
-        [4; 32],
-        Version::V0,
-    )
-    .unwrap()
+    build::message(wallet, &[Instruction::token_transfer(&token, amount)], [4; 32], Version::V0)
+        .unwrap()
 }
 
 #[test]
@@ -278,19 +241,18 @@ fn a87_each_asset_has_its_own_limit_and_a_token_transfer_still_costs_its_fee() {
         "[[rule]]\nid = \"tokens\"\neffect = \"allow\"\nmatch = {{ asset = \"{mint}\" }}\nlimits = [{{ scope = \"wallet\", window = \"24h\", asset = \"{mint}\", max = \"1000\" }}, {{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"{}\" }}]\n",
         3 * FEE - 1
     );
-    let text = document(&rules).replace(
-        "kinds = [\"transfer\"]",
-        "kinds = [\"transfer\", \"spl_transfer\"]",
-    );
+    let text = document(&rules)
+        .replace("kinds = [\"transfer\"]", "kinds = [\"transfer\", \"spl_transfer\"]");
     let policy = installed(&text);
     let mut case = Case::new(&policy);
     let pay = |mint, to, amount| submit(intent_of(token_message(mint, to, amount), "svc:payout"));
     assert!(case.spend(&pay(60, 1, 600), &[]));
     let verdict = case.decide(&pay(60, 2, 401), &[]);
     assert_eq!(denied(&verdict), [Code::Limit]);
-    assert!(sentences(&verdict)[0].contains(&format!(
-        "wallet hot-sol for {mint} has 400 left; this asks 401"
-    )));
+    assert!(
+        sentences(&verdict)[0]
+            .contains(&format!("wallet hot-sol for {mint} has 400 left; this asks 401"))
+    );
     assert!(case.spend(&pay(60, 2, 399), &[]));
     // One token would be left, but the third fee passes the limit on lamports.
     let verdict = case.decide(&pay(60, 3, 1), &[]);
@@ -327,13 +289,7 @@ fn a87_an_asset_limit_spans_all_wallets_and_a_destination_limit_too() {
             ledger: &case.ledger.view(intent.digest()),
             share_of_limit: Fraction::WHOLE,
         };
-        let verdict = evaluate(
-            &policy,
-            &root(*warm.solana().unwrap()),
-            &intent,
-            &[],
-            &facts,
-        );
+        let verdict = evaluate(&policy, &root(*warm.solana().unwrap()), &intent, &[], &facts);
         assert_eq!(denied(&verdict), [Code::Limit], "{scope}");
     }
 }
@@ -354,29 +310,14 @@ fn amounts_at_the_end_of_256_bits_neither_wrap_nor_pass() {
         asset: Asset::Native,
         amount,
     };
-    let nearly = Amount::MAX
-        .checked_sub(Amount::from_u64(SOL + FEE))
-        .unwrap();
-    case.ledger.record(
-        [1; 32],
-        Entry {
-            at_ms: NOW,
-            raw_digest: [1; 32],
-            debits: vec![debit(nearly)],
-        },
-    );
+    let nearly = Amount::MAX.checked_sub(Amount::from_u64(SOL + FEE)).unwrap();
+    case.ledger
+        .record([1; 32], Entry { at_ms: NOW, raw_digest: [1; 32], debits: vec![debit(nearly)] });
     assert!(is_approved(&case.decide(&pay(place(1), SOL), &[])));
-    assert_eq!(
-        denied(&case.decide(&pay(place(1), SOL + 1), &[])),
-        [Code::Limit]
-    );
+    assert_eq!(denied(&case.decide(&pay(place(1), SOL + 1), &[])), [Code::Limit]);
     case.ledger.record(
         [2; 32],
-        Entry {
-            at_ms: NOW,
-            raw_digest: [2; 32],
-            debits: vec![debit(Amount::MAX)],
-        },
+        Entry { at_ms: NOW, raw_digest: [2; 32], debits: vec![debit(Amount::MAX)] },
     );
     assert_eq!(denied(&case.decide(&pay(place(1), 1), &[])), [Code::Limit]);
 }
@@ -385,10 +326,8 @@ fn amounts_at_the_end_of_256_bits_neither_wrap_nor_pass() {
 fn a_place_on_the_allow_list_takes_only_the_assets_listed_for_it() {
     let rules = "[[rule]]\nid = \"list\"\neffect = \"allow\"\nmatch = { to = \"allowlist\" }\n";
     let entry = address("native only", place(1), "2026-11-20T00:00:00Z");
-    let text = document(&format!("{entry}{rules}")).replace(
-        "kinds = [\"transfer\"]",
-        "kinds = [\"transfer\", \"spl_transfer\"]",
-    );
+    let text = document(&format!("{entry}{rules}"))
+        .replace("kinds = [\"transfer\"]", "kinds = [\"transfer\", \"spl_transfer\"]");
     let policy = installed(&text);
     let case = Case::new(&policy);
     assert!(is_approved(&case.decide(&pay(place(1), 1), &[])));

@@ -148,9 +148,7 @@ fn a_limit_of_a_wider_rule_is_a_limit() {
         ))
     };
     assert_eq!(
-        said(&narrow(
-            "initiator = \"svc:payout\", asset = \"native\", amount_over = \"5\""
-        )),
+        said(&narrow("initiator = \"svc:payout\", asset = \"native\", amount_over = \"5\"")),
         []
     );
     let anybody = said(&narrow("asset = \"native\", amount_over = \"5\""));
@@ -216,11 +214,7 @@ fn one_number_for_two_coins_is_written_as_both() {
     let both = GOOD
         .replace("wallet = \"hot-sol\"", "wallet = [\"hot-sol\", \"eth\"]")
         .replace("1000", "50000000000");
-    let shares = about(
-        &document(&format!("{ether}{both}")),
-        (2, 2),
-        Lint::NodeShare,
-    );
+    let shares = about(&document(&format!("{ether}{both}")), (2, 2), Lint::NodeShare);
     assert!(
         shares[0].starts_with(
             "rule pay: 1d wallet limit of 50000000000 base units (50 SOL, 0.00000005 ETH), kept by 2 nodes"

@@ -50,11 +50,7 @@ fn judged(
     raw_tx: Vec<u8>,
 ) -> Outline {
     let document = parse(text);
-    let (_, found) = document
-        .wallets()
-        .iter()
-        .find(|(id, _)| id.as_str() == wallet)
-        .unwrap();
+    let (_, found) = document.wallets().iter().find(|(id, _)| id.as_str() == wallet).unwrap();
     let intent = submit(Intent {
         wallet: wallet.to_owned(),
         chain: found.chain.to_string(),
@@ -80,10 +76,7 @@ fn judged(
 fn exchange(text: &str, chain: &str) -> Address {
     let document = parse(text);
     let mut entries = document.addresses().iter();
-    entries
-        .find(|entry| entry.chain.to_string() == chain)
-        .unwrap()
-        .to
+    entries.find(|entry| entry.chain.to_string() == chain).unwrap().to
 }
 
 /// The row of the manual about a payment names the rule that let it through, and no other one did.
@@ -103,10 +96,7 @@ fn assert_row(payment: &str, outline: &Outline) {
 #[test]
 fn solana() {
     let text = example();
-    let (me, to) = (
-        Address::from_bytes(wallet_key()),
-        exchange(&text, "solana:mainnet"),
-    );
+    let (me, to) = (Address::from_bytes(wallet_key()), exchange(&text, "solana:mainnet"));
     let keys = root(wallet_key());
     let judge = |instructions: &[Instruction]| {
         let message = build::message(me, instructions, [4; 32], Version::V0).unwrap();
@@ -116,13 +106,8 @@ fn solana() {
 
     let mint = Address::parse(USDC).unwrap();
     let account = |owner| associated_token_account(&owner, &mint, TokenProgram::Token).unwrap();
-    let token = TokenTransfer {
-        from: account(me),
-        mint,
-        to: account(to),
-        authority: me,
-        decimals: 6,
-    };
+    let token =
+        TokenTransfer { from: account(me), mint, to: account(to), authority: me, decimals: 6 };
     let open = Instruction::open_token_account(me, to, mint, TokenProgram::Token).unwrap();
     let paid = judge(&[open, Instruction::token_transfer(&token, 2_500_000)]);
     assert_eq!(paid.transaction.rent.to_string(), "2039280");
@@ -135,20 +120,12 @@ fn solana() {
     // As web3.js makes it, with the wallet and the validator of its corpus.
     let corpus: Value = serde_json::from_str(include_str!("../data/solana/programs.json")).unwrap();
     let cases = corpus["good"].as_array().unwrap();
-    let stake = cases
-        .iter()
-        .find(|case| case["name"] == "stake, v0")
-        .unwrap();
+    let stake = cases.iter().find(|case| case["name"] == "stake, v0").unwrap();
     let bytes = |value: &Value| hex::decode(value.as_str().unwrap()).unwrap();
     let keys = root(bytes(&corpus["wallet"]).try_into().unwrap());
     let validator = stake["expected"]["transfers"][0][3].as_str().unwrap();
     let text = text.replace("ExampLeVaLidator1111111111111111111111111111", validator);
-    let staked = judged(
-        &text,
-        ("sol", "svc:payout"),
-        &keys,
-        bytes(&stake["message"]),
-    );
+    let staked = judged(&text, ("sol", "svc:payout"), &keys, bytes(&stake["message"]));
     assert_row("a stake", &staked);
 }
 
@@ -158,11 +135,7 @@ fn bitcoin() {
     let Address::Bitcoin(to) = exchange(&text, "bitcoin:mainnet") else {
         panic!("a bitcoin address");
     };
-    let output = |satoshi, script| psbt::Output {
-        script,
-        satoshi,
-        hint: None,
-    };
+    let output = |satoshi, script| psbt::Output { script, satoshi, hint: None };
     // The wallet of the example is at m/1.
     let mut case = Psbt::new(Scheme::Ecdsa);
     case.base = vec![1];
@@ -196,10 +169,7 @@ fn ethereum() {
     };
     // The point of the secret key 1.
     let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
-    let keys = Child(RootKey {
-        scheme: Scheme::Ecdsa,
-        public_key: hex::decode(point).unwrap(),
-    });
+    let keys = Child(RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() });
     let judge = |contract: [u8; 20], value: U256, data: Vec<u8>| {
         let transaction = TxEip1559 {
             chain_id: 1,
@@ -212,12 +182,7 @@ fn ethereum() {
             input: data.into(),
             ..TxEip1559::default()
         };
-        judged(
-            &text,
-            ("eth", "svc:payout"),
-            &keys,
-            transaction.encoded_for_signing(),
-        )
+        judged(&text, ("eth", "svc:payout"), &keys, transaction.encoded_for_signing())
     };
     let Asset::Erc20(usdc) =
         Asset::parse("erc20:0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48").unwrap()

@@ -26,10 +26,7 @@ const FEE: u64 = 1_000_000;
 pub(crate) fn keys() -> RootKey {
     // The point of the secret key 1.
     let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
-    RootKey {
-        scheme: Scheme::Ecdsa,
-        public_key: hex::decode(point).unwrap(),
-    }
+    RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() }
 }
 
 pub(crate) fn text_with(kinds: &str, rules: &str) -> String {
@@ -104,24 +101,16 @@ fn a_text_is_signed_where_a_rule_names_the_kind() {
     let denies = format!(
         "{named}[[rule]]\nid = \"no\"\neffect = \"deny\"\nmatch = {{ wallet = \"eth\" }}\n"
     );
-    assert_eq!(
-        denied(&decide(&with(&denies), &proof)),
-        [Code::DeniedByRule]
-    );
+    assert_eq!(denied(&decide(&with(&denies), &proof)), [Code::DeniedByRule]);
 }
 
 #[test]
 fn a96_a_message_may_be_asked_for_again_and_a_transaction_may_not() {
-    let policy = with(&allow(
-        "wallet = \"eth\", kind = [\"message\", \"transfer\"]",
-    ));
+    let policy = with(&allow("wallet = \"eth\", kind = [\"message\", \"transfer\"]"));
     let raw = from_text(Family::Ethereum, "Sign in");
     let mut case = Case::new(&policy);
     for name in ["first", "second"] {
-        assert!(
-            case.spend_with(&keys(), &ask(raw.clone(), name), &[]),
-            "{name}"
-        );
+        assert!(case.spend_with(&keys(), &ask(raw.clone(), name), &[]), "{name}");
     }
     let payment = TxEip1559 {
         chain_id: 1,
@@ -148,10 +137,7 @@ fn typed_data_is_signed_where_a_rule_names_contract_and_type() {
     );
     let named = format!("contract = \"{MAIL}\", type = \"Mail\"");
     assert!(is_approved(&decide(&with(&allow(&named)), &mail)));
-    assert!(is_approved(&decide(
-        &with(&allow(&format!("{named}, kind = \"typed_data\""))),
-        &mail
-    )));
+    assert!(is_approved(&decide(&with(&allow(&format!("{named}, kind = \"typed_data\""))), &mail)));
     for other in [
         format!("contract = \"{TOKEN}\", type = \"Mail\""),
         format!("contract = \"{MAIL}\", type = \"Letter\""),
@@ -162,10 +148,7 @@ fn typed_data_is_signed_where_a_rule_names_contract_and_type() {
         assert_eq!(denied(&refused), [Code::NoRule], "{other}");
     }
     // Such a rule is about typed data and nothing else.
-    assert_eq!(
-        denied(&decide(&with(&allow(&named)), &text("Mail"))),
-        [Code::NoRule]
-    );
+    assert_eq!(denied(&decide(&with(&allow(&named)), &text("Mail"))), [Code::NoRule]);
     let deny = format!(
         "{}[[rule]]\nid = \"no\"\neffect = \"deny\"\nmatch = {{ {named} }}\n",
         allow(&named)
@@ -182,9 +165,7 @@ fn fields_are_held_to_what_the_rule_says() {
                 json!([{"name": "from", "type": "Person"}, {"name": "lots", "type": "Lot[]"}]);
             data["types"]["Lot"] =
                 json!([{"name": "amount", "type": "int64"}, {"name": "to", "type": "address"}]);
-            let lots = amounts
-                .iter()
-                .map(|amount| json!({"amount": amount.to_string(), "to": to}));
+            let lots = amounts.iter().map(|amount| json!({"amount": amount.to_string(), "to": to}));
             let message = data["message"].as_object_mut().unwrap();
             message.insert("lots".to_owned(), lots.collect());
             message.retain(|name, _| name == "from" || name == "lots");
@@ -194,15 +175,11 @@ fn fields_are_held_to_what_the_rule_says() {
         "{{ \"from.name\" = [\"Cow\", \"Bob\"], \"lots.amount\" = {{ max = \"100\" }}, \"lots.to\" = \"{}\" }}",
         Address::Ethereum(DESK)
     );
-    let policy = with(&allow(&format!(
-        "contract = \"{MAIL}\", type = \"Mail\", fields = {fields}"
-    )));
+    let policy =
+        with(&allow(&format!("contract = \"{MAIL}\", type = \"Mail\", fields = {fields}")));
     let desk = Address::Ethereum(DESK).to_string();
     assert!(is_approved(&decide(&policy, &order(&[100, 1], &desk))));
-    assert!(is_approved(&decide(
-        &policy,
-        &order(&[100], &desk.to_lowercase())
-    )));
+    assert!(is_approved(&decide(&policy, &order(&[100], &desk.to_lowercase()))));
     for refused in [
         order(&[1, 101], &desk),
         order(&[1], TOKEN),
@@ -222,10 +199,7 @@ fn a102_a_permit_uses_the_limit_up_like_an_approval() {
         allow(&format!("wallet = \"eth\", asset = \"{asset}\""))
     ));
     let approve = |amount: u64| {
-        let words = [
-            EthereumAddress::from(DESK).into_word().0,
-            U256::from(amount).to_be_bytes(),
-        ];
+        let words = [EthereumAddress::from(DESK).into_word().0, U256::from(amount).to_be_bytes()];
         let data = [&keccak256("approve(address,uint256)")[..4], &words.concat()].concat();
         let transaction = TxEip1559 {
             chain_id: 1,
@@ -258,10 +232,7 @@ fn a_safes_transaction_needs_what_it_would_need_from_the_wallet() {
     };
     let desk = Address::Ethereum(DESK).to_string();
     let limit = "limits = [{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"1500000000000000000\" }]\n";
-    let listed = with(&format!(
-        "{}{limit}",
-        allow("wallet = \"eth\", to = \"allowlist\"")
-    ));
+    let listed = with(&format!("{}{limit}", allow("wallet = \"eth\", to = \"allowlist\"")));
     assert_eq!(denied(&decide(&listed, &pay(TOKEN, "0x"))), [Code::NoRule]);
     let mut case = Case::new(&listed);
     assert!(case.spend_with(&keys(), &pay(&desk, "0x"), &[]));
@@ -269,32 +240,19 @@ fn a_safes_transaction_needs_what_it_would_need_from_the_wallet() {
         all["message"]["to"] = json!(desk);
         all["message"]["nonce"] = json!("8");
     });
-    assert_eq!(
-        denied(&case.decide_with(&keys(), &next, &[])),
-        [Code::Limit]
-    );
+    assert_eq!(denied(&case.decide_with(&keys(), &next, &[])), [Code::Limit]);
 
     // For one Safe alone.
     let one = |safe: &str| {
-        with(&allow(&format!(
-            "contract = \"{safe}\", type = \"SafeTx\", to = \"allowlist\""
-        )))
+        with(&allow(&format!("contract = \"{safe}\", type = \"SafeTx\", to = \"allowlist\"")))
     };
     assert!(is_approved(&decide(&one(SAFE), &pay(&desk, "0x"))));
-    assert_eq!(
-        denied(&decide(&one(MAIL), &pay(&desk, "0x"))),
-        [Code::NoRule]
-    );
-    assert_eq!(
-        denied(&decide(&one(SAFE), &pay(TOKEN, "0x"))),
-        [Code::NoRule]
-    );
+    assert_eq!(denied(&decide(&one(MAIL), &pay(&desk, "0x"))), [Code::NoRule]);
+    assert_eq!(denied(&decide(&one(SAFE), &pay(TOKEN, "0x"))), [Code::NoRule]);
     // A call of unknown effect needs the rule that it needs from everybody.
     let call = pay(&desk, "0x01020304");
     assert_eq!(denied(&decide(&one(SAFE), &call)), [Code::NoRule]);
-    let named = with(&allow(&format!(
-        "contract = \"{desk}\", selector = \"0x01020304\""
-    )));
+    let named = with(&allow(&format!("contract = \"{desk}\", selector = \"0x01020304\"")));
     assert!(is_approved(&decide(&named, &call)));
 }
 
@@ -313,10 +271,7 @@ fn a_rule_for_messages_is_a_loosening_and_less_of_it_a_tightening() {
         (&at_most(10), &named),
         (&one_of("\"a\""), &one_of("\"a\", \"b\"")),
         (&one_of("\"a\""), &at_most(1)),
-        (
-            &named,
-            &format!("contract = \"{MAIL}\", type = [\"Mail\", \"Letter\"]"),
-        ),
+        (&named, &format!("contract = \"{MAIL}\", type = [\"Mail\", \"Letter\"]")),
     ] {
         assert_eq!(change(old, new), Change::Loosen, "{old} to {new}");
     }
@@ -356,10 +311,6 @@ fn the_manuals_rules_for_messages_hold() {
     let text = text_with(KINDS, rules);
     let document =
         Document::parse(text.as_bytes()).unwrap_or_else(|error| panic!("{error}\n{text}"));
-    let names: Vec<&str> = document
-        .rules()
-        .iter()
-        .map(|rule| rule.id.as_str())
-        .collect();
+    let names: Vec<&str> = document.rules().iter().map(|rule| rule.id.as_str()).collect();
     assert_eq!(names, ["safe", "permit", "proof"]);
 }

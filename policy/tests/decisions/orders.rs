@@ -26,22 +26,14 @@ fn key_ref() -> KeyRef {
 }
 
 fn seat(index: u16, node: u16) -> Seat {
-    Seat {
-        index,
-        node,
-        id: [u8::try_from(node).unwrap(); 32],
-    }
+    Seat { index, node, id: [u8::try_from(node).unwrap(); 32] }
 }
 
 fn refresh() -> Plan {
     let holders = vec![seat(1, 1), seat(2, 2), seat(3, 3)];
     Plan {
         request: [8; 32],
-        keys: vec![ReshareKey {
-            key: key_ref(),
-            first: 1,
-            last: 3,
-        }],
+        keys: vec![ReshareKey { key: key_ref(), first: 1, last: 3 }],
         members: holders.clone(),
         holders,
         threshold: 2,
@@ -90,11 +82,7 @@ fn text(matter: &Matter) -> String {
 
 /// A document with these lines after those of the governance table.
 fn governed(more: &str) -> String {
-    document_of(
-        1,
-        None,
-        &[GOVERNANCE, more, "\n", &people(), &wallet(), RULE],
-    )
+    document_of(1, None, &[GOVERNANCE, more, "\n", &people(), &wallet(), RULE])
 }
 
 #[test]
@@ -169,23 +157,14 @@ fn a91_words_that_do_not_follow_from_the_fields_are_refused() {
 #[test]
 fn the_other_orders_say_what_they_lead_to() {
     let text = text(&export());
-    assert!(text.contains(&format!(
-        "recipient: {}\nreason: we leave\n",
-        "07".repeat(32)
-    )));
+    assert!(text.contains(&format!("recipient: {}\nreason: we leave\n", "07".repeat(32))));
     assert!(text.contains("line: who has it signs alone, outside of every policy, for ever\n"));
     let other = text.replace(
         &format!("recipient: {}", "07".repeat(32)),
         &format!("recipient: {}", "09".repeat(32)),
     );
-    assert!(
-        Statement::parse(other.as_bytes()).is_err(),
-        "the words name the recipient as well"
-    );
-    assert_eq!(
-        (retire().word(), Matter::Reshare(refresh()).word()),
-        ("retire", "refresh")
-    );
+    assert!(Statement::parse(other.as_bytes()).is_err(), "the words name the recipient as well");
+    assert_eq!((retire().word(), Matter::Reshare(refresh()).word()), ("retire", "refresh"));
 }
 
 #[test]
@@ -198,21 +177,13 @@ fn each_order_takes_its_own_quorum_and_statements_about_one_matter() {
     let mild = Matter::Reshare(refresh());
     assert_eq!(quorum_of(&mild, &["erin"]), Ok(mild.clone()));
     for strong in [Matter::Reshare(reshare()), retire()] {
-        for names in [
-            ["erin", "grace"].as_slice(),
-            &["erin", "erin", "grace"],
-            &["erin", "frank", "alice"],
-        ] {
+        for names in
+            [["erin", "grace"].as_slice(), &["erin", "erin", "grace"], &["erin", "frank", "alice"]]
+        {
             let refused = quorum_of(&strong, names);
-            assert!(
-                matches!(refused, Err(OrderError::Quorum { .. })),
-                "{refused:?}"
-            );
+            assert!(matches!(refused, Err(OrderError::Quorum { .. })), "{refused:?}");
         }
-        assert_eq!(
-            quorum_of(&strong, &["erin", "frank", "grace"]),
-            Ok(strong.clone())
-        );
+        assert_eq!(quorum_of(&strong, &["erin", "frank", "grace"]), Ok(strong.clone()));
     }
     // Statements about other matters add nothing.
     let mut other = reshare();
@@ -229,17 +200,9 @@ fn each_order_takes_its_own_quorum_and_statements_about_one_matter() {
     let late = NOW + 40 * 24 * 3_600_000;
     let old = signed(&mild, &["erin"]);
     assert!(authorise(Some(&document), &cluster(), &old, late).is_err());
+    assert_eq!(authorise(Some(&document), &cluster(), &[], NOW), Err(OrderError::Empty));
     assert_eq!(
-        authorise(Some(&document), &cluster(), &[], NOW),
-        Err(OrderError::Empty)
-    );
-    assert_eq!(
-        authorise(
-            Some(&document),
-            &cluster(),
-            &[freeze("erin", "laptop", NOW)],
-            NOW
-        ),
+        authorise(Some(&document), &cluster(), &[freeze("erin", "laptop", NOW)], NOW),
         Err(OrderError::Empty)
     );
 }
@@ -251,10 +214,7 @@ fn before_the_first_policy_the_governors_decide_and_nobody_exports() {
     assert!(matches!(by(&["erin"]), Err(OrderError::Quorum { .. })));
     assert_eq!(by(&["erin", "grace"]), Ok(matter.clone()));
     let all = signed(&export(), &["erin", "frank", "grace"]);
-    assert_eq!(
-        authorise(None, &cluster(), &all, NOW),
-        Err(OrderError::Never)
-    );
+    assert_eq!(authorise(None, &cluster(), &all, NOW), Err(OrderError::Never));
     assert_eq!(
         authorise(Some(&parse(&governed(""))), &cluster(), &all, NOW),
         Err(OrderError::Never)
@@ -263,9 +223,7 @@ fn before_the_first_policy_the_governors_decide_and_nobody_exports() {
 
 #[test]
 fn an_export_takes_its_clause_and_two_people() {
-    let open = parse(&governed(
-        "export = { quorum = [{ group = \"security\", min = 1 }] }",
-    ));
+    let open = parse(&governed("export = { quorum = [{ group = \"security\", min = 1 }] }"));
     let by = |names: &[&str]| authorise(Some(&open), &cluster(), &signed(&export(), names), NOW);
     let Err(OrderError::Quorum { missing, .. }) = by(&["erin"]) else {
         panic!("one person exports nothing");
@@ -283,11 +241,7 @@ fn whoever_may_order_more_than_before_has_loosened_the_policy() {
     let change = |old: &str, new: &str| {
         let old = governed(old);
         let prev = PolicyHash::of(old.as_bytes());
-        let new = document_of(
-            2,
-            Some(&prev),
-            &[GOVERNANCE, new, "\n", &people(), &wallet(), RULE],
-        );
+        let new = document_of(2, Some(&prev), &[GOVERNANCE, new, "\n", &people(), &wallet(), RULE]);
         classify(&parse(&old), &parse(&new)).loosened
     };
     let (export, reshare) = (
@@ -304,41 +258,19 @@ fn whoever_may_order_more_than_before_has_loosened_the_policy() {
 #[test]
 fn a_refresh_is_due_by_the_shortest_interval_and_only_for_a_while_without_an_order() {
     let every = |period: &str| wallet() + &format!("refresh_every = \"{period}\"\n");
-    let with = |wallet: &str| {
-        parse(&document_of(
-            1,
-            None,
-            &[GOVERNANCE, &people(), wallet, RULE],
-        ))
-    };
-    let key = *with(&wallet())
-        .wallets()
-        .values()
-        .next()
-        .map(|wallet| &wallet.key_id)
-        .unwrap();
+    let with = |wallet: &str| parse(&document_of(1, None, &[GOVERNANCE, &people(), wallet, RULE]));
+    let key = *with(&wallet()).wallets().values().next().map(|wallet| &wallet.key_id).unwrap();
     assert_eq!(refresh_every(&with(&wallet()), &key), None);
-    assert_eq!(
-        standing_refresh(&with(&wallet()), &key, 1, 0, NOW),
-        Err(NotDue::NoInterval)
-    );
+    assert_eq!(standing_refresh(&with(&wallet()), &key, 1, 0, NOW), Err(NotDue::NoInterval));
     let daily = with(&every("1d"));
     let day = 86_400_000;
-    assert_eq!(
-        refresh_every(&daily, &key).map(|period| period.as_ms()),
-        Some(day)
-    );
+    assert_eq!(refresh_every(&daily, &key).map(|period| period.as_ms()), Some(day));
     assert_eq!(refresh_every(&daily, &[1; 32]), None);
     let at = |now_ms| standing_refresh(&daily, &key, 1, NOW, now_ms);
     assert_eq!(at(NOW), Err(NotDue::TooEarly { due_ms: NOW + day }));
     assert!(at(NOW + day - 5 * 60_000 - 1).is_err() && at(NOW + day - 5 * 60_000).is_ok());
     let hard = standing_refresh(&daily, &key, STANDING_ATTEMPTS + 1, NOW, NOW + day);
-    assert_eq!(
-        hard,
-        Err(NotDue::Attempts {
-            attempt: STANDING_ATTEMPTS + 1
-        })
-    );
+    assert_eq!(hard, Err(NotDue::Attempts { attempt: STANDING_ATTEMPTS + 1 }));
     let zero = document_of(1, None, &[GOVERNANCE, &people(), &every("0s"), RULE]);
     assert!(quorate_policy::document::Document::parse(zero.as_bytes()).is_err());
     assert_eq!(classify(&with(&wallet()), &daily).loosened.len(), 1);

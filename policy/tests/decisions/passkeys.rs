@@ -30,10 +30,7 @@ fn group(id: &str, option: &str) -> String {
 }
 
 fn table(id: &str, key: &CredentialKey) -> String {
-    format!(
-        "[[person.credential]]\nid = \"{id}\"\n{}\n",
-        key.toml_pairs().join("\n")
-    )
+    format!("[[person.credential]]\nid = \"{id}\"\n{}\n", key.toml_pairs().join("\n"))
 }
 
 fn laptop(name: &str) -> String {
@@ -55,21 +52,15 @@ fn text(more: &str) -> String {
 fn successor(text: &str) -> String {
     text.replace(
         "version = 1",
-        &format!(
-            "version = 2\nprev_hash = \"{}\"",
-            PolicyHash::of(text.as_bytes())
-        ),
+        &format!("version = 2\nprev_hash = \"{}\"", PolicyHash::of(text.as_bytes())),
     )
 }
 
 fn touch(statement: &Statement, flags: u8) -> SignedStatement {
     let body = statement.render();
     let json = client_data(&signed_hash(&body));
-    let assertion = answer(
-        &statement.common().person,
-        &authenticator_data(RP_ID, flags),
-        json.as_bytes(),
-    );
+    let assertion =
+        answer(&statement.common().person, &authenticator_data(RP_ID, flags), json.as_bytes());
     SignedStatement::with_assertion(body, &assertion.unwrap()).unwrap()
 }
 
@@ -90,9 +81,7 @@ fn consented(text: &str, flags: u8) -> SignedDocument {
 
 fn book(text: &str) -> Book {
     let first = Record::Policy(signed_document(text, &GOVERNORS, NOW));
-    Book::new(cluster())
-        .with(first, Moment::of_wall(NOW))
-        .unwrap()
+    Book::new(cluster()).with(first, Moment::of_wall(NOW)).unwrap()
 }
 
 fn suspend(book: &Book, holder: &str, credential: &str) -> Book {
@@ -101,11 +90,7 @@ fn suspend(book: &Book, holder: &str, credential: &str) -> Book {
         holder: holder.to_owned(),
         suspended: credential.to_owned(),
     });
-    book.with(
-        Record::Order(vec![touch(&order, SYNCED)]),
-        Moment::of_wall(NOW),
-    )
-    .unwrap()
+    book.with(Record::Order(vec![touch(&order, SYNCED)]), Moment::of_wall(NOW)).unwrap()
 }
 
 #[track_caller]
@@ -122,66 +107,33 @@ fn refused(text: &str, expected: &str) {
 #[test]
 fn a_passkey_reads_back_as_it_was_written_and_faults_name_their_key() {
     let id = CredentialId::parse("phone").unwrap();
-    let full = passkey("heidi")
-        .with_credential_id(&[0xff; 1023])
-        .unwrap()
-        .with_synced(true);
-    let text = document(&format!(
-        "[[person]]\nid = \"heidi\"\ncredential = [{}]\n",
-        full.to_toml(&id)
-    ));
+    let full = passkey("heidi").with_credential_id(&[0xff; 1023]).unwrap().with_synced(true);
+    let text =
+        document(&format!("[[person]]\nid = \"heidi\"\ncredential = [{}]\n", full.to_toml(&id)));
     let key = CredentialKey::from(&full);
-    assert_eq!(
-        CredentialKey::parse(key.kind(), &key.to_string()).unwrap(),
-        key
-    );
+    assert_eq!(CredentialKey::parse(key.kind(), &key.to_string()).unwrap(), key);
     assert!(CredentialKey::parse("ssh", &key.to_string()).is_err());
     assert_eq!(parse(&text).passkeys("heidi"), [(&id, full)]);
     assert_eq!(parse(&text.replace("____", "////")), parse(&text));
-    refused(
-        &text.replace(ORIGIN, "https://example.com"),
-        "credential[0].origins: the host",
-    );
-    refused(
-        &text.replace("rp_id", "rpid"),
-        "credential[0].rp_id: this key is missing",
-    );
-    refused(
-        &document(&group("tresury", VERIFY)),
-        "group[0].id: nobody is in group tresury",
-    );
-    refused(
-        &document(&group("risk", VERIFY).repeat(2)),
-        "already defined by group[0]",
-    );
+    refused(&text.replace(ORIGIN, "https://example.com"), "credential[0].origins: the host");
+    refused(&text.replace("rp_id", "rpid"), "credential[0].rp_id: this key is missing");
+    refused(&document(&group("tresury", VERIFY)), "group[0].id: nobody is in group tresury");
+    refused(&document(&group("risk", VERIFY).repeat(2)), "already defined by group[0]");
 }
 
 #[test]
 fn a92_the_key_of_a_passkey_is_nobody_elses_under_any_kind_or_domain() {
     let es256 = |rp_id, origin| {
-        CredentialKey::from(
-            SoftwareAuthenticator::new(&[1; 32], rp_id, origin)
-                .unwrap()
-                .passkey(),
-        )
+        CredentialKey::from(SoftwareAuthenticator::new(&[1; 32], rp_id, origin).unwrap().passkey())
     };
     let secret = p256::ecdsa::SigningKey::from_slice(&[1; 32]).unwrap();
     let point = secret.verifying_key().to_sec1_point(false);
     let ssh = ssh_key::public::EcdsaPublicKey::from_sec1_bytes(point.as_bytes()).unwrap();
     let ssh = ssh_key::PublicKey::from(ssh).to_openssh().unwrap();
     for (one, other) in [
-        (
-            (&passkey("bob")).into(),
-            CredentialKey::Ed25519(public("bob", "passkey")),
-        ),
-        (
-            es256(RP_ID, ORIGIN),
-            es256("example.com", "https://example.com"),
-        ),
-        (
-            es256(RP_ID, ORIGIN),
-            CredentialKey::parse("ssh", &ssh).unwrap(),
-        ),
+        ((&passkey("bob")).into(), CredentialKey::Ed25519(public("bob", "passkey"))),
+        (es256(RP_ID, ORIGIN), es256("example.com", "https://example.com")),
+        (es256(RP_ID, ORIGIN), CredentialKey::parse("ssh", &ssh).unwrap()),
     ] {
         let text = document("")
             .replace(&laptop("bob"), &table("a", &one))
@@ -195,17 +147,9 @@ fn a95_a_synced_passkey_approves_only_in_groups_that_take_it_and_rejects_in_all(
     let intent = pay(place(1), SOL);
     let decide = |text: &str, flags, decision, other| {
         let policy = installed(text);
-        let bobs = Statement::Approval(vote(
-            intent.intent(),
-            policy.hash(),
-            "bob",
-            "passkey",
-            decision,
-        ));
-        Case::new(&policy).decide(
-            &intent,
-            &[touch(&bobs, flags), approve(&intent, &policy, other)],
-        )
+        let bobs =
+            Statement::Approval(vote(intent.intent(), policy.hash(), "bob", "passkey", decision));
+        Case::new(&policy).decide(&intent, &[touch(&bobs, flags), approve(&intent, &policy, other)])
     };
     let with_alice = |text: &str, flags| decide(text, flags, Decision::Approve, "alice");
     let strict = text(&group("treasury", NO_SYNCED));
@@ -223,20 +167,11 @@ fn a95_a_synced_passkey_approves_only_in_groups_that_take_it_and_rejects_in_all(
             "group treasury takes no synced passkey",
         );
     }
-    says(
-        &sentences(&decide(&strict, SYNCED, Decision::Reject, "alice")).concat(),
-        "bob said no",
-    );
+    says(&sentences(&decide(&strict, SYNCED, Decision::Reject, "alice")).concat(), "bob said no");
 
     let none = text(&group("treasury", NO_PASSKEYS));
-    says(
-        &sentences(&with_alice(&none, BOUND)).concat(),
-        "group treasury accepts no passkeys",
-    );
-    says(
-        &sentences(&decide(&none, BOUND, Decision::Reject, "alice")).concat(),
-        "bob said no",
-    );
+    says(&sentences(&with_alice(&none, BOUND)).concat(), "group treasury accepts no passkeys");
+    says(&sentences(&decide(&none, BOUND, Decision::Reject, "alice")).concat(), "bob said no");
 
     let both = strict
         .replace("\"bob\"\ngroups = [", "\"bob\"\ngroups = [\"risk\", ")
@@ -250,16 +185,9 @@ fn a95_a_synced_passkey_approves_only_in_groups_that_take_it_and_rejects_in_all(
 fn a95_a_group_may_ask_security_keys_to_verify_their_user() {
     let token =
         |flags, body: &[u8]| security_key_signature(&key("bob", "token"), "ssh:", flags, body);
-    let credential = table(
-        "token",
-        &CredentialKey::parse("ssh", &token(0, b"").0).unwrap(),
-    );
+    let credential = table("token", &CredentialKey::parse("ssh", &token(0, b"").0).unwrap());
     let intent = pay(place(1), SOL);
-    for (option, flags, counts) in [
-        ("", 0x01, true),
-        (VERIFY, 0x01, false),
-        (VERIFY, 0x05, true),
-    ] {
+    for (option, flags, counts) in [("", 0x01, true), (VERIFY, 0x01, false), (VERIFY, 0x05, true)] {
         let policy =
             installed(&text(&group("treasury", option)).replace(&laptop("bob"), &credential));
         let body = Statement::Approval(vote(
@@ -271,10 +199,8 @@ fn a95_a_group_may_ask_security_keys_to_verify_their_user() {
         ))
         .render();
         let signature = Signature::Ssh(token(flags, &body).1);
-        let votes = [
-            SignedStatement::new(body, signature).unwrap(),
-            approve(&intent, &policy, "alice"),
-        ];
+        let votes =
+            [SignedStatement::new(body, signature).unwrap(), approve(&intent, &policy, "alice")];
         assert_eq!(
             is_approved(&Case::new(&policy).decide(&intent, &votes)),
             counts,
@@ -289,40 +215,20 @@ fn every_quorum_of_governance_follows_its_groups_and_records_verify_a_month_late
     let objection = "erin (group security takes no synced passkey";
     let retire: Matter = crate::orders::retire();
     let order = |flags| {
-        GOVERNORS.map(|name| {
-            touch(
-                &retire.clone().statement(common(name, "passkey", NOW)),
-                flags,
-            )
-        })
+        GOVERNORS.map(|name| touch(&retire.clone().statement(common(name, "passkey", NOW)), flags))
     };
     let judge = |text: &str, flags| authorise(Some(&parse(text)), &cluster(), &order(flags), NOW);
     assert!(judge(&text, BOUND).is_ok());
     says(&judge(&text, SYNCED).unwrap_err(), objection);
-    let both = text.replace(
-        "groups = [\"security\"]",
-        "groups = [\"security\", \"board\"]",
-    );
-    says(
-        &judge(&both, SYNCED).unwrap_err(),
-        "2 more of security (erin, frank)",
-    );
+    let both = text.replace("groups = [\"security\"]", "groups = [\"security\", \"board\"]");
+    says(&judge(&both, SYNCED).unwrap_err(), "2 more of security (erin, frank)");
 
-    let stop = Statement::Freeze(Freeze {
-        common: common("erin", "passkey", NOW),
-    });
-    let mut book = book(&text)
-        .with(
-            Record::Order(vec![touch(&stop, SYNCED)]),
-            Moment::of_wall(NOW),
-        )
-        .unwrap();
+    let stop = Statement::Freeze(Freeze { common: common("erin", "passkey", NOW) });
+    let mut book =
+        book(&text).with(Record::Order(vec![touch(&stop, SYNCED)]), Moment::of_wall(NOW)).unwrap();
     let soon = Moment::of_wall(NOW + MINUTE);
-    let resume = |name| {
-        Statement::Unfreeze(Unfreeze {
-            common: common(name, "passkey", soon.wall_ms),
-        })
-    };
+    let resume =
+        |name| Statement::Unfreeze(Unfreeze { common: common(name, "passkey", soon.wall_ms) });
     let records = |flags| {
         [
             Record::Order(GOVERNORS.map(|name| touch(&resume(name), flags)).into()),
@@ -333,9 +239,7 @@ fn every_quorum_of_governance_follows_its_groups_and_records_verify_a_month_late
         says(&book.with(synced, soon).unwrap_err(), objection);
         book = book.with(bound, soon).unwrap();
     }
-    let rows = book
-        .records()
-        .map(|(_, record, at)| (record.clone(), *at, None));
+    let rows = book.records().map(|(_, record, at)| (record.clone(), *at, None));
     let newcomer = Book::restore(cluster(), rows);
     assert_eq!(newcomer.left_out().count(), 0);
     let later = Moment::of_wall(NOW + 31 * 24 * HOUR);
@@ -356,10 +260,7 @@ fn first_governors_may_have_passkeys() {
             exchange: public(&index.to_string(), "exchange"),
         })
         .collect();
-    assert_eq!(
-        ClusterFile::parse(cluster.render().as_bytes()).unwrap(),
-        cluster
-    );
+    assert_eq!(ClusterFile::parse(cluster.render().as_bytes()).unwrap(), cluster);
     assert!(install(None, &cluster, &consented(&text(""), SYNCED), NOW).is_ok());
     says(
         &install(None, &cluster, &consented(&text(""), 0x01), NOW).unwrap_err(),
@@ -389,15 +290,11 @@ fn a_suspended_passkey_counts_no_more() {
 #[test]
 fn passkeys_that_cannot_count_do_not_lock_governance() {
     let text = text(&group("security", NO_SYNCED)).replace("rp_id", "synced = true\nrp_id");
-    refused(
-        &text.replace(&laptop("erin"), ""),
-        "it has 1 whose credentials count there",
-    );
+    refused(&text.replace(&laptop("erin"), ""), "it has 1 whose credentials count there");
     // Erin has nothing else that counts, so her suspended key completes the quorum.
     let book = suspend(&book(&text), "erin", "laptop");
     let looser = signed_document(&successor(&text).replace(NO_SYNCED, ""), &GOVERNORS, NOW);
-    book.with(Record::Policy(looser), Moment::of_wall(NOW))
-        .unwrap();
+    book.with(Record::Policy(looser), Moment::of_wall(NOW)).unwrap();
 }
 
 #[test]
@@ -408,16 +305,10 @@ fn a_passkey_that_turns_out_to_be_synced_does_not_lock_governance() {
     let passes_with_passkey_of = |name: &str| {
         let mut signed = signed_document(&looser, &GOVERNORS, NOW);
         let touched = consented(&looser, SYNCED).signatures.into_iter();
-        signed
-            .signatures
-            .extend(touched.filter(|one| one.person() == name));
-        book.with(Record::Policy(signed), Moment::of_wall(NOW))
-            .is_ok()
+        signed.signatures.extend(touched.filter(|one| one.person() == name));
+        book.with(Record::Policy(signed), Moment::of_wall(NOW)).is_ok()
     };
-    assert_eq!(
-        ["nobody", "frank", "erin"].map(passes_with_passkey_of),
-        [false, false, true]
-    );
+    assert_eq!(["nobody", "frank", "erin"].map(passes_with_passkey_of), [false, false, true]);
 }
 
 #[test]
@@ -432,9 +323,7 @@ fn a_passkey_that_the_policy_rules_out_makes_no_suspended_key_count() {
         let looser = successor(&text).replace(option, "");
         let mut signed = signed_document(&looser, &GOVERNORS, NOW);
         let touched = consented(&looser, SYNCED).signatures.into_iter();
-        signed
-            .signatures
-            .extend(touched.filter(|one| one.person() == "erin"));
+        signed.signatures.extend(touched.filter(|one| one.person() == "erin"));
         let outcome = book.with(Record::Policy(signed), Moment::of_wall(NOW));
         says(&outcome.map(drop).unwrap_err(), "1 more of security");
     }
@@ -448,15 +337,9 @@ fn asking_more_of_approvers_tightens_and_every_other_change_loosens() {
         let strict = text(&group("treasury", option));
         assert_eq!(change(&plain, &strict), Change::Tighten);
         assert_eq!(change(&strict, &plain), Change::Loosen);
-        assert_eq!(
-            change(&plain, &text(&group("board", option))),
-            Change::Loosen
-        );
+        assert_eq!(change(&plain, &text(&group("board", option))), Change::Loosen);
     }
-    assert_eq!(
-        change(&plain, &text(&group("board", "synced_passkeys = true"))),
-        Change::Tighten
-    );
+    assert_eq!(change(&plain, &text(&group("board", "synced_passkeys = true"))), Change::Tighten);
     for other in [
         document(RULE),
         plain.replace("origins = [", "origins = [\"https://pay.example.org\", "),
@@ -464,10 +347,7 @@ fn asking_more_of_approvers_tightens_and_every_other_change_loosens() {
         plain.replace("rp_id", "credential_id = \"AA\"\nrp_id"),
         plain.replace("rp_id", "synced = true\nrp_id"),
     ] {
-        assert_eq!(
-            [change(&plain, &other), change(&other, &plain)],
-            [Change::Loosen; 2]
-        );
+        assert_eq!([change(&plain, &other), change(&other, &plain)], [Change::Loosen; 2]);
     }
 }
 
@@ -475,17 +355,11 @@ fn asking_more_of_approvers_tightens_and_every_other_change_loosens() {
 fn lint_says_what_one_loss_would_take_away() {
     let level = |text: &str, message: &str| {
         let found = lint::credentials(&parse(text));
-        found
-            .iter()
-            .find(|one| one.message.contains(message))
-            .map(|one| one.level)
+        found.iter().find(|one| one.message.contains(message)).map(|one| one.level)
     };
     let without_laptop = |more: &str, name| text(more).replace(&laptop(name), "");
     assert_eq!(
-        level(
-            &document(RULE),
-            "only one credential is enrolled for bob, carol"
-        ),
+        level(&document(RULE), "only one credential is enrolled for bob, carol"),
         Some(Level::Note)
     );
     assert_eq!(
@@ -494,67 +368,41 @@ fn lint_says_what_one_loss_would_take_away() {
     );
     assert_eq!(level(&text(""), RP_ID), None);
     assert_eq!(
-        level(
-            &without_laptop("", "bob"),
-            "of bob are passkeys of example.org"
-        ),
+        level(&without_laptop("", "bob"), "of bob are passkeys of example.org"),
         Some(Level::Note)
     );
     assert_eq!(
-        level(
-            &without_laptop("", "grace"),
-            "of grace are passkeys of example.org"
-        ),
+        level(&without_laptop("", "grace"), "of grace are passkeys of example.org"),
         Some(Level::Warning)
     );
     assert_eq!(
-        level(
-            &without_laptop(&group("treasury", VERIFY), "bob"),
-            "plain key of alice, carol"
-        ),
+        level(&without_laptop(&group("treasury", VERIFY), "bob"), "plain key of alice, carol"),
         Some(Level::Warning)
     );
     let synced = without_laptop(&group("treasury", NO_SYNCED), "bob")
         .replace("rp_id", "synced = true\nrp_id");
-    assert_eq!(
-        level(&synced, "no credential of bob counts"),
-        Some(Level::Warning)
-    );
+    assert_eq!(level(&synced, "no credential of bob counts"), Some(Level::Warning));
 }
 
 #[test]
 fn a_group_without_passkeys_governs_with_other_keys_and_still_freezes_with_them() {
     let text = text(&group("board", NO_PASSKEYS));
-    let (book, next, now) = (
-        book(&text),
-        successor(&text).replace(NO_PASSKEYS, ""),
-        Moment::of_wall(NOW),
-    );
+    let (book, next, now) =
+        (book(&text), successor(&text).replace(NO_PASSKEYS, ""), Moment::of_wall(NOW));
     let touched = book.with(Record::Policy(consented(&next, BOUND)), now);
     says(&touched.unwrap_err(), "group board accepts no passkeys");
-    book.with(Record::Policy(signed_document(&next, &GOVERNORS, NOW)), now)
-        .unwrap();
-    refused(
-        &text.replace(&laptop("grace"), ""),
-        "it has 0 whose credentials count there",
-    );
+    book.with(Record::Policy(signed_document(&next, &GOVERNORS, NOW)), now).unwrap();
+    refused(&text.replace(&laptop("grace"), ""), "it has 0 whose credentials count there");
 
-    let stop = Statement::Freeze(Freeze {
-        common: common("erin", "passkey", NOW),
-    });
+    let stop = Statement::Freeze(Freeze { common: common("erin", "passkey", NOW) });
     let strict = self::book(&self::text(&group("security", NO_PASSKEYS)));
-    strict
-        .with(Record::Order(vec![touch(&stop, BOUND)]), now)
-        .unwrap();
+    strict.with(Record::Order(vec![touch(&stop, BOUND)]), now).unwrap();
 }
 
 #[test]
 fn older_builds_cannot_read_the_passkeys_key_with_either_value() {
     let needs = |option| parse(&text(&group("board", option))).needs_passkey_option_support();
-    assert_eq!(
-        [NO_PASSKEYS, "passkeys = true", NO_SYNCED].map(needs),
-        [true, true, false]
-    );
+    assert_eq!([NO_PASSKEYS, "passkeys = true", NO_SYNCED].map(needs), [true, true, false]);
 }
 
 #[test]

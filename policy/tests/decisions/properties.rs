@@ -17,22 +17,10 @@ use quorate_policy::statement::{SignedStatement, Statement};
 
 use crate::support::*;
 
-const VOTERS: [&str; 7] = [
-    "alice",
-    "bob",
-    "carol",
-    "dave",
-    "zoe",
-    "aml-1",
-    "svc:payout",
-];
+const VOTERS: [&str; 7] = ["alice", "bob", "carol", "dave", "zoe", "aml-1", "svc:payout"];
 
 fn credential(name: &str) -> &'static str {
-    if name.contains(':') || name.contains('-') {
-        "key"
-    } else {
-        "laptop"
-    }
+    if name.contains(':') || name.contains('-') { "key" } else { "laptop" }
 }
 
 fn cast(
@@ -87,10 +75,7 @@ impl RuleShape {
             _ => {}
         }
         if self.over > 0 {
-            matches.push(format!(
-                "asset = \"native\", amount_over = \"{}\"",
-                self.over * 100_000
-            ));
+            matches.push(format!("asset = \"native\", amount_over = \"{}\"", self.over * 100_000));
         }
         let effect = if self.deny { "deny" } else { "allow" };
         let mut text = format!(
@@ -121,11 +106,7 @@ impl RuleShape {
             ));
         }
         text.push_str(&format!("limits = [{}]\n", limits.join(", ")));
-        let groups = [
-            ("treasury", self.treasury),
-            ("risk", self.risk),
-            ("aml", self.aml),
-        ];
+        let groups = [("treasury", self.treasury), ("risk", self.risk), ("aml", self.aml)];
         let asked: Vec<String> = groups
             .iter()
             .filter(|(_, min)| *min > 0)
@@ -200,31 +181,23 @@ struct Shape {
 impl Shape {
     fn text(&self) -> String {
         let group = |name: &str, is: bool| {
-            if is {
-                format!("\"{name}\"")
-            } else {
-                String::new()
-            }
+            if is { format!("\"{name}\"") } else { String::new() }
         };
         let mut all = String::new();
         for (name, is) in ["alice", "bob", "carol"].iter().zip(self.treasury) {
             all.push_str(&person(name, &group("treasury", is)));
         }
-        let dave: Vec<String> = [
-            group("risk", self.dave_in_risk),
-            group("treasury", self.dave_in_treasury),
-        ]
-        .into_iter()
-        .filter(|name| !name.is_empty())
-        .collect();
+        let dave: Vec<String> =
+            [group("risk", self.dave_in_risk), group("treasury", self.dave_in_treasury)]
+                .into_iter()
+                .filter(|name| !name.is_empty())
+                .collect();
         all.push_str(&person("dave", &dave.join(", ")));
         // Somebody keeps each group from being empty, so that rules may name it.
         all.push_str(&person("zoe", "\"treasury\", \"risk\""));
-        for (name, groups) in [
-            ("erin", "\"security\""),
-            ("frank", "\"security\""),
-            ("grace", "\"board\""),
-        ] {
+        for (name, groups) in
+            [("erin", "\"security\""), ("frank", "\"security\""), ("grace", "\"board\"")]
+        {
             all.push_str(&person(name, groups));
         }
         all.push_str(&machine("siem-1", "\"siem\""));
@@ -236,12 +209,8 @@ impl Shape {
         let fee = format!("max_fee = \"{}\"", 4_000 + self.max_fee * 2_000);
         all.push_str(&wallet().replace("max_fee = \"100000\"", &fee));
         for (n, hours) in (1u8..).zip(self.listed) {
-            let usable = [
-                "",
-                "2026-11-30T23:00:00Z",
-                "2026-12-01T00:00:00Z",
-                "2026-12-01T01:00:00Z",
-            ][hours];
+            let usable =
+                ["", "2026-11-30T23:00:00Z", "2026-12-01T00:00:00Z", "2026-12-01T01:00:00Z"][hours];
             if hours > 0 {
                 all.push_str(&address(&format!("place {n}"), place(n), usable));
             }
@@ -263,28 +232,18 @@ fn person(name: &str, groups: &str) -> String {
 fn shape() -> impl Strategy<Value = Shape> {
     let rules = prop::collection::vec(rule_shape(), 1..4);
     let people = (any::<[bool; 3]>(), any::<bool>(), any::<bool>());
-    (
-        rules,
-        [0..4usize, 0..4usize],
-        people,
-        0..4usize,
-        any::<bool>(),
-        any::<bool>(),
+    (rules, [0..4usize, 0..4usize], people, 0..4usize, any::<bool>(), any::<bool>()).prop_map(
+        |(rules, listed, (treasury, dave_in_risk, dave_in_treasury), max_fee, payout, aml)| Shape {
+            rules,
+            listed,
+            treasury,
+            dave_in_risk,
+            dave_in_treasury,
+            max_fee,
+            payout,
+            aml,
+        },
     )
-        .prop_map(
-            |(rules, listed, (treasury, dave_in_risk, dave_in_treasury), max_fee, payout, aml)| {
-                Shape {
-                    rules,
-                    listed,
-                    treasury,
-                    dave_in_risk,
-                    dave_in_treasury,
-                    max_fee,
-                    payout,
-                    aml,
-                }
-            },
-        )
 }
 
 /// One small change of a document, towards tighter or looser as it happens.
@@ -338,16 +297,10 @@ struct Scene {
 }
 
 fn scene() -> impl Strategy<Value = Scene> {
-    let transfers = prop::collection::vec((1..4u8, 1..150_000u64), 1..3).prop_map(|all| {
-        all.into_iter()
-            .map(|(n, lamports)| (place(n), lamports))
-            .collect()
-    });
+    let transfers = prop::collection::vec((1..4u8, 1..150_000u64), 1..3)
+        .prop_map(|all| all.into_iter().map(|(n, lamports)| (place(n), lamports)).collect());
     let initiator = select(vec!["svc:payout", "svc:payout", "alice"]);
-    let yes = prop_oneof![
-        Just(VOTERS.to_vec()),
-        subsequence(VOTERS.to_vec(), 0..=VOTERS.len())
-    ];
+    let yes = prop_oneof![Just(VOTERS.to_vec()), subsequence(VOTERS.to_vec(), 0..=VOTERS.len())];
     let no = prop::option::weighted(0.05, select(VOTERS.to_vec()));
     let spent = prop::collection::vec((0..1_600u64, 1..4u8, 1..200_000u64), 0..3);
     let seen = prop_oneof![1 => Just(None), 4 => (0..70u64).prop_map(Some)];
@@ -377,14 +330,8 @@ impl Scene {
     }
 
     fn votes(&self, intent: &SignedIntent, policy: &Installed) -> Vec<SignedStatement> {
-        let yes = self
-            .yes
-            .iter()
-            .map(|name| cast(intent, policy, name, Decision::Approve));
-        let no = self
-            .no
-            .iter()
-            .map(|name| cast(intent, policy, name, Decision::Reject));
+        let yes = self.yes.iter().map(|name| cast(intent, policy, name, Decision::Approve));
+        let no = self.no.iter().map(|name| cast(intent, policy, name, Decision::Reject));
         yes.chain(no).collect()
     }
 
@@ -404,11 +351,7 @@ fn entry(n: u8, (minutes_ago, to, lamports): (u64, u8, u64)) -> Entry {
         asset: quorate_policy::chain::Asset::Native,
         amount: quorate_policy::amount::Amount::from_u64(lamports),
     };
-    Entry {
-        at_ms: NOW - minutes_ago * MINUTE,
-        raw_digest: [n; 32],
-        debits: vec![debit],
-    }
+    Entry { at_ms: NOW - minutes_ago * MINUTE, raw_digest: [n; 32], debits: vec![debit] }
 }
 
 /// 0 denied, 1 waits, 2 approved.

@@ -35,21 +35,11 @@ pub(crate) fn token(name: &str, decimals: u32) -> String {
 }
 
 pub(crate) fn decoded(intent: &Intent, keys: &dyn WalletKeys) -> Transaction {
-    decode(
-        Chain::parse(&intent.chain).unwrap(),
-        &intent.raw_tx,
-        keys,
-        &[],
-    )
-    .unwrap()
+    decode(Chain::parse(&intent.chain).unwrap(), &intent.raw_tx, keys, &[]).unwrap()
 }
 
 pub(crate) fn on_solana(entries: &str, intent: &Intent) -> Lines {
-    Lines::new(
-        &parse(&document(entries)),
-        intent,
-        &decoded(intent, &root(wallet_key())),
-    )
+    Lines::new(&parse(&document(entries)), intent, &decoded(intent, &root(wallet_key())))
 }
 
 /// One SOL to an address with this label, as TOML writes it.
@@ -61,12 +51,7 @@ fn labelled(label: &str) -> Lines {
 fn ethereum_in_the_names_of_the_policy() {
     let document = parse(&ethereum(&token("USDC", 6)));
     let (desk, other) = (at(DESK), at(OTHER));
-    let message = |raw_tx| {
-        submit(Intent {
-            raw_tx,
-            ..coins(DESK, 1).intent().clone()
-        })
-    };
+    let message = |raw_tx| submit(Intent { raw_tx, ..coins(DESK, 1).intent().clone() });
     let own = decoded(coins(DESK, 1).intent(), &keys()).transfers[0].from;
     let typed = |name: &str| {
         let field = |name, kind| serde_json::json!({"name": name, "type": kind});
@@ -86,34 +71,15 @@ fn ethereum_in_the_names_of_the_policy() {
     };
     let unlisted = "not on the allow-list for this asset";
     let cases: [(SignedIntent, String); 9] = [
+        (transfer(DESK, 25_000_000_000), format!("25,000 USDC to desk ({desk})")),
+        (transfer(OTHER, 1), format!("0.000001 USDC to {other}, {unlisted}")),
+        (coins(DESK, 1_500_000_000_000_000_000), format!("1.5 ETH to desk ({desk})")),
         (
-            transfer(DESK, 25_000_000_000),
-            format!("25,000 USDC to desk ({desk})"),
-        ),
-        (
-            transfer(OTHER, 1),
-            format!("0.000001 USDC to {other}, {unlisted}"),
-        ),
-        (
-            coins(DESK, 1_500_000_000_000_000_000),
-            format!("1.5 ETH to desk ({desk})"),
-        ),
-        (
-            call(
-                TOKEN,
-                "approve(address,uint256)",
-                &[word(DESK), [0xff; 32]],
-                0,
-            ),
+            call(TOKEN, "approve(address,uint256)", &[word(DESK), [0xff; 32]], 0),
             format!("an allowance of unlimited USDC to desk ({desk})"),
         ),
         (
-            call(
-                OTHER,
-                "transfer(address,uint256)",
-                &[word(DESK), [0; 32]],
-                0,
-            ),
+            call(OTHER, "transfer(address,uint256)", &[word(DESK), [0; 32]], 0),
             format!(
                 "0 base units of erc20:{other} to {desk}, {unlisted}; if this unnamed token is a collection, the number names one of its items"
             ),
@@ -122,28 +88,15 @@ fn ethereum_in_the_names_of_the_policy() {
             call(DESK, "rebalance()", &[], 0),
             format!("a call of unknown effect with 0 ETH to desk ({desk})"),
         ),
-        (
-            message(from_text(Family::Ethereum, "5 ETH to desk")),
-            format!("a text, signed as {own}"),
-        ),
-        (
-            typed("Permit"),
-            format!("an allowance of 1.5 USDC to desk ({desk})"),
-        ),
+        (message(from_text(Family::Ethereum, "5 ETH to desk")), format!("a text, signed as {own}")),
+        (typed("Permit"), format!("an allowance of 1.5 USDC to desk ({desk})")),
         (
             typed("Offer"),
-            format!(
-                "typed data of unknown effect, addressed to {}, {unlisted}",
-                at(TOKEN)
-            ),
+            format!("typed data of unknown effect, addressed to {}, {unlisted}", at(TOKEN)),
         ),
     ];
     for (signed, headline) in cases {
-        let lines = Lines::new(
-            &document,
-            signed.intent(),
-            &decoded(signed.intent(), &keys()),
-        );
+        let lines = Lines::new(&document, signed.intent(), &decoded(signed.intent(), &keys()));
         assert_eq!(lines.headlines(), [headline]);
     }
 }
@@ -174,10 +127,7 @@ fn the_first_headline_is_about_all_movements() {
         [
             "3 movements, in all 1.5 SOL and 1,234.56789 USDC; 2 not on the allow-list".to_owned(),
             format!("1 SOL to new ({cooling}), in its cool-off until 2026-12-02T00:00:00Z"),
-            format!(
-                "0.5 SOL to {}, not on the allow-list for this asset",
-                place(3)
-            ),
+            format!("0.5 SOL to {}, not on the allow-list for this asset", place(3)),
             format!("1,234.56789 USDC to exchange-sol (token account {account} of {owner})"),
         ]
     );
@@ -207,10 +157,7 @@ fn a104_no_label_passes_for_an_address_or_ends_its_quotes() {
         r#"a\" to \"b\\"#,
         " desk ",
     ] {
-        assert_eq!(
-            labelled(label).headlines(),
-            [format!("1 SOL to {to}, labelled \"{label}\"")]
-        );
+        assert_eq!(labelled(label).headlines(), [format!("1 SOL to {to}, labelled \"{label}\"")]);
     }
     for label in ["d\u{435}sk", "交易所", r"desk\u202e", r"a\nline: b"] {
         let text = document(&address(label, to, PAST));
@@ -222,16 +169,7 @@ fn a104_no_label_passes_for_an_address_or_ends_its_quotes() {
 #[test]
 fn a104_entries_of_assets_that_would_mislead_are_refused() {
     let address = at(DESK).to_string();
-    let names = [
-        "",
-        "000",
-        ".5",
-        "USDC to bob",
-        "<b>",
-        "USD\u{421}",
-        r"A\u202e",
-        &address,
-    ];
+    let names = ["", "000", ".5", "USDC to bob", "<b>", "USD\u{421}", r"A\u202e", &address];
     let other = asset("ethereum:1", Asset::Erc20(OTHER), "usdc", 6);
     let cases = [
         (token("USDC", 78), "at most 77 decimals"),
@@ -240,14 +178,9 @@ fn a104_entries_of_assets_that_would_mislead_are_refused() {
         (token("USDC", 6) + &other, "already that of"),
         (asset("ethereum:1", Asset::Native, "X", 18), "is ETH"),
         (asset("ethereum:5", Asset::Native, "X", 9), "18 decimals"),
-        (
-            asset("solana:devnet", Asset::Erc20(TOKEN), "X", 6),
-            "not one of its chain",
-        ),
+        (asset("solana:devnet", Asset::Erc20(TOKEN), "X", 6), "not one of its chain"),
     ];
-    for (entries, why) in cases
-        .into_iter()
-        .chain(names.map(|name| (token(name, 6), "a name has")))
+    for (entries, why) in cases.into_iter().chain(names.map(|name| (token(name, 6), "a name has")))
     {
         let error = Document::parse(ethereum(&entries).as_bytes()).unwrap_err();
         assert!(error.to_string().contains(why), "{entries}: {error}");
@@ -280,13 +213,7 @@ fn a104_an_approval_counts_over_true_headlines_or_none() {
     let (signed, lines) = (pay(place(1), SOL), labelled("desk"));
     let counts = |lines: &[String]| {
         let (who, hash) = (common("alice", "laptop", NOW), *policy.hash().as_bytes());
-        let vote = Approval::new(
-            who,
-            signed.intent(),
-            hash,
-            Decision::Approve,
-            lines.to_vec(),
-        );
+        let vote = Approval::new(who, signed.intent(), hash, Decision::Approve, lines.to_vec());
         is_approved(&Case::new(&policy).decide(&signed, &[sign(&Statement::Approval(vote))]))
     };
     assert!(counts(lines.all()) && counts(lines.details()));
@@ -307,17 +234,8 @@ pub(crate) fn fitting(chain: Chain, transaction: &Transaction) -> Lines {
         ..intent_of(Vec::new(), &longest)
     };
     let lines = Lines::new(&parse(&document("")), &intent, transaction);
-    let who = Common {
-        cluster: longest.clone(),
-        ..common(&longest, &longest, NOW + 1)
-    };
-    let vote = Approval::new(
-        who,
-        &intent,
-        [0; 32],
-        Decision::Approve,
-        lines.all().to_vec(),
-    );
+    let who = Common { cluster: longest.clone(), ..common(&longest, &longest, NOW + 1) };
+    let vote = Approval::new(who, &intent, [0; 32], Decision::Approve, lines.all().to_vec());
     let vote = Statement::Approval(vote);
     assert_eq!(Statement::parse(&vote.render()), Ok(vote));
     let reading = Reading::new(u16::MAX, &intent, PolicyHash::of(b""), lines.clone());
@@ -331,11 +249,7 @@ fn a_batch_of_any_size_fits_a_statement() {
         let mut case = psbt::Case::new(Scheme::Bip340);
         let payment = |number: u64| Output {
             script: stranger(1),
-            satoshi: if number == payments {
-                100_000_000
-            } else {
-                1_000_000
-            },
+            satoshi: if number == payments { 100_000_000 } else { 1_000_000 },
             hint: None,
         };
         case.outputs = (1..=payments).map(payment).collect();
@@ -350,10 +264,7 @@ fn a_batch_of_any_size_fits_a_statement() {
         assert!(lines.iter().any(|line| line.starts_with("1 BTC to bcrt1")));
         if payments >= 100 {
             let rest = payments + 2 - lines.len() as u64;
-            assert_eq!(
-                lines[lines.len() - 1],
-                format!("and {rest} more, see below")
-            );
+            assert_eq!(lines[lines.len() - 1], format!("and {rest} more, see below"));
         }
     }
 }
@@ -383,10 +294,7 @@ fn three_nodes() -> ClusterFile {
         identity: public("node", &index.to_string()),
         exchange: [0; 32],
     };
-    ClusterFile {
-        nodes: (1..=3).map(node).collect(),
-        ..cluster()
-    }
+    ClusterFile { nodes: (1..=3).map(node).collect(), ..cluster() }
 }
 
 /// The text of a reading, written out as docs/readings.md has it.
@@ -443,21 +351,9 @@ fn only_a_signed_difference_that_is_not_outvoted_stops_approvals() {
     };
     for (signed, drained, expected) in [
         (vec![honest(1); 3], 0, [Agrees, Silent, Silent]),
-        (
-            vec![said(3, b"before", "payroll")],
-            0,
-            [Silent, Silent, Behind],
-        ),
-        (
-            vec![honest(1), honest(2), lie()],
-            2,
-            [Agrees, Agrees, Differs],
-        ),
-        (
-            vec![honest(1), honest(2), lie()],
-            3,
-            [Agrees, Agrees, SetAside],
-        ),
+        (vec![said(3, b"before", "payroll")], 0, [Silent, Silent, Behind]),
+        (vec![honest(1), honest(2), lie()], 2, [Agrees, Agrees, Differs]),
+        (vec![honest(1), honest(2), lie()], 3, [Agrees, Agrees, SetAside]),
         (vec![honest(1), lie()], 3, [Agrees, Silent, Differs]),
     ] {
         let readings = compare(labelled("desk"), &signed, drained);

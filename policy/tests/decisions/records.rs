@@ -21,9 +21,7 @@ fn first() -> Record {
 }
 
 fn version(number: u64, before: &Record, parts: &[&str]) -> String {
-    let Record::Policy(before) = before else {
-        panic!("no policy")
-    };
+    let Record::Policy(before) = before else { panic!("no policy") };
     let hash = PolicyHash::of(&before.document);
     document_of(number, Some(&hash), parts)
 }
@@ -70,15 +68,13 @@ fn at(ms: u64) -> Moment {
 
 /// A party that hears of everything at once.
 fn told(records: &[(Record, u64)]) -> Book {
-    records
-        .iter()
-        .fold(Book::new(cluster()), |book, (record, at_ms)| {
-            let id = record.id();
-            let next = book.with(record.clone(), at(*at_ms));
-            let next = next.unwrap_or_else(|error| panic!("{error}"));
-            assert!(next.contains(&id));
-            next
-        })
+    records.iter().fold(Book::new(cluster()), |book, (record, at_ms)| {
+        let id = record.id();
+        let next = book.with(record.clone(), at(*at_ms));
+        let next = next.unwrap_or_else(|error| panic!("{error}"));
+        assert!(next.contains(&id));
+        next
+    })
 }
 
 #[test]
@@ -89,15 +85,9 @@ fn a94_signatures_are_judged_as_of_the_time_of_the_record_and_no_later() {
     let there = told(&all);
     // A month later nobody takes the documents from people.
     let fresh = Book::new(cluster()).with(first(), at(month));
-    assert!(matches!(
-        fresh,
-        Err(RecordError::Policy(GovernanceError::Quorum { .. }))
-    ));
+    assert!(matches!(fresh, Err(RecordError::Policy(GovernanceError::Quorum { .. }))));
     let behind = told(&all[..1]).with(tighter, at(month));
-    assert!(matches!(
-        behind,
-        Err(RecordError::Policy(GovernanceError::Unsigned { .. }))
-    ));
+    assert!(matches!(behind, Err(RecordError::Policy(GovernanceError::Unsigned { .. }))));
     // As of their time they count, in whatever order they come.
     for order in [[0, 1], [1, 0]] {
         let mut book = Book::new(cluster());
@@ -115,10 +105,7 @@ fn a94_signatures_are_judged_as_of_the_time_of_the_record_and_no_later() {
 
 #[test]
 fn a90_a_clock_that_goes_back_takes_no_document_back() {
-    let moment = |wall_ms, witnessed_ms| Moment {
-        wall_ms,
-        witnessed_ms,
-    };
+    let moment = |wall_ms, witnessed_ms| Moment { wall_ms, witnessed_ms };
     // The second document came a minute after the first, while the clock was half an hour ahead.
     let two = second(500, &["erin"], NOW + MINUTE);
     let wrong = moment(NOW + 31 * MINUTE, NOW + MINUTE);
@@ -133,11 +120,7 @@ fn a90_a_clock_that_goes_back_takes_no_document_back() {
     // The same is worked out from the stored records.
     let mut again = Book::new(cluster());
     let stored = book.records();
-    again.take(
-        stored
-            .map(|(_, record, at)| (record.clone(), *at))
-            .collect::<Vec<_>>(),
-    );
+    again.take(stored.map(|(_, record, at)| (record.clone(), *at)).collect::<Vec<_>>());
     for book in [&book, &again] {
         assert_eq!(version(book, right), 2);
         let later = NOW + 31 * MINUTE;
@@ -151,19 +134,13 @@ fn parties_that_follow_different_documents_meet_at_the_next_version() {
     let (one, other) = (second(500, &["erin"], NOW), second(400, &["frank"], NOW));
     let third = |before: &Record, names: &[&str]| {
         let text = version(3, before, &[GOVERNANCE, &people(), &wallet(), RULE]);
-        (
-            Record::Policy(signed_document(&text, names, NOW + HOUR)),
-            NOW + HOUR,
-        )
+        (Record::Policy(signed_document(&text, names, NOW + HOUR)), NOW + HOUR)
     };
     // One person of `tighten` is not enough to leave the own document, the quorum of `loosen` is, after its delay.
     for (names, reached) in [(&["erin"][..], 2), (&["erin", "frank", "grace"], 3)] {
         let next = third(&one, names);
         let strict = told(&[(first(), NOW), (other.clone(), NOW)]).with(next.0.clone(), at(next.1));
-        assert!(matches!(
-            strict,
-            Err(RecordError::Policy(GovernanceError::PrevHash { .. }))
-        ));
+        assert!(matches!(strict, Err(RecordError::Policy(GovernanceError::PrevHash { .. }))));
         let mut book = told(&[(first(), NOW), (other.clone(), NOW)]);
         book.take([(one.clone(), at(NOW + MINUTE)), (next.0, at(next.1))]);
         let version = |ms| book.in_force(&at(ms)).unwrap().document().version();
@@ -181,12 +158,8 @@ fn freezes_and_what_lifts_them_give_the_same_state_in_any_order() {
     let named = (lift(&[stop.id()], NOW + 4 * HOUR), NOW + 4 * HOUR);
     let unnamed = (resume(NOW + 2 * HOUR), NOW + 2 * HOUR);
     for resumed in [named, unnamed] {
-        let all = [
-            (first(), NOW),
-            (stop.clone(), NOW + HOUR),
-            resumed,
-            (again.clone(), NOW + 3 * HOUR),
-        ];
+        let all =
+            [(first(), NOW), (stop.clone(), NOW + HOUR), resumed, (again.clone(), NOW + 3 * HOUR)];
         for order in [[0, 1, 2, 3], [3, 2, 1, 0], [2, 0, 3, 1], [1, 3, 0, 2]] {
             let mut book = Book::new(cluster());
             for number in order {
@@ -199,18 +172,12 @@ fn freezes_and_what_lifts_them_give_the_same_state_in_any_order() {
             assert_eq!(book.phase(&much_later), Phase::Frozen { since_ms });
             let standing = book.standing(&much_later);
             assert_eq!(standing.len(), 1);
-            assert_eq!(
-                (standing[0].record, standing[0].by.as_str()),
-                (again.id(), "erin")
-            );
+            assert_eq!((standing[0].record, standing[0].by.as_str()), (again.id(), "erin"));
             // Whoever reports it can have it lifted, whatever else is known there; the wait is that of the policy.
             let end = lift(&[again.id()], much_later.wall_ms);
             let lifted = book.with(end, much_later).unwrap();
             let resumes_ms = much_later.wall_ms + 4 * HOUR;
-            let thawing = Phase::Thawing {
-                since_ms,
-                resumes_ms,
-            };
+            let thawing = Phase::Thawing { since_ms, resumes_ms };
             assert_eq!(lifted.phase(&much_later), thawing);
             assert_eq!(lifted.phase(&at(resumes_ms)), Phase::Running);
         }
@@ -226,10 +193,7 @@ fn a_freeze_that_comes_after_its_end_stops_nothing() {
     assert_eq!(book.phase(&at(NOW + 4 * HOUR)), Phase::Running);
     // Of one who heard of nothing else an order to resume without names is refused, as ever.
     let refused = told(&[(first(), NOW)]).with(resume(NOW), at(NOW));
-    assert!(matches!(
-        refused,
-        Err(RecordError::Freeze(FreezeError::NotFrozen))
-    ));
+    assert!(matches!(refused, Err(RecordError::Freeze(FreezeError::NotFrozen))));
 }
 
 #[test]
@@ -239,10 +203,7 @@ fn a_wall_clock_set_ahead_ends_no_wait() {
         (order(vec![freeze("erin", "laptop", NOW)]), NOW),
         (resume(NOW + 1), NOW + 1),
     ]);
-    let ahead = Moment {
-        wall_ms: NOW + 5 * HOUR,
-        witnessed_ms: NOW + HOUR,
-    };
+    let ahead = Moment { wall_ms: NOW + 5 * HOUR, witnessed_ms: NOW + HOUR };
     assert!(matches!(book.phase(&ahead), Phase::Thawing { .. }));
     assert_eq!(book.phase(&at(NOW + 5 * HOUR)), Phase::Running);
 }
@@ -259,35 +220,22 @@ fn the_word_of_a_suspended_credential_counts_no_more_what_it_said_before_include
         (is_approved(&verdict), sentences(&verdict))
     };
     assert!(decide(&book, "alice").0);
-    let stopped = book
-        .with(suspend("alice", "laptop", "erin", NOW), now)
-        .unwrap();
+    let stopped = book.with(suspend("alice", "laptop", "erin", NOW), now).unwrap();
     let (approved, why) = decide(&stopped, "alice");
     assert!(
-        !approved
-            && why
-                .iter()
-                .any(|line| line.contains("the credential laptop is suspended")),
+        !approved && why.iter().any(|line| line.contains("the credential laptop is suspended")),
         "{why:?}"
     );
     assert!(decide(&stopped, "bob").0);
     assert_eq!(
-        stopped
-            .suspended(&now)
-            .map(|one| one.holder.as_str())
-            .collect::<Vec<_>>(),
+        stopped.suspended(&now).map(|one| one.holder.as_str()).collect::<Vec<_>>(),
         ["alice"]
     );
     // A machine that may ask for payments asks for none.
-    let silent = book
-        .with(suspend("svc:payout", "key", "erin", NOW), now)
-        .unwrap();
+    let silent = book.with(suspend("svc:payout", "key", "erin", NOW), now).unwrap();
     assert!(!decide(&silent, "bob").0);
     // Only somebody who may freeze can do it, and only to a credential that there is.
-    for record in [
-        suspend("alice", "laptop", "bob", NOW),
-        suspend("alice", "watch", "erin", NOW),
-    ] {
+    for record in [suspend("alice", "laptop", "bob", NOW), suspend("alice", "watch", "erin", NOW)] {
         assert!(book.with(record, now).is_err());
     }
 }
@@ -298,10 +246,7 @@ fn a_suspension_ends_when_a_policy_says_so_and_not_under_another_name() {
     let names = ["erin", "frank", "grace"];
     let next = |change: &dyn Fn(String) -> String| {
         let text = version(2, &first(), &[GOVERNANCE, &people(), &wallet(), RULE]);
-        (
-            Record::Policy(signed_document(&change(text), &names, NOW)),
-            NOW,
-        )
+        (Record::Policy(signed_document(&change(text), &names, NOW)), NOW)
     };
     let renamed = next(&|text| text.replacen("id = \"laptop\"", "id = \"desk\"", 1));
     let line = format!("reinstate = [\"{}\"]\n[governance]", stop.id());
@@ -313,90 +258,45 @@ fn a_suspension_ends_when_a_policy_says_so_and_not_under_another_name() {
         assert_eq!(book.suspended(&after).count(), count);
         let policy = book.in_force(&after).unwrap();
         let credential = if count == 1 { "desk" } else { "laptop" };
-        assert_eq!(
-            policy.document().credential("alice", credential).is_none(),
-            count == 1
-        );
+        assert_eq!(policy.document().credential("alice", credential).is_none(), count == 1);
     }
 }
 
 #[test]
 fn whoever_may_suspend_cannot_keep_a_quorum_from_ever_being_reached() {
-    let all = told(&[
-        (first(), NOW),
-        (suspend("grace", "laptop", "erin", NOW), NOW),
-    ]);
+    let all = told(&[(first(), NOW), (suspend("grace", "laptop", "erin", NOW), NOW)]);
     let text = version(
         2,
         &first(),
-        &[
-            GOVERNANCE,
-            &people(),
-            &wallet(),
-            &RULE.replace("\"2000", "\"3000"),
-        ],
+        &[GOVERNANCE, &people(), &wallet(), &RULE.replace("\"2000", "\"3000")],
     );
     let loosening = |names: &[&str]| Record::Policy(signed_document(&text, names, NOW));
     // Grace is the whole board: without her word no policy could ever reinstate her.
-    assert!(
-        all.with(loosening(&["erin", "frank", "grace"]), at(NOW))
-            .is_ok()
-    );
+    assert!(all.with(loosening(&["erin", "frank", "grace"]), at(NOW)).is_ok());
     // Of the security group two are left beside a suspended third, so that one's word does not count.
-    let more = people().replace(
-        "id = \"dave\"\ngroups = [\"risk\"]",
-        "id = \"dave\"\ngroups = [\"security\"]",
-    );
+    let more = people()
+        .replace("id = \"dave\"\ngroups = [\"risk\"]", "id = \"dave\"\ngroups = [\"security\"]");
     let text = document_of(1, None, &[GOVERNANCE, &more, &wallet(), RULE]);
     let begun = Record::Policy(signed_document(&text, &["erin", "frank"], NOW));
-    let book = told(&[
-        (begun.clone(), NOW),
-        (suspend("dave", "laptop", "erin", NOW), NOW),
-    ]);
-    let text = version(
-        2,
-        &begun,
-        &[
-            GOVERNANCE,
-            &more,
-            &wallet(),
-            &RULE.replace("\"2000", "\"3000"),
-        ],
-    );
+    let book = told(&[(begun.clone(), NOW), (suspend("dave", "laptop", "erin", NOW), NOW)]);
+    let text =
+        version(2, &begun, &[GOVERNANCE, &more, &wallet(), &RULE.replace("\"2000", "\"3000")]);
     let signed = |names: &[&str]| Record::Policy(signed_document(&text, names, NOW));
     let refused = book.with(signed(&["dave", "frank", "grace"]), at(NOW));
-    assert!(matches!(
-        refused,
-        Err(RecordError::Policy(GovernanceError::Quorum { .. }))
-    ));
-    assert!(
-        book.with(signed(&["erin", "frank", "grace"]), at(NOW))
-            .is_ok()
-    );
+    assert!(matches!(refused, Err(RecordError::Policy(GovernanceError::Quorum { .. }))));
+    assert!(book.with(signed(&["erin", "frank", "grace"]), at(NOW)).is_ok());
 }
 
 #[test]
 fn an_order_is_one_matter() {
-    let pair = vec![
-        freeze("erin", "laptop", NOW),
-        freeze("frank", "laptop", NOW),
-    ];
+    let pair = vec![freeze("erin", "laptop", NOW), freeze("frank", "laptop", NOW)];
     assert_eq!(Record::order(pair), None);
     assert_eq!(Record::order(Vec::new()), None);
-    assert_eq!(
-        Record::order(vec![unfreeze("erin", NOW), freeze("frank", "laptop", NOW)]),
-        None
-    );
-    assert_eq!(
-        Record::order(vec![consent(&document(RULE), "erin", NOW)]),
-        None
-    );
+    assert_eq!(Record::order(vec![unfreeze("erin", NOW), freeze("frank", "laptop", NOW)]), None);
+    assert_eq!(Record::order(vec![consent(&document(RULE), "erin", NOW)]), None);
     // The same statements in another order are the same record.
     let (one, two) = (unfreeze("erin", NOW), unfreeze("frank", NOW));
-    assert_eq!(
-        order(vec![one.clone(), two.clone()]).id(),
-        order(vec![two, one]).id()
-    );
+    assert_eq!(order(vec![one.clone(), two.clone()]).id(), order(vec![two, one]).id());
 }
 
 fn node_key(node: u16) -> SigningKey {
@@ -409,10 +309,7 @@ fn cluster_of_nodes() -> ClusterFile {
         identity: node_key(index).verifying_key().to_bytes(),
         exchange: [0; 32],
     };
-    ClusterFile {
-        nodes: (1..=4).map(entry).collect(),
-        ..cluster()
-    }
+    ClusterFile { nodes: (1..=4).map(entry).collect(), ..cluster() }
 }
 
 fn testimony(node: u16, entries: &[(RecordId, u64)]) -> Testimony {
@@ -466,9 +363,7 @@ fn no_liar_makes_a_record_count_earlier_or_later_than_it_can_be_true() {
     let now = NOW + 90 * DAY;
     let about = |record: &Record, said: &[(u16, u64)]| {
         let id = record.id();
-        let all = said
-            .iter()
-            .map(|(node, at_ms)| (*node, testimony(*node, &[(id, *at_ms)])));
+        let all = said.iter().map(|(node, at_ms)| (*node, testimony(*node, &[(id, *at_ms)])));
         moment_of(record, &id, &all.collect::<BTreeMap<_, _>>(), 2, now)
     };
     // A liar names the year 1970.
@@ -541,18 +436,12 @@ fn an_order_that_would_change_nothing_is_refused() {
     assert!(book.with(fresh, at(NOW + 2)).is_ok());
     let one = book.with(suspend("alice", "laptop", "erin", NOW), at(NOW));
     let twice = suspend("alice", "laptop", "frank", NOW);
-    assert!(matches!(
-        one.unwrap().with(twice, at(NOW)),
-        Err(RecordError::Suspended { .. })
-    ));
+    assert!(matches!(one.unwrap().with(twice, at(NOW)), Err(RecordError::Suspended { .. })));
 }
 
 #[test]
 fn several_freezes_of_an_earlier_build_are_one_order_each() {
-    let (one, two) = (
-        freeze("erin", "laptop", NOW),
-        freeze("frank", "laptop", NOW),
-    );
+    let (one, two) = (freeze("erin", "laptop", NOW), freeze("frank", "laptop", NOW));
     let resumed = unfreeze("grace", NOW);
     let row = vec![one.clone(), resumed, two.clone()];
     assert_eq!(Record::stored(row), [order(vec![one]), order(vec![two])]);

@@ -50,10 +50,7 @@ impl LedgerView for After {
 /// A wallet with the public key of secret key 1.
 fn keys() -> RootKey {
     let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
-    RootKey {
-        scheme: Scheme::Ecdsa,
-        public_key: hex::decode(point).unwrap(),
-    }
+    RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() }
 }
 
 fn document_with(chain: &str, bound: &str, rule: &str) -> String {
@@ -166,18 +163,12 @@ fn approvals_hold_for_a_higher_fee_up_to_the_bound_and_for_nothing_else() {
     assert!(is_approved(&after(&cancel)));
 
     for (why, next) in [
-        (
-            "a fee above the bound",
-            pay_wei("d", 4, 2 * PRICE + 1, (7, 1_000), &[]),
-        ),
+        ("a fee above the bound", pay_wei("d", 4, 2 * PRICE + 1, (7, 1_000), &[])),
         ("another nonce", pay_wei("d", 5, PRICE + 1, (7, 1_000), &[])),
         ("somebody else", pay_wei("d", 4, PRICE + 1, (8, 1_000), &[])),
         ("less", pay_wei("d", 4, PRICE + 1, (7, 999), &[])),
         ("more", pay_wei("d", 4, PRICE + 1, (7, 1_001), &[])),
-        (
-            "nothing to somebody else",
-            pay_wei("d", 4, PRICE + 1, (8, 0), &[]),
-        ),
+        ("nothing to somebody else", pay_wei("d", 4, PRICE + 1, (8, 0), &[])),
     ] {
         let verdict = after(&next);
         assert_eq!(needs(&verdict)[0], Code::ApprovalsMissing, "{why}");
@@ -193,10 +184,7 @@ fn without_a_bound_in_the_policy_people_are_asked_again() {
     let first = pay_wei("a", 4, PRICE, (7, 1_000), &[]);
     let next = pay_wei("b", 4, PRICE + 1, (7, 1_000), &[]);
     let verdict = decide_after(&policy, &keys(), &first, &next, NOW);
-    assert_eq!(
-        needs(&verdict),
-        [Code::ApprovalsMissing, Code::ApprovalIgnored]
-    );
+    assert_eq!(needs(&verdict), [Code::ApprovalsMissing, Code::ApprovalIgnored]);
 }
 
 #[test]
@@ -232,13 +220,7 @@ fn a_bitcoin_payment_with_less_change_keeps_its_approvals() {
         let mut more = psbt::Case::new(scheme);
         more.outputs[0].satoshi += 1;
         let after = |next: &psbt::Case| {
-            decide_after(
-                &policy,
-                &first.keys,
-                &ask(&first, "a"),
-                &ask(next, "b"),
-                NOW,
-            )
+            decide_after(&policy, &first.keys, &ask(&first, "a"), &ask(next, "b"), NOW)
         };
         assert!(is_approved(&after(&raised)));
         assert_eq!(needs(&after(&more)), [Code::ApprovalsMissing]);
@@ -276,10 +258,7 @@ fn approvals_do_not_hold_for_a_part_of_what_was_spent() {
 fn a_higher_bound_is_a_loosening() {
     let of = |bound: &str| parse(&document_with("ethereum:1", bound, ""));
     let change = |old, new| classify(&of(old), &of(new)).change;
-    let (low, high) = (
-        "max_replacement_fee = \"1\"\n",
-        "max_replacement_fee = \"2\"\n",
-    );
+    let (low, high) = ("max_replacement_fee = \"1\"\n", "max_replacement_fee = \"2\"\n");
     assert_eq!(change("", low), Change::Loosen);
     assert_eq!(change(low, high), Change::Loosen);
     assert_eq!(change(high, low), Change::Tighten);
@@ -313,21 +292,11 @@ fn bitcoin_approvals_hold_only_with_the_same_locks_and_change() {
         let (first, mut next) = (case(sequence), case(sequence));
         next.outputs[1].satoshi -= 1_000;
         change(&mut next);
-        decide_after(
-            &policy,
-            &first.keys,
-            &ask(&first, "a"),
-            &ask(&next, "b"),
-            NOW,
-        )
+        decide_after(&policy, &first.keys, &ask(&first, "a"), &ask(&next, "b"), NOW)
     };
     fn add_input(case: &mut psbt::Case, sequence: u32) {
         let (satoshi, path) = (1_000, vec![3]);
-        case.inputs.push(psbt::Input {
-            satoshi,
-            path,
-            sequence,
-        });
+        case.inputs.push(psbt::Input { satoshi, path, sequence });
     }
     fn move_change(case: &mut psbt::Case) {
         let path = vec![3, 1, 999_999];
@@ -348,56 +317,30 @@ fn bitcoin_approvals_hold_only_with_the_same_locks_and_change() {
     for (term, verdict) in [
         ("lock time", bump(UNLOCKED, |it| it.lock_time = 0)),
         ("lock time", bump(UNLOCKED, |it| it.lock_time += 1)),
-        (
-            "lock time",
-            bump(UNLOCKED, |it| it.inputs[0].sequence = u32::MAX),
-        ),
-        (
-            "relative lock time",
-            bump(BLOCKS, |it| it.inputs[0].sequence = UNLOCKED),
-        ),
-        (
-            "relative lock time",
-            bump(BLOCKS, |it| it.inputs[0].sequence -= 1),
-        ),
-        (
-            "relative lock time",
-            bump(BLOCKS, |it| it.inputs[0].sequence |= 1 << 22),
-        ),
+        ("lock time", bump(UNLOCKED, |it| it.inputs[0].sequence = u32::MAX)),
+        ("relative lock time", bump(BLOCKS, |it| it.inputs[0].sequence = UNLOCKED)),
+        ("relative lock time", bump(BLOCKS, |it| it.inputs[0].sequence -= 1)),
+        ("relative lock time", bump(BLOCKS, |it| it.inputs[0].sequence |= 1 << 22)),
         (
             "relative lock time",
             bump(BLOCKS, |it| {
                 (it.inputs[0].sequence, it.inputs[1].sequence) = (UNLOCKED, BLOCKS);
             }),
         ),
-        (
-            "relative lock time",
-            bump(UNLOCKED, |it| add_input(it, BLOCKS)),
-        ),
+        ("relative lock time", bump(UNLOCKED, |it| add_input(it, BLOCKS))),
         ("transaction version", bump(BLOCKS, |it| it.version = 1)),
         ("change address", bump(UNLOCKED, move_change)),
         ("lock time", cancel(UNLOCKED, |it| it.lock_time += 1)),
-        (
-            "relative lock time",
-            cancel(UNLOCKED, |it| it.inputs[0].sequence = BLOCKS),
-        ),
-        (
-            "relative lock time",
-            cancel(BLOCKS, |it| it.inputs[0].sequence += 1),
-        ),
+        ("relative lock time", cancel(UNLOCKED, |it| it.inputs[0].sequence = BLOCKS)),
+        ("relative lock time", cancel(BLOCKS, |it| it.inputs[0].sequence += 1)),
         ("change address", cancel(UNLOCKED, move_change)),
     ] {
-        assert_eq!(
-            needs(&verdict),
-            [Code::ApprovalsMissing, Code::ApprovalIgnored]
-        );
+        assert_eq!(needs(&verdict), [Code::ApprovalsMissing, Code::ApprovalIgnored]);
         let said = &sentences(&verdict)[1];
         assert!(said.ends_with(&format!("another {term}")), "{said}");
     }
     assert!(is_approved(&bump(BLOCKS, |_| {})));
-    assert!(is_approved(
-        &bump(UNLOCKED, |it| it.inputs[1].sequence = UNLOCKED)
-    ));
+    assert!(is_approved(&bump(UNLOCKED, |it| it.inputs[1].sequence = UNLOCKED)));
     assert!(is_approved(&bump(BLOCKS, |it| add_input(it, UNLOCKED))));
     assert!(is_approved(&cancel(BLOCKS, |_| {})));
     assert!(is_approved(&cancel(BLOCKS, |it| {

@@ -20,9 +20,7 @@ fn first() -> Record {
 
 /// The version after `parent`, with another fee than the 100000 of version 1.
 fn child(parent: &Record, max_fee: &str, names: &[&str], at_ms: u64) -> Record {
-    let Record::Policy(signed) = parent else {
-        panic!("not a policy version")
-    };
+    let Record::Policy(signed) = parent else { panic!("not a policy version") };
     let number = Document::parse(&signed.document).unwrap().version() + 1;
     let parent = PolicyHash::of(&signed.document);
     let wallet = wallet().replace("100000", max_fee);
@@ -36,9 +34,7 @@ fn second(max_fee: &str, names: &[&str], at_ms: u64) -> Record {
 
 /// The same record as a hostile peer can show it: its id does not cover the signatures.
 fn with_bad_signatures(version: &Record) -> Record {
-    let Record::Policy(signed) = version else {
-        panic!("not a policy version")
-    };
+    let Record::Policy(signed) = version else { panic!("not a policy version") };
     let text = str::from_utf8(&signed.document).unwrap();
     Record::Policy(signed_document(text, &["nobody"], NOW))
 }
@@ -57,12 +53,7 @@ fn accepted(records: &[Record]) -> Book {
 }
 
 fn by_two_nodes(entries: &BTreeMap<RecordId, u64>, said_ms: u64) -> [Testimony; 2] {
-    [1, 2].map(|node| Testimony {
-        node,
-        said_ms,
-        entries: entries.clone(),
-        signature: [0; 64],
-    })
+    [1, 2].map(|node| Testimony { node, said_ms, entries: entries.clone(), signature: [0; 64] })
 }
 
 /// As 69b2c29 attests: every record, from its acceptance on.
@@ -79,11 +70,7 @@ fn in_force(book: &Book) -> RecordId {
 fn attestations_of_an_earlier_release_bring_no_vetoed_version_back() {
     let late = accepted(&[first()]);
     let learn = |shown: &[Record], said: &[Testimony]| {
-        in_force(
-            &late
-                .replicate(shown.to_vec(), said, Role::Node, at(MONTH))
-                .book,
-        )
+        in_force(&late.replicate(shown.to_vec(), said, Role::Node, at(MONTH)).book)
     };
     let during_wait = legacy_attestations(&[first(), loosening()], NOW + MINUTE);
     assert_eq!(learn(&[loosening()], &during_wait), first().id());
@@ -149,11 +136,7 @@ fn one_node_cannot_defer_a_version_with_an_ancestor_that_the_others_skipped() {
     let honest = late.submit(third.clone(), Origin::Host, at(NOW + 2 * HOUR));
     let [one, two] = by_two_nodes(&honest.unwrap().attestation(&at(MONTH)), MONTH);
     let whole_chain = accepted(&[first(), veto(), third.clone()]);
-    let hostile = Testimony {
-        node: 3,
-        entries: whole_chain.attestation(&at(MONTH)),
-        ..one
-    };
+    let hostile = Testimony { node: 3, entries: whole_chain.attestation(&at(MONTH)), ..one };
     let said = [one, two, hostile];
     let result = late.replicate([veto(), third.clone()], &said, Role::Node, at(MONTH));
     assert_eq!(result.accepted, [third.id()]);
@@ -190,11 +173,7 @@ impl EndedFork {
             .unwrap();
         let [one, _] = by_two_nodes(&one.attestation(&at(MONTH)), MONTH);
         let [_, other] = by_two_nodes(&other.attestation(&at(MONTH)), MONTH);
-        Self {
-            parent,
-            version,
-            attestations: [one, other],
-        }
+        Self { parent, version, attestations: [one, other] }
     }
 }
 
@@ -202,10 +181,7 @@ impl EndedFork {
 fn the_end_of_a_fork_is_followed_though_few_nodes_have_its_parent() {
     let fork = EndedFork::new();
     let own = accepted(&[first(), veto()]);
-    for (role, from_ms) in [
-        (Role::Node, MONTH),
-        (Role::Coordinator, EndedFork::TIGHTENED_MS),
-    ] {
+    for (role, from_ms) in [(Role::Node, MONTH), (Role::Coordinator, EndedFork::TIGHTENED_MS)] {
         let shown = [fork.parent.clone(), fork.version.clone()];
         let result = own.replicate(shown, &fork.attestations, role, at(MONTH));
         assert_eq!(result.accepted, [fork.version.id()], "{role:?}");
@@ -249,42 +225,27 @@ fn a_tightening_of_another_branch_waits_in_full_here() {
     let own = accepted(&[first(), veto()]);
     let after = own.replicate(shown, &said, Role::Node, at(MONTH)).book;
     let after = after.replicate([], &said, Role::Node, at(MONTH)).book;
-    assert_eq!(
-        after.pending(&at(MONTH)).unwrap().effective_ms(),
-        MONTH + 48 * HOUR
-    );
+    assert_eq!(after.pending(&at(MONTH)).unwrap().effective_ms(), MONTH + 48 * HOUR);
 }
 
 #[test]
 fn a_node_does_not_attest_a_time_that_only_its_operator_vouched_for() {
-    let [one, other] = by_two_nodes(
-        &accepted(&[first(), loosening()]).attestation(&at(MONTH)),
-        MONTH,
-    );
+    let [one, other] =
+        by_two_nodes(&accepted(&[first(), loosening()]).attestation(&at(MONTH)), MONTH);
     let empty = Book::new(cluster());
-    let after = empty
-        .replicate([first(), loosening()], [&one], Role::Operator, at(MONTH))
-        .book;
+    let after = empty.replicate([first(), loosening()], [&one], Role::Operator, at(MONTH)).book;
     assert_eq!(in_force(&after), loosening().id());
     assert_eq!(after.attestation(&at(MONTH))[&loosening().id()], MONTH);
     let mut early = other;
     early.entries.values_mut().for_each(|at_ms| *at_ms = 0);
-    let after = empty.replicate(
-        [first(), loosening()],
-        [&one, &early],
-        Role::Operator,
-        at(MONTH),
-    );
+    let after = empty.replicate([first(), loosening()], [&one, &early], Role::Operator, at(MONTH));
     assert_eq!(after.book.attestation(&at(MONTH))[&loosening().id()], NOW);
 }
 
 #[test]
 fn only_a_coordinator_learns_a_waiting_version() {
     let now = at(NOW + HOUR);
-    let said = by_two_nodes(
-        &accepted(&[first(), loosening()]).attestation(&now),
-        now.wall_ms,
-    );
+    let said = by_two_nodes(&accepted(&[first(), loosening()]).attestation(&now), now.wall_ms);
     for (role, waits) in [(Role::Node, false), (Role::Coordinator, true)] {
         let learnt = Book::new(cluster()).replicate([first(), loosening()], &said, role, now);
         assert_eq!(learnt.book.pending(&now).is_some(), waits, "{role:?}");
@@ -300,11 +261,7 @@ fn rows_of_an_earlier_release_open_with_the_state_that_it_had() {
         suspended: "laptop".to_owned(),
     }));
     let back_dated = Record::order(vec![back_dated]).unwrap();
-    let rows = [
-        (first(), NOW),
-        (stop.clone(), NOW + 3 * HOUR),
-        (back_dated, NOW + 4 * HOUR),
-    ];
+    let rows = [(first(), NOW), (stop.clone(), NOW + 3 * HOUR), (back_dated, NOW + 4 * HOUR)];
     let book = Book::restore(cluster(), rows.map(|(record, ms)| (record, at(ms), None)));
     // That release let a machine suspend a person, and dropped her freeze for it.
     assert_eq!(book.suspended(&at(MONTH)).count(), 1);

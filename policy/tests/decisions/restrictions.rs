@@ -64,10 +64,7 @@ pub(crate) fn restriction(measure: &str, signer: &str) -> SignedDocument {
             policy: *RecordId::of_text(text.as_bytes()).as_bytes(),
         })
     };
-    SignedDocument {
-        signatures: vec![by(signer, consent)],
-        document: text.into_bytes(),
-    }
+    SignedDocument { signatures: vec![by(signer, consent)], document: text.into_bytes() }
 }
 
 pub(crate) fn restrict(book: &Book, measure: &str) -> Book {
@@ -114,9 +111,7 @@ fn a_guardian_lowers_a_limit_lengthens_a_delay_and_denies() {
     assert!(sentences(&refused)[0].contains(&format!("(rule restriction:{short})")));
 
     let delayed = restrict(&open, "wallet = \"hot-sol\"\ndelay = \"2h\"");
-    let Verdict::Needs(waits) = verdict(&delayed, NOW, 1) else {
-        panic!("no wait")
-    };
+    let Verdict::Needs(waits) = verdict(&delayed, NOW, 1) else { panic!("no wait") };
     assert_eq!(waits.not_before_ms, NOW + 2 * HOUR);
 
     let closed = restrict(&open, "deny = { initiator = \"svc:payout\" }");
@@ -125,9 +120,7 @@ fn a_guardian_lowers_a_limit_lengthens_a_delay_and_denies() {
 
 #[test]
 fn a_restriction_takes_no_version_voids_no_approval_and_vetoes_nothing() {
-    let text = guarded(&format!(
-        "{PAY}require = [{{ group = \"treasury\", min = 1 }}]\n"
-    ));
+    let text = guarded(&format!("{PAY}require = [{{ group = \"treasury\", min = 1 }}]\n"));
     let open = book(&text);
     let intent = pay(place(1), 1_000);
     let approval = approve(&intent, policy(&open), "alice");
@@ -136,9 +129,7 @@ fn a_restriction_takes_no_version_voids_no_approval_and_vetoes_nothing() {
     let next = Record::Policy(signed_document(&next, &LOOSEN, NOW));
 
     let after = restrict(&open, LIMIT);
-    assert!(is_approved(
-        &Case::new(policy(&after)).decide(&intent, &[approval])
-    ));
+    assert!(is_approved(&Case::new(policy(&after)).decide(&intent, &[approval])));
     // What people had signed before is taken, waits, and comes into force whatever is restricted meanwhile.
     let after = after.with(next, at(NOW)).unwrap();
     let after = restrict(&after, "delay = \"1m\"");
@@ -150,9 +141,7 @@ fn a_restriction_takes_no_version_voids_no_approval_and_vetoes_nothing() {
 
 #[test]
 fn a_guardian_does_nothing_else() {
-    let text = guarded(&format!(
-        "{PAY}require = [{{ group = \"treasury\", min = 1 }}]\n"
-    ));
+    let text = guarded(&format!("{PAY}require = [{{ group = \"treasury\", min = 1 }}]\n"));
     let open = book(&text);
     let case = Case::new(policy(&open));
     let own = submit(intent_of(message(&[(place(1), 1)], &[], 3), SIEM));
@@ -172,10 +161,8 @@ fn a_guardian_does_nothing_else() {
             policy: *RecordId::of_text(next.as_bytes()).as_bytes(),
         })
     });
-    let next = Record::Policy(SignedDocument {
-        document: next.into_bytes(),
-        signatures: vec![consent],
-    });
+    let next =
+        Record::Policy(SignedDocument { document: next.into_bytes(), signatures: vec![consent] });
     assert!(matches!(
         open.with(next, at(NOW)),
         Err(RecordError::Policy(GovernanceError::Unsigned { .. }))
@@ -186,14 +173,9 @@ fn a_guardian_does_nothing_else() {
     ));
 
     let stop = |n: u64| Record::order(vec![freeze(SIEM, "key", NOW - n)]).unwrap();
-    let frozen = (0..4).fold(open.clone(), |book, n| {
-        book.with(stop(n), at(NOW - 9)).unwrap()
-    });
+    let frozen = (0..4).fold(open.clone(), |book, n| book.with(stop(n), at(NOW - 9)).unwrap());
     assert!(matches!(frozen.phase(&at(NOW)), Phase::Frozen { .. }));
-    assert_eq!(
-        frozen.with(stop(4), at(NOW)).unwrap_err(),
-        RecordError::Full
-    );
+    assert_eq!(frozen.with(stop(4), at(NOW)).unwrap_err(), RecordError::Full);
     let by_person = Record::order(vec![freeze("erin", "laptop", NOW)]).unwrap();
     assert!(frozen.with(by_person, at(NOW)).is_ok());
     let resume = by(SIEM, |common| Statement::Unfreeze(Unfreeze { common }));
@@ -207,16 +189,12 @@ fn a_guardian_does_nothing_else() {
 fn people_suspend_a_stolen_guardian_then_lift_all_it_did_and_remove_it() {
     let text = guarded(PAY);
     let deny = |n: usize| restriction(&format!("reason = \"{n}\"\ndeny = {{}}"), SIEM);
-    let full = (0..ROOM.restrictions).fold(book(&text), |book, n| {
-        book.with_restriction(&deny(n), at(NOW)).unwrap()
-    });
+    let full = (0..ROOM.restrictions)
+        .fold(book(&text), |book, n| book.with_restriction(&deny(n), at(NOW)).unwrap());
     let one_more = full.with_restriction(&deny(ROOM.restrictions), at(NOW));
     assert!(matches!(one_more, Err(RestrictionError::Full { .. })));
     for other in ["svc:other", "erin"] {
-        assert!(
-            full.with_restriction(&restriction(LIMIT, other), at(NOW))
-                .is_ok()
-        );
+        assert!(full.with_restriction(&restriction(LIMIT, other), at(NOW)).is_ok());
     }
 
     let held = full.with(suspension(SIEM, "key", "erin"), at(NOW)).unwrap();
@@ -233,10 +211,7 @@ fn people_suspend_a_stolen_guardian_then_lift_all_it_did_and_remove_it() {
     let lifting = draft::with_lifts(&next, &all.collect::<BTreeSet<_>>()).unwrap();
     let removing = next.replace(&guardian(SIEM), "");
     for alone in [&lifting, &removing] {
-        assert_eq!(
-            classify(&parse(&text), &parse(alone)).change,
-            Change::Loosen
-        );
+        assert_eq!(classify(&parse(&text), &parse(alone)).change, Change::Loosen);
     }
     let both = lifting.replace(&guardian(SIEM), "");
     let free = held.with(Record::Policy(signed_document(&both, &LOOSEN, NOW)), now);
@@ -262,10 +237,7 @@ fn who_comes_late_ends_with_the_same_restrictions_in_any_order() {
             late.take([records[number].clone()]);
         }
         assert_eq!(late.left_out().count(), 0);
-        assert_eq!(
-            denied(&verdict(&late, NOW + 900 * HOUR, SOL)),
-            [Code::Limit]
-        );
+        assert_eq!(denied(&verdict(&late, NOW + 900 * HOUR, SOL)), [Code::Limit]);
     }
     let forged = Record::Policy(restriction(LIMIT, "svc:payout"));
     assert!(book(&text).learn([(forged, at(NOW))]).new.is_empty());
@@ -276,10 +248,7 @@ fn heard(book: &Book, records: &[Record], nodes: u16, now_ms: u64) -> Vec<Record
     let testimony = |node| Testimony {
         node,
         said_ms: now_ms,
-        entries: records
-            .iter()
-            .map(|one| (one.id(), one.signed_ms()))
-            .collect(),
+        entries: records.iter().map(|one| (one.id(), one.signed_ms())).collect(),
         signature: [0; 64],
     };
     let said: BTreeMap<_, _> = (1..=nodes).map(|node| (node, testimony(node))).collect();
@@ -364,10 +333,7 @@ fn what_is_no_restriction_or_not_its_signers_is_refused() {
         ("deny = { wallet = \"cold\" }", "no wallet cold"),
         ("deny = { initiator = \"nobody\" }", "no person or machine"),
         (&format!("deny = {{}}\n{PAY}"), "unknown key"),
-        (
-            &format!("deny = {{}}\n#{}", "x".repeat(5_000)),
-            "at most 4096",
-        ),
+        (&format!("deny = {{}}\n#{}", "x".repeat(5_000)), "at most 4096"),
     ] {
         let said = said(&open, restriction(measure, SIEM));
         assert!(said.contains(why), "{measure}: {said}");

@@ -22,9 +22,7 @@ fn nothing_is_allowed_without_a_rule() {
 fn what_a_rule_allows_is_approved_as_it_was_decoded() {
     let policy = installed(&document(OPEN));
     let intent = pay(place(1), SOL);
-    let Verdict::Approved(approved) = Case::new(&policy).decide(&intent, &[]) else {
-        panic!()
-    };
+    let Verdict::Approved(approved) = Case::new(&policy).decide(&intent, &[]) else { panic!() };
     assert_eq!(*approved.digest(), intent.digest());
     let [task] = approved.tasks() else {
         panic!("one signature");
@@ -32,22 +30,13 @@ fn what_a_rule_allows_is_approved_as_it_was_decoded() {
     assert_eq!(task.message, intent.intent().raw_tx);
     assert_eq!(approved.policy(), policy.hash());
     assert_eq!(approved.expires_ms(), intent.intent().expires_ms);
-    let debits: Vec<_> = approved
-        .debits()
-        .iter()
-        .map(|d| (d.destination, d.asset, d.amount.to_string()))
-        .collect();
+    let debits: Vec<_> =
+        approved.debits().iter().map(|d| (d.destination, d.asset, d.amount.to_string())).collect();
     assert_eq!(
         debits,
-        [
-            (Some(place(1)), Asset::Native, SOL.to_string()),
-            (None, Asset::Native, FEE.to_string())
-        ]
+        [(Some(place(1)), Asset::Native, SOL.to_string()), (None, Asset::Native, FEE.to_string())]
     );
-    assert_eq!(
-        approved.outline().transaction.transfers[0].kind,
-        Kind::Transfer
-    );
+    assert_eq!(approved.outline().transaction.transfers[0].kind, Kind::Transfer);
 }
 
 #[test]
@@ -60,18 +49,11 @@ fn deny_beats_allow_whatever_the_order() {
         let policy = installed(&document(&rules));
         let verdict = Case::new(&policy).decide(&pay(place(2), SOL), &[]);
         assert_eq!(denied(&verdict), [Code::DeniedByRule]);
-        assert!(is_approved(
-            &Case::new(&policy).decide(&pay(place(1), SOL), &[])
-        ));
+        assert!(is_approved(&Case::new(&policy).decide(&pay(place(1), SOL), &[])));
         // One transfer that is denied takes the others with it.
-        let both = submit(intent_of(
-            message(&[(place(1), 1), (place(2), 1)], &[], 3),
-            "svc:payout",
-        ));
-        assert_eq!(
-            denied(&Case::new(&policy).decide(&both, &[])),
-            [Code::DeniedByRule]
-        );
+        let both =
+            submit(intent_of(message(&[(place(1), 1), (place(2), 1)], &[], 3), "svc:payout"));
+        assert_eq!(denied(&Case::new(&policy).decide(&both, &[])), [Code::DeniedByRule]);
     }
 }
 
@@ -82,10 +64,7 @@ fn every_transfer_needs_its_own_allow_rule() {
         place(1)
     );
     let policy = installed(&document(&rules));
-    let both = submit(intent_of(
-        message(&[(place(1), 1), (place(2), 1)], &[], 3),
-        "svc:payout",
-    ));
+    let both = submit(intent_of(message(&[(place(1), 1), (place(2), 1)], &[], 3), "svc:payout"));
     let verdict = Case::new(&policy).decide(&both, &[]);
     assert_eq!(denied(&verdict), [Code::NoRule]);
     assert_eq!(
@@ -112,20 +91,14 @@ fn every_matching_rule_applies_and_the_strictest_decides() {
     let Verdict::Needs(needs) = case.decide(&small, &[approve(&small, &policy, "bob")]) else {
         panic!()
     };
-    assert_eq!(
-        (needs.not_before_ms, needs.expires_ms),
-        (NOW + 10 * MINUTE, NOW + 2 * HOUR)
-    );
+    assert_eq!((needs.not_before_ms, needs.expires_ms), (NOW + 10 * MINUTE, NOW + 2 * HOUR));
     assert!(needs.groups.is_empty());
 
     let large = pay(place(1), SOL);
     let Verdict::Needs(needs) = case.decide(&large, &[approve(&large, &policy, "bob")]) else {
         panic!()
     };
-    assert_eq!(
-        (needs.not_before_ms, needs.expires_ms),
-        (NOW + 30 * MINUTE, NOW + HOUR)
-    );
+    assert_eq!((needs.not_before_ms, needs.expires_ms), (NOW + 30 * MINUTE, NOW + HOUR));
     let sentences: Vec<String> = needs.reasons.iter().map(ToString::to_string).collect();
     assert_eq!(
         sentences,
@@ -139,9 +112,7 @@ fn every_matching_rule_applies_and_the_strictest_decides() {
 
 #[test]
 fn a_delay_runs_from_the_first_sight_and_an_expiry_ends_it() {
-    let policy = installed(&document(&format!(
-        "{OPEN}delay = \"30m\"\nexpires = \"1h\"\n"
-    )));
+    let policy = installed(&document(&format!("{OPEN}delay = \"30m\"\nexpires = \"1h\"\n")));
     let mut case = Case::new(&policy);
     let intent = pay(place(1), SOL);
     assert_eq!(needs(&case.decide(&intent, &[])), [Code::Delay]);
@@ -150,9 +121,7 @@ fn a_delay_runs_from_the_first_sight_and_an_expiry_ends_it() {
     case.first_seen_ms = Some(NOW - 30 * MINUTE);
     assert!(is_approved(&case.decide(&intent, &[])));
     case.first_seen_ms = Some(NOW - HOUR + 1);
-    let Verdict::Approved(approved) = case.decide(&intent, &[]) else {
-        panic!()
-    };
+    let Verdict::Approved(approved) = case.decide(&intent, &[]) else { panic!() };
     assert_eq!(approved.expires_ms(), NOW + 1);
     case.first_seen_ms = Some(NOW - HOUR);
     assert_eq!(denied(&case.decide(&intent, &[])), [Code::Expired]);
@@ -231,19 +200,14 @@ fn the_allow_list_is_by_all_bytes_by_asset_and_after_its_cool_off() {
         "{:?}",
         sentences(&verdict)
     );
-    let Verdict::Denied(denial) = &verdict else {
-        panic!()
-    };
+    let Verdict::Denied(denial) = &verdict else { panic!() };
     assert!(denial.may_pass_later());
     case.now_ms = NOW + 1;
     assert!(is_approved(&case.decide(&pay(place(2), 1), &[])));
     // An address that agrees in its first and last bytes is another address.
     let mut alike = *place(1).solana().unwrap();
     alike[16] ^= 1;
-    let verdict = case.decide(
-        &pay(quorate_policy::chain::Address::from_bytes(alike), 1),
-        &[],
-    );
+    let verdict = case.decide(&pay(quorate_policy::chain::Address::from_bytes(alike), 1), &[]);
     assert_eq!(denied(&verdict), [Code::NoRule]);
 }
 
@@ -291,10 +255,7 @@ fn a99_names_of_another_cluster_wallet_key_or_chain_are_refused() {
         assert_eq!(
             denied(&quorate_policy::evaluate::evaluate(
                 &policy,
-                &RootKey {
-                    scheme: Scheme::Ed25519,
-                    public_key: key.to_vec()
-                },
+                &RootKey { scheme: Scheme::Ed25519, public_key: key.to_vec() },
                 &intent,
                 &[],
                 &facts
@@ -313,10 +274,7 @@ fn only_a_known_initiator_with_the_own_key_may_ask() {
     assert_eq!(denied(&case.decide(&forged, &[])), [Code::Initiator]);
     let mut stranger = intent.clone();
     stranger.initiator = "mallory".to_owned();
-    assert_eq!(
-        denied(&case.decide(&submit(stranger), &[])),
-        [Code::Initiator]
-    );
+    assert_eq!(denied(&case.decide(&submit(stranger), &[])), [Code::Initiator]);
     // A person may ask with any of the own ed25519 keys.
     let mut person = intent;
     person.initiator = "alice".to_owned();
@@ -331,9 +289,7 @@ fn a_rule_can_name_its_initiators() {
     let rules = "[[rule]]\nid = \"own\"\neffect = \"allow\"\nmatch = { initiator = [\"alice\", \"bob\"] }\n";
     let policy = installed(&document(rules));
     let raw = || message(&[(place(1), SOL)], &[], 3);
-    assert!(is_approved(
-        &Case::new(&policy).decide(&submit(intent_of(raw(), "alice")), &[])
-    ));
+    assert!(is_approved(&Case::new(&policy).decide(&submit(intent_of(raw(), "alice")), &[])));
     let verdict = Case::new(&policy).decide(&submit(intent_of(raw(), "svc:payout")), &[]);
     assert_eq!(denied(&verdict), [Code::NoRule]);
 }
@@ -344,10 +300,7 @@ fn a87_a_fee_above_the_wallets_is_refused() {
     let raw = |price| {
         message(
             &[(place(1), SOL)],
-            &[
-                Instruction::unit_limit(200_000),
-                Instruction::unit_price(price),
-            ],
+            &[Instruction::unit_limit(200_000), Instruction::unit_price(price)],
             3,
         )
     };
@@ -374,16 +327,11 @@ fn a_frozen_cluster_signs_nothing() {
 
 #[test]
 fn a_policy_that_is_not_in_force_signs_nothing() {
-    let text = document(OPEN).replace(
-        "not_before = \"2026-11-01T00:00:00Z\"",
-        "not_before = \"2026-12-01T00:00:01Z\"",
-    );
+    let text = document(OPEN)
+        .replace("not_before = \"2026-11-01T00:00:00Z\"", "not_before = \"2026-12-01T00:00:01Z\"");
     let policy = installed(&text);
     let mut case = Case::new(&policy);
-    assert_eq!(
-        denied(&case.decide(&pay(place(1), SOL), &[])),
-        [Code::PolicyNotInForce]
-    );
+    assert_eq!(denied(&case.decide(&pay(place(1), SOL), &[])), [Code::PolicyNotInForce]);
     case.now_ms = NOW + 1000;
     assert!(is_approved(&case.decide(&pay(place(1), SOL), &[])));
 }

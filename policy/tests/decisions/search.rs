@@ -135,10 +135,7 @@ fn unfreeze_by_date() -> Scenario {
 
 fn loosening_and_veto() -> Scenario {
     scenario(|first| {
-        vec![
-            first.back_dated_loosening(),
-            first.next(&["grace"], NOW, |next| next.max_fee = 1_000),
-        ]
+        vec![first.back_dated_loosening(), first.next(&["grace"], NOW, |next| next.max_fee = 1_000)]
     })
 }
 
@@ -163,14 +160,9 @@ fn mutual_suspension() -> Scenario {
 #[expect(clippy::print_stdout, reason = "the figures of docs/simulator.md")]
 fn holds(name: &str, scenario: &Scenario) {
     let report = Search::run(scenario, None, None);
-    println!(
-        "{name}: {} states, {} evaluations",
-        report.states, report.evaluations
-    );
+    println!("{name}: {} states, {} evaluations", report.states, report.evaluations);
     let violations = report.violations.iter();
-    let violations: String = violations
-        .map(|(it, trace)| format!("{it:?}:\n{trace}\n"))
-        .collect();
+    let violations: String = violations.map(|(it, trace)| format!("{it:?}:\n{trace}\n")).collect();
     assert!(violations.is_empty(), "{violations}");
 }
 
@@ -201,33 +193,13 @@ searches! {
 fn every_broken_rule_is_found() {
     for (mutation, scenario, violation) in [
         (Mutation::EvaluateAgain, late_suspension(), Violation::G1),
-        (
-            Mutation::FreezeDatedBySigner,
-            unfreeze_by_date(),
-            Violation::G2,
-        ),
-        (
-            Mutation::WaitFromSignersDate,
-            loosening_and_veto(),
-            Violation::G3,
-        ),
-        (
-            Mutation::OneAttestation,
-            loosening_and_veto(),
-            Violation::G3,
-        ),
-        (
-            Mutation::RevokedKeyFreezes,
-            removed_key().short(),
-            Violation::G4,
-        ),
+        (Mutation::FreezeDatedBySigner, unfreeze_by_date(), Violation::G2),
+        (Mutation::WaitFromSignersDate, loosening_and_veto(), Violation::G3),
+        (Mutation::OneAttestation, loosening_and_veto(), Violation::G3),
+        (Mutation::RevokedKeyFreezes, removed_key().short(), Violation::G4),
         (Mutation::NoAlert, loosening_and_veto(), Violation::G5),
         (Mutation::NoRecovery, suspended_quorum(), Violation::G6),
-        (
-            Mutation::SuspensionsIgnored,
-            suspended_quorum().short(),
-            Violation::G7,
-        ),
+        (Mutation::SuspensionsIgnored, suspended_quorum().short(), Violation::G7),
     ] {
         let report = Search::run(&scenario, Some(mutation), Some(violation));
         let found: Vec<_> = report.violations.keys().collect();

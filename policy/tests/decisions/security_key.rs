@@ -33,10 +33,5 @@ pub(crate) fn security_key_signature(
         .unwrap()
         .to_pem(LineEnding::LF)
         .unwrap();
-    (
-        CredentialKey::parse("ssh", line.trim_end())
-            .unwrap()
-            .to_string(),
-        pem,
-    )
+    (CredentialKey::parse("ssh", line.trim_end()).unwrap().to_string(), pem)
 }

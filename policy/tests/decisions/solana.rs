@@ -22,13 +22,8 @@ pub(crate) fn account(owner: Address, program: TokenProgram) -> Address {
 }
 
 pub(crate) fn tokens(to: Address) -> Instruction {
-    let token = TokenTransfer {
-        from: place(70),
-        mint: place(MINT),
-        to,
-        authority: me(),
-        decimals: 6,
-    };
+    let token =
+        TokenTransfer { from: place(70), mint: place(MINT), to, authority: me(), decimals: 6 };
     Instruction::token_transfer(&token, 5)
 }
 
@@ -39,10 +34,7 @@ pub(crate) fn ask(instructions: &[Instruction]) -> SignedIntent {
 
 /// The usual document, whose wallet may also move tokens.
 pub(crate) fn with_tokens(rules: &str) -> String {
-    document(rules).replace(
-        "kinds = [\"transfer\"]",
-        "kinds = [\"transfer\", \"spl_transfer\"]",
-    )
+    document(rules).replace("kinds = [\"transfer\"]", "kinds = [\"transfer\", \"spl_transfer\"]")
 }
 
 #[test]
@@ -73,10 +65,7 @@ fn an_owner_on_the_allow_list_stands_for_the_token_accounts_that_follow() {
     }
     // Another mint is not listed, and the account of one mint says nothing about another's.
     let other = associated_token_account(&place(1), &place(61), TokenProgram::Token).unwrap();
-    assert_eq!(
-        denied(&case.decide(&ask(&[tokens(other)]), &[])),
-        [Code::NoRule]
-    );
+    assert_eq!(denied(&case.decide(&ask(&[tokens(other)]), &[])), [Code::NoRule]);
 }
 
 #[test]
@@ -159,11 +148,7 @@ fn an_account_of_the_wallets_own_is_a_transfer_or_a_kind_by_itself() {
     let decide = |text: &str, request| {
         let policy = installed(text);
         let verdict = Case::new(&policy).decide(request, &[]);
-        if is_approved(&verdict) {
-            Vec::new()
-        } else {
-            denied(&verdict)
-        }
+        if is_approved(&verdict) { Vec::new() } else { denied(&verdict) }
     };
     // A policy from before there were such kinds.
     let text = document(&allow("kind = \"transfer\""));
@@ -188,11 +173,7 @@ fn delegate(vote: Address) -> Instruction {
     let account = |address, writable| build::Account { address, writable };
     Instruction {
         program: Address::parse("Stake11111111111111111111111111111111111111").unwrap(),
-        accounts: vec![
-            account(place(40), true),
-            account(vote, false),
-            account(me(), false),
-        ],
+        accounts: vec![account(place(40), true), account(vote, false), account(me(), false)],
         data: vec![2, 0, 0, 0],
     }
 }
@@ -209,10 +190,7 @@ fn a_rule_names_the_validator() {
     let other = case.decide(&ask(&[delegate(place(42))]), &[]);
     assert_eq!(denied(&other), [Code::NoRule]);
     // Coins sent to the vote account would be the validator's.
-    assert_eq!(
-        denied(&case.decide(&pay(place(41), 1), &[])),
-        [Code::NoRule]
-    );
+    assert_eq!(denied(&case.decide(&pay(place(41), 1), &[])), [Code::NoRule]);
 }
 
 /// A listed token account that goes is a loosening where the owner's name still lets money there with less asked.
@@ -240,9 +218,7 @@ fn the_cool_off_of_a_token_account_does_not_hold_up_its_listed_owner() {
     let rules = list.replace("native", &format!("spl:{}", place(MINT)))
         + "[[rule]]\nid = \"list\"\neffect = \"allow\"\nmatch = { to = \"allowlist\" }\n";
     let policy = installed(&with_tokens(&rules));
-    assert!(is_approved(
-        &Case::new(&policy).decide(&ask(&[tokens(to)]), &[])
-    ));
+    assert!(is_approved(&Case::new(&policy).decide(&ask(&[tokens(to)]), &[])));
 }
 
 /// `CreateAccount` and `InitializeNonceAccount` for an account whose key signs beside the wallet.
@@ -278,9 +254,7 @@ fn a_nonce_account_with_a_key_gets_its_rent_and_no_more() {
     let rule = "[[rule]]\nid = 'own'\neffect = 'allow'\nmatch = { kind = 'own_account' }\n";
     let policy = installed(&document(rule));
     let decide = |request: &SignedIntent| Case::new(&policy).decide(request, &[]);
-    assert!(is_approved(&decide(&keyed_nonce_account(
-        NONCE_ACCOUNT_LAMPORTS
-    ))));
+    assert!(is_approved(&decide(&keyed_nonce_account(NONCE_ACCOUNT_LAMPORTS))));
     let verdict = decide(&keyed_nonce_account(NONCE_ACCOUNT_LAMPORTS + 1));
     assert_eq!(denied(&verdict), [Code::KindNotAllowed]);
 

@@ -29,9 +29,8 @@ pub(crate) const FEE: u64 = 5_000;
 /// The key of a credential, from its names.
 pub(crate) fn key(name: &str, credential: &str) -> SigningKey {
     let mut seed = [0; 32];
-    for (slot, byte) in seed
-        .iter_mut()
-        .zip(format!("{credential}/{name}/................................").bytes())
+    for (slot, byte) in
+        seed.iter_mut().zip(format!("{credential}/{name}/................................").bytes())
     {
         *slot = byte;
     }
@@ -43,10 +42,7 @@ pub(crate) fn public(name: &str, credential: &str) -> [u8; 32] {
 }
 
 pub(crate) fn root(key: [u8; 32]) -> RootKey {
-    RootKey {
-        scheme: Scheme::Ed25519,
-        public_key: key.to_vec(),
-    }
+    RootKey { scheme: Scheme::Ed25519, public_key: key.to_vec() }
 }
 
 pub(crate) fn wallet_key() -> [u8; 32] {
@@ -181,42 +177,28 @@ pub(crate) fn consent(text: &str, name: &str, now_ms: u64) -> SignedStatement {
 pub(crate) fn signed_document(text: &str, names: &[&str], now_ms: u64) -> SignedDocument {
     SignedDocument {
         document: text.as_bytes().to_vec(),
-        signatures: names
-            .iter()
-            .map(|name| consent(text, name, now_ms))
-            .collect(),
+        signatures: names.iter().map(|name| consent(text, name, now_ms)).collect(),
     }
 }
 
 pub(crate) fn freeze(name: &str, credential: &str, issued_ms: u64) -> SignedStatement {
-    sign(&Statement::Freeze(Freeze {
-        common: common(name, credential, issued_ms),
-    }))
+    sign(&Statement::Freeze(Freeze { common: common(name, credential, issued_ms) }))
 }
 
 pub(crate) fn unfreeze(name: &str, issued_ms: u64) -> SignedStatement {
-    sign(&Statement::Unfreeze(Unfreeze {
-        common: common(name, "laptop", issued_ms),
-    }))
+    sign(&Statement::Unfreeze(Unfreeze { common: common(name, "laptop", issued_ms) }))
 }
 
 /// The first document of a chain, installed.
 pub(crate) fn installed(text: &str) -> Installed {
-    install(
-        None,
-        &cluster(),
-        &signed_document(text, &["erin", "frank"], NOW - HOUR),
-        NOW - HOUR,
-    )
-    .unwrap_or_else(|error| panic!("{error}\n{text}"))
+    install(None, &cluster(), &signed_document(text, &["erin", "frank"], NOW - HOUR), NOW - HOUR)
+        .unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
 /// The message of some transfers.
 pub(crate) fn message(transfers: &[(Address, u64)], extra: &[Instruction], salt: u8) -> Vec<u8> {
     let from = Address::from_bytes(wallet_key());
-    let moves = transfers
-        .iter()
-        .map(|(to, lamports)| Instruction::transfer(from, *to, *lamports));
+    let moves = transfers.iter().map(|(to, lamports)| Instruction::transfer(from, *to, *lamports));
     let all: Vec<Instruction> = moves.chain(extra.iter().cloned()).collect();
     build::message(from, &all, [salt; 32], Version::V0).unwrap()
 }
@@ -260,21 +242,11 @@ pub(crate) fn vote(
 ) -> Approval {
     let transaction = solana::decode(&intent.raw_tx, &wallet_key()).unwrap();
     let lines = summary_lines(intent, &transaction.rendering);
-    Approval::new(
-        common(name, credential, NOW - MINUTE),
-        intent,
-        *hash.as_bytes(),
-        decision,
-        lines,
-    )
+    Approval::new(common(name, credential, NOW - MINUTE), intent, *hash.as_bytes(), decision, lines)
 }
 
 pub(crate) fn approve(intent: &SignedIntent, policy: &Installed, name: &str) -> SignedStatement {
-    let credential = if name.contains("aml") || name.contains(':') {
-        "key"
-    } else {
-        "laptop"
-    };
+    let credential = if name.contains("aml") || name.contains(':') { "key" } else { "laptop" };
     sign(&Statement::Approval(vote(
         intent.intent(),
         policy.hash(),
@@ -285,11 +257,7 @@ pub(crate) fn approve(intent: &SignedIntent, policy: &Installed, name: &str) -> 
 }
 
 pub(crate) fn reject(intent: &SignedIntent, policy: &Installed, name: &str) -> SignedStatement {
-    let credential = if name.contains('-') || name.contains(':') {
-        "key"
-    } else {
-        "laptop"
-    };
+    let credential = if name.contains('-') || name.contains(':') { "key" } else { "laptop" };
     sign(&Statement::Approval(vote(
         intent.intent(),
         policy.hash(),
@@ -362,8 +330,7 @@ impl<'a> Case<'a> {
                     debits: approved.debits().to_vec(),
                 };
                 let until_ms = approved.intent().expires_ms;
-                self.ledger
-                    .hold(*approved.digest(), approved.conflicts(), until_ms);
+                self.ledger.hold(*approved.digest(), approved.conflicts(), until_ms);
                 self.ledger.record(*approved.digest(), entry);
                 true
             }

@@ -45,10 +45,7 @@ impl LedgerView for Full {
     }
 
     fn weigh(&self, _: &Metered, _: &[ConflictKey]) -> Option<Weighed> {
-        Some(Weighed::Exceeds {
-            message: "no room".to_owned(),
-            remedy: Some("wait".to_owned()),
-        })
+        Some(Weighed::Exceeds { message: "no room".to_owned(), remedy: Some("wait".to_owned()) })
     }
 }
 
@@ -82,10 +79,7 @@ fn an_approval_names_the_path_of_its_wallet() {
     let text = document(&rule("pay", "")).replace("solana:devnet", &chain);
     let policy = installed(&text.replace("kinds =", "path = \"m/3\"\nkinds ="));
     let payment = psbt::Case::new(Scheme::Ecdsa);
-    let intent = submit(Intent {
-        chain,
-        ..intent_of(payment.maps(2).write(), "svc:payout")
-    });
+    let intent = submit(Intent { chain, ..intent_of(payment.maps(2).write(), "svc:payout") });
     let verdict = Case::new(&policy).decide_with(&payment.keys, &intent, &[]);
     assert!(matches!(verdict, Verdict::Approved(approved) if approved.path() == [3]));
 }
@@ -93,13 +87,10 @@ fn an_approval_names_the_path_of_its_wallet() {
 #[test]
 fn a_delay_that_cannot_be_served_names_its_rule_and_who_can_help() {
     let hasty = rule("slow", "delay = \"2h\"") + &rule("hasty", "expires = \"1h\"");
-    for (rules, remedy) in [
-        (rule("slow", "delay = \"24h\""), "a request's lifetime"),
-        (hasty, "no request can pass"),
-    ] {
-        let Verdict::Denied(denial) = decide(&rules) else {
-            panic!("{rules}")
-        };
+    for (rules, remedy) in
+        [(rule("slow", "delay = \"24h\""), "a request's lifetime"), (hasty, "no request can pass")]
+    {
+        let Verdict::Denied(denial) = decide(&rules) else { panic!("{rules}") };
         assert!(!denial.may_pass_later());
         assert_eq!(denial.reasons[0].code.to_string(), "expired");
         let said = denial.reasons[0].to_string();

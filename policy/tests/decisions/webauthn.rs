@@ -22,12 +22,8 @@ const CHALLENGE: [u8; 32] = [0xfb; 32];
 
 fn vector(name: &str) -> Vec<Vec<u8>> {
     let mut lines = include_str!("../data/webauthn.txt").lines();
-    let line = lines
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
-        .unwrap();
-    line.split(' ')
-        .map(|word| BASE64URL.decode(word).unwrap())
-        .collect()
+    let line = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap();
+    line.split(' ').map(|word| BASE64URL.decode(word).unwrap()).collect()
 }
 
 /// The key of the vector of Ed25519, with another point.
@@ -89,16 +85,8 @@ fn a95_the_vectors_of_the_specification() {
         parts[2][32] ^= 0x04;
         assert_eq!(verify_vector(&parts), Err(Refusal::Signature), "{name}");
     }
-    for name in [
-        "packed-es384",
-        "packed-es512",
-        "packed-rs256",
-        "packed-ed448",
-    ] {
-        assert_eq!(
-            Passkey::new(&vector(name)[0], RP_ID, &[ORIGIN]),
-            Err(PasskeyError::Key)
-        );
+    for name in ["packed-es384", "packed-es512", "packed-rs256", "packed-ed448"] {
+        assert_eq!(Passkey::new(&vector(name)[0], RP_ID, &[ORIGIN]), Err(PasskeyError::Key));
     }
 }
 
@@ -123,21 +111,9 @@ fn a95_one_wrong_member_of_the_client_data_is_enough() {
         (".org", ".org/", Err(Refusal::Origin)),
         ("false", "true", Err(Refusal::CrossOrigin)),
         ("false", "\"false\"", Err(Refusal::CrossOrigin)),
-        (
-            "}",
-            r#","topOrigin":"https://example.org"}"#,
-            Err(Refusal::CrossOrigin),
-        ),
-        (
-            "{",
-            r#"{"origin":"https://example.com","#,
-            Err(Refusal::ClientData),
-        ),
-        (
-            "{",
-            r#"{"\u0074ype":"webauthn.create","#,
-            Err(Refusal::ClientData),
-        ),
+        ("}", r#","topOrigin":"https://example.org"}"#, Err(Refusal::CrossOrigin)),
+        ("{", r#"{"origin":"https://example.com","#, Err(Refusal::ClientData)),
+        ("{", r#"{"\u0074ype":"webauthn.create","#, Err(Refusal::ClientData)),
         ("}", "}{}", Err(Refusal::ClientData)),
         ("}", &deep, Err(Refusal::ClientData)),
         (&good, "[]", Err(Refusal::ClientData)),
@@ -165,19 +141,13 @@ fn a95_one_wrong_field_of_the_authenticator_data_is_enough() {
         (flagged(0x45), Err(Refusal::AuthenticatorData)),
         (flagged(0x85), Err(Refusal::AuthenticatorData)),
         (extended(BOUND), Err(Refusal::AuthenticatorData)),
-        (
-            flagged(BOUND)[..36].to_vec(),
-            Err(Refusal::AuthenticatorData),
-        ),
+        (flagged(BOUND)[..36].to_vec(), Err(Refusal::AuthenticatorData)),
     ] {
         assert_eq!(verdict(&data, &json), expected, "{data:?}");
     }
     let bobs = answer("bob", &flagged(BOUND), json.as_bytes()).unwrap();
     assert_eq!(bobs.sign_count(), 0x0102);
-    assert_eq!(
-        passkey("alice").verify(&CHALLENGE, &bobs),
-        Err(Refusal::Signature)
-    );
+    assert_eq!(passkey("alice").verify(&CHALLENGE, &bobs), Err(Refusal::Signature));
 }
 
 #[test]
@@ -188,25 +158,13 @@ fn the_longest_answer_fits_a_statement_and_a_longer_one_names_its_field() {
     let most = [MAX_AUTHENTICATOR_DATA, MAX_CLIENT_DATA, MAX_SIGNATURE];
     let body = freeze("erin", "passkey", NOW).body().to_vec();
     let signed = SignedStatement::with_assertion(body, &of(most).unwrap()).unwrap();
-    assert_eq!(
-        SignedStatement::decode(&signed.encode())
-            .unwrap()
-            .assertion(),
-        of(most).ok()
-    );
-    for (at, field) in ["authenticator_data", "client_data_json", "signature"]
-        .into_iter()
-        .enumerate()
+    assert_eq!(SignedStatement::decode(&signed.encode()).unwrap().assertion(), of(most).ok());
+    for (at, field) in
+        ["authenticator_data", "client_data_json", "signature"].into_iter().enumerate()
     {
         let mut more = most;
         more[at] += 1;
-        assert_eq!(
-            of(more),
-            Err(Refusal::TooLong {
-                field,
-                max: most[at]
-            })
-        );
+        assert_eq!(of(more), Err(Refusal::TooLong { field, max: most[at] }));
     }
 }
 
@@ -215,27 +173,16 @@ fn a95_one_answer_is_one_statement_whatever_is_done_to_its_signature() {
     let device = SoftwareAuthenticator::new(&[1; 32], RP_ID, ORIGIN).unwrap();
     let body = freeze("erin", "passkey", NOW).body().to_vec();
     let low = device.assert(&signed_hash(&body), 0).unwrap();
-    let (r, s) = p256::ecdsa::Signature::from_der(low.signature())
-        .unwrap()
-        .split_scalars();
-    let high = p256::ecdsa::Signature::from_scalars(r, -s)
-        .unwrap()
-        .to_der();
+    let (r, s) = p256::ecdsa::Signature::from_der(low.signature()).unwrap().split_scalars();
+    let high = p256::ecdsa::Signature::from_scalars(r, -s).unwrap().to_der();
     assert_eq!(
-        Assertion::new(
-            low.authenticator_data(),
-            low.client_data_json(),
-            high.as_bytes()
-        )
-        .unwrap(),
+        Assertion::new(low.authenticator_data(), low.client_data_json(), high.as_bytes()).unwrap(),
         low
     );
 
     let signed = SignedStatement::with_assertion(body.clone(), &low).unwrap();
     assert_eq!(signed.verify(&device.passkey().into()), Ok(()));
-    let Signature::Ssh(line) = signed.signature() else {
-        panic!("an answer is a text")
-    };
+    let Signature::Ssh(line) = signed.signature() else { panic!("an answer is a text") };
     let mirrored = line.replace(&BASE64URL.encode(low.signature()), &BASE64URL.encode(high));
     for other in [
         mirrored,
@@ -253,19 +200,10 @@ fn a95_one_answer_is_one_statement_whatever_is_done_to_its_signature() {
 fn only_what_a_browser_could_answer_for_is_enrolled() {
     let new = |rp_id, origins: &[&str]| Passkey::new(&spki("alice"), rp_id, origins).map(drop);
     assert_eq!(new("localhost", &["http://localhost:8080"]), Ok(()));
-    assert_eq!(
-        new(RP_ID, &[ORIGIN, "https://pay.example.org:8443"]),
-        Ok(())
-    );
-    for rp_id in [
-        "",
-        ORIGIN,
-        "Example.org",
-        "example.org.",
-        "127.0.0.1",
-        "ex\u{430}mple.org",
-        "a\"b",
-    ] {
+    assert_eq!(new(RP_ID, &[ORIGIN, "https://pay.example.org:8443"]), Ok(()));
+    for rp_id in
+        ["", ORIGIN, "Example.org", "example.org.", "127.0.0.1", "ex\u{430}mple.org", "a\"b"]
+    {
         assert_eq!(new(rp_id, &[ORIGIN]), Err(PasskeyError::RpId), "{rp_id}");
     }
     for origin in [
@@ -279,24 +217,15 @@ fn only_what_a_browser_could_answer_for_is_enrolled() {
     ] {
         assert_eq!(new(RP_ID, &[origin]), Err(PasskeyError::Origin), "{origin}");
     }
-    assert_eq!(
-        new(RP_ID, &["https://notexample.org"]),
-        Err(PasskeyError::ForeignOrigin)
-    );
+    assert_eq!(new(RP_ID, &["https://notexample.org"]), Err(PasskeyError::ForeignOrigin));
     assert_eq!(new(RP_ID, &[]), Err(PasskeyError::OriginCount));
     assert_eq!(new(RP_ID, &[ORIGIN; 9]), Err(PasskeyError::OriginCount));
-    assert_eq!(
-        passkey("alice").with_credential_id(&[0; 1024]),
-        Err(PasskeyError::CredentialId)
-    );
+    assert_eq!(passkey("alice").with_credential_id(&[0; 1024]), Err(PasskeyError::CredentialId));
     let mut off_curve = vector("none-es256").remove(0);
     off_curve[90] ^= 1;
     let small_order = [&spki("alice")[..12], &[0; 32]].concat();
     for spki in [off_curve, small_order] {
-        assert_eq!(
-            Passkey::new(&spki, RP_ID, &[ORIGIN]),
-            Err(PasskeyError::Point)
-        );
+        assert_eq!(Passkey::new(&spki, RP_ID, &[ORIGIN]), Err(PasskeyError::Point));
     }
 }
 

@@ -50,12 +50,7 @@ fn a100_what_the_libraries_were_asked_for_is_what_is_read() {
         }
         let signature: [u8; 64] = bytes(&case["signature"]).try_into().unwrap();
         let assembled = assemble_for(&message, &wallet, &signature);
-        assert_eq!(
-            assembled,
-            Ok(bytes(&case["transaction"])),
-            "{}",
-            case["name"]
-        );
+        assert_eq!(assembled, Ok(bytes(&case["transaction"])), "{}", case["name"]);
     }
 }
 
@@ -67,12 +62,7 @@ fn a103_what_would_leave_the_wallets_hands_unseen_is_refused() {
     assert_eq!(cases.len(), 32);
     for case in cases {
         let refusal = decode(&bytes(&case["message"]), &wallet).unwrap_err();
-        assert_eq!(
-            name(&refusal),
-            case["why"].as_str().unwrap(),
-            "{}: {refusal}",
-            case["name"]
-        );
+        assert_eq!(name(&refusal), case["why"].as_str().unwrap(), "{}: {refusal}", case["name"]);
     }
 }
 
@@ -132,10 +122,7 @@ fn the_builder_makes_what_the_libraries_make() {
 
     let name = "make a nonce account that follows from the wallet, v0";
     let made = expected(name);
-    assert_eq!(
-        build::nonce_account(me, "nonce:0"),
-        Some(made.transfers[0].to)
-    );
+    assert_eq!(build::nonce_account(me, "nonce:0"), Some(made.transfers[0].to));
     let create = Instruction::create_nonce_account(me, "nonce:0", NONCE_ACCOUNT_LAMPORTS);
     assert_builds(name, &create.unwrap());
     assert_eq!(build::nonce_account(me, &"n".repeat(33)), None);
@@ -166,10 +153,7 @@ fn the_builder_makes_what_the_libraries_make() {
         decimals: 6,
     };
     let open = Instruction::open_token_account(me, owner, mint, TokenProgram::Token).unwrap();
-    assert_builds(
-        name,
-        &[open, Instruction::token_transfer(&token, 2_500_000)],
-    );
+    assert_builds(name, &[open, Instruction::token_transfer(&token, 2_500_000)]);
 }
 
 /// New token accounts and transfers with the longest lines, as many as fit: an approver can still be shown all of it.
@@ -182,13 +166,7 @@ fn a104_new_accounts_leave_room_for_everything_else() {
         Instruction::open_token_account(wallet, owner, mint, TokenProgram::Token2022).unwrap()
     };
     let pay = |to: Address| {
-        let token = TokenTransfer {
-            from,
-            mint,
-            to,
-            authority: wallet,
-            decimals: 19,
-        };
+        let token = TokenTransfer { from, mint, to, authority: wallet, decimals: 19 };
         Instruction::token_transfer(&token, u64::MAX)
     };
     for transfers in [0, 8, 16, 24, 32] {

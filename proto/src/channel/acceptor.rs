@@ -123,9 +123,7 @@ struct Live {
 
 impl Live {
     fn new(files: &Reloader, options: &Options) -> Result<Self, ConfigError> {
-        let verifier = files
-            .trust()
-            .client_verifier(&options.cluster, &options.roles)?;
+        let verifier = files.trust().client_verifier(&options.cluster, &options.roles)?;
         let config = server_config(files.credential(), verifier.clone())?;
         Ok(Self { config, verifier })
     }
@@ -214,23 +212,13 @@ pub fn accept(listener: TcpListener, options: Options) -> Result<(Incoming, Moni
         now(),
     )?;
     let live = ArcSwap::from_pointee(Live::new(&files, &options)?);
-    let shared = Arc::new(Shared {
-        options,
-        live,
-        registry: Registry::default(),
-        events: Events::new(),
-    });
+    let shared =
+        Arc::new(Shared { options, live, registry: Registry::default(), events: Events::new() });
     let (sender, connections) = mpsc::channel(HANDOVER);
     let mut tasks = JoinSet::new();
     tasks.spawn(listen(listener, shared.clone(), sender));
     tasks.spawn(watch(files, shared.clone()));
-    Ok((
-        Incoming {
-            connections,
-            _tasks: tasks,
-        },
-        Monitor(shared),
-    ))
+    Ok((Incoming { connections, _tasks: tasks }, Monitor(shared)))
 }
 
 /// Accepts for ever. No error of one connection, and none of the system, ends the loop.
@@ -297,16 +285,12 @@ async fn handshake(
     shared: &Arc<Shared>,
 ) -> Result<Connection, Refusal> {
     let limits = &shared.options.limits;
-    tcp.set_nodelay(true)
-        .map_err(|error| Refusal::of_io(&error))?;
+    tcp.set_nodelay(true).map_err(|error| Refusal::of_io(&error))?;
     let live = shared.live.load_full();
-    let tls = timeout(
-        limits.handshake,
-        TlsAcceptor::from(live.config.clone()).accept(tcp),
-    )
-    .await
-    .map_err(|_| Refusal::Deadline)?
-    .map_err(|error| Refusal::of_io(&error))?;
+    let tls = timeout(limits.handshake, TlsAcceptor::from(live.config.clone()).accept(tcp))
+        .await
+        .map_err(|_| Refusal::Deadline)?
+        .map_err(|error| Refusal::of_io(&error))?;
     let (_, session) = tls.get_ref();
     if session.alpn_protocol() != Some(ALPN) {
         return Err(Refusal::NoHttp2);
@@ -315,17 +299,9 @@ async fn handshake(
     let (leaf, rest) =
         certificates.ok_or_else(|| Refusal::Certificate("none presented".to_owned()))?;
     let read = Leaf::read(leaf, &shared.options.cluster).map_err(Refusal::Identity)?;
-    let peer = Peer {
-        role: read.role,
-        pin: read.pin,
-        serial: read.serial,
-        addr,
-    };
-    let chain = Arc::new(Chain {
-        leaf: leaf.clone(),
-        rest: rest.to_vec(),
-        not_after: read.not_after,
-    });
+    let peer = Peer { role: read.role, pin: read.pin, serial: read.serial, addr };
+    let chain =
+        Arc::new(Chain { leaf: leaf.clone(), rest: rest.to_vec(), not_after: read.not_after });
     let registration = shared.registry.register(
         peer.clone(),
         chain.clone(),
@@ -337,10 +313,7 @@ async fn handshake(
     if !Arc::ptr_eq(&live, &now) {
         now.judge(&chain)?;
     }
-    Ok(Connection {
-        io: Closable::new(tls, registration.close.clone(), registration),
-        peer,
-    })
+    Ok(Connection { io: Closable::new(tls, registration.close.clone(), registration), peer })
 }
 
 /// Polls the files and judges the live connections again when it may make a difference.

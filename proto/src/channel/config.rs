@@ -41,10 +41,7 @@ pub const ALPN: &[u8] = b"h2";
 #[must_use]
 pub fn provider() -> Arc<CryptoProvider> {
     let mut provider = aws_lc_rs::default_provider();
-    provider.kx_groups = vec![
-        aws_lc_rs::kx_group::X25519MLKEM768,
-        aws_lc_rs::kx_group::X25519,
-    ];
+    provider.kx_groups = vec![aws_lc_rs::kx_group::X25519MLKEM768, aws_lc_rs::kx_group::X25519];
     Arc::new(provider)
 }
 
@@ -142,9 +139,7 @@ pub struct Credential {
 
 impl fmt::Debug for Credential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Credential")
-            .field("leaf", &self.leaf)
-            .finish_non_exhaustive()
+        f.debug_struct("Credential").field("leaf", &self.leaf).finish_non_exhaustive()
     }
 }
 
@@ -160,9 +155,7 @@ impl Credential {
         now: UnixTime,
     ) -> Result<Self, ConfigError> {
         let chain = certificates(FileKind::Certificate, cert_pem)?;
-        let first = chain
-            .first()
-            .ok_or(ConfigError::Empty(FileKind::Certificate))?;
+        let first = chain.first().ok_or(ConfigError::Empty(FileKind::Certificate))?;
         let leaf = Leaf::read(first, cluster)?;
         if !leaf.is_valid_at(now) {
             return Err(ConfigError::CertificateNotValidNow {
@@ -172,9 +165,7 @@ impl Credential {
             });
         }
         let signer = key::load(key_pem)?;
-        let spki = signer
-            .public_key()
-            .ok_or(ConfigError::Malformed(FileKind::Key))?;
+        let spki = signer.public_key().ok_or(ConfigError::Malformed(FileKind::Key))?;
         if SpkiPin::of_spki(&spki) != leaf.pin {
             return Err(ConfigError::KeyMismatch);
         }
@@ -216,11 +207,8 @@ impl Credential {
         now: UnixTime,
     ) -> Result<(), ConfigError> {
         let refused = |e: rustls::Error| ConfigError::CertificateRefused(e.to_string());
-        let (first, rest) = self
-            .certified
-            .cert
-            .split_first()
-            .ok_or(ConfigError::Empty(FileKind::Certificate))?;
+        let (first, rest) =
+            self.certified.cert.split_first().ok_or(ConfigError::Empty(FileKind::Certificate))?;
         match self.leaf.role.kind() {
             RoleKind::Coordinator => {
                 let name =
@@ -252,9 +240,7 @@ pub fn read_leaf(path: &std::path::Path, cluster: &ClusterId) -> Result<Leaf, Co
         kind: error.kind(),
     })?;
     let chain = certificates(FileKind::Certificate, &pem)?;
-    let first = chain
-        .first()
-        .ok_or(ConfigError::Empty(FileKind::Certificate))?;
+    let first = chain.first().ok_or(ConfigError::Empty(FileKind::Certificate))?;
     Ok(Leaf::read(first, cluster)?)
 }
 
@@ -263,19 +249,15 @@ fn own_server_name(der: &CertificateDer<'_>) -> Option<ServerName<'static>> {
     use x509_parser::extensions::GeneralName;
     let (_, parsed) = X509Certificate::from_der(der).ok()?;
     let names = parsed.subject_alternative_name().ok()??;
-    names
-        .value
-        .general_names
-        .iter()
-        .find_map(|name| match name {
-            GeneralName::DNSName(dns) => ServerName::try_from((*dns).to_owned()).ok(),
-            GeneralName::IPAddress(raw) => {
-                let v4 = <[u8; 4]>::try_from(*raw).map(std::net::IpAddr::from).ok();
-                let v6 = <[u8; 16]>::try_from(*raw).map(std::net::IpAddr::from).ok();
-                v4.or(v6).map(ServerName::from)
-            }
-            _ => None,
-        })
+    names.value.general_names.iter().find_map(|name| match name {
+        GeneralName::DNSName(dns) => ServerName::try_from((*dns).to_owned()).ok(),
+        GeneralName::IPAddress(raw) => {
+            let v4 = <[u8; 4]>::try_from(*raw).map(std::net::IpAddr::from).ok();
+            let v6 = <[u8; 16]>::try_from(*raw).map(std::net::IpAddr::from).ok();
+            v4.or(v6).map(ServerName::from)
+        }
+        _ => None,
+    })
 }
 
 /// The server side of an outer channel.

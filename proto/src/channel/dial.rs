@@ -166,9 +166,7 @@ fn connect_now(target: Target) -> Pin<Box<dyn Future<Output = Result<Channel, Di
             .await
             .map_err(|error| {
                 let found = error.source().and_then(DialError::find);
-                found
-                    .cloned()
-                    .unwrap_or_else(|| DialError::Transport(format!("{error:?}")))
+                found.cloned().unwrap_or_else(|| DialError::Transport(format!("{error:?}")))
             })
     })
 }
@@ -209,10 +207,7 @@ async fn dial(route: Arc<Route>) -> Result<Dialled, DialError> {
     let from_last = addresses.iter().enumerate().cycle().skip(last);
     let mut errors = Vec::new();
     for (place, addr) in from_last.take(addresses.len()) {
-        let target = Target {
-            addr: (*addr).to_owned(),
-            ..route.target.clone()
-        };
+        let target = Target { addr: (*addr).to_owned(), ..route.target.clone() };
         match dial_one(Arc::new(target)).await {
             Ok(dialled) => {
                 route.last.store(place, Ordering::Relaxed);
@@ -240,22 +235,15 @@ fn none_answers(mut errors: Vec<DialError>) -> DialError {
         _ => None,
     });
     match judged.collect::<Option<Vec<_>>>() {
-        Some(all) => DialError::Refused {
-            addr: all.join(","),
-            why: Refusal::Tls(reasons),
-        },
+        Some(all) => DialError::Refused { addr: all.join(","), why: Refusal::Tls(reasons) },
         None => DialError::Transport(format!("no coordinator answers: {reasons}")),
     }
 }
 
 async fn dial_one(target: Arc<Target>) -> Result<Dialled, DialError> {
-    let timed_out = |_| DialError::TimedOut {
-        addr: target.addr.clone(),
-        deadline: target.deadline,
-    };
-    timeout(target.deadline, dial_now(&target))
-        .await
-        .map_err(timed_out)?
+    let timed_out =
+        |_| DialError::TimedOut { addr: target.addr.clone(), deadline: target.deadline };
+    timeout(target.deadline, dial_now(&target)).await.map_err(timed_out)?
 }
 
 async fn dial_now(target: &Arc<Target>) -> Result<Dialled, DialError> {
@@ -265,21 +253,13 @@ async fn dial_now(target: &Arc<Target>) -> Result<Dialled, DialError> {
         .map_err(|error| DialError::Transport(error.to_string()))??;
     let name = ServerName::try_from(target.server_name.clone())
         .map_err(|_| DialError::Name(target.server_name.clone()))?;
-    let verifier = files
-        .trust()
-        .server_verifier(&target.cluster, &target.pins)?;
+    let verifier = files.trust().server_verifier(&target.cluster, &target.pins)?;
     let connector = TlsConnector::from(client_config(files.credential(), verifier.clone())?);
     let tcp = TcpStream::connect(&target.addr)
         .await
         .and_then(|tcp| tcp.set_nodelay(true).map(|()| tcp))
-        .map_err(|error| DialError::Connect {
-            addr: target.addr.clone(),
-            kind: error.kind(),
-        })?;
-    let refused = |why| DialError::Refused {
-        addr: target.addr.clone(),
-        why,
-    };
+        .map_err(|error| DialError::Connect { addr: target.addr.clone(), kind: error.kind() })?;
+    let refused = |why| DialError::Refused { addr: target.addr.clone(), why };
     let tls = connector
         .connect(name.clone(), tcp)
         .await
@@ -288,24 +268,11 @@ async fn dial_now(target: &Arc<Target>) -> Result<Dialled, DialError> {
     if session.alpn_protocol() != Some(ALPN) {
         return Err(refused(Refusal::NoHttp2));
     }
-    let chain = session
-        .peer_certificates()
-        .map(<[_]>::to_vec)
-        .unwrap_or_default();
+    let chain = session.peer_certificates().map(<[_]>::to_vec).unwrap_or_default();
     let close = CancellationToken::new();
-    let judge = Judge {
-        target: target.clone(),
-        files,
-        verifier,
-        chain,
-        name,
-    };
+    let judge = Judge { target: target.clone(), files, verifier, chain, name };
     tokio::spawn(judge.watch(close.clone()));
-    Ok(TokioIo::new(Closable::new(
-        tls,
-        close.clone(),
-        close.drop_guard(),
-    )))
+    Ok(TokioIo::new(Closable::new(tls, close.clone(), close.drop_guard())))
 }
 
 /// Judges one live connection to the coordinator again and again.
@@ -342,10 +309,8 @@ impl Judge {
                 events.emit(Event::FilesReplaced(part));
             }
             if changed.trust
-                && let Ok(verifier) = self
-                    .files
-                    .trust()
-                    .server_verifier(&self.target.cluster, &self.target.pins)
+                && let Ok(verifier) =
+                    self.files.trust().server_verifier(&self.target.cluster, &self.target.pins)
             {
                 self.verifier = verifier;
             }
@@ -358,12 +323,8 @@ impl Judge {
     }
 
     fn verdict(&self) -> Result<(), rustls::Error> {
-        let (leaf, rest) = self
-            .chain
-            .split_first()
-            .ok_or(rustls::Error::NoCertificatesPresented)?;
-        self.verifier
-            .verify_server_cert(leaf, rest, &self.name, &[], now())
-            .map(drop)
+        let (leaf, rest) =
+            self.chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
+        self.verifier.verify_server_cert(leaf, rest, &self.name, &[], now()).map(drop)
     }
 }

@@ -45,9 +45,7 @@ pub enum Refusal {
 
 impl Refusal {
     pub(crate) fn of_io(error: &std::io::Error) -> Self {
-        let Some(tls) = error
-            .get_ref()
-            .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+        let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>())
         else {
             return Self::Io(error.kind());
         };

@@ -121,14 +121,9 @@ impl FromStr for Role {
             "coordinator" => Self::Coordinator,
             "operator" => Self::Operator,
             _ => {
-                let index = text
-                    .strip_prefix("node/")
-                    .ok_or(IdentityError::Malformed("unknown role"))?;
-                Self::Node(
-                    index
-                        .parse()
-                        .map_err(|_| IdentityError::Malformed("node index"))?,
-                )
+                let index =
+                    text.strip_prefix("node/").ok_or(IdentityError::Malformed("unknown role"))?;
+                Self::Node(index.parse().map_err(|_| IdentityError::Malformed("node index"))?)
             }
         };
         if role == Self::Node(0) || role.to_string() != text {
@@ -275,14 +270,10 @@ impl Leaf {
             .subject_alternative_name()
             .map_err(|_| IdentityError::Malformed("alternative names"))?
             .ok_or(IdentityError::NoRole)?;
-        let mut uris = names
-            .value
-            .general_names
-            .iter()
-            .filter_map(|name| match name {
-                GeneralName::URI(uri) => Some(*uri),
-                _ => None,
-            });
+        let mut uris = names.value.general_names.iter().filter_map(|name| match name {
+            GeneralName::URI(uri) => Some(*uri),
+            _ => None,
+        });
         let uri = uris.next().ok_or(IdentityError::NoRole)?;
         if uris.next().is_some() {
             return Err(IdentityError::Several);
@@ -362,10 +353,7 @@ mod tests {
             "node/1/",
             "client/",
         ] {
-            assert!(
-                matches!(text.parse::<Role>(), Err(IdentityError::Malformed(_))),
-                "{text}"
-            );
+            assert!(matches!(text.parse::<Role>(), Err(IdentityError::Malformed(_))), "{text}");
         }
     }
 

@@ -10,9 +10,8 @@ const PKCS8_PREFIX: [u8; 16] = [
 
 /// A `SubjectPublicKeyInfo` up to the key.
 #[cfg(feature = "server")]
-const SPKI_PREFIX: [u8; 12] = [
-    0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
-];
+const SPKI_PREFIX: [u8; 12] =
+    [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
 /// The PKCS#8 private key, 48 bytes, of a 32-byte seed.
 pub(crate) fn pkcs8(seed: &Zeroizing<[u8; 32]>) -> Zeroizing<[u8; 48]> {

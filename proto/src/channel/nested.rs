@@ -128,10 +128,7 @@ impl TunnelIdentity {
         let mut pair = KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ED25519)
             .map_err(|e| bad(e.to_string()))?;
         let cert = self_signed(&pair);
-        let public = pair
-            .public_key_raw()
-            .try_into()
-            .map_err(|_| bad("not ed25519".to_owned()));
+        let public = pair.public_key_raw().try_into().map_err(|_| bad("not ed25519".to_owned()));
         pair.zeroize();
         let key = provider()
             .key_provider
@@ -155,9 +152,7 @@ fn self_signed(pair: &KeyPair) -> Result<CertificateDer<'static>, rcgen::Error> 
     // Only the key in it is looked at. Everything else is the same for every node and every time.
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, "quorate node");
+    params.distinguished_name.push(DnType::CommonName, "quorate node");
     params.self_signed(pair).map(|cert| cert.der().clone())
 }
 
@@ -194,10 +189,7 @@ pub struct Failed {
 }
 
 enum State {
-    Handshaking {
-        waiting: VecDeque<Zeroizing<Vec<u8>>>,
-        bytes: usize,
-    },
+    Handshaking { waiting: VecDeque<Zeroizing<Vec<u8>>>, bytes: usize },
     Open,
     Ended,
 }
@@ -248,10 +240,7 @@ impl Tunnel {
         tls.set_buffer_limit(None);
         Self {
             tls,
-            state: State::Handshaking {
-                waiting: VecDeque::new(),
-                bytes: 0,
-            },
+            state: State::Handshaking { waiting: VecDeque::new(), bytes: 0 },
             partial: Partial::default(),
         }
     }
@@ -274,46 +263,29 @@ impl Tunnel {
     /// [`Failed`]: the session is over, unless this side fed more than [`MAX_CHUNK`] at once. Nothing that arrived in the
     /// same call is handed out.
     pub fn feed(&mut self, bytes: &[u8]) -> Result<Fed, Failed> {
-        let silent = |error| Failed {
-            error,
-            send: Vec::new(),
-        };
+        let silent = |error| Failed { error, send: Vec::new() };
         if self.is_ended() {
             return Err(silent(TunnelError::Ended));
         }
         if bytes.len() > MAX_CHUNK {
-            let error = TunnelError::TooLarge {
-                what: "chunk",
-                size: bytes.len(),
-                most: MAX_CHUNK,
-            };
+            let error = TunnelError::TooLarge { what: "chunk", size: bytes.len(), most: MAX_CHUNK };
             return Err(silent(error));
         }
         self.take(bytes).map_err(|error| {
             self.state = State::Ended;
             self.partial = Partial::default();
-            Failed {
-                error,
-                send: self.drain().unwrap_or_default(),
-            }
+            Failed { error, send: self.drain().unwrap_or_default() }
         })
     }
 
     fn take(&mut self, mut bytes: &[u8]) -> Result<Fed, TunnelError> {
         let mut fed = Fed::default();
         while !bytes.is_empty() && !fed.closed {
-            let taken = self
-                .tls
-                .read_tls(&mut bytes)
-                .map_err(|e| TunnelError::Tls(e.to_string()))?;
-            let state = self
-                .tls
-                .process_new_packets()
-                .map_err(|e| TunnelError::of(&e))?;
+            let taken =
+                self.tls.read_tls(&mut bytes).map_err(|e| TunnelError::Tls(e.to_string()))?;
+            let state = self.tls.process_new_packets().map_err(|e| TunnelError::of(&e))?;
             if self.tls.is_handshaking() && state.plaintext_bytes_to_read() > 0 {
-                return Err(TunnelError::Tls(
-                    "data before the end of the handshake".to_owned(),
-                ));
+                return Err(TunnelError::Tls("data before the end of the handshake".to_owned()));
             }
             self.read(state.plaintext_bytes_to_read(), &mut fed.messages)?;
             fed.closed = state.peer_has_closed();
@@ -405,11 +377,8 @@ impl Tunnel {
     }
 
     fn write(&mut self, message: &[u8]) -> Result<(), TunnelError> {
-        let too_large = TunnelError::TooLarge {
-            what: "message",
-            size: message.len(),
-            most: MAX_MESSAGE,
-        };
+        let too_large =
+            TunnelError::TooLarge { what: "message", size: message.len(), most: MAX_MESSAGE };
         let length = u32::try_from(message.len()).map_err(|_| too_large)?;
         // Written at once, so that a short message is one record.
         let prefix = length.to_be_bytes();
@@ -435,10 +404,8 @@ impl Tunnel {
     fn drain(&mut self) -> Result<Vec<u8>, TunnelError> {
         let mut out = Vec::new();
         while self.tls.wants_write() {
-            let written = self
-                .tls
-                .write_tls(&mut out)
-                .map_err(|e| TunnelError::Tls(e.to_string()))?;
+            let written =
+                self.tls.write_tls(&mut out).map_err(|e| TunnelError::Tls(e.to_string()))?;
             if written == 0 {
                 break;
             }

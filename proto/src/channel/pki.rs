@@ -82,25 +82,16 @@ impl Validity {
     #[must_use]
     pub const fn days(now: u64, days: u32) -> Self {
         let length = (days as u64).saturating_mul(86_400);
-        Self {
-            from: now.saturating_sub(300),
-            until: now.saturating_add(length),
-        }
+        Self { from: now.saturating_sub(300), until: now.saturating_add(length) }
     }
 
     fn times(self) -> Result<(SystemTime, SystemTime), PkiError> {
-        let bad = PkiError::Validity {
-            from: self.from,
-            until: self.until,
-        };
+        let bad = PkiError::Validity { from: self.from, until: self.until };
         if self.from >= self.until || self.until > LAST_SECOND {
             return Err(bad);
         }
-        let at = |second| {
-            UNIX_EPOCH
-                .checked_add(Duration::from_secs(second))
-                .ok_or_else(|| bad.clone())
-        };
+        let at =
+            |second| UNIX_EPOCH.checked_add(Duration::from_secs(second)).ok_or_else(|| bad.clone());
         Ok((at(self.from)?, at(self.until)?))
     }
 }
@@ -117,9 +108,7 @@ pub struct Issued {
 
 impl fmt::Debug for Issued {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Issued")
-            .field("leaf", &self.leaf)
-            .finish_non_exhaustive()
+        f.debug_struct("Issued").field("leaf", &self.leaf).finish_non_exhaustive()
     }
 }
 
@@ -140,10 +129,7 @@ impl Signer {
         random.fill(&mut *seed).map_err(|_| PkiError::Randomness)?;
         let der = key::pkcs8(&seed);
         let der = PrivatePkcs8KeyDer::from(&der[..]);
-        Ok(Self(KeyPair::from_pkcs8_der_and_sign_algo(
-            &der,
-            &PKCS_ED25519,
-        )?))
+        Ok(Self(KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ED25519)?))
     }
 
     fn from_pem(pem: &str) -> Result<Self, rcgen::Error> {
@@ -179,9 +165,7 @@ impl rcgen::SigningKey for Signer {
 
 impl fmt::Debug for Authority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Authority")
-            .field("cluster", &self.cluster)
-            .finish_non_exhaustive()
+        f.debug_struct("Authority").field("cluster", &self.cluster).finish_non_exhaustive()
     }
 }
 
@@ -225,11 +209,7 @@ pub fn make_ca(cluster: &ClusterId, validity: Validity) -> Result<Authority, Pki
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let cert_pem = params.self_signed(&key).map_err(PkiError::from)?.pem();
-    Ok(Authority {
-        cluster: cluster.clone(),
-        cert_pem,
-        issuer: Issuer::new(params, key),
-    })
+    Ok(Authority { cluster: cluster.clone(), cert_pem, issuer: Issuer::new(params, key) })
 }
 
 impl Authority {
@@ -244,16 +224,10 @@ impl Authority {
             .map_err(|e| PkiError::Authority(e.to_string()))?;
         let pin = SpkiPin::of(&der)?;
         if SpkiPin::of_spki(&key.subject_public_key_info()) != pin {
-            return Err(PkiError::Authority(
-                "the key is another certificate's".to_owned(),
-            ));
+            return Err(PkiError::Authority("the key is another certificate's".to_owned()));
         }
         let issuer = Issuer::from_ca_cert_der(&der, key).map_err(unreadable)?;
-        Ok(Self {
-            cluster: cluster.clone(),
-            cert_pem: cert_pem.to_owned(),
-            issuer,
-        })
+        Ok(Self { cluster: cluster.clone(), cert_pem: cert_pem.to_owned(), issuer })
     }
 
     /// The authority's certificate, PEM.
@@ -288,13 +262,7 @@ impl Authority {
     /// # Errors
     /// [`PkiError::Validity`] or [`PkiError::Signing`].
     pub fn issue_client(&self, holder: &str, validity: Validity) -> Result<Issued, PkiError> {
-        self.certify(
-            &Signer::generate()?,
-            Role::Client,
-            Some(holder),
-            &[],
-            validity,
-        )
+        self.certify(&Signer::generate()?, Role::Client, Some(holder), &[], validity)
     }
 
     /// Issues a certificate for a key that exists, so that whoever has pinned it need not learn anything.
@@ -308,13 +276,7 @@ impl Authority {
         validity: Validity,
         key_pem: &str,
     ) -> Result<Issued, PkiError> {
-        self.certify(
-            &Signer::from_pem(key_pem)?,
-            role,
-            None,
-            server_names,
-            validity,
-        )
+        self.certify(&Signer::from_pem(key_pem)?, role, None, server_names, validity)
     }
 
     /// Issues a certificate for a key that a device keeps, by its `SubjectPublicKeyInfo`. `key_file` is what stands in the key's place.
@@ -373,15 +335,9 @@ impl Authority {
                 }
             });
         }
-        let cert = params
-            .signed_by(key, &self.issuer)
-            .map_err(PkiError::from)?;
+        let cert = params.signed_by(key, &self.issuer).map_err(PkiError::from)?;
         let leaf = Leaf::read(cert.der(), &self.cluster)?;
-        Ok(Issued {
-            cert_pem: cert.pem(),
-            key_pem,
-            leaf,
-        })
+        Ok(Issued { cert_pem: cert.pem(), key_pem, leaf })
     }
 
     /// Signs a revocation list. `number` must grow with every list; `validity.until` is when the next is due, and
@@ -433,16 +389,10 @@ mod tests {
     #[test]
     fn what_is_issued_says_what_was_asked_for() {
         let ca = authority();
-        let validity = Validity {
-            from: NOW,
-            until: NOW + 86_400,
-        };
+        let validity = Validity { from: NOW, until: NOW + 86_400 };
         let one = ca.issue(Role::Node(7), &[], validity).unwrap();
         assert_eq!(one.leaf.role, Role::Node(7));
-        assert_eq!(
-            (one.leaf.not_before, one.leaf.not_after),
-            (NOW, NOW + 86_400)
-        );
+        assert_eq!((one.leaf.not_before, one.leaf.not_after), (NOW, NOW + 86_400));
         let two = ca.issue(Role::Node(7), &[], validity).unwrap();
         assert!(one.leaf.serial != two.leaf.serial && one.leaf.pin != two.leaf.pin);
         // Positive, and never shortened by leading zeros.
@@ -455,28 +405,20 @@ mod tests {
     #[test]
     fn a_renewed_certificate_keeps_its_key_and_a_list_reads_back() {
         let ca = authority();
-        let old = ca
-            .issue(Role::Coordinator, &["localhost"], Validity::days(NOW, 1))
-            .unwrap();
+        let old = ca.issue(Role::Coordinator, &["localhost"], Validity::days(NOW, 1)).unwrap();
         let day = Validity::days(NOW, 2);
-        let new = ca
-            .renew(Role::Coordinator, &["localhost"], day, &old.key_pem)
-            .unwrap();
+        let new = ca.renew(Role::Coordinator, &["localhost"], day, &old.key_pem).unwrap();
         assert_eq!(new.leaf.pin, old.leaf.pin);
         assert_ne!(new.leaf.serial, old.leaf.serial);
         let lists = [
             ca.crl(&[], 1, day).unwrap(),
-            ca.crl(core::slice::from_ref(&old.leaf.serial), 300, day)
-                .unwrap(),
+            ca.crl(core::slice::from_ref(&old.leaf.serial), 300, day).unwrap(),
         ];
         let read = Revocations::read(&lists.concat()).unwrap();
         assert_eq!((read.number, read.next_update), (300, day.until));
         assert!(read.names(&old.leaf.serial) && !read.names(&new.leaf.serial));
         let two = ["first", "second"].map(|_| ca.crl(&[], 300, day).unwrap());
-        assert!(
-            Revocations::read(&two.concat()).is_ok(),
-            "one list, signed twice"
-        );
+        assert!(Revocations::read(&two.concat()).is_ok(), "one list, signed twice");
         let contradiction = [two[0].as_str(), &lists[1]].concat();
         for bad in ["", "nothing", ca.cert_pem(), &contradiction] {
             assert!(matches!(Revocations::read(bad), Err(PkiError::List(_))));
@@ -492,10 +434,9 @@ mod tests {
         let mixed = Authority::from_pem(&demo(), ca.cert_pem(), &other.key_pem());
         assert!(matches!(mixed, Err(PkiError::Authority(_))));
         let issued = ca.issue(Role::Client, &[], Validity::days(NOW, 1)).unwrap();
-        for (text, key) in [
-            (format!("{ca:?}"), ca.key_pem()),
-            (format!("{issued:?}"), issued.key_pem),
-        ] {
+        for (text, key) in
+            [(format!("{ca:?}"), ca.key_pem()), (format!("{issued:?}"), issued.key_pem)]
+        {
             let body = key.lines().nth(1).unwrap();
             assert!(!text.contains(body) && !text.contains("PRIVATE"));
         }
@@ -509,29 +450,17 @@ mod tests {
             let refused = ca.issue(Role::Coordinator, &[name], day).map(drop);
             assert_eq!(refused, Err(PkiError::Name(name.to_owned())));
         }
-        assert!(
-            ca.issue(Role::Coordinator, &["localhost", "127.0.0.1", "::1"], day)
-                .is_ok()
-        );
-        for (from, until) in [
-            (NOW, NOW),
-            (NOW, NOW - 1),
-            (NOW, LAST_SECOND + 1),
-            (u64::MAX, u64::MAX),
-        ] {
+        assert!(ca.issue(Role::Coordinator, &["localhost", "127.0.0.1", "::1"], day).is_ok());
+        for (from, until) in
+            [(NOW, NOW), (NOW, NOW - 1), (NOW, LAST_SECOND + 1), (u64::MAX, u64::MAX)]
+        {
             let validity = Validity { from, until };
             let refused = Err(PkiError::Validity { from, until });
             assert_eq!(ca.issue(Role::Client, &[], validity).map(drop), refused);
             assert_eq!(ca.crl(&[], 1, validity).map(drop), refused);
             assert_eq!(make_ca(&demo(), validity).map(drop), refused);
         }
-        let last = Validity {
-            from: 0,
-            until: LAST_SECOND,
-        };
-        assert_eq!(
-            ca.issue(Role::Client, &[], last).unwrap().leaf.not_after,
-            LAST_SECOND
-        );
+        let last = Validity { from: 0, until: LAST_SECOND };
+        assert_eq!(ca.issue(Role::Client, &[], last).unwrap().leaf.not_after, LAST_SECOND);
     }
 }

@@ -70,38 +70,19 @@ impl Registry {
         if inner.live.len() >= total {
             return Err(Refusal::TooManyInTotal);
         }
-        let same = inner
-            .live
-            .values()
-            .filter(|entry| entry.peer.pin == peer.pin)
-            .count();
+        let same = inner.live.values().filter(|entry| entry.peer.pin == peer.pin).count();
         if same >= per_identity {
             return Err(Refusal::TooManyOfIdentity(peer.pin));
         }
         let id = inner.next;
         inner.next = inner.next.wrapping_add(1);
         let close = CancellationToken::new();
-        inner.live.insert(
-            id,
-            Entry {
-                peer,
-                chain,
-                close: close.clone(),
-            },
-        );
-        Ok(Registration {
-            registry: self.clone(),
-            id,
-            close,
-        })
+        inner.live.insert(id, Entry { peer, chain, close: close.clone() });
+        Ok(Registration { registry: self.clone(), id, close })
     }
 
     pub(crate) fn peers(&self) -> Vec<Peer> {
-        self.lock()
-            .live
-            .values()
-            .map(|entry| entry.peer.clone())
-            .collect()
+        self.lock().live.values().map(|entry| entry.peer.clone()).collect()
     }
 
     /// Returns the certificates of a peer that is still connected.
@@ -116,20 +97,15 @@ impl Registry {
         // Judged outside the lock: verifying signatures must not hold up new connections.
         let entries: Vec<_> = {
             let inner = self.lock();
-            let open = inner
-                .live
-                .values()
-                .filter(|entry| !entry.close.is_cancelled());
+            let open = inner.live.values().filter(|entry| !entry.close.is_cancelled());
             open.map(|entry| (entry.peer.clone(), entry.chain.clone(), entry.close.clone()))
                 .collect()
         };
         for (peer, chain, close) in entries {
             if let Err(refusal) = judge(&chain) {
                 close.cancel();
-                events.emit(Event::ConnectionClosed {
-                    peer,
-                    why: Closed::NoLongerAdmitted(refusal),
-                });
+                events
+                    .emit(Event::ConnectionClosed { peer, why: Closed::NoLongerAdmitted(refusal) });
             }
         }
     }
@@ -138,16 +114,12 @@ impl Registry {
     pub(crate) fn close(&self, pin: SpkiPin, events: &Events) -> usize {
         let inner = self.lock();
         let mut count = 0_usize;
-        for entry in inner
-            .live
-            .values()
-            .filter(|entry| entry.peer.pin == pin && !entry.close.is_cancelled())
+        for entry in
+            inner.live.values().filter(|entry| entry.peer.pin == pin && !entry.close.is_cancelled())
         {
             entry.close.cancel();
-            events.emit(Event::ConnectionClosed {
-                peer: entry.peer.clone(),
-                why: Closed::OnRequest,
-            });
+            events
+                .emit(Event::ConnectionClosed { peer: entry.peer.clone(), why: Closed::OnRequest });
             count = count.saturating_add(1);
         }
         count

@@ -46,9 +46,7 @@ impl Changed {
     /// The parts that were replaced.
     pub fn parts(self) -> impl Iterator<Item = Part> {
         let trust = self.trust.then_some(Part::Trust);
-        trust
-            .into_iter()
-            .chain(self.credential.then_some(Part::Credential))
+        trust.into_iter().chain(self.credential.then_some(Part::Credential))
     }
 
     /// Whether anything is new.
@@ -112,10 +110,7 @@ impl Reloader {
             }
             Err(error) => {
                 if self.unreadable.as_ref() != Some(&error) {
-                    events.emit(Event::FilesKept {
-                        part: None,
-                        error: error.clone(),
-                    });
+                    events.emit(Event::FilesKept { part: None, error: error.clone() });
                     self.unreadable = Some(error);
                 }
             }
@@ -164,8 +159,7 @@ impl Reloader {
                     let found = next.leaf().role;
                     return Err(IdentityError::Role { found }.into());
                 }
-                next.accepted_by(&self.trust, &self.cluster, now)
-                    .map(|()| next)
+                next.accepted_by(&self.trust, &self.cluster, now).map(|()| next)
             });
         match next {
             Ok(next) => {
@@ -175,13 +169,7 @@ impl Reloader {
                 true
             }
             Err(error) => {
-                report(
-                    &mut self.bad_credential,
-                    digest,
-                    error,
-                    Part::Credential,
-                    events,
-                );
+                report(&mut self.bad_credential, digest, error, Part::Credential, events);
                 false
             }
         }
@@ -198,10 +186,7 @@ fn report(
 ) {
     let problem = (digest, error);
     if last.as_ref() != Some(&problem) {
-        events.emit(Event::FilesKept {
-            part: Some(part),
-            error: problem.1.clone(),
-        });
+        events.emit(Event::FilesKept { part: Some(part), error: problem.1.clone() });
         *last = Some(problem);
     }
 }

@@ -24,11 +24,7 @@ impl<I, H> fmt::Debug for Closable<I, H> {
 
 impl<I: Unpin, H: Unpin> Closable<I, H> {
     pub(crate) fn new(io: I, close: CancellationToken, held: H) -> Self {
-        Self {
-            io,
-            closed: Box::pin(close.cancelled_owned()),
-            _held: held,
-        }
+        Self { io, closed: Box::pin(close.cancelled_owned()), _held: held }
     }
 
     /// The stream, if it is still open. Registers for the close as well, since the caller may be about to wait.

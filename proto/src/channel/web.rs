@@ -50,11 +50,7 @@ impl WebAcceptor {
         let contents = Contents::read(&files)?;
         let config = server_config(&contents, members.as_ref())?;
         let live = ArcSwap::from_pointee((config, digests(&contents)));
-        Ok(Self {
-            files,
-            members,
-            live,
-        })
+        Ok(Self { files, members, live })
     }
 
     /// Takes changed files into use, and says whether there were any. Blocking.
@@ -118,10 +114,7 @@ impl Presented {
     pub fn admitted(&mut self) -> Result<&Leaf, Refusal> {
         let now = now();
         if now.as_secs() != self.admitted_at {
-            let judged = self
-                .members
-                .verifier()
-                .verify_client_cert(&self.first, &self.rest, now);
+            let judged = self.members.verifier().verify_client_cert(&self.first, &self.rest, now);
             judged.map_err(|error| Refusal::of_tls(&error))?;
             self.admitted_at = now.as_secs();
         }
@@ -149,20 +142,14 @@ pub fn check_certificate(files: &Files, host: &str, now: UnixTime) -> Result<(),
     let [not_before, not_after] = ends.map(|end| u64::try_from(end.timestamp()).unwrap_or(0));
     if !(not_before..=not_after).contains(&now.as_secs()) {
         let serial = parsed.raw_serial_as_string();
-        return Err(ConfigError::CertificateNotValidNow {
-            serial,
-            not_before,
-            not_after,
-        });
+        return Err(ConfigError::CertificateNotValidNow { serial, not_before, not_after });
     }
     let parsed = ParsedCertificate::try_from(first).map_err(|_| MALFORMED)?;
     let name = ServerName::try_from(host.trim_matches(['[', ']']));
     if name.is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()) {
         return Ok(());
     }
-    Err(ConfigError::Refused(format!(
-        "the certificate is not made for {host}"
-    )))
+    Err(ConfigError::Refused(format!("the certificate is not made for {host}")))
 }
 
 fn server_config(
@@ -178,10 +165,7 @@ fn server_config(
         Some(members) => {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(certificates(FileKind::Ca, &contents.ca)?);
-            Arc::new(Optional {
-                members: members.clone(),
-                authorities: roots.subjects(),
-            })
+            Arc::new(Optional { members: members.clone(), authorities: roots.subjects() })
         }
     };
     let chain = certificates(FileKind::Certificate, &contents.cert)?;
@@ -224,9 +208,7 @@ impl ClientCertVerifier for Optional {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        self.members
-            .verifier()
-            .verify_client_cert(leaf, intermediates, now)
+        self.members.verifier().verify_client_cert(leaf, intermediates, now)
     }
 
     fn verify_tls12_signature(
@@ -235,9 +217,7 @@ impl ClientCertVerifier for Optional {
         cert: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.members
-            .verifier()
-            .verify_tls12_signature(message, cert, signature)
+        self.members.verifier().verify_tls12_signature(message, cert, signature)
     }
 
     fn verify_tls13_signature(
@@ -246,9 +226,7 @@ impl ClientCertVerifier for Optional {
         cert: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.members
-            .verifier()
-            .verify_tls13_signature(message, cert, signature)
+        self.members.verifier().verify_tls13_signature(message, cert, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -37,10 +37,7 @@ pub struct Forgotten {
 
 impl Forgotten {
     /// No request.
-    pub(super) const NOTHING: Self = Self {
-        made_ms: 0,
-        ended_ms: 0,
-    };
+    pub(super) const NOTHING: Self = Self { made_ms: 0, ended_ms: 0 };
 
     /// Whether a request with these times may be one of them.
     #[must_use]
@@ -57,21 +54,12 @@ pub struct MalformedMark;
 impl Mark {
     /// The mark of a first reading, which is certain for want of anything else.
     pub(super) const fn new(reading: Reading) -> Self {
-        Self::plain(
-            reading.wall_ms,
-            reading.wall_ms,
-            reading.boot_ms,
-            reading.boot,
-        )
+        Self::plain(reading.wall_ms, reading.wall_ms, reading.boot_ms, reading.boot)
     }
 
     /// What earlier builds stored. They knew of nothing that is certain beyond witnessed time.
     const fn plain(wall_ms: u64, witnessed_ms: u64, boot_ms: u64, boot: [u8; 16]) -> Self {
-        let certain_ms = if witnessed_ms < wall_ms {
-            witnessed_ms
-        } else {
-            wall_ms
-        };
+        let certain_ms = if witnessed_ms < wall_ms { witnessed_ms } else { wall_ms };
         Self {
             wall_ms,
             witnessed_ms,
@@ -123,10 +111,7 @@ impl Mark {
             certain_ms: number(&mut rest)?,
             steady_ms: number(&mut rest)?,
             settled_ms: number(&mut rest)?,
-            forgotten: Forgotten {
-                made_ms: number(&mut rest)?,
-                ended_ms: number(&mut rest)?,
-            },
+            forgotten: Forgotten { made_ms: number(&mut rest)?, ended_ms: number(&mut rest)? },
             ..plain
         };
         if rest.is_empty() && mark != plain && mark.certain_ms <= wall_ms {

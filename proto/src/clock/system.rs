@@ -17,9 +17,7 @@ const fn ahead_ms() -> Result<u64, ClockFault> {
 /// # Errors
 /// [`ClockFault::Unreadable`] if the wall clock stands before 1970.
 pub fn wall_ms() -> Result<u64, ClockFault> {
-    let wall = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_err(|_| ClockFault::Unreadable)?;
+    let wall = SystemTime::now().duration_since(UNIX_EPOCH).map_err(|_| ClockFault::Unreadable)?;
     let wall_ms = u64::try_from(wall.as_millis()).map_err(|_| ClockFault::Unreadable)?;
     Ok(wall_ms.saturating_add(ahead_ms()?))
 }
@@ -36,11 +34,7 @@ impl Reading {
         let millis =
             u64::try_from(boot_clock.tv_nsec / 1_000_000).map_err(|_| ClockFault::Unreadable)?;
         let boot_ms = seconds.saturating_mul(1_000).saturating_add(millis);
-        Ok(Self {
-            wall_ms: wall_ms()?,
-            boot_ms: boot_ms.saturating_add(ahead_ms()?),
-            boot,
-        })
+        Ok(Self { wall_ms: wall_ms()?, boot_ms: boot_ms.saturating_add(ahead_ms()?), boot })
     }
 
     /// The identity of this start of the kernel; zeros where the system does not tell, which no stored mark ever matches.
@@ -48,9 +42,7 @@ impl Reading {
     pub fn kernel_boot() -> [u8; 16] {
         let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
         let digits: String = text.chars().filter(char::is_ascii_hexdigit).collect();
-        u128::from_str_radix(&digits, 16)
-            .unwrap_or_default()
-            .to_be_bytes()
+        u128::from_str_radix(&digits, 16).unwrap_or_default().to_be_bytes()
     }
 }
 

@@ -34,9 +34,7 @@ fn clocks_that_tick_by_turns_lose_nothing() {
     let mut clock = clock(None, at(100 * HOUR, 0));
     let mut now = Now::new(0, 0);
     for half in 0..20_000 {
-        now = clock
-            .now(at(100 * HOUR + half / 2, half.div_ceil(2)))
-            .unwrap();
+        now = clock.now(at(100 * HOUR + half / 2, half.div_ceil(2))).unwrap();
     }
     assert_eq!(now.witnessed_ms, 100 * HOUR + 10_000);
     assert!(now.certain_ms >= now.wall_ms - 1);
@@ -45,54 +43,28 @@ fn clocks_that_tick_by_turns_lose_nothing() {
 #[test]
 fn a90_a_step_back_beyond_the_tolerance_stops_and_a_small_one_stands_still() {
     let mut clock = clock(None, at(10 * HOUR, 0));
-    assert_eq!(
-        clock.now(at(10 * HOUR - 1_500, 10)).unwrap().wall_ms,
-        10 * HOUR
-    );
-    assert_eq!(
-        clock.now(at(10 * HOUR - 3_000, 20)),
-        Err(ClockFault::Backward { by_ms: 3_000 })
-    );
+    assert_eq!(clock.now(at(10 * HOUR - 1_500, 10)).unwrap().wall_ms, 10 * HOUR);
+    assert_eq!(clock.now(at(10 * HOUR - 3_000, 20)), Err(ClockFault::Backward { by_ms: 3_000 }));
     // The mark was stored; a restart does not forget it.
     let mut again = Clock::resume(
         ClockLimits::default(),
         Some(clock.mark()),
         at(10 * HOUR - 48 * HOUR / 10, 30),
     );
-    assert!(matches!(
-        again.now(at(5 * HOUR, 30)),
-        Err(ClockFault::Backward { .. })
-    ));
+    assert!(matches!(again.now(at(5 * HOUR, 30)), Err(ClockFault::Backward { .. })));
 }
 
 #[test]
 fn a90_a_jump_ahead_stops_until_that_much_time_has_passed() {
     let mut clock = clock(None, at(100 * HOUR, 0));
     let fault = clock.now(at(148 * HOUR, 1_000)).unwrap_err();
-    assert_eq!(
-        fault,
-        ClockFault::Forward {
-            by_ms: 48 * HOUR - 1_000
-        }
-    );
+    assert_eq!(fault, ClockFault::Forward { by_ms: 48 * HOUR - 1_000 });
     // A restart of the process under the same kernel sees the same jump.
-    let mut again = Clock::resume(
-        ClockLimits::default(),
-        Some(clock.mark()),
-        at(148 * HOUR, 2_000),
-    );
-    assert!(matches!(
-        again.now(at(148 * HOUR, 2_000)),
-        Err(ClockFault::Forward { .. })
-    ));
+    let mut again =
+        Clock::resume(ClockLimits::default(), Some(clock.mark()), at(148 * HOUR, 2_000));
+    assert!(matches!(again.now(at(148 * HOUR, 2_000)), Err(ClockFault::Forward { .. })));
     // Set right, it runs on.
-    assert_eq!(
-        clock
-            .now(at(100 * HOUR + 5_000, 5_000))
-            .unwrap()
-            .witnessed_ms,
-        100 * HOUR + 5_000
-    );
+    assert_eq!(clock.now(at(100 * HOUR + 5_000, 5_000)).unwrap().witnessed_ms, 100 * HOUR + 5_000);
     // Left wrong, it is believed once the time it claimed has come, and counts no more than what passed.
     assert!(clock.now(at(200 * HOUR, 6_000)).is_err());
     assert!(clock.now(at(250 * HOUR, 50 * HOUR)).is_err());
@@ -123,18 +95,12 @@ fn a90_a_start_of_the_machine_counts_no_witnessed_time() {
     let stored = Some(clock.mark());
     let mut again = Clock::resume(ClockLimits::default(), stored, anew(149 * HOUR, 10));
     let now = again.now(anew(149 * HOUR + 1_000, 1_010)).unwrap();
-    assert_eq!(
-        (now.wall_ms, now.witnessed_ms),
-        (149 * HOUR + 1_000, 101 * HOUR + 1_000)
-    );
+    assert_eq!((now.wall_ms, now.witnessed_ms), (149 * HOUR + 1_000, 101 * HOUR + 1_000));
     assert_eq!(now.on_wall(101 * HOUR), 149 * HOUR);
     assert_eq!(now.witnessed(149 * HOUR), 101 * HOUR);
     // And with the wall clock set back over the start, it stops.
     let mut back = Clock::resume(ClockLimits::default(), stored, anew(53 * HOUR, 10));
-    assert!(matches!(
-        back.now(anew(53 * HOUR, 20)),
-        Err(ClockFault::Backward { .. })
-    ));
+    assert!(matches!(back.now(anew(53 * HOUR, 20)), Err(ClockFault::Backward { .. })));
 }
 
 #[test]
@@ -211,10 +177,7 @@ fn a_machine_that_stood_still_is_believed_when_others_confirm_its_clock() {
     let later = at(103 * HOUR, SECOND);
     assert!(clock.now(later).is_err());
     let wait = clock.wait().unwrap();
-    assert_eq!(
-        (wait.since_ms, wait.until_ms),
-        (103 * HOUR, 106 * HOUR - SECOND)
-    );
+    assert_eq!((wait.since_ms, wait.until_ms), (103 * HOUR, 106 * HOUR - SECOND));
     assert!(clock.now_among(later, Some(102 * HOUR)).is_err());
     let now = clock.now_among(later, Some(103 * HOUR - 60_000)).unwrap();
     assert_eq!(now.witnessed_ms, 100 * HOUR + SECOND);
@@ -241,16 +204,10 @@ fn an_operator_settles_the_time_and_no_wait_gets_shorter() {
     let mut clock = clock(None, at(108 * HOUR, SECOND));
     let right = at(100 * HOUR, 60 * SECOND);
     assert!(clock.now(right).is_err());
-    clock
-        .settle(right, at(100 * HOUR + SECOND, 61 * SECOND))
-        .unwrap();
+    clock.settle(right, at(100 * HOUR + SECOND, 61 * SECOND)).unwrap();
     let now = clock.now(at(100 * HOUR + SECOND, 61 * SECOND)).unwrap();
     assert_eq!(now.wall_ms, 100 * HOUR + SECOND);
-    assert_eq!(
-        now.witnessed_ms,
-        108 * HOUR + 60 * SECOND,
-        "what really passed"
-    );
+    assert_eq!(now.witnessed_ms, 108 * HOUR + 60 * SECOND, "what really passed");
     assert_eq!(now.on_wall(now.witnessed_ms), now.wall_ms);
     assert_eq!(now.witnessed(now.wall_ms), now.witnessed_ms);
     // What may have been withdrawn before it ended by the wrong clock stays ended; what is made now does not.
@@ -272,10 +229,7 @@ fn the_word_of_an_operator_counts_once_and_for_the_clock_that_was_looked_at() {
     let mut clock = clock(None, at(108 * HOUR, SECOND));
     let said = at(100 * HOUR, 60 * SECOND);
     let before = clock.mark();
-    assert_eq!(
-        clock.settle(anew(100 * HOUR, 60 * SECOND), said),
-        Err(SettleFault::Restarted)
-    );
+    assert_eq!(clock.settle(anew(100 * HOUR, 60 * SECOND), said), Err(SettleFault::Restarted));
     assert_eq!(
         clock.settle(at(100 * HOUR, 61 * SECOND), said),
         Err(SettleFault::Restarted),
@@ -322,10 +276,7 @@ fn a_mark_has_one_encoding_and_those_of_earlier_builds_are_read() {
         let bytes = mark.encode();
         assert_eq!(Mark::decode(&bytes), Ok(mark));
         assert_eq!(Mark::decode(&bytes[1..]), Err(MalformedMark));
-        assert_eq!(
-            Mark::decode(&[bytes.as_slice(), &[0]].concat()),
-            Err(MalformedMark)
-        );
+        assert_eq!(Mark::decode(&[bytes.as_slice(), &[0]].concat()), Err(MalformedMark));
     }
     // What follows from the first part is not written.
     let mut long = plain.encode();

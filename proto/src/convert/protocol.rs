@@ -64,12 +64,7 @@ pub fn protocol_failure(error: &Error, index: impl Fn(&NodeId) -> Option<u16>) -
         Error::Aborted(_) => {
             let mut failure = Failure::new(FailureCode::Aborted, error.to_string())
                 .hint("look at the accused nodes before starting again");
-            failure.culprits = error
-                .culprits()
-                .iter()
-                .filter_map(index)
-                .map(u32::from)
-                .collect();
+            failure.culprits = error.culprits().iter().filter_map(index).map(u32::from).collect();
             failure
         }
         Error::TimedOut { missing } => {
@@ -112,13 +107,8 @@ mod tests {
     #[test]
     fn only_a_broken_protocol_accuses_and_silence_does_not() {
         let aborted = failure(&Abort::local(node(3), Fault::InvalidShare).into());
-        assert_eq!(
-            (aborted.code(), aborted.culprits),
-            (FailureCode::Aborted, vec![3])
-        );
-        let silent = failure(&Error::TimedOut {
-            missing: BTreeSet::from([node(3)]),
-        });
+        assert_eq!((aborted.code(), aborted.culprits), (FailureCode::Aborted, vec![3]));
+        let silent = failure(&Error::TimedOut { missing: BTreeSet::from([node(3)]) });
         assert_eq!(silent.code(), FailureCode::TimedOut);
         assert!(silent.culprits.is_empty());
         assert_eq!(silent.reasons, ["node 3 stayed silent"]);
@@ -152,11 +142,7 @@ mod tests {
     #[test]
     fn ids_have_their_length_and_schemes_their_names() {
         assert_eq!(node_id("from", &[3; 32]), Ok(node(3)));
-        let error = FieldError::Length {
-            field: "from",
-            expected: 32,
-            got: 31,
-        };
+        let error = FieldError::Length { field: "from", expected: 32, got: 31 };
         assert_eq!(node_id("from", &[3; 31]), Err(error));
         assert!(key_id("key_id", &[0; 33]).is_err() && request_id("request_id", &[]).is_err());
         assert_eq!(purpose("scheme", "bip340"), Ok(Purpose::Bip340));

@@ -25,10 +25,7 @@ impl From<&Record> for v1::Record {
             Record::Order(statements) => (Vec::new(), statements),
         };
         let statements = statements.iter().map(|one| one.encode().into());
-        Self {
-            document: document.into(),
-            statements: statements.collect(),
-        }
+        Self { document: document.into(), statements: statements.collect() }
     }
 }
 
@@ -46,10 +43,7 @@ impl TryFrom<&v1::Record> for Record {
             return Self::order(signatures)
                 .ok_or_else(|| malformed("its statements are no order together"));
         }
-        Ok(Self::Policy(SignedDocument {
-            document: record.document.to_vec(),
-            signatures,
-        }))
+        Ok(Self::Policy(SignedDocument { document: record.document.to_vec(), signatures }))
     }
 }
 

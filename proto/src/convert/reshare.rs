@@ -38,11 +38,7 @@ pub const fn sharing_of(package: &PublicKeyPackage) -> SharingKey {
 /// A sharing for the wire.
 #[must_use]
 pub fn sharing_to_wire((epoch, attempt, id): SharingKey) -> v1::Sharing {
-    v1::Sharing {
-        epoch: epoch.0,
-        attempt: attempt.0,
-        id: Bytes::copy_from_slice(id.as_bytes()),
-    }
+    v1::Sharing { epoch: epoch.0, attempt: attempt.0, id: Bytes::copy_from_slice(id.as_bytes()) }
 }
 
 /// Takes a sharing that must be there.
@@ -142,11 +138,7 @@ fn by_number(cluster: &Roster, number: u16) -> Result<&Member, PlanError> {
 pub fn seats(package: &PublicKeyPackage, cluster: &Roster) -> Result<Vec<Seat>, PlanError> {
     let seat = |(index, node): (&PartyIndex, &NodeId)| {
         let number = cluster.index(node).ok_or(PlanError::Stranger(0))?;
-        Ok(Seat {
-            index: index.get(),
-            node: number.get(),
-            id: *node.as_bytes(),
-        })
+        Ok(Seat { index: index.get(), node: number.get(), id: *node.as_bytes() })
     };
     package.nodes().iter().map(seat).collect()
 }
@@ -174,10 +166,7 @@ pub fn check_key(ordered: &KeyRef, name: &str, active: &PublicKeyPackage) -> Res
         return Err(PlanError::WrongKey);
     }
     if (ordered.epoch, ordered.attempt, ordered.sharing) != (own.epoch, own.attempt, own.sharing) {
-        return Err(PlanError::Overtaken {
-            ordered: ordered.epoch,
-            active: own.epoch,
-        });
+        return Err(PlanError::Overtaken { ordered: ordered.epoch, active: own.epoch });
     }
     if ordered.name != own.name {
         return Err(PlanError::Named("name"));
@@ -224,29 +213,18 @@ impl Draft<'_> {
         } else {
             let seat = |(number, index): (&u16, u16)| {
                 let node = by_number(cluster, *number)?.identity.node_id();
-                Ok(Seat {
-                    index,
-                    node: *number,
-                    id: *node.as_bytes(),
-                })
+                Ok(Seat { index, node: *number, id: *node.as_bytes() })
             };
             let seats = self.members.iter().zip(1_u16..).map(seat);
             seats.collect::<Result<_, PlanError>>()?
         };
-        let dealers = if self.dealers.is_empty() {
-            &holding
-        } else {
-            &self.dealers
-        };
+        let dealers = if self.dealers.is_empty() { &holding } else { &self.dealers };
         let threshold = first.params().threshold();
-        let keys = self
-            .keys
-            .iter()
-            .map(|(name, package, first, last)| ReshareKey {
-                key: key_ref(name, package),
-                first: *first,
-                last: *last,
-            });
+        let keys = self.keys.iter().map(|(name, package, first, last)| ReshareKey {
+            key: key_ref(name, package),
+            first: *first,
+            last: *last,
+        });
         Ok(Plan {
             request: self.request,
             keys: keys.collect(),
@@ -254,11 +232,7 @@ impl Draft<'_> {
             threshold,
             dealers: dealers.iter().copied().collect(),
             members,
-            new_threshold: if self.threshold == 0 {
-                threshold
-            } else {
-                self.threshold
-            },
+            new_threshold: if self.threshold == 0 { threshold } else { self.threshold },
             fresh_pairs: self.fresh_pairs,
         })
     }
@@ -286,11 +260,7 @@ pub fn ordered(
     let one = plan.keys.get(position).ok_or(PlanError::WrongKey)?;
     check_key(&one.key, name, active)?;
     if !(one.first..=one.last).contains(&attempt) {
-        return Err(PlanError::Attempt {
-            attempt,
-            first: one.first,
-            last: one.last,
-        });
+        return Err(PlanError::Attempt { attempt, first: one.first, last: one.last });
     }
     if plan.holders != seats(active, cluster)? || plan.threshold != active.params().threshold() {
         return Err(PlanError::Holders);
@@ -300,16 +270,11 @@ pub fn ordered(
         if member.identity.node_id().as_bytes() != &seat.id {
             return Err(PlanError::Stranger(seat.node));
         }
-        Ok(Member {
-            index: PartyIndex::new(seat.index)?,
-            ..*member
-        })
+        Ok(Member { index: PartyIndex::new(seat.index)?, ..*member })
     });
     let roster = Roster::new(members.collect::<Result<Vec<_>, PlanError>>()?)?;
-    let dealers = plan
-        .dealers
-        .iter()
-        .map(|number| by_number(cluster, *number).map(|member| member.identity));
+    let dealers =
+        plan.dealers.iter().map(|number| by_number(cluster, *number).map(|member| member.identity));
     Ok(Request::new(Proposal {
         active: active.clone(),
         dealers: dealers.collect::<Result<_, _>>()?,
@@ -332,19 +297,9 @@ pub fn standing(
     cluster: &Roster,
 ) -> Result<Request, PlanError> {
     let dealers: Vec<NodeId> = sent.dealers().into_iter().collect();
-    let request = refresh(
-        active,
-        &dealers,
-        sent.attempt(),
-        sent.fresh_pairs(),
-        sent.request_id(),
-        cluster,
-    )?;
-    Ok(if sent.has_possession_proofs() {
-        request.with_possession_proofs()
-    } else {
-        request
-    })
+    let request =
+        refresh(active, &dealers, sent.attempt(), sent.fresh_pairs(), sent.request_id(), cluster)?;
+    Ok(if sent.has_possession_proofs() { request.with_possession_proofs() } else { request })
 }
 
 /// A refresh: new shares for the same nodes under the same threshold.
@@ -360,12 +315,8 @@ pub fn refresh(
     cluster: &Roster,
 ) -> Result<Request, PlanError> {
     let member = |node: &NodeId| cluster.get(node).ok_or(PlanError::Stranger(0));
-    let members = active.nodes().iter().map(|(index, node)| {
-        Ok(Member {
-            index: *index,
-            ..*member(node)?
-        })
-    });
+    let members =
+        active.nodes().iter().map(|(index, node)| Ok(Member { index: *index, ..*member(node)? }));
     let roster = Roster::new(members.collect::<Result<Vec<_>, PlanError>>()?)?;
     let dealers = dealers.iter().map(|node| Ok(member(node)?.identity));
     Ok(Request::new(Proposal {

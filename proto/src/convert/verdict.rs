@@ -7,11 +7,7 @@ impl From<&Reason> for v1::Reason {
     fn from(reason: &Reason) -> Self {
         Self {
             code: reason.code.as_str().to_owned(),
-            rule: reason
-                .rule
-                .as_ref()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
+            rule: reason.rule.as_ref().map(ToString::to_string).unwrap_or_default(),
             message: reason.message.clone(),
             remedy: reason.remedy.clone().unwrap_or_default(),
         }
@@ -74,22 +70,14 @@ impl From<&Denied> for Failure {
     /// Otherwise the code is the reasons' own if they all agree, and plain denial if not: what one reason would let
     /// pass later, another may forbid for good.
     fn from(denied: &Denied) -> Self {
-        let counted = || {
-            denied
-                .reasons
-                .iter()
-                .filter(|reason| reason.code != Code::ApprovalIgnored)
-        };
+        let counted =
+            || denied.reasons.iter().filter(|reason| reason.code != Code::ApprovalIgnored);
         let mut codes = counted().map(|reason| code_of_reason(reason.code));
         let code = if counted().any(|reason| reason.code == Code::Frozen) {
             FailureCode::Frozen
         } else {
             let first = codes.next().unwrap_or(FailureCode::Denied);
-            if codes.all(|code| code == first) {
-                first
-            } else {
-                FailureCode::Denied
-            }
+            if codes.all(|code| code == first) { first } else { FailureCode::Denied }
         };
         let hint = counted().find_map(|reason| reason.remedy.clone());
         Self::new(code, "policy does not allow it")
@@ -111,30 +99,16 @@ mod tests {
             message: "so it is".to_owned(),
             remedy: (*code == Code::Limit).then(|| "wait an hour".to_owned()),
         };
-        Failure::from(&Denied {
-            reasons: codes.iter().map(reason).collect(),
-        })
+        Failure::from(&Denied { reasons: codes.iter().map(reason).collect() })
     }
 
     #[test]
     fn one_hard_reason_outweighs_every_soft_one() {
         assert_eq!(denied(&[Code::Limit]).code(), FailureCode::Limit);
-        assert_eq!(
-            denied(&[Code::Limit, Code::Limit]).code(),
-            FailureCode::Limit
-        );
-        assert_eq!(
-            denied(&[Code::Limit, Code::ApprovalIgnored]).code(),
-            FailureCode::Limit
-        );
-        assert_eq!(
-            denied(&[Code::DeniedByRule, Code::Frozen]).code(),
-            FailureCode::Frozen
-        );
-        assert_eq!(
-            denied(&[Code::Delay, Code::DeniedByRule]).code(),
-            FailureCode::Denied
-        );
+        assert_eq!(denied(&[Code::Limit, Code::Limit]).code(), FailureCode::Limit);
+        assert_eq!(denied(&[Code::Limit, Code::ApprovalIgnored]).code(), FailureCode::Limit);
+        assert_eq!(denied(&[Code::DeniedByRule, Code::Frozen]).code(), FailureCode::Frozen);
+        assert_eq!(denied(&[Code::Delay, Code::DeniedByRule]).code(), FailureCode::Denied);
         assert_eq!(denied(&[]).code(), FailureCode::Denied);
     }
 

@@ -45,20 +45,16 @@ impl WaitingChange {
             return None;
         }
         let lifts = |signed: &&SignedStatement| {
-            state
-                .standing
-                .iter()
-                .any(|freeze| match signed.statement() {
-                    Statement::Lift(lift) => lift
-                        .freezes
-                        .iter()
-                        .any(|id| freeze.record == id.as_bytes()[..]),
-                    // An unfreeze without names lifts the freezes that are older than it.
-                    Statement::Unfreeze(unfreeze) => {
-                        unfreeze.common.issued_ms.saturating_add(MAX_SKEW_MS) >= freeze.since_ms
-                    }
-                    _ => false,
-                })
+            state.standing.iter().any(|freeze| match signed.statement() {
+                Statement::Lift(lift) => {
+                    lift.freezes.iter().any(|id| freeze.record == id.as_bytes()[..])
+                }
+                // An unfreeze without names lifts the freezes that are older than it.
+                Statement::Unfreeze(unfreeze) => {
+                    unfreeze.common.issued_ms.saturating_add(MAX_SKEW_MS) >= freeze.since_ms
+                }
+                _ => false,
+            })
         };
         let statements = records.into_iter().flat_map(|record| match record {
             Record::Order(statements) => statements.as_slice(),

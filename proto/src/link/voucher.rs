@@ -80,10 +80,7 @@ impl Voucher {
             return None;
         }
         let (intent, node_id, key_id) = (take(&mut rest)?, take(&mut rest)?, take(&mut rest)?);
-        let sharing = (
-            u32::from_be_bytes(take(&mut rest)?),
-            u32::from_be_bytes(take(&mut rest)?),
-        );
+        let sharing = (u32::from_be_bytes(take(&mut rest)?), u32::from_be_bytes(take(&mut rest)?));
         let given_ms = u64::from_be_bytes(take(&mut rest)?);
         let count = usize::from(u16::from_be_bytes(take(&mut rest)?));
         if count > MAX_PARTS {
@@ -162,10 +159,7 @@ impl Waiver {
             intent: take(&mut rest)?,
             node_id: take(&mut rest)?,
             key_id: take(&mut rest)?,
-            sharing: (
-                u32::from_be_bytes(take(&mut rest)?),
-                u32::from_be_bytes(take(&mut rest)?),
-            ),
+            sharing: (u32::from_be_bytes(take(&mut rest)?), u32::from_be_bytes(take(&mut rest)?)),
             signature: take(&mut rest)?,
         };
         rest.is_empty().then_some(waiver)
@@ -191,10 +185,7 @@ mod tests {
             key_id: [3; 32],
             sharing: (4, 5),
             given_ms: 6,
-            parts: vec![
-                ([7; 32], Part::of(Amount::from_u64(1), 2)),
-                ([8; 32], Part::ENDLESS),
-            ],
+            parts: vec![([7; 32], Part::of(Amount::from_u64(1), 2)), ([8; 32], Part::ENDLESS)],
             signature: [9; 64],
         }
     }

@@ -48,10 +48,7 @@ pub fn check_readable(path: &Path) -> Result<(), String> {
         && let Err(error) = std::fs::File::open(path)
     {
         let owner = metadata.uid();
-        return Err(format!(
-            "{}; the file belongs to user id {owner}",
-            failed(error)
-        ));
+        return Err(format!("{}; the file belongs to user id {owner}", failed(error)));
     }
     Ok(())
 }

@@ -30,10 +30,7 @@ async fn every_member_role_is_admitted_and_named() {
         let (files, issued) = pki.member("member", role);
         assert_eq!(server.ask(files).await, Ok(role.to_string()));
         let peer = server.seen.lock().unwrap().pop().unwrap();
-        assert_eq!(
-            (peer.role, peer.pin, peer.serial),
-            (role, issued.leaf.pin, issued.leaf.serial)
-        );
+        assert_eq!((peer.role, peer.pin, peer.serial), (role, issued.leaf.pin, issued.leaf.serial));
     }
 }
 
@@ -88,20 +85,14 @@ async fn a72_a_certificate_of_another_authority_is_refused() {
 async fn a72_expired_and_not_yet_valid_certificates_are_refused() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
-    for (from, until, word) in [
-        (now() - 7200, now() - 60, "expired"),
-        (now() + 60, now() + 7200, "not valid yet"),
-    ] {
-        let issued = pki
-            .ca
-            .issue(Role::Node(1), &[], Validity { from, until })
-            .unwrap();
+    for (from, until, word) in
+        [(now() - 7200, now() - 60, "expired"), (now() + 60, now() + 7200, "not valid yet")]
+    {
+        let issued = pki.ca.issue(Role::Node(1), &[], Validity { from, until }).unwrap();
         let why = refused(&pki, &server, Some((&issued.cert_pem, &issued.key_pem))).await;
         assert!(certificate(&why).contains(word), "{why:?}");
         // Our own dialler does not even try.
-        let error = dial::connect(server.target(pki.files("stale", &issued)))
-            .await
-            .unwrap_err();
+        let error = dial::connect(server.target(pki.files("stale", &issued))).await.unwrap_err();
         let expected = ConfigError::CertificateNotValidNow {
             serial: issued.leaf.serial.to_string(),
             not_before: from,
@@ -128,17 +119,9 @@ async fn a72_the_right_authority_and_the_wrong_role_is_refused() {
     assert!(certificate(&why).contains("extended key"), "{why:?}");
     let (cert, key) = odd(&pki.ca, &["quorate://demo/coordinator"], ClientAuth);
     let why = refused(&pki, &server, Some((&cert, &key))).await;
-    assert_eq!(
-        why,
-        Refusal::Identity(IdentityError::Role {
-            found: Role::Coordinator
-        })
-    );
+    assert_eq!(why, Refusal::Identity(IdentityError::Role { found: Role::Coordinator }));
     // The accepted role is accepted.
-    assert_eq!(
-        server.ask(pki.member("node", Role::Node(2)).0).await,
-        Ok("node/2".to_owned())
-    );
+    assert_eq!(server.ask(pki.member("node", Role::Node(2)).0).await, Ok("node/2".to_owned()));
 }
 
 #[tokio::test]
@@ -149,23 +132,11 @@ async fn a72_names_that_leave_a_choice_or_name_nothing_are_refused() {
         (&[], IdentityError::NoRole),
         (&["https://demo/node/1"], IdentityError::NoRole),
         (&["quorate://demo"], IdentityError::NoRole),
-        (
-            &["quorate://demo/node/1", "quorate://demo/operator"],
-            IdentityError::Several,
-        ),
+        (&["quorate://demo/node/1", "quorate://demo/operator"], IdentityError::Several),
         (&["quorate://other/node/1"], IdentityError::ForeignCluster),
-        (
-            &["quorate://demo/node/0"],
-            IdentityError::Malformed("node index"),
-        ),
-        (
-            &["quorate://demo/node/01"],
-            IdentityError::Malformed("node index"),
-        ),
-        (
-            &["quorate://demo/root"],
-            IdentityError::Malformed("unknown role"),
-        ),
+        (&["quorate://demo/node/0"], IdentityError::Malformed("node index")),
+        (&["quorate://demo/node/01"], IdentityError::Malformed("node index")),
+        (&["quorate://demo/root"], IdentityError::Malformed("unknown role")),
     ];
     for (uris, expected) in cases {
         let (cert, key) = odd(&pki.ca, uris, ClientAuth);
@@ -193,10 +164,7 @@ async fn a72_a_revoked_certificate_is_refused() {
     let server = Server::start(&pki).await;
     let why = refused(&pki, &server, Some((&issued.cert_pem, &issued.key_pem))).await;
     assert!(certificate(&why).contains("Revoked"), "{why:?}");
-    assert_eq!(
-        server.ask(pki.member("two", Role::Node(2)).0).await,
-        Ok("node/2".to_owned())
-    );
+    assert_eq!(server.ask(pki.member("two", Role::Node(2)).0).await, Ok("node/2".to_owned()));
 }
 
 #[tokio::test]
@@ -221,9 +189,7 @@ async fn a_dialler_says_what_is_wrong_with_its_own_files_also_later() {
     let (coordinator, _) = pki.member("second", Role::Coordinator);
     let found = Role::Coordinator;
     let expected = DialError::Files(ConfigError::Identity(IdentityError::Role { found }));
-    let error = dial::connect(server.target(coordinator.clone()))
-        .await
-        .unwrap_err();
+    let error = dial::connect(server.target(coordinator.clone())).await.unwrap_err();
     assert_eq!(error, expected);
     let lazy = dial::connect_lazy(server.target(coordinator));
     let mut client = v1::quorate_client::QuorateClient::new(lazy);
@@ -239,13 +205,7 @@ async fn a_dialler_says_what_is_wrong_with_its_own_files_also_later() {
     target.addr = silent.local_addr().unwrap().to_string();
     target.deadline = Duration::from_millis(200);
     let error = dial::connect(target.clone()).await.unwrap_err();
-    assert_eq!(
-        error,
-        DialError::TimedOut {
-            addr: target.addr,
-            deadline: target.deadline
-        }
-    );
+    assert_eq!(error, DialError::TimedOut { addr: target.addr, deadline: target.deadline });
 }
 
 #[tokio::test]
@@ -253,9 +213,7 @@ async fn a72_plain_http2_is_refused() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
     let mut events = server.monitor.events();
-    let plain = Endpoint::from_shared(format!("http://{}", server.addr))
-        .unwrap()
-        .connect_lazy();
+    let plain = Endpoint::from_shared(format!("http://{}", server.addr)).unwrap().connect_lazy();
     assert!(ask(plain).await.is_err());
     assert!(matches!(refusal(&mut events).await, Refusal::Tls(_)));
     assert!(server.seen.lock().unwrap().is_empty());
@@ -266,11 +224,7 @@ async fn a72_a_client_that_does_not_ask_for_http2_is_refused() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
     let (_, issued) = pki.member("node", Role::Node(1));
-    for offered in [
-        Vec::new(),
-        vec![b"http/1.1".to_vec()],
-        vec![b"quorate-peer/1".to_vec()],
-    ] {
+    for offered in [Vec::new(), vec![b"http/1.1".to_vec()], vec![b"quorate-peer/1".to_vec()]] {
         let mut events = server.monitor.events();
         let mut config = config(&pki, &server, Some((&issued.cert_pem, &issued.key_pem)));
         config.alpn_protocols = offered;
@@ -284,15 +238,7 @@ async fn a72_a_client_that_does_not_ask_for_http2_is_refused() {
 async fn openssl(files: &Files, server: &Server, flags: &[&str]) -> Option<(bool, String)> {
     let mut command = tokio::process::Command::new("openssl");
     command
-        .args([
-            "s_client",
-            "-brief",
-            "-alpn",
-            "h2",
-            "-servername",
-            SERVER_NAME,
-            "-connect",
-        ])
+        .args(["s_client", "-brief", "-alpn", "h2", "-servername", SERVER_NAME, "-connect"])
         .arg(server.addr.to_string())
         .args(flags)
         .arg("-CAfile")
@@ -303,10 +249,7 @@ async fn openssl(files: &Files, server: &Server, flags: &[&str]) -> Option<(bool
         .arg(&files.key)
         .stdin(Stdio::null())
         .kill_on_drop(true);
-    let output = timeout(Duration::from_secs(20), command.output())
-        .await
-        .ok()?
-        .ok()?;
+    let output = timeout(Duration::from_secs(20), command.output()).await.ok()?.ok()?;
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     Some((output.status.success(), said))
 }
@@ -337,13 +280,7 @@ async fn a72_a_server_whose_key_is_not_pinned_is_refused() {
         target.pins = pins;
         let error = dial::connect(target).await.unwrap_err();
         let why = Refusal::Identity(IdentityError::Unpinned { found: server.pin });
-        assert_eq!(
-            error,
-            DialError::Refused {
-                addr: server.addr.to_string(),
-                why
-            }
-        );
+        assert_eq!(error, DialError::Refused { addr: server.addr.to_string(), why });
     }
     assert!(server.seen.lock().unwrap().is_empty());
 }
@@ -365,19 +302,9 @@ async fn a72_a_server_that_is_not_the_coordinator_asked_for_is_refused() {
     );
     // Another authority: what this one says about the pinned key does not count.
     let other = Pki::new();
-    let error = dial::connect(server.target(other.member("node", Role::Node(1)).0))
-        .await
-        .unwrap_err();
-    assert!(
-        matches!(
-            error,
-            DialError::Refused {
-                why: Refusal::Certificate(_),
-                ..
-            }
-        ),
-        "{error:?}"
-    );
+    let error =
+        dial::connect(server.target(other.member("node", Role::Node(1)).0)).await.unwrap_err();
+    assert!(matches!(error, DialError::Refused { why: Refusal::Certificate(_), .. }), "{error:?}");
 }
 
 #[tokio::test]
@@ -386,22 +313,14 @@ async fn a71_the_index_a_node_claims_does_not_change_who_it_is() {
     let server = Server::start(&pki).await;
     let (files, issued) = pki.member("node", Role::Node(3));
     let channel = dial::connect(server.target(files)).await.unwrap();
-    let hello = v1::Hello {
-        cluster_id: "demo".to_owned(),
-        index: 1,
-        ..Default::default()
-    };
+    let hello = v1::Hello { cluster_id: "demo".to_owned(), index: 1, ..Default::default() };
     let claim = v1::NodeFrame {
         version: 1,
         body: Some(v1::node_frame::Body::Hello(hello)),
         ..Default::default()
     };
     let mut link = v1::node_link_client::NodeLinkClient::new(channel);
-    let mut answers = link
-        .link(tokio_stream::iter([claim]))
-        .await
-        .unwrap()
-        .into_inner();
+    let mut answers = link.link(tokio_stream::iter([claim])).await.unwrap().into_inner();
     while answers.next().await.is_some() {}
     let peer = server.seen.lock().unwrap().pop().unwrap();
     assert_eq!((peer.role, peer.pin), (Role::Node(3), issued.leaf.pin));
@@ -411,9 +330,7 @@ async fn a71_the_index_a_node_claims_does_not_change_who_it_is() {
 async fn a71_a_client_cannot_open_a_node_link() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
-    let channel = dial::connect(server.target(pki.member("client", Role::Client).0))
-        .await
-        .unwrap();
+    let channel = dial::connect(server.target(pki.member("client", Role::Client).0)).await.unwrap();
     let mut link = v1::node_link_client::NodeLinkClient::new(channel);
     let status = link.link(tokio_stream::iter([])).await.unwrap_err();
     assert_eq!(status.code(), tonic::Code::PermissionDenied);
@@ -429,10 +346,7 @@ async fn a72_files_that_would_admit_too_much_or_nobody_are_refused_at_the_start(
     };
     let with_crl = |name: &str, bytes: &[u8]| {
         pki.write(name, bytes);
-        Files {
-            crl: pki.path(name),
-            ..good.clone()
-        }
+        Files { crl: pki.path(name), ..good.clone() }
     };
     let crl = |from, until| pki.ca.crl(&[], 1, Validity { from, until }).unwrap();
     assert_eq!(start(good.clone()).await, Ok(()));
@@ -451,62 +365,35 @@ async fn a72_files_that_would_admit_too_much_or_nobody_are_refused_at_the_start(
         Err(ConfigError::CrlNotYetValid { .. })
     ));
     let foreign = Pki::new().ca.crl(&[], 9, month()).unwrap();
-    assert_eq!(
-        start(with_crl("foreign", foreign.as_bytes())).await,
-        Err(ConfigError::CrlForeign)
-    );
+    assert_eq!(start(with_crl("foreign", foreign.as_bytes())).await, Err(ConfigError::CrlForeign));
     // Two authorities, one list: certificates of the second could not be judged.
     let both = format!("{}{}", pki.ca.cert_pem(), Pki::new().ca.cert_pem());
     pki.write("both.pem", both.as_bytes());
-    let files = Files {
-        ca: pki.path("both.pem"),
-        ..good.clone()
-    };
+    let files = Files { ca: pki.path("both.pem"), ..good.clone() };
     assert_eq!(start(files).await, Err(ConfigError::CrlMissing(2)));
     // Key of another certificate.
     let (other, _) = pki.member("other", Role::Coordinator);
-    let files = Files {
-        key: other.key,
-        ..good.clone()
-    };
+    let files = Files { key: other.key, ..good.clone() };
     assert_eq!(start(files).await, Err(ConfigError::KeyMismatch));
     // Own certificate of another authority, or revoked.
     let abroad = Pki::new();
-    let stranger = abroad
-        .ca
-        .issue(Role::Coordinator, &[SERVER_NAME], month())
-        .unwrap();
+    let stranger = abroad.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
     let files = pki.files("stranger", &stranger);
-    assert!(matches!(
-        start(files).await,
-        Err(ConfigError::CertificateRefused(_))
-    ));
+    assert!(matches!(start(files).await, Err(ConfigError::CertificateRefused(_))));
     let revoking = pki.ca.crl(&[issued.leaf.serial], 2, month()).unwrap();
     let files = with_crl("revoking", revoking.as_bytes());
-    assert!(matches!(
-        start(files).await,
-        Err(ConfigError::CertificateRefused(_))
-    ));
+    assert!(matches!(start(files).await, Err(ConfigError::CertificateRefused(_))));
     // A certificate for another end of the channel.
     let (node, _) = pki.member("node", Role::Node(1));
     let found = Role::Node(1);
-    assert_eq!(
-        start(node).await,
-        Err(ConfigError::Identity(IdentityError::Role { found }))
-    );
+    assert_eq!(start(node).await, Err(ConfigError::Identity(IdentityError::Role { found })));
     // A key that everybody may read.
     let (exposed, _) = pki.member("exposed", Role::Coordinator);
     let everybody = std::fs::Permissions::from_mode(0o644);
     std::fs::set_permissions(&exposed.key, everybody).unwrap();
-    assert_eq!(
-        start(exposed).await,
-        Err(ConfigError::KeyExposed { mode: 0o644 })
-    );
+    assert_eq!(start(exposed).await, Err(ConfigError::KeyExposed { mode: 0o644 }));
     // A file that is not there.
-    let files = Files {
-        crl: pki.path("absent"),
-        ..good
-    };
+    let files = Files { crl: pki.path("absent"), ..good };
     assert!(matches!(
         start(files).await,
         Err(ConfigError::Unreadable {
@@ -534,16 +421,8 @@ async fn a_server_certificate_for_clients_is_refused_by_the_dialler() {
     target.addr = addr.to_string();
     target.pins = vec![pin];
     let error = dial::connect(target).await.unwrap_err();
-    let why = Refusal::Identity(IdentityError::Role {
-        found: Role::Operator,
-    });
-    assert_eq!(
-        error,
-        DialError::Refused {
-            addr: addr.to_string(),
-            why
-        }
-    );
+    let why = Refusal::Identity(IdentityError::Role { found: Role::Operator });
+    assert_eq!(error, DialError::Refused { addr: addr.to_string(), why });
 }
 
 fn rustls_pem(cert: &str) -> rustls::pki_types::CertificateDer<'static> {

@@ -32,22 +32,12 @@ async fn limited(pki: &Pki, limits: Limits) -> Server {
 async fn a75_a_handshake_that_stalls_is_given_up() {
     let pki = Pki::new();
     let limit = Duration::from_millis(300);
-    let server = limited(
-        &pki,
-        Limits {
-            handshake: limit,
-            ..Limits::default()
-        },
-    )
-    .await;
+    let server = limited(&pki, Limits { handshake: limit, ..Limits::default() }).await;
     let mut events = server.monitor.events();
     let start = Instant::now();
     let mut silent = TcpStream::connect(server.addr).await.unwrap();
     // The beginning of a client hello, and then nothing.
-    silent
-        .write_all(&[0x16, 0x03, 0x01, 0x02, 0x00, 0x01])
-        .await
-        .unwrap();
+    silent.write_all(&[0x16, 0x03, 0x01, 0x02, 0x00, 0x01]).await.unwrap();
     assert_eq!(refusal(&mut events).await, Refusal::Deadline);
     let mut end = [0; 16];
     let closed = timeout(PATIENCE, silent.read(&mut end)).await.unwrap();
@@ -59,11 +49,8 @@ async fn a75_a_handshake_that_stalls_is_given_up() {
 async fn a75_a_thousand_half_open_connections_are_bounded_and_members_still_get_in() {
     let pki = Pki::new();
     let most = 32;
-    let limits = Limits {
-        handshake: Duration::from_secs(60),
-        handshakes: most,
-        ..Limits::default()
-    };
+    let limits =
+        Limits { handshake: Duration::from_secs(60), handshakes: most, ..Limits::default() };
     let server = limited(&pki, limits).await;
     let mut events = server.monitor.events();
     let mut open = Vec::new();
@@ -87,53 +74,30 @@ async fn a75_a_thousand_half_open_connections_are_bounded_and_members_still_get_
     }
     assert_eq!(evicted, 1000 - most);
     let start = Instant::now();
-    assert_eq!(
-        server.ask(pki.member("node", Role::Node(1)).0).await,
-        Ok("node/1".to_owned())
-    );
+    assert_eq!(server.ask(pki.member("node", Role::Node(1)).0).await, Ok("node/1".to_owned()));
     assert!(start.elapsed() < PATIENCE);
 }
 
 #[tokio::test]
 async fn a75_connections_are_capped_per_key_and_in_total() {
     let pki = Pki::new();
-    let limits = Limits {
-        connections: 3,
-        per_identity: 2,
-        ..Limits::default()
-    };
+    let limits = Limits { connections: 3, per_identity: 2, ..Limits::default() };
     let server = limited(&pki, limits).await;
     let mut events = server.monitor.events();
     let (one, issued) = pki.member("one", Role::Node(1));
     let mut held = Vec::new();
     for _ in 0..2 {
         let channel = dial::connect(server.target(one.clone())).await.unwrap();
-        assert_eq!(
-            super::fixture::ask(channel.clone()).await,
-            Ok("node/1".to_owned())
-        );
+        assert_eq!(super::fixture::ask(channel.clone()).await, Ok("node/1".to_owned()));
         held.push(channel);
     }
     assert!(server.ask(one.clone()).await.is_err());
-    assert_eq!(
-        refusal(&mut events).await,
-        Refusal::TooManyOfIdentity(issued.leaf.pin)
-    );
+    assert_eq!(refusal(&mut events).await, Refusal::TooManyOfIdentity(issued.leaf.pin));
     // The greedy key does not keep another one out; the total does.
-    let two = dial::connect(server.target(pki.member("two", Role::Node(2)).0))
-        .await
-        .unwrap();
-    assert_eq!(
-        super::fixture::ask(two.clone()).await,
-        Ok("node/2".to_owned())
-    );
+    let two = dial::connect(server.target(pki.member("two", Role::Node(2)).0)).await.unwrap();
+    assert_eq!(super::fixture::ask(two.clone()).await, Ok("node/2".to_owned()));
     let mut events = server.monitor.events();
-    assert!(
-        server
-            .ask(pki.member("three", Role::Node(3)).0)
-            .await
-            .is_err()
-    );
+    assert!(server.ask(pki.member("three", Role::Node(3)).0).await.is_err());
     assert_eq!(refusal(&mut events).await, Refusal::TooManyInTotal);
     // A place is free again as soon as a connection is gone.
     held.clear();
@@ -145,17 +109,8 @@ async fn a75_connections_are_capped_per_key_and_in_total() {
 async fn raw_call(channel: &mut Channel, path: &str, body: Body) -> Option<Code> {
     let request = http_request(path, body);
     let service = channel.ready().await.unwrap();
-    let response = timeout(PATIENCE, service.call(request))
-        .await
-        .unwrap()
-        .unwrap();
-    let status = response
-        .headers()
-        .get("grpc-status")?
-        .to_str()
-        .ok()?
-        .parse()
-        .ok()?;
+    let response = timeout(PATIENCE, service.call(request)).await.unwrap().unwrap();
+    let status = response.headers().get("grpc-status")?.to_str().ok()?.parse().ok()?;
     Some(Code::from_i32(status))
 }
 
@@ -176,10 +131,7 @@ async fn a75_a_length_of_two_gigabytes_is_refused_from_its_prefix() {
     let node = pki.member("node", Role::Node(1)).0;
     let mut channel = dial::connect(server.target(node.clone())).await.unwrap();
     let start = Instant::now();
-    for path in [
-        "/quorate.v1.Quorate/Submit",
-        "/quorate.v1.Quorate/GetCluster",
-    ] {
+    for path in ["/quorate.v1.Quorate/Submit", "/quorate.v1.Quorate/GetCluster"] {
         // No compression, a length of 0x7f7f7f7f, and not one byte of content.
         let body = Body::new("\0\x7f\x7f\x7f\x7f".to_owned());
         let code = raw_call(&mut channel, path, body).await;
@@ -204,19 +156,11 @@ async fn a75_a_message_above_the_limit_is_refused_and_one_at_the_limit_is_not() 
     let channel = dial::connect(server.target(client)).await.unwrap();
     let mut quorate =
         v1::quorate_client::QuorateClient::new(channel).max_decoding_message_size(limits::ANSWER);
-    for (size, code) in [
-        (limits::REQUEST - 4, None),
-        (limits::REQUEST + 1, Some(Code::OutOfRange)),
-    ] {
-        let request = v1::SubmitRequest {
-            signed_intent: vec![1; size].into(),
-        };
+    for (size, code) in [(limits::REQUEST - 4, None), (limits::REQUEST + 1, Some(Code::OutOfRange))]
+    {
+        let request = v1::SubmitRequest { signed_intent: vec![1; size].into() };
         let answer = quorate.submit(request).await;
-        assert_eq!(
-            answer.as_ref().err().map(tonic::Status::code),
-            code,
-            "{size}"
-        );
+        assert_eq!(answer.as_ref().err().map(tonic::Status::code), code, "{size}");
         if let Ok(answer) = answer {
             assert_eq!(answer.into_inner().signed_intent.len(), size);
         }
@@ -227,9 +171,7 @@ async fn a75_a_message_above_the_limit_is_refused_and_one_at_the_limit_is_not() 
 async fn a75_one_connection_cannot_open_streams_without_end() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
-    let channel = dial::connect(server.target(pki.member("node", Role::Node(1)).0))
-        .await
-        .unwrap();
+    let channel = dial::connect(server.target(pki.member("node", Role::Node(1)).0)).await.unwrap();
     let mut held = Vec::new();
     let mut opened = 0;
     for _ in 0..200 {
@@ -237,11 +179,7 @@ async fn a75_one_connection_cannot_open_streams_without_end() {
         let (send, frames) = tokio::sync::mpsc::channel::<v1::NodeFrame>(1);
         let frames = tokio_stream::wrappers::ReceiverStream::new(frames);
         // Only the one that must not open is waited for to the end.
-        let patience = if opened < 64 {
-            PATIENCE
-        } else {
-            Duration::from_secs(1)
-        };
+        let patience = if opened < 64 { PATIENCE } else { Duration::from_secs(1) };
         let open = timeout(patience, link.link(frames)).await;
         match open {
             Ok(Ok(answers)) => {
@@ -253,19 +191,14 @@ async fn a75_one_connection_cannot_open_streams_without_end() {
     }
     assert_eq!(opened, 64);
     // Another member is not held up by it.
-    assert_eq!(
-        server.ask(pki.member("two", Role::Node(2)).0).await,
-        Ok("node/2".to_owned())
-    );
+    assert_eq!(server.ask(pki.member("two", Role::Node(2)).0).await, Ok("node/2".to_owned()));
 }
 
 #[tokio::test]
 async fn a74_noise_on_the_port_leaves_a_members_link_alone() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
-    let channel = dial::connect(server.target(pki.member("node", Role::Node(1)).0))
-        .await
-        .unwrap();
+    let channel = dial::connect(server.target(pki.member("node", Role::Node(1)).0)).await.unwrap();
     let mut events = server.monitor.events();
     let noise: [&[u8]; 5] = [
         b"GET / HTTP/1.1\r\nhost: x\r\n\r\n",
@@ -280,10 +213,7 @@ async fn a74_noise_on_the_port_leaves_a_members_link_alone() {
         stranger.shutdown().await.unwrap();
         let why = refusal(&mut events).await;
         assert!(matches!(why, Refusal::Tls(_) | Refusal::Io(_)), "{why:?}");
-        assert_eq!(
-            super::fixture::ask(channel.clone()).await,
-            Ok("node/1".to_owned())
-        );
+        assert_eq!(super::fixture::ask(channel.clone()).await, Ok("node/1".to_owned()));
     }
     assert_eq!(server.monitor.peers().len(), 1);
 }
@@ -292,24 +222,18 @@ async fn a74_noise_on_the_port_leaves_a_members_link_alone() {
 async fn a74_a_member_that_speaks_no_http2_harms_only_itself() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
-    let channel = dial::connect(server.target(pki.member("node", Role::Node(1)).0))
-        .await
-        .unwrap();
+    let channel = dial::connect(server.target(pki.member("node", Role::Node(1)).0)).await.unwrap();
     let (_, issued) = pki.member("odd", Role::Node(2));
-    for bytes in [
-        vec![0; 70_000],
-        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\x09\0\0\0\0\x01".to_vec(),
-    ] {
+    for bytes in
+        [vec![0; 70_000], b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\x09\0\0\0\0\x01".to_vec()]
+    {
         let own = config(&pki, &server, Some((&issued.cert_pem, &issued.key_pem)));
         let mut odd = handshake(&server, own).await.unwrap();
         // The server may hang up while this is still being sent.
         let _ = odd.write_all(&bytes).await;
         let mut rest = Vec::new();
         let _ = timeout(PATIENCE, odd.read_to_end(&mut rest)).await.unwrap();
-        assert_eq!(
-            super::fixture::ask(channel.clone()).await,
-            Ok("node/1".to_owned())
-        );
+        assert_eq!(super::fixture::ask(channel.clone()).await, Ok("node/1".to_owned()));
     }
 }
 

@@ -35,10 +35,7 @@ pub(crate) fn cluster() -> ClusterId {
 }
 
 pub(crate) fn now() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap()
-        .as_secs()
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
 }
 
 pub(crate) fn month() -> Validity {
@@ -53,10 +50,8 @@ pub(crate) struct Pki {
 
 impl Pki {
     pub(crate) fn new() -> Self {
-        let pki = Self {
-            ca: make_ca(&cluster(), month()).unwrap(),
-            dir: tempfile::tempdir().unwrap(),
-        };
+        let pki =
+            Self { ca: make_ca(&cluster(), month()).unwrap(), dir: tempfile::tempdir().unwrap() };
         pki.write("ca.pem", pki.ca.cert_pem().as_bytes());
         pki.publish(&[], 1);
         pki
@@ -78,11 +73,7 @@ impl Pki {
 
     /// Issues a certificate of this authority and writes it under `name`.
     pub(crate) fn member(&self, name: &str, role: Role) -> (Files, Issued) {
-        let names: &[&str] = if role == Role::Coordinator {
-            &[SERVER_NAME]
-        } else {
-            &[]
-        };
+        let names: &[&str] = if role == Role::Coordinator { &[SERVER_NAME] } else { &[] };
         let issued = self.ca.issue(role, names, month()).unwrap();
         (self.files(name, &issued), issued)
     }
@@ -157,13 +148,7 @@ impl Server {
                     .max_decoding_message_size(limits::REQUEST),
             );
         let task = tokio::spawn(async move { router.serve_with_incoming(incoming).await.unwrap() });
-        Self {
-            addr,
-            pin,
-            monitor,
-            seen,
-            task,
-        }
+        Self { addr, pin, monitor, seen, task }
     }
 
     /// Waits until this holds of those who are connected: a connection keeps its place for a moment after it was closed.
@@ -187,13 +172,8 @@ impl Server {
     }
 
     pub(crate) fn target(&self, files: Files) -> Target {
-        let mut target = Target::new(
-            files,
-            cluster(),
-            &self.addr.to_string(),
-            SERVER_NAME,
-            vec![self.pin],
-        );
+        let mut target =
+            Target::new(files, cluster(), &self.addr.to_string(), SERVER_NAME, vec![self.pin]);
         target.poll = POLL;
         target.deadline = PATIENCE;
         target
@@ -201,9 +181,7 @@ impl Server {
 
     /// Connects as the holder of `files` and asks one question.
     pub(crate) async fn ask(&self, files: Files) -> Result<String, String> {
-        let channel = dial::connect(self.target(files))
-            .await
-            .map_err(|e| e.to_string())?;
+        let channel = dial::connect(self.target(files)).await.map_err(|e| e.to_string())?;
         ask(channel).await
     }
 }
@@ -230,9 +208,7 @@ pub(crate) async fn event<T>(
             }
         }
     };
-    timeout(Duration::from_secs(30), wait)
-        .await
-        .expect("the event came")
+    timeout(Duration::from_secs(30), wait).await.expect("the event came")
 }
 
 /// Waits for the next refused connection and says why.
@@ -275,11 +251,7 @@ impl NodeLink for Service {
                 }
                 _ => None,
             };
-            Ok(v1::CoordinatorFrame {
-                version: frame.version,
-                call_id: frame.call_id,
-                body,
-            })
+            Ok(v1::CoordinatorFrame { version: frame.version, call_id: frame.call_id, body })
         });
         Ok(Response::new(Box::pin(back)))
     }
@@ -301,10 +273,7 @@ impl Quorate for Service {
         let peer = peer.ok_or_else(|| Status::internal("no peer"))?;
         let cluster_id = peer.role.to_string();
         self.seen.lock().unwrap().push(peer);
-        Ok(Response::new(v1::ClusterInfo {
-            cluster_id,
-            ..Default::default()
-        }))
+        Ok(Response::new(v1::ClusterInfo { cluster_id, ..Default::default() }))
     }
 
     async fn submit(
@@ -312,10 +281,7 @@ impl Quorate for Service {
         request: Request<v1::SubmitRequest>,
     ) -> Result<Response<v1::RequestStatus>, Status> {
         let signed_intent = request.into_inner().signed_intent;
-        Ok(Response::new(v1::RequestStatus {
-            signed_intent,
-            ..Default::default()
-        }))
+        Ok(Response::new(v1::RequestStatus { signed_intent, ..Default::default() }))
     }
 
     async fn get_request(

@@ -43,11 +43,7 @@ impl Link {
         let mut client = v1::node_link_client::NodeLinkClient::new(channel);
         let receive = client.link(ReceiverStream::new(frames)).await?.into_inner();
         let mut link = Self { send, receive };
-        if link.works().await {
-            Ok(link)
-        } else {
-            Err("no frame came back".into())
-        }
+        if link.works().await { Ok(link) } else { Err("no frame came back".into()) }
     }
 
     /// Whether a frame still goes there and back.
@@ -103,10 +99,7 @@ async fn a72_a_node_revoked_while_connected_loses_its_connection_and_nobody_else
         _ => None,
     })
     .await;
-    assert_eq!(
-        (peer.role, peer.serial),
-        (Role::Node(1), issued.leaf.serial)
-    );
+    assert_eq!((peer.role, peer.serial), (Role::Node(1), issued.leaf.serial));
     assert!(
         matches!(why, Closed::NoLongerAdmitted(Refusal::Certificate(text)) if text.contains("Revoked"))
     );
@@ -161,9 +154,7 @@ async fn a72_a_revocation_during_handshakes_leaves_no_connection_behind() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        timeout(Duration::from_secs(5), gone)
-            .await
-            .expect("nobody revoked is connected");
+        timeout(Duration::from_secs(5), gone).await.expect("nobody revoked is connected");
         assert!(!held.is_empty());
     }
 }
@@ -177,10 +168,7 @@ async fn short_list(pki: &Pki, server: &Server) -> u64 {
         pki.write("crl.pem", list.as_bytes());
         let taken = event(&mut events, |event| match event {
             Event::FilesReplaced(Part::Trust) => Some(true),
-            Event::FilesKept {
-                error: ConfigError::CrlExpired { .. },
-                ..
-            } => Some(false),
+            Event::FilesKept { error: ConfigError::CrlExpired { .. }, .. } => Some(false),
             _ => None,
         });
         if taken.await {
@@ -213,17 +201,11 @@ async fn a72_an_expired_revocation_list_admits_nobody_and_closes_what_is_open() 
     .await;
     assert!(ask_with(&server, client).await.is_err());
     let why = refusal(&mut events).await;
-    assert!(
-        matches!(&why, Refusal::Certificate(text) if text.contains("expired")),
-        "{why:?}"
-    );
+    assert!(matches!(&why, Refusal::Certificate(text) if text.contains("expired")), "{why:?}");
     // A new list repairs it without a restart.
     pki.publish(&[], 3);
     event(&mut events, replaced(Part::Trust)).await;
-    assert_eq!(
-        server.ask(pki.files("one", &issued)).await,
-        Ok("node/1".to_owned())
-    );
+    assert_eq!(server.ask(pki.files("one", &issued)).await, Ok("node/1".to_owned()));
 }
 
 #[tokio::test]
@@ -241,10 +223,7 @@ async fn a72_a_bad_revocation_list_leaves_the_good_one_in_force() {
     let older = pki.ca.crl(&[], 4, month()).unwrap();
     // It has the number of the one in use, and admits the revoked node again.
     let other = pki.ca.crl(&[], 5, month()).unwrap();
-    let both = format!(
-        "{}{other}",
-        std::fs::read_to_string(pki.path("crl.pem")).unwrap()
-    );
+    let both = format!("{}{other}", std::fs::read_to_string(pki.path("crl.pem")).unwrap());
     let foreign = Pki::new().ca.crl(&[], 6, month()).unwrap();
     for (bytes, expected) in [
         ("", ConfigError::Empty(FileKind::Crl)),
@@ -255,30 +234,15 @@ async fn a72_a_bad_revocation_list_leaves_the_good_one_in_force() {
         (&both, ConfigError::CrlRolledBack),
     ] {
         pki.write("crl.pem", bytes.as_bytes());
-        assert_eq!(
-            event(&mut events, kept).await,
-            (Some(Part::Trust), expected)
-        );
+        assert_eq!(event(&mut events, kept).await, (Some(Part::Trust), expected));
         assert!(link.works().await);
         assert!(ask_with(&server, client.clone()).await.is_err());
         let why = refusal(&mut events).await;
-        assert!(
-            matches!(&why, Refusal::Certificate(text) if text.contains("Revoked")),
-            "{why:?}"
-        );
+        assert!(matches!(&why, Refusal::Certificate(text) if text.contains("Revoked")), "{why:?}");
     }
     std::fs::remove_file(pki.path("crl.pem")).unwrap();
     let (part, error) = event(&mut events, kept).await;
-    assert!(
-        part.is_none()
-            && matches!(
-                error,
-                ConfigError::Unreadable {
-                    file: FileKind::Crl,
-                    ..
-                }
-            )
-    );
+    assert!(part.is_none() && matches!(error, ConfigError::Unreadable { file: FileKind::Crl, .. }));
     assert!(link.works().await);
 }
 
@@ -291,10 +255,7 @@ async fn an_authority_is_succeeded_by_another_without_a_restart() {
     let [old_list, next_list] = [&pki, &next].map(|pki| pki.ca.crl(&[], 2, month()).unwrap());
     let mut old = Link::open(server.target(pki.member("old", Role::Node(1)).0)).await;
     // Both for a while. One of the two files arrives first, and waits for the other.
-    pki.write(
-        "ca.pem",
-        format!("{}{}", pki.ca.cert_pem(), next.ca.cert_pem()).as_bytes(),
-    );
+    pki.write("ca.pem", format!("{}{}", pki.ca.cert_pem(), next.ca.cert_pem()).as_bytes());
     let missing = (Some(Part::Trust), ConfigError::CrlMissing(2));
     assert_eq!(event(&mut events, kept).await, missing);
     pki.write("crl.pem", format!("{old_list}{next_list}").as_bytes());
@@ -303,19 +264,14 @@ async fn an_authority_is_succeeded_by_another_without_a_restart() {
     let issued = next.ca.issue(Role::Node(2), &[], month()).unwrap();
     let mut new = Link::open(server.target(pki.files("new", &issued))).await;
     // Then the new one alone: whoever still has an old certificate is out.
-    let coordinator = next
-        .ca
-        .issue(Role::Coordinator, &[SERVER_NAME], month())
-        .unwrap();
+    let coordinator = next.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
     pki.files("coordinator", &coordinator);
     event(&mut events, replaced(Part::Credential)).await;
     pki.write("ca.pem", next.ca.cert_pem().as_bytes());
     pki.write("crl.pem", next_list.as_bytes());
     event(&mut events, replaced(Part::Trust)).await;
     old.end().await;
-    server
-        .until(|peers| peers.iter().all(|peer| peer.role == Role::Node(2)))
-        .await;
+    server.until(|peers| peers.iter().all(|peer| peer.role == Role::Node(2))).await;
     // The new member's connection was made to the old certificate of the coordinator, so the member itself left it.
     new.end().await;
     let mut target = server.target(pki.files("new", &issued));
@@ -342,16 +298,10 @@ async fn the_server_certificate_is_replaced_without_dropping_a_connection() {
     let mut events = server.monitor.events();
     let (node, _) = pki.member("node", Role::Node(1));
     let mut link = Link::open(server.target(node.clone())).await;
-    let new = pki
-        .ca
-        .issue(Role::Coordinator, &[SERVER_NAME], month())
-        .unwrap();
+    let new = pki.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
     // Half of a pair is not used, and completed later without another sign.
     pki.write("coordinator.pem", new.cert_pem.as_bytes());
-    assert_eq!(
-        event(&mut events, kept).await,
-        (Some(Part::Credential), ConfigError::KeyMismatch)
-    );
+    assert_eq!(event(&mut events, kept).await, (Some(Part::Credential), ConfigError::KeyMismatch));
     assert_eq!(server.ask(node.clone()).await, Ok("node/1".to_owned()));
     pki.write("coordinator.key", new.key_pem.as_bytes());
     event(&mut events, replaced(Part::Credential)).await;
@@ -360,10 +310,7 @@ async fn the_server_certificate_is_replaced_without_dropping_a_connection() {
     assert!(dial::connect(server.target(node.clone())).await.is_err());
     let mut target = server.target(node);
     target.pins = vec![old.leaf.pin, new.leaf.pin];
-    assert_eq!(
-        ask(dial::connect(target).await.unwrap()).await,
-        Ok("node/1".to_owned())
-    );
+    assert_eq!(ask(dial::connect(target).await.unwrap()).await, Ok("node/1".to_owned()));
     assert!(link.works().await);
 }
 
@@ -373,18 +320,12 @@ async fn a_replaced_certificate_of_another_role_or_authority_is_not_used() {
     let server = Server::start(&pki).await;
     let mut events = server.monitor.events();
     let (node, _) = pki.member("node", Role::Node(1));
-    pki.files(
-        "coordinator",
-        &pki.ca.issue(Role::Operator, &[], month()).unwrap(),
-    );
+    pki.files("coordinator", &pki.ca.issue(Role::Operator, &[], month()).unwrap());
     let mut last = event(&mut events, kept).await;
     if last.1 == ConfigError::KeyMismatch {
         last = event(&mut events, kept).await;
     }
-    assert!(
-        matches!(last, (Some(Part::Credential), ConfigError::Identity(_))),
-        "{last:?}"
-    );
+    assert!(matches!(last, (Some(Part::Credential), ConfigError::Identity(_))), "{last:?}");
     assert_eq!(server.ask(node).await, Ok("node/1".to_owned()));
 }
 
@@ -438,12 +379,6 @@ async fn a_renewed_client_certificate_is_used_at_the_next_connection() {
         while ask(channel.clone()).await.is_err() {}
     };
     timeout(Duration::from_secs(10), again).await.unwrap();
-    let seen: Vec<_> = server
-        .seen
-        .lock()
-        .unwrap()
-        .iter()
-        .map(|peer| peer.pin)
-        .collect();
+    let seen: Vec<_> = server.seen.lock().unwrap().iter().map(|peer| peer.pin).collect();
     assert_eq!(seen, [old.leaf.pin, new.leaf.pin]);
 }

@@ -50,10 +50,7 @@ async fn a_channel_finds_another_coordinator_by_itself_and_stays_with_it() {
     let first = Server::start_on(listener, options(own), issued.leaf.pin);
     assert_eq!(second.monitor.close(member.leaf.pin), 1);
     reach(&channel, &second, 2).await;
-    assert!(
-        first.seen.lock().unwrap().is_empty(),
-        "the one that answered last is dialled first"
-    );
+    assert!(first.seen.lock().unwrap().is_empty(), "the one that answered last is dialled first");
     second.stop().await;
     reach(&channel, &first, 1).await;
 }
@@ -69,9 +66,7 @@ async fn when_none_will_do_each_is_named_with_its_reason() {
     target.pins = vec![pki.member("stranger", Role::Coordinator).1.leaf.pin];
     target.addr = format!("{},{}", one.addr, other.addr);
     let judged = dial::connect(target.clone()).await.unwrap_err();
-    let DialError::Refused { addr, why } = &judged else {
-        panic!("{judged:?}")
-    };
+    let DialError::Refused { addr, why } = &judged else { panic!("{judged:?}") };
     assert_eq!(*addr, target.addr);
     assert!(matches!(why, Refusal::Tls(_)), "{why:?}");
 
@@ -79,20 +74,8 @@ async fn when_none_will_do_each_is_named_with_its_reason() {
     let mixed = dial::connect(target).await.unwrap_err();
     assert!(matches!(mixed, DialError::Transport(_)), "{mixed:?}");
     for (error, parts) in [
-        (
-            judged,
-            [
-                format!("{} failed", one.addr),
-                format!("{} failed", other.addr),
-            ],
-        ),
-        (
-            mixed,
-            [
-                format!("{away}: connection refused"),
-                format!("{} failed", other.addr),
-            ],
-        ),
+        (judged, [format!("{} failed", one.addr), format!("{} failed", other.addr)]),
+        (mixed, [format!("{away}: connection refused"), format!("{} failed", other.addr)]),
     ] {
         let said = error.to_string();
         assert!(parts.iter().all(|part| said.contains(part)), "{said}");

@@ -64,9 +64,7 @@ pub(crate) async fn handshake_at(
 ) -> std::io::Result<TlsStream<TcpStream>> {
     let name = ServerName::try_from(SERVER_NAME).unwrap();
     let tcp = TcpStream::connect(addr).await?;
-    TlsConnector::from(Arc::new(config))
-        .connect(name, tcp)
-        .await
+    TlsConnector::from(Arc::new(config)).connect(name, tcp).await
 }
 
 /// Asks one question over a TLS client of one's own making.
@@ -108,19 +106,14 @@ pub(crate) fn namesake(ca: &Authority, role: Role) -> (String, String) {
     let key = KeyPair::generate().unwrap();
     let uri = format!("quorate://demo/{role}");
     let params = odd_params(&[&uri], ExtendedKeyUsagePurpose::ClientAuth);
-    (
-        params.signed_by(&key, &issuer).unwrap().pem(),
-        key.serialize_pem(),
-    )
+    (params.signed_by(&key, &issuer).unwrap().pem(), key.serialize_pem())
 }
 
 fn odd_params(uris: &[&str], usage: ExtendedKeyUsagePurpose) -> CertificateParams {
     let mut params = CertificateParams::new([SERVER_NAME.to_owned()]).unwrap();
     params.extended_key_usages = vec![usage];
     for uri in uris {
-        params
-            .subject_alt_names
-            .push(SanType::URI((*uri).try_into().unwrap()));
+        params.subject_alt_names.push(SanType::URI((*uri).try_into().unwrap()));
     }
     params
 }
@@ -129,9 +122,7 @@ fn odd_params(uris: &[&str], usage: ExtendedKeyUsagePurpose) -> CertificateParam
 pub(crate) fn self_signed(like: &Issued, role: Role) -> (String, String) {
     let uri = format!("quorate://demo/{role}");
     let mut params = odd_params(&[&uri], ExtendedKeyUsagePurpose::ClientAuth);
-    params
-        .distinguished_name
-        .push(rcgen::DnType::CommonName, format!("{role} of demo"));
+    params.distinguished_name.push(rcgen::DnType::CommonName, format!("{role} of demo"));
     let key = KeyPair::from_pem(&like.key_pem).unwrap();
     let cert = params.self_signed(&key).unwrap();
     let read = Leaf::read(cert.der(), &ClusterId::parse("demo").unwrap()).unwrap();

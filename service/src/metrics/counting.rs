@@ -12,19 +12,15 @@ use std::{
 use super::scrape::{Buckets, Figure, Scrape, Value};
 
 /// From a flush to a fast disk up to the deadline of a call, in seconds.
-const WORK: &[f64] = &[
-    0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
-];
+const WORK: &[f64] =
+    &[0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
 /// From a payment that needs nobody up to one that waits a day for people, in seconds.
-const WAITS: &[f64] = &[
-    0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0, 600.0, 3_600.0, 86_400.0,
-];
+const WAITS: &[f64] =
+    &[0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0, 60.0, 600.0, 3_600.0, 86_400.0];
 
-const WRITE_TIME: Figure = Figure::histogram(
-    "store_write_duration_seconds",
-    "Time to put one group of changes on disk",
-);
+const WRITE_TIME: Figure =
+    Figure::histogram("store_write_duration_seconds", "Time to put one group of changes on disk");
 const WRITE_FAILURES: Figure =
     Figure::counter("store_write_failures", "Writes that the store refused");
 
@@ -130,9 +126,7 @@ impl Writes {
     }
 
     fn failed_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.failed_at
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.failed_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Says both.

@@ -67,10 +67,7 @@ async fn converse(tcp: TcpStream, source: Arc<Source>) {
 
 async fn answer(source: Arc<Source>, request: Parts) -> Response<Full<Bytes>> {
     if request.uri.path() != "/metrics" {
-        return reply(
-            StatusCode::NOT_FOUND,
-            "the figures are at /metrics\n".into(),
-        );
+        return reply(StatusCode::NOT_FOUND, "the figures are at /metrics\n".into());
     }
     if ![Method::GET, Method::HEAD].contains(&request.method) {
         let mut refusal = reply(StatusCode::METHOD_NOT_ALLOWED, "use GET\n".into());

@@ -22,10 +22,8 @@ const FRESH: Duration = Duration::from_millis(500);
 
 const BUILD: Figure = Figure::gauge("build_info", "Always 1; says what runs here");
 const START: Figure = Figure::gauge("start_time_seconds", "When the service started");
-const PUSH_FAILURES: Figure = Figure::counter(
-    "otlp_push_failures",
-    "Pushes that the receiver did not take whole",
-);
+const PUSH_FAILURES: Figure =
+    Figure::counter("otlp_push_failures", "Pushes that the receiver did not take whole");
 
 /// Why the figures cannot be given out.
 #[derive(Debug, thiserror::Error)]
@@ -85,16 +83,13 @@ impl Exporter {
     /// # Errors
     /// [`StartError`].
     pub async fn bind(settings: &Settings) -> Result<Self, StartError> {
-        let mut exporter = Self {
-            listener: None,
-            receiver: settings.receiver()?,
-        };
+        let mut exporter = Self { listener: None, receiver: settings.receiver()? };
         if let Some(address) = settings.listen {
             let listener = TcpListener::bind(address).await;
-            exporter.listener = Some(listener.map_err(|error| StartError::Listen {
-                address,
-                reason: error.to_string(),
-            })?);
+            exporter.listener = Some(
+                listener
+                    .map_err(|error| StartError::Listen { address, reason: error.to_string() })?,
+            );
         }
         if let Some(address) = exporter.address() {
             tracing::info!(%address, "metrics served");
@@ -118,11 +113,7 @@ impl Exporter {
     ) -> core::convert::Infallible {
         let started = since_1970();
         let source = Arc::new(Source {
-            who: Who {
-                cluster,
-                party,
-                started,
-            },
+            who: Who { cluster, party, started },
             fill,
             last: Arc::default(),
             push_failures: self.receiver.as_ref().map(|_| AtomicU64::new(0)),

@@ -21,10 +21,8 @@ const FREE: Figure = Figure::gauge("disk_free_bytes", "Room left on the disk of 
 const SIZE: Figure = Figure::gauge("disk_size_bytes", "Size of the disk of the store");
 const MEMORY: Figure = Figure::gauge("memory_resident_bytes", "Memory that the process holds");
 const TIME: Figure = Figure::gauge("clock_timestamp_seconds", "What the host's clock says");
-const BELIEVED: Figure = Figure::gauge(
-    "clock_believed",
-    "0 while the service waits because its clock has jumped",
-);
+const BELIEVED: Figure =
+    Figure::gauge("clock_believed", "0 while the service waits because its clock has jumped");
 const BEGINS: Figure = Figure::gauge(
     "certificate_start_timestamp_seconds",
     "Since when a certificate or a revocation list holds",
@@ -35,15 +33,11 @@ const ENDS: Figure = Figure::gauge(
 );
 const FROZEN: Figure = Figure::gauge("frozen", "1 while signing is stopped by a freeze");
 const POLICY: Figure = Figure::gauge("policy_version", "The policy in force; 0 for none");
-const PENDING: Figure = Figure::gauge(
-    "policy_pending_version",
-    "The policy that waits for its time; 0 for none",
-);
+const PENDING: Figure =
+    Figure::gauge("policy_pending_version", "The policy that waits for its time; 0 for none");
 const SUSPENDED: Figure = Figure::gauge("credentials_suspended", "Credentials that are suspended");
-const CONVICTED: Figure = Figure::gauge(
-    "node_convicted",
-    "1 if the node was caught breaking the protocol",
-);
+const CONVICTED: Figure =
+    Figure::gauge("node_convicted", "1 if the node was caught breaking the protocol");
 const DISPUTED: Figure = Figure::gauge(
     "pair_disputed",
     "1 if the node signs nothing with the peer because a check between them failed",
@@ -112,9 +106,8 @@ pub fn conviction(scrape: &mut Scrape, node: u16, is_convicted: bool) {
 /// What a node says of its pairs with the other nodes of the cluster file.
 pub fn disputes(scrape: &mut Scrape, node: u16, nodes: &[u16], pairs: &[PairState]) {
     for peer in nodes.iter().filter(|peer| **peer != node) {
-        let is_disputed = pairs
-            .iter()
-            .any(|pair| pair.peer == u32::from(*peer) && pair.is_disputed());
+        let is_disputed =
+            pairs.iter().any(|pair| pair.peer == u32::from(*peer) && pair.is_disputed());
         let (node, peer) = (node.to_string(), peer.to_string());
         scrape.put(&DISPUTED, &[("node", &node), ("peer", &peer)], is_disputed);
     }
@@ -128,10 +121,7 @@ pub fn certificate(scrape: &mut Scrape, file: &str, path: &Path) {
     let life = |der: &Vec<u8>| {
         let (_, parsed) = X509Certificate::from_der(der).ok()?;
         let validity = parsed.validity();
-        Some((
-            validity.not_before.timestamp(),
-            validity.not_after.timestamp(),
-        ))
+        Some((validity.not_before.timestamp(), validity.not_after.timestamp()))
     };
     let all = blocks(path, "CERTIFICATE");
     first_end(scrape, file, all.iter().filter_map(life));

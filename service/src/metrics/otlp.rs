@@ -107,10 +107,9 @@ fn metric(figure: &Figure, points: &[Json]) -> Json {
             json!({"dataPoints": points, "aggregationTemporality": CUMULATIVE, "isMonotonic": true}),
         ),
         Kind::Gauge => ("gauge", json!({"dataPoints": points})),
-        Kind::Histogram => (
-            "histogram",
-            json!({"dataPoints": points, "aggregationTemporality": CUMULATIVE}),
-        ),
+        Kind::Histogram => {
+            ("histogram", json!({"dataPoints": points, "aggregationTemporality": CUMULATIVE}))
+        }
     };
     json!({"name": format!("{PREFIX}_{}", figure.name), "description": figure.help, kind: data})
 }

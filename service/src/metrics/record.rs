@@ -11,27 +11,19 @@ const WAITING: Figure = Figure::gauge("audit_waiting_entries", "Entries that wai
 const WRITABLE: Figure = Figure::gauge("audit_writable", "0 while the log cannot be written");
 const LOST: Figure = Figure::counter("audit_lost_entries", "Entries for which there was no room");
 const COMMITS: Figure = Figure::counter("audit_commits", "Groups of entries that were put on disk");
-const COMMIT_TIME: Figure = Figure::counter(
-    "audit_commit_seconds",
-    "Time that these groups took together",
-);
-const COSIGNED: Figure = Figure::gauge(
-    "audit_cosigned_entries",
-    "Entries of this log that the node has cosigned",
-);
+const COMMIT_TIME: Figure =
+    Figure::counter("audit_commit_seconds", "Time that these groups took together");
+const COSIGNED: Figure =
+    Figure::gauge("audit_cosigned_entries", "Entries of this log that the node has cosigned");
 const OWN: Figure = Figure::gauge("audit_own_log", "1, with the names of this service's log");
-const HELD: Figure = Figure::gauge(
-    "audit_held_entries",
-    "Entries of another's log that this service has cosigned",
-);
+const HELD: Figure =
+    Figure::gauge("audit_held_entries", "Entries of another's log that this service has cosigned");
 const REWRITTEN: Figure = Figure::gauge(
     "audit_rewritten",
     "1 if the party's log has contradicted what was cosigned of it",
 );
-const NEW_LOGS: Figure = Figure::counter(
-    "audit_new_logs",
-    "How often a known party has come with a new log",
-);
+const NEW_LOGS: Figure =
+    Figure::counter("audit_new_logs", "How often a known party has come with a new log");
 
 /// Says them. `nodes` are those of the cluster file.
 pub fn report(scrape: &mut Scrape, recorder: &Recorder, nodes: &[u16]) {
@@ -39,11 +31,7 @@ pub fn report(scrape: &mut Scrape, recorder: &Recorder, nodes: &[u16]) {
     let Some(log) = recorder.log() else { return };
     let (own, figures, health) = (log.origin().party(), log.statistics(), recorder.health());
     scrape.put(&ENTRIES, &[], figures.durable);
-    scrape.put(
-        &WAITING,
-        &[],
-        figures.entries.saturating_sub(figures.durable),
-    );
+    scrape.put(&WAITING, &[], figures.entries.saturating_sub(figures.durable));
     scrape.put(&WRITABLE, &[], figures.failing.is_none());
     scrape.put(&LOST, &[], figures.lost);
     scrape.put(&COMMITS, &[], figures.commits);
@@ -53,10 +41,7 @@ pub fn report(scrape: &mut Scrape, recorder: &Recorder, nodes: &[u16]) {
         sinks.report(scrape);
     }
     for &node in nodes.iter().filter(|node| Party::Node(**node) != own) {
-        let last = figures
-            .witnesses
-            .iter()
-            .find(|witness| witness.node == node);
+        let last = figures.witnesses.iter().find(|witness| witness.node == node);
         let size = last.map_or(0, |witness| witness.size);
         scrape.put(&COSIGNED, &[("node", &node.to_string())], size);
     }

@@ -148,9 +148,7 @@ impl Scrape {
         labels: &[(&'static str, &str)],
         value: Value,
     ) {
-        let labels = labels
-            .iter()
-            .map(|(name, text)| (*name, (*text).to_owned()));
+        let labels = labels.iter().map(|(name, text)| (*name, (*text).to_owned()));
         let series = self.0.entry(*figure).or_default();
         series.insert(labels.collect(), value);
     }

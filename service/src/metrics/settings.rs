@@ -32,11 +32,7 @@ pub struct Push {
 impl Settings {
     /// Reads the table, which may be absent; what is wrong becomes a problem of the reader. `base` is where relative paths start.
     pub fn read(reader: &mut Reader<'_>, base: &Path) -> Self {
-        let mut given = |key| {
-            reader
-                .text(TABLE, key, Some(""))
-                .filter(|it| !it.is_empty())
-        };
+        let mut given = |key| reader.text(TABLE, key, Some("")).filter(|it| !it.is_empty());
         let (listen, url, authority) = (given("listen"), given("otlp_url"), given("otlp_ca"));
         let interval_ms = reader.duration(TABLE, "otlp_interval", 60_000, 1_000, 3_600_000);
         let listen = listen.and_then(|text| {
@@ -62,10 +58,7 @@ impl Settings {
         });
         let interval = interval_ms.map(Duration::from_millis);
         let push = |(target, interval)| Push { target, interval };
-        Self {
-            listen,
-            otlp_url: target.zip(interval).map(push),
-        }
+        Self { listen, otlp_url: target.zip(interval).map(push) }
     }
 
     /// What is wrong with the files that the table names. Nobody is called.

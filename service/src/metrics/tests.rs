@@ -72,20 +72,11 @@ async fn ask(address: SocketAddr, request: &str) -> String {
 fn the_table_is_optional_and_what_is_wrong_has_its_line() {
     assert_eq!(read("listen = ''"), Ok(Settings::default()));
     for (table, said) in [
-        (
-            "listen = 'localhost:9464'",
-            "2: metrics.listen must be an address",
-        ),
+        ("listen = 'localhost:9464'", "2: metrics.listen must be an address"),
         ("listen = 9464", "2: metrics.listen must be"),
-        (
-            "otlp_url = 'http://otel.example/v1/metrics'",
-            "2: metrics.otlp_url: ",
-        ),
+        ("otlp_url = 'http://otel.example/v1/metrics'", "2: metrics.otlp_url: "),
         ("otlp_ca = 'ca.pem'", "2: metrics.otlp_ca does nothing"),
-        (
-            "otlp_interval = '1ms'",
-            "2: metrics.otlp_interval must be from 1s to 1h",
-        ),
+        ("otlp_interval = '1ms'", "2: metrics.otlp_interval must be from 1s to 1h"),
         ("port = 1", "2: unknown key metrics.port"),
     ] {
         let problem = read(table).unwrap_err();
@@ -97,10 +88,7 @@ fn the_table_is_optional_and_what_is_wrong_has_its_line() {
 fn an_authority_that_is_not_there_is_found_before_the_start() {
     let settings = read("otlp_url = 'https://localhost/v1/metrics'\notlp_ca = 'no-such-ca.pem'");
     let said = settings.unwrap().check_files().unwrap().message;
-    assert!(
-        said.starts_with("metrics.otlp_ca: ") && said.contains("no-such-ca.pem"),
-        "{said}"
-    );
+    assert!(said.starts_with("metrics.otlp_ca: ") && said.contains("no-such-ca.pem"), "{said}");
 }
 
 #[tokio::test]
@@ -134,10 +122,7 @@ async fn the_text_has_escaped_labels_and_buckets_that_include_their_bound() {
 #[tokio::test]
 async fn nothing_but_a_short_get_of_the_page_is_answered_with_figures() {
     let address = start("", fill).await;
-    let long = format!(
-        "GET /metrics HTTP/1.1\r\nx: {}\r\n\r\n",
-        "y".repeat(1 << 20)
-    );
+    let long = format!("GET /metrics HTTP/1.1\r\nx: {}\r\n\r\n", "y".repeat(1 << 20));
     for (request, status) in [
         ("GET / HTTP/1.1\r\n\r\n", "404"),
         ("POST /metrics HTTP/1.1\r\n\r\n", "405"),
@@ -207,10 +192,7 @@ fn a_push_has_the_shapes_of_the_specification() {
     let counter = json!({"name": "quorate_things", "description": "Things", "sum": sum});
     assert_eq!(metrics[1], counter);
     let point = &metrics[2]["histogram"]["dataPoints"][0];
-    assert_eq!(
-        (&point["count"], &point["sum"]),
-        (&json!("3"), &json!(63.0))
-    );
+    assert_eq!((&point["count"], &point["sum"]), (&json!("3"), &json!(63.0)));
     let last = |name: &str, count| {
         let all = point[name].as_array().unwrap();
         json!(all.iter().rev().take(count).rev().collect::<Vec<_>>())
@@ -223,25 +205,13 @@ fn a_push_has_the_shapes_of_the_specification() {
 fn a_partial_success_is_a_failure_only_where_points_were_rejected() {
     for (status, body, is_good) in [
         (200, "", true),
-        (
-            200,
-            r#"{"partialSuccess":{"errorMessage":"a warning"}}"#,
-            true,
-        ),
-        (
-            200,
-            r#"{"partialSuccess":{"rejectedDataPoints":"2"}}"#,
-            false,
-        ),
+        (200, r#"{"partialSuccess":{"errorMessage":"a warning"}}"#, true),
+        (200, r#"{"partialSuccess":{"rejectedDataPoints":"2"}}"#, false),
         (200, r#"{"partialSuccess":{"rejectedDataPoints":2}}"#, false),
         (307, "", false),
         (503, "<html>", false),
     ] {
-        assert_eq!(
-            otlp::judge(status, body.as_bytes()).is_ok(),
-            is_good,
-            "{body}"
-        );
+        assert_eq!(otlp::judge(status, body.as_bytes()).is_ok(), is_good, "{body}");
     }
 }
 
@@ -256,21 +226,14 @@ async fn a_receiver_that_failed_is_told_so_by_the_next_push() {
         while let Ok((tcp, _)) = receiver.accept().await {
             let take = service_fn(|request: Request<Incoming>| async {
                 let (head, body) = request.into_parts();
-                sender
-                    .send((head, body.collect().await?.to_bytes()))
-                    .unwrap();
+                sender.send((head, body.collect().await?.to_bytes())).unwrap();
                 Ok::<_, hyper::Error>(Response::new(Full::new(Bytes::from_static(b"{}"))))
             });
-            let _closed = http1::Builder::new()
-                .serve_connection(TokioIo::new(tcp), take)
-                .await;
+            let _closed = http1::Builder::new().serve_connection(TokioIo::new(tcp), take).await;
         }
     });
     let (head, body) = pushes.recv().await.unwrap();
-    assert_eq!(
-        (head.method.as_str(), head.uri.path()),
-        ("POST", "/v1/metrics")
-    );
+    assert_eq!((head.method.as_str(), head.uri.path()), ("POST", "/v1/metrics"));
     assert_eq!(head.headers["content-type"], "application/json");
     let request: Value = serde_json::from_slice(&body).unwrap();
     let metrics = request["resourceMetrics"][0]["scopeMetrics"][0]["metrics"].as_array();

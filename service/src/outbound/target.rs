@@ -56,13 +56,7 @@ impl Host {
         };
         let name = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(name.to_owned()).map_err(|_| FORM)?;
-        Ok(Self {
-            authority,
-            name,
-            port,
-            tls: true,
-            ca: ca.map(Path::to_path_buf),
-        })
+        Ok(Self { authority, name, port, tls: true, ca: ca.map(Path::to_path_buf) })
     }
 
     pub(crate) fn authority(&self) -> &str {
@@ -139,10 +133,7 @@ impl Target {
             ));
         }
         let path = format!("{}/{path}", self.path.path().trim_end_matches('/'));
-        Ok(Self {
-            host: self.host.clone(),
-            path: path_of(&path, self.path.query())?,
-        })
+        Ok(Self { host: self.host.clone(), path: path_of(&path, self.path.query())? })
     }
 
     pub(crate) const fn host(&self) -> &Host {
@@ -156,8 +147,7 @@ impl Target {
 
 fn path_of(path: &str, query: Option<&str>) -> Result<PathAndQuery, TargetError> {
     let text = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
-    text.parse()
-        .map_err(|_| TargetError::Address("the path holds what an address cannot"))
+    text.parse().map_err(|_| TargetError::Address("the path holds what an address cannot"))
 }
 
 impl fmt::Display for Target {

@@ -106,12 +106,7 @@ impl Recorder {
                 .inspect_err(|error| self.complain("no-proof", error))
                 .ok()
         });
-        WitnessAnswer {
-            checkpoint: checkpoint.to_string(),
-            verdicts,
-            offers,
-            proofs,
-        }
+        WitnessAnswer { checkpoint: checkpoint.to_string(), verdicts, offers, proofs }
     }
 
     fn keep(&self, open: &Open, text: &str) {
@@ -145,10 +140,7 @@ impl Recorder {
         match outcome {
             Ok(cosignature) => {
                 lock(&self.0.seen).cosigned(cosignature.checkpoint());
-                WitnessVerdict {
-                    cosignature: cosignature.to_string(),
-                    ..WitnessVerdict::default()
-                }
+                WitnessVerdict { cosignature: cosignature.to_string(), ..WitnessVerdict::default() }
             }
             Err(Refusal::Stale { held }) => WitnessVerdict {
                 held: held.map(|held| held.to_string()).unwrap_or_default(),
@@ -169,14 +161,10 @@ impl Recorder {
     /// An offer for a witness that holds this checkpoint, or none.
     fn offer(&self, open: &Open, checkpoint: &Checkpoint, held: &str) -> Option<String> {
         let held = (!held.is_empty()).then(|| held.parse::<Checkpoint>());
-        let held = held
-            .transpose()
-            .inspect_err(|invalid| self.complain("no-offer", invalid))
-            .ok()?;
+        let held =
+            held.transpose().inspect_err(|invalid| self.complain("no-offer", invalid)).ok()?;
         let offer = open.log.offer(checkpoint, held.as_ref());
-        let offer = offer
-            .inspect_err(|error| self.complain("no-offer", error))
-            .ok()?;
+        let offer = offer.inspect_err(|error| self.complain("no-offer", error)).ok()?;
         // The offer has shown that this log's key signed it.
         if let Some(held) = held
             && open.log.reader().and_then(|log| log.continues(&held)) == Ok(false)

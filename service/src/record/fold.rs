@@ -32,11 +32,7 @@ pub(super) struct Folds {
 
 impl Folds {
     pub(super) const fn new(now: Instant) -> Self {
-        Self {
-            since: now,
-            classes: BTreeMap::new(),
-            folded: 0,
-        }
+        Self { since: now, classes: BTreeMap::new(), folded: 0 }
     }
 
     pub(super) const fn folded(&self) -> u64 {

@@ -87,9 +87,7 @@ pub struct Start<'a> {
 
 impl core::fmt::Debug for Start<'_> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("Start")
-            .field("settings", self.settings)
-            .finish_non_exhaustive()
+        f.debug_struct("Start").field("settings", self.settings).finish_non_exhaustive()
     }
 }
 
@@ -102,11 +100,7 @@ impl Start<'_> {
             && Reader::open(&folder).is_ok_and(|log| {
                 is_node(log.origin().party()) != is_node(self.key.public().party())
             });
-        if is_taken {
-            own_folder(self.store)
-        } else {
-            folder
-        }
+        if is_taken { own_folder(self.store) } else { folder }
     }
 
     fn open(&self) -> Result<Open, OpenError> {
@@ -154,10 +148,7 @@ impl Recorder {
             .entry(Kind::START, "started")
             .with("software", SOFTWARE)
             .with("configuration", start.configuration_hash())
-            .with(
-                "cluster_file",
-                hex::encode(Sha256::digest(start.cluster_file)),
-            )
+            .with("cluster_file", hex::encode(Sha256::digest(start.cluster_file)))
             .with("new_log", is_new);
         recorder.note(entry);
         Ok(recorder)

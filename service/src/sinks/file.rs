@@ -23,10 +23,7 @@ impl File {
         if path.metadata().is_ok_and(|found| !found.is_file()) {
             return Err(format!("{} is not a regular file", path.display()));
         }
-        Ok(Self {
-            path: path.to_path_buf(),
-            format,
-        })
+        Ok(Self { path: path.to_path_buf(), format })
     }
 
     pub(super) async fn append(&self, origin: &Origin, records: &[Record]) -> Result<(), Failure> {

@@ -89,9 +89,7 @@ impl Files {
 
 fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
     match fs::File::open(path) {
-        Ok(file) => Ok(Some(serde_json::from_reader(io::BufReader::new(
-            file.take(MAX_FILE),
-        ))?)),
+        Ok(file) => Ok(Some(serde_json::from_reader(io::BufReader::new(file.take(MAX_FILE)))?)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }

@@ -37,14 +37,8 @@ pub(super) struct Sink {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Destination {
     File(PathBuf),
-    Syslog {
-        host: Host,
-        identity: Option<Identity>,
-    },
-    Webhook {
-        target: Target,
-        keys: Vec<PathBuf>,
-    },
+    Syslog { host: Host, identity: Option<Identity> },
+    Webhook { target: Target, keys: Vec<PathBuf> },
 }
 
 impl Settings {
@@ -75,9 +69,7 @@ impl Settings {
     pub fn check_files(&self) -> Vec<Problem> {
         let opened = self.0.iter().map(Outlet::open);
         let errors = opened.filter_map(Result::err);
-        errors
-            .map(|error| Problem::of_file(error.to_string()))
-            .collect()
+        errors.map(|error| Problem::of_file(error.to_string())).collect()
     }
 }
 
@@ -119,8 +111,7 @@ fn read_syslog(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Dest
     let address = reader.text(table, "address", None);
     let [ca, cert, key] = ["ca", "cert", "key"].map(|key| {
         let text = reader.text(table, key, Some(""));
-        text.filter(|text| !text.is_empty())
-            .map(|text| base.join(text))
+        text.filter(|text| !text.is_empty()).map(|text| base.join(text))
     });
     let identity = match (cert, key) {
         (Some(cert), Some(key)) => Some(Identity { cert, key }),
@@ -142,10 +133,7 @@ fn read_webhook(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Des
     let key = reader.text(table, "key", None);
     let old = reader.text(table, "old_key", Some(""));
     let keys = [key?, old?].into_iter().filter(|path| !path.is_empty());
-    Some(Destination::Webhook {
-        target: target?,
-        keys: keys.map(|path| base.join(path)).collect(),
-    })
+    Some(Destination::Webhook { target: target?, keys: keys.map(|path| base.join(path)).collect() })
 }
 
 fn read_format(reader: &mut Reader<'_>, table: &str, to_file: bool) -> Option<Format> {

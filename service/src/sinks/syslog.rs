@@ -65,11 +65,7 @@ impl Syslog {
             _ => INFORMATIONAL,
         };
         let time = time_of(record).unwrap_or_else(|| "-".to_owned());
-        let (host, party, kind) = (
-            &self.hostname,
-            origin.party(),
-            field(entry.kind.as_str(), 32),
-        );
+        let (host, party, kind) = (&self.hostname, origin.party(), field(entry.kind.as_str(), 32));
         // Without a byte-order mark, which the RFC allows and at which the JSON parsers of collectors stop.
         let text = self.format.line(origin, record);
         let message = format!("<{priority}>1 {time} {host} quorate {party} {kind} - {text}");
@@ -81,11 +77,7 @@ impl Syslog {
 fn field(text: &str, longest: usize) -> String {
     let printable = text.chars().filter(char::is_ascii_graphic);
     let text: String = printable.take(longest).collect();
-    if text.is_empty() {
-        "-".to_owned()
-    } else {
-        text
-    }
+    if text.is_empty() { "-".to_owned() } else { text }
 }
 
 async fn hand_over(mut stream: Stream, frames: &str) -> io::Result<()> {

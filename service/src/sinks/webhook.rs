@@ -120,11 +120,7 @@ impl Webhook {
             }
             status => format!("the receiver answers with status {status}"),
         };
-        Err(Failure {
-            why,
-            retry_after: answer.retry_after,
-            gone: answer.status == GONE,
-        })
+        Err(Failure { why, retry_after: answer.retry_after, gone: answer.status == GONE })
     }
 
     fn payload(&self, origin: &Origin, record: &Record) -> String {

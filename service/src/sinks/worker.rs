@@ -124,11 +124,7 @@ impl Worker {
                 self.pass(records.first().ok_or("the log has no such entry")?);
             }
         }
-        tracing::info!(
-            sink = self.sink.name,
-            next = self.progress.next,
-            "sink resumed"
-        );
+        tracing::info!(sink = self.sink.name, next = self.progress.next, "sink resumed");
         self.recover();
         Ok(())
     }
@@ -183,20 +179,12 @@ impl Worker {
         });
         let asked = failure.retry_after.unwrap_or_default().min(LONGEST_ASKED);
         let until = now.checked_add(pause.max(asked)).unwrap_or(now);
-        self.failing = Some(Failing {
-            since,
-            pause,
-            until,
-        });
+        self.failing = Some(Failing { since, pause, until });
         self.progress.failures = self.progress.failures.saturating_add(1);
         self.progress.paused = failure.gone || since.elapsed() >= self.sink.give_up;
         let (sink, why) = (&self.sink.name, failure.why);
         if self.progress.paused {
-            tracing::error!(
-                sink,
-                why,
-                "the sink has given up; `quorate sink resume` has it go on"
-            );
+            tracing::error!(sink, why, "the sink has given up; `quorate sink resume` has it go on");
         } else {
             tracing::warn!(sink, why, "the sink failed and will try again");
         }
@@ -222,6 +210,5 @@ async fn blocking<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> Result<T, String> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|error| error.to_string())?
-        .map_err(|error| error.to_string())
+    done.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
 }

@@ -29,9 +29,7 @@ pub(crate) enum Act {
 }
 
 pub(crate) fn status(code: u16, headers: &str) -> Act {
-    Act::Say(format!(
-        "HTTP/1.1 {code} X\r\n{headers}content-length: 2\r\n\r\nok"
-    ))
+    Act::Say(format!("HTTP/1.1 {code} X\r\n{headers}content-length: 2\r\n\r\nok"))
 }
 
 #[derive(Clone)]
@@ -99,11 +97,7 @@ impl Server {
             let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
             stream.read_exact(&mut body).await.ok()?;
             let body = String::from_utf8(body).unwrap();
-            self.seen.lock().unwrap().push(Seen {
-                line,
-                headers,
-                body,
-            });
+            self.seen.lock().unwrap().push(Seen { line, headers, body });
             let act = self.script.lock().unwrap().pop_front();
             match act.unwrap_or_else(|| status(200, "")) {
                 Act::Say(text) => stream.write_all(text.as_bytes()).await.ok()?,
@@ -127,9 +121,7 @@ impl Server {
 pub(crate) fn certify(folder: &Path, name: &str) -> TlsAcceptor {
     let key = rcgen::KeyPair::generate().unwrap();
     let mut params = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
-    params
-        .distinguished_name
-        .push(rcgen::DnType::CommonName, name);
+    params.distinguished_name.push(rcgen::DnType::CommonName, name);
     let cert = params.self_signed(&key).unwrap();
     std::fs::write(folder.join(format!("{name}.pem")), cert.pem()).unwrap();
     write_secret(&folder.join(format!("{name}.key")), &key.serialize_pem());

@@ -31,10 +31,7 @@ impl Host {
         let folder = tempfile::tempdir().unwrap();
         let seed = STANDARD.encode(hex::decode(SEED).unwrap());
         // As an editor on Windows leaves it.
-        write_secret(
-            &folder.path().join("hook.key"),
-            &format!("\u{feff}whsk_{seed}\r\n"),
-        );
+        write_secret(&folder.path().join("hook.key"), &format!("\u{feff}whsk_{seed}\r\n"));
         let log = open(&folder.path().join("audit"));
         Self { folder, log }
     }
@@ -65,9 +62,7 @@ impl Host {
 
     fn hook(&self, server: &Server, more: &str) -> Sinks {
         let url = server.url();
-        self.start(&format!(
-            "kind = 'webhook'\nurl = '{url}'\nkey = 'hook.key'\n{more}"
-        ))
+        self.start(&format!("kind = 'webhook'\nurl = '{url}'\nkey = 'hook.key'\n{more}"))
     }
 
     fn files(&self) -> Files {
@@ -108,28 +103,18 @@ fn number(json: &str, pointer: &str) -> u64 {
 
 fn numbers(server: &Server) -> Vec<u64> {
     let seen = server.seen().into_iter();
-    seen.map(|seen| number(&seen.body, "/data/details/n"))
-        .collect()
+    seen.map(|seen| number(&seen.body, "/data/details/n")).collect()
 }
 
 /// By AWS-LC, which shares no code with what signs.
 fn verifies(seen: &Seen, signature: &str, public: &[u8]) -> bool {
-    let (id, time) = (
-        &seen.headers["webhook-id"],
-        &seen.headers["webhook-timestamp"],
-    );
-    let signature = STANDARD
-        .decode(signature.strip_prefix("v1a,").unwrap())
-        .unwrap();
+    let (id, time) = (&seen.headers["webhook-id"], &seen.headers["webhook-timestamp"]);
+    let signature = STANDARD.decode(signature.strip_prefix("v1a,").unwrap()).unwrap();
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     let mut known = provider.signature_verification_algorithms.mapping.iter();
-    let (_, ed25519) = known
-        .find(|(scheme, _)| *scheme == SignatureScheme::ED25519)
-        .unwrap();
+    let (_, ed25519) = known.find(|(scheme, _)| *scheme == SignatureScheme::ED25519).unwrap();
     let content = format!("{id}.{time}.{}", seen.body);
-    ed25519[0]
-        .verify_signature(public, content.as_bytes(), &signature)
-        .is_ok()
+    ed25519[0].verify_signature(public, content.as_bytes(), &signature).is_ok()
 }
 
 #[tokio::test]
@@ -202,11 +187,7 @@ async fn a_sink_gives_up_and_is_resumed_from_any_entry() {
     caught_up(&sinks).await;
     assert_eq!(numbers(&server), [0, 0, 1, 2]);
 
-    server
-        .script
-        .lock()
-        .unwrap()
-        .extend((0..100).map(|_| status(503, "")));
+    server.script.lock().unwrap().extend((0..100).map(|_| status(503, "")));
     host.append(3..5).await;
     until("given up", || health(&sinks).paused).await;
     server.script.lock().unwrap().clear();
@@ -250,13 +231,7 @@ async fn a_table_has_one_header() {
         caught_up(&sinks).await;
     }
     let lines = host.lines("table");
-    assert_eq!(
-        (
-            lines.len(),
-            lines.iter().filter(|line| **line == lines[0]).count()
-        ),
-        (3, 1)
-    );
+    assert_eq!((lines.len(), lines.iter().filter(|line| **line == lines[0]).count()), (3, 1));
     assert!(lines[1].contains("sign-in") && lines[2].contains("freeze"));
 }
 
@@ -304,17 +279,13 @@ async fn rsyslog_reads_every_field_and_refuses_a_stranger() {
     );
     std::fs::write(host.path("rsyslog.conf"), config).unwrap();
     let mut command = Command::new(PROGRAM);
-    command
-        .args(["-n", "-iNONE", "-f"])
-        .arg(host.path("rsyslog.conf"));
+    command.args(["-n", "-iNONE", "-f"]).arg(host.path("rsyslog.conf"));
     let _rsyslog = Rsyslog(command.stdin(Stdio::null()).spawn().unwrap());
     until("listening", || !host.lines("port").is_empty()).await;
     let port = host.lines("port").remove(0);
     let start = |name: &str| {
         let files = format!("ca = 'server.pem'\ncert = '{name}.pem'\nkey = '{name}.key'");
-        host.start(&format!(
-            "kind = 'syslog'\naddress = 'localhost:{port}'\n{files}"
-        ))
+        host.start(&format!("kind = 'syslog'\naddress = 'localhost:{port}'\n{files}"))
     };
     host.append(0..300).await;
     let sinks = start("stranger");
@@ -328,16 +299,10 @@ async fn rsyslog_reads_every_field_and_refuses_a_stranger() {
     for line in host.lines("received") {
         let (header, json) = line.rsplit_once('|').unwrap();
         let n = number(json, "/details/n");
-        let (severity, kind) = if n.is_multiple_of(2) {
-            ("warning", "sign-in")
-        } else {
-            ("info", "freeze")
-        };
+        let (severity, kind) =
+            if n.is_multiple_of(2) { ("warning", "sign-in") } else { ("info", "freeze") };
         let time = "2003-10-11T22:14:15.003Z";
-        assert_eq!(
-            header,
-            format!("1|audit|{severity}|{time}|quorate|coordinator|{kind}")
-        );
+        assert_eq!(header, format!("1|audit|{severity}|{time}|quorate|coordinator|{kind}"));
         let entry: Value = serde_json::from_str(json).unwrap();
         assert_eq!(entry["details"]["note"], NOTE);
         numbers.push(n);

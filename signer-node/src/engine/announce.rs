@@ -72,10 +72,7 @@ impl Engine {
             self.state().intents.forget(&seen.intent);
             return Err(error.into());
         }
-        Ok(ReceiptFrame {
-            signed_receipt: self.receipt(&seen),
-            ..ReceiptFrame::default()
-        })
+        Ok(ReceiptFrame { signed_receipt: self.receipt(&seen), ..ReceiptFrame::default() })
     }
 
     /// Whether an intent is for this cluster, and by an initiator of the active policy.
@@ -218,9 +215,5 @@ pub(super) fn wallet_of<'d>(
 }
 
 pub(super) fn append(record: &Record) -> Change {
-    Change::Append {
-        table: Table::Intents,
-        key: record.key(),
-        body: record.encode(),
-    }
+    Change::Append { table: Table::Intents, key: record.key(), body: record.encode() }
 }

@@ -24,10 +24,7 @@ pub(crate) struct Authority {
 
 impl Authority {
     pub(super) fn new(book: Book) -> Self {
-        Self {
-            book: Arc::new(book),
-            unwritten: Vec::new(),
-        }
+        Self { book: Arc::new(book), unwritten: Vec::new() }
     }
 
     pub(super) fn book(&self) -> &Book {
@@ -115,18 +112,12 @@ impl Authority {
         let (since_ms, lifts_ms) = match self.book.phase(&now) {
             Phase::Running => return FreezeState::default(),
             Phase::Frozen { since_ms } => (since_ms, 0),
-            Phase::Thawing {
-                since_ms,
-                resumes_ms,
-            } => (since_ms, resumes_ms),
+            Phase::Thawing { since_ms, resumes_ms } => (since_ms, resumes_ms),
         };
         let standing = self.book.standing(&now);
         FreezeState {
             frozen: true,
-            by: standing
-                .last()
-                .map(|last| last.by.clone())
-                .unwrap_or_default(),
+            by: standing.last().map(|last| last.by.clone()).unwrap_or_default(),
             since_ms,
             lifts_ms,
             standing: standing
@@ -184,10 +175,7 @@ pub(super) fn refused(error: &RecordError) -> Refusal {
             "one person of a freeze group stops or suspends, a quorum of the unfreeze clause resumes",
         ),
         RecordError::NoPolicy => (FailureCode::Denied, "install a signed policy first"),
-        RecordError::Lifted => (
-            FailureCode::Conflict,
-            "sign a new freeze if signing must stop",
-        ),
+        RecordError::Lifted => (FailureCode::Conflict, "sign a new freeze if signing must stop"),
         RecordError::Suspended { .. } => (FailureCode::Conflict, "nothing has to be done"),
         RecordError::Full => (FailureCode::Limit, "nothing has to be done"),
     };

@@ -111,11 +111,7 @@ fn active(contents: &Contents, vault: &Vault) -> Result<Vec<Held>, StoreError> {
         let known = known.get(&key_id)?;
         // Nobody else has the share: it was read for this.
         let share = Arc::into_inner(key).and_then(|key| Arc::into_inner(key.share))?;
-        Some(Held {
-            name: known.name.clone(),
-            history: known.history(),
-            share,
-        })
+        Some(Held { name: known.name.clone(), history: known.history(), share })
     });
     Ok(held.collect())
 }
@@ -230,30 +226,13 @@ fn restored(
     let mark = Record::Restored { key, place, at_ms };
     let (at_ms, statements) = (known.since_ms, Vec::new());
     let stopped = known.stopped.map(|stop| match stop {
-        Stop::Retired => Record::Retired {
-            key,
-            at_ms,
-            statements,
-        },
-        Stop::Exported => Record::Exported {
-            key,
-            request: [0; 32],
-            at_ms,
-            statements,
-        },
-        Stop::Conflict => Record::Conflict {
-            key,
-            at_ms,
-            one: Vec::new(),
-            other: Vec::new(),
-        },
+        Stop::Retired => Record::Retired { key, at_ms, statements },
+        Stop::Exported => Record::Exported { key, request: [0; 32], at_ms, statements },
+        Stop::Conflict => Record::Conflict { key, at_ms, one: Vec::new(), other: Vec::new() },
     });
     let mut changes = vec![
         lineage,
-        Change::Seal {
-            label,
-            record: share,
-        },
+        Change::Seal { label, record: share },
         known.known(digest),
         sharings::append(&active),
         sharings::append(&mark),

@@ -112,21 +112,12 @@ impl Statement {
         }
         let _told_by_an_earlier_build = reader.bytes()?;
         reader.finish()?;
-        Ok(Self {
-            from,
-            about,
-            challenge,
-            keys,
-        })
+        Ok(Self { from, about, challenge, keys })
     }
 
     /// What the identity key signs.
     fn digest(cluster: &str, body: &[u8]) -> [u8; 32] {
-        let bytes = Writer::new()
-            .bytes(TAG)
-            .bytes(cluster.as_bytes())
-            .bytes(body)
-            .finish();
+        let bytes = Writer::new().bytes(TAG).bytes(cluster.as_bytes()).bytes(body).finish();
         Sha256::digest(bytes).into()
     }
 
@@ -145,9 +136,7 @@ impl Statement {
             .ok_or_else(|| Refusal::malformed("an attestation by a stranger"))?;
         let digest = Self::digest(who.cluster.cluster_id.as_str(), body);
         if !peer.identity.verify(&digest, &signature) {
-            return Err(Refusal::malformed(
-                "an attestation that its node has not signed",
-            ));
+            return Err(Refusal::malformed("an attestation that its node has not signed"));
         }
         if said.about != *who.node.as_bytes() || said.challenge != *challenge {
             return Err(Refusal::new(
@@ -187,13 +176,8 @@ impl Engine {
         drop(state);
         let body = said.encode();
         let digest = Statement::digest(who.cluster.cluster_id.as_str(), &body);
-        let signed = Writer::new()
-            .bytes(&body)
-            .fixed(&who.identity.sign(&digest))
-            .finish();
-        Ok(Attestation {
-            signed: signed.into(),
-        })
+        let signed = Writer::new().bytes(&body).fixed(&who.identity.sign(&digest)).finish();
+        Ok(Attestation { signed: signed.into() })
     }
 
     /// Takes peers' statements. Every restored key that they confirm signs again once that is durable, the answer is
@@ -204,10 +188,7 @@ impl Engine {
         }
         let who = &self.0.who;
         let challenge = self.state().challenge;
-        let said = call
-            .attestations
-            .iter()
-            .map(|signed| Statement::open(who, &challenge, signed));
+        let said = call.attestations.iter().map(|signed| Statement::open(who, &challenge, signed));
         // One that is nobody's, or for another start, takes nothing from the others.
         let (said, bad): (Vec<_>, Vec<_>) = said.partition(Result::is_ok);
         let said: Vec<Statement> = said.into_iter().flatten().collect();
@@ -231,16 +212,10 @@ impl Engine {
             let blind_ms = now.witnessed_ms;
             let mut rows: Vec<_> = confirmed
                 .iter()
-                .map(|key| Record::Confirmed {
-                    key: *key,
-                    challenge,
-                    at_ms: now.wall_ms,
-                })
+                .map(|key| Record::Confirmed { key: *key, challenge, at_ms: now.wall_ms })
                 .collect();
             if !confirmed.is_empty() && Self::unsettled(&state) {
-                rows.push(Record::Blind {
-                    before_ms: blind_ms,
-                });
+                rows.push(Record::Blind { before_ms: blind_ms });
             }
             let changes: Vec<_> = rows.iter().map(sharings::append).collect();
             let pending = (!changes.is_empty()).then(|| self.commit(&state, changes));

@@ -51,10 +51,8 @@ impl Check {
         };
         let listed = |items: Vec<&[u8]>| {
             let count = items.len();
-            let set: BTreeSet<NodeId> = items
-                .iter()
-                .map(|item| signer(item))
-                .collect::<Result<_, Malformed>>()?;
+            let set: BTreeSet<NodeId> =
+                items.iter().map(|item| signer(item)).collect::<Result<_, Malformed>>()?;
             let ascending = items.is_sorted() && set.len() == count;
             ascending.then_some(set).ok_or(Malformed("check"))
         };

@@ -69,12 +69,7 @@ impl Order {
 
 /// A message inside a tunnel: which key generation it belongs to, and the envelope.
 pub(super) fn encode_message(request: &[u8; 32], attempt: u32, envelope: &[u8]) -> Vec<u8> {
-    Writer::new()
-        .u8(CEREMONY)
-        .fixed(request)
-        .u32(attempt)
-        .bytes(envelope)
-        .finish()
+    Writer::new().u8(CEREMONY).fixed(request).u32(attempt).bytes(envelope).finish()
 }
 
 pub(super) fn decode_message(from: NodeId, bytes: &[u8]) -> Result<Early, Malformed> {
@@ -85,12 +80,7 @@ pub(super) fn decode_message(from: NodeId, bytes: &[u8]) -> Result<Early, Malfor
     let (request, attempt) = (reader.array()?, reader.u32()?);
     let envelope = reader.bytes()?.to_vec();
     reader.finish()?;
-    Ok(Early {
-        from,
-        request,
-        attempt,
-        envelope,
-    })
+    Ok(Early { from, request, attempt, envelope })
 }
 
 fn progress(order: &Order, stage: &str) -> DkgProgress {
@@ -113,10 +103,7 @@ impl Engine {
         if let Some(answer) = self.known(&order) {
             return Ok(answer);
         }
-        let timeout = call
-            .deadline_ms
-            .min(self.0.limits.dkg_deadline_ms)
-            .max(1_000);
+        let timeout = call.deadline_ms.min(self.0.limits.dkg_deadline_ms).max(1_000);
         let who = &self.0.who;
         let roster = self.committee(&order.nodes)?;
         let parties = u16::try_from(roster.len()).unwrap_or(u16::MAX);
@@ -129,10 +116,7 @@ impl Engine {
         let setups = Pairs::names(&pairs);
         let params = Params::new(order.threshold, parties).map_err(Refusal::malformed)?;
         let peers = roster.nodes().collect();
-        let import = call
-            .import
-            .as_ref()
-            .map(|import| self.allowed_import(&order.name, import));
+        let import = call.import.as_ref().map(|import| self.allowed_import(&order.name, import));
         let import = import.transpose()?;
         let dealer = import.as_ref().map(|import| import.dealer.node_id());
         let setup = Setup {
@@ -182,9 +166,7 @@ impl Engine {
             Refusal::malformed("the scheme must be bip340, ecdsa, ecdsa-raw or ed25519")
         })?;
         if !is_name(&call.name) {
-            return Err(Refusal::malformed(
-                "a key's name has 1 to 64 of a-z 0-9 . _ : -",
-            ));
+            return Err(Refusal::malformed("a key's name has 1 to 64 of a-z 0-9 . _ : -"));
         }
         let threshold = u16::try_from(call.threshold).unwrap_or(u16::MAX);
         let least = self.0.who.cluster.threshold;
@@ -200,14 +182,7 @@ impl Engine {
         let number = |node: &u32| u16::try_from(*node).unwrap_or(u16::MAX);
         let mut nodes: Vec<u16> = call.nodes.iter().map(number).collect();
         if nodes.is_empty() {
-            nodes = self
-                .0
-                .who
-                .cluster
-                .nodes
-                .iter()
-                .map(|node| node.index)
-                .collect();
+            nodes = self.0.who.cluster.nodes.iter().map(|node| node.index).collect();
         }
         Ok(Order {
             name: call.name.clone(),
@@ -284,15 +259,9 @@ impl Engine {
     fn check_new_key(&self, order: &Order) -> Result<(), Refusal> {
         self.check_age(&order.request)?;
         let state = self.state();
-        let keys = state
-            .sharings
-            .len()
-            .saturating_add(state.ceremonies.uncertified.len());
+        let keys = state.sharings.len().saturating_add(state.ceremonies.uncertified.len());
         if u64::try_from(keys).unwrap_or(u64::MAX) >= self.0.limits.keys {
-            return Err(Refusal::unavailable(
-                "too many keys",
-                "retire some, or raise limits.keys",
-            ));
+            return Err(Refusal::unavailable("too many keys", "retire some, or raise limits.keys"));
         }
         let mut held = state.sharings.values();
         let mut running = state.ceremonies.running.values();
@@ -321,11 +290,7 @@ impl Engine {
         let mut state = self.state();
         let reshare = slot.reshare.is_some();
         if state.ceremonies.is_full(reshare, &self.0.limits) {
-            let name = if reshare {
-                "limits.reshare_sessions"
-            } else {
-                "limits.dkg_sessions"
-            };
+            let name = if reshare { "limits.reshare_sessions" } else { "limits.dkg_sessions" };
             return Err(Refusal::unavailable(
                 "too many sessions of this kind at once",
                 &format!("wait, or raise {name}"),
@@ -349,16 +314,10 @@ impl Engine {
         let (inbox, receiver) = mpsc::channel(INBOX);
         for early in state.ceremonies.take_early(&slot.request, slot.attempt) {
             let dealer = slot.dealer.filter(|_| early.from == import::DEALER);
-            let _ = inbox.try_send(Inbound {
-                from: dealer.unwrap_or(early.from),
-                bytes: early.envelope,
-            });
+            let _ = inbox
+                .try_send(Inbound { from: dealer.unwrap_or(early.from), bytes: early.envelope });
         }
-        let running = Running {
-            slot,
-            inbox,
-            said: Vec::new(),
-        };
+        let running = Running { slot, inbox, said: Vec::new() };
         let request = running.slot.request;
         state.ceremonies.running.insert(request, running);
         Ok(receiver)
@@ -385,11 +344,7 @@ impl Engine {
 
     pub(super) fn indices(&self, nodes: &[NodeId]) -> Vec<u32> {
         let roster = &self.0.who.roster;
-        nodes
-            .iter()
-            .filter_map(|node| roster.index(node))
-            .map(|index| index.get().into())
-            .collect()
+        nodes.iter().filter_map(|node| roster.index(node)).map(|index| index.get().into()).collect()
     }
 
     /// Milliseconds that no one can set: what the deadlines of key generations run on.
@@ -439,10 +394,7 @@ impl Engine {
     }
 
     pub(super) fn tunnels(&self) -> MutexGuard<'_, Tunnels> {
-        self.0
-            .tunnels
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.0.tunnels.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Queues pieces while the tunnels are locked: their numbers must leave in order.
@@ -501,21 +453,18 @@ impl Engine {
                 said.to == Recipient::Everyone || said.to == Recipient::One(node)
             };
             let running = state.ceremonies.running.iter();
-            let all = running
-                .filter(|(_, running)| running.slot.peers.contains(&node))
-                .flat_map(|(request, running)| {
+            let all = running.filter(|(_, running)| running.slot.peers.contains(&node)).flat_map(
+                |(request, running)| {
                     let said = running.said.iter().filter(to_node);
                     said.map(|said| encode_message(request, running.slot.attempt, &said.bytes))
                         .collect::<Vec<_>>()
-                });
+                },
+            );
             all.collect()
         };
         let again = self.pools().said_to(&self.0.who, &node);
-        let first = [
-            versions::encode(Versions::OURS),
-            self.greeting_for(&node).encode(),
-            self.summary(),
-        ];
+        let first =
+            [versions::encode(Versions::OURS), self.greeting_for(&node).encode(), self.summary()];
         let mut tunnels = self.tunnels();
         let up = self.links_up();
         for message in first.into_iter().chain(messages).chain(again) {
@@ -560,14 +509,7 @@ impl Engine {
             Some(running)
                 if running.slot.attempt == early.attempt && running.slot.peers.contains(&from) =>
             {
-                if running
-                    .inbox
-                    .try_send(Inbound {
-                        from,
-                        bytes: early.envelope,
-                    })
-                    .is_err()
-                {
+                if running.inbox.try_send(Inbound { from, bytes: early.envelope }).is_err() {
                     tracing::warn!(peer = %from, "too many messages wait for a key generation");
                 }
             }

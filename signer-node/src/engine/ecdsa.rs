@@ -76,10 +76,7 @@ impl Engine {
         tracing::info!(
             request = %hex::encode(intent), entry = %name, task = call.task, attempt = call.attempt, "entry opened"
         );
-        Ok(EcdsaRound1 {
-            entry: call.entry.clone(),
-            envelope: envelope.into(),
-        })
+        Ok(EcdsaRound1 { entry: call.entry.clone(), envelope: envelope.into() })
     }
 
     fn burn(&self, call: &EcdsaOpen, name: SessionId) -> Result<Burnt, Refusal> {
@@ -112,14 +109,11 @@ impl Engine {
         }
         let names = entry.pairs().collect();
         if !pairs.are_live(&names) {
-            return Err(Refusal::stale(
-                "a pair has changed since the entry was made",
-            ));
+            return Err(Refusal::stale("a pair has changed since the entry was made"));
         }
         // From here on the entry is spent, whatever happens.
-        let entry = pools
-            .take(&name)
-            .ok_or_else(|| Refusal::stale("this node has no such entry"))?;
+        let entry =
+            pools.take(&name).ok_or_else(|| Refusal::stale("this node has no such entry"))?;
         state.spent.insert(*name.as_bytes());
         drop(pools);
         drop(pairs);
@@ -149,9 +143,7 @@ impl Engine {
         let openings: Vec<Vec<u8>> = call.round1.iter().map(|bytes| bytes.to_vec()).collect();
         let waiting = self.take_waiting(&name, &openings).await?;
         let who = &self.0.who;
-        let response = waiting
-            .opened
-            .respond_accountably(&who.roster, &who.identity, &openings);
+        let response = waiting.opened.respond_accountably(&who.roster, &who.identity, &openings);
         let (envelope, responded) = match response {
             Ok(answered) => answered,
             Err(error) => {
@@ -165,12 +157,8 @@ impl Engine {
             return Err(Refusal::stale("a pair has changed; the entry is spent"));
         }
         tracing::info!(request = %hex::encode(waiting.approved.digest()), entry = %name, "entry answered");
-        let answer = EcdsaRound2 {
-            entry: call.entry.clone(),
-            envelope: envelope.into(),
-        };
-        self.pools()
-            .answered(name, responded, waiting.pairs, waiting.since_ms);
+        let answer = EcdsaRound2 { entry: call.entry.clone(), envelope: envelope.into() };
+        self.pools().answered(name, responded, waiting.pairs, waiting.since_ms);
         drop(guard);
         Ok(answer)
     }
@@ -205,10 +193,7 @@ impl Engine {
         tracing::warn!(entry = %name, "alert: a signature did not verify; this node has explained its part");
         let reason = format!("the signature of entry {name} did not verify");
         self.note_evidence("explained", None, &reason);
-        let answer = EcdsaExplanation {
-            entry: call.entry.clone(),
-            envelope: envelope.into(),
-        };
+        let answer = EcdsaExplanation { entry: call.entry.clone(), envelope: envelope.into() };
         drop(guard);
         Ok(answer)
     }

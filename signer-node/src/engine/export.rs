@@ -133,11 +133,7 @@ impl Engine {
         }
         if state.policies.frozen(now) {
             let hint = "it takes a signed unfreeze";
-            return Err(Refusal::new(
-                FailureCode::Frozen,
-                "this node is stopped",
-                hint,
-            ));
+            return Err(Refusal::new(FailureCode::Frozen, "this node is stopped", hint));
         }
         if held.unconfirmed {
             return Err(Refusal::new(

@@ -17,26 +17,16 @@ const MAX_STATEMENTS: usize = 64;
 pub(super) fn encode(statements: &[SignedStatement], at: Moment, decision: &[u8]) -> Vec<u8> {
     let statements = statements.iter().map(SignedStatement::encode);
     let statements: Vec<Vec<u8>> = statements.collect();
-    Writer::new()
-        .u64(at.wall_ms)
-        .u64(at.witnessed_ms)
-        .list(&statements)
-        .bytes(decision)
-        .finish()
+    Writer::new().u64(at.wall_ms).u64(at.witnessed_ms).list(&statements).bytes(decision).finish()
 }
 
 /// Reads a row back.
 pub(super) fn decode(bytes: &[u8]) -> Result<(Vec<SignedStatement>, Moment, &[u8]), Malformed> {
     const BAD: Malformed = Malformed("order");
     let mut reader = Reader::new("order", bytes);
-    let at = Moment {
-        wall_ms: reader.u64()?,
-        witnessed_ms: reader.u64()?,
-    };
-    let statements = reader
-        .list()?
-        .into_iter()
-        .map(|bytes| SignedStatement::decode(bytes).map_err(|_| BAD));
+    let at = Moment { wall_ms: reader.u64()?, witnessed_ms: reader.u64()? };
+    let statements =
+        reader.list()?.into_iter().map(|bytes| SignedStatement::decode(bytes).map_err(|_| BAD));
     let statements = statements.collect::<Result<_, _>>()?;
     let decision = reader.bytes()?;
     reader.finish()?;

@@ -31,10 +31,7 @@ impl Decision {
     /// The book after one record at first hand. Nothing is stored if it was accepted before.
     pub(super) fn of(before: &Book, after: Book, record: RecordId) -> Self {
         let accepted = Vec::from_iter((!before.follows(&record)).then_some(record));
-        Self {
-            book: after,
-            accepted,
-        }
+        Self { book: after, accepted }
     }
 
     fn records(&self) -> impl Iterator<Item = &Record> {
@@ -131,10 +128,7 @@ impl Engine {
             state.policies.unwritten.clear();
             decision.apply(&mut state);
         }
-        if decision
-            .records()
-            .any(|record| record.kind() == StatementKind::Retire)
-        {
+        if decision.records().any(|record| record.kind() == StatementKind::Retire) {
             self.retire_known().await?;
         }
         self.decisions_changed();
@@ -159,9 +153,5 @@ impl Engine {
 
 fn stopping() -> Refusal {
     let message = "the node is stopping and has not evaluated the record";
-    Refusal::new(
-        FailureCode::NotYet,
-        message,
-        "submit it again when the node is back",
-    )
+    Refusal::new(FailureCode::NotYet, message, "submit it again when the node is back")
 }

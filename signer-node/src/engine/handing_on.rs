@@ -80,9 +80,7 @@ impl Heard {
     pub(super) fn disagreements(&mut self, book: &Book, now: &Moment) -> usize {
         let testimonies = &self.testimonies;
         self.disagreements.retain(|id, disagreement| {
-            testimonies
-                .values()
-                .any(|said| said.entries.contains_key(id))
+            testimonies.values().any(|said| said.entries.contains_key(id))
                 && !book.has_settled(disagreement, now)
         });
         self.disagreements.len()
@@ -161,10 +159,7 @@ impl Engine {
             left = rest;
             records.push(record);
         }
-        Ok(Records {
-            records,
-            testimonies: said,
-        })
+        Ok(Records { records, testimonies: said })
     }
 
     /// Accepts the records that enough nodes attest. Returns those that it refused.
@@ -184,10 +179,7 @@ impl Engine {
         let shown = shown.filter_map(|record| match Record::try_from(record) {
             Ok(record) => Some(record),
             Err(failure) => {
-                tracing::warn!(
-                    reason = failure.message,
-                    "a record that does not read is left out"
-                );
+                tracing::warn!(reason = failure.message, "a record that does not read is left out");
                 None
             }
         });
@@ -216,10 +208,7 @@ impl Engine {
                 refused: result.refused.into_iter().collect(),
                 deferred: result.deferred,
             };
-            Ok((
-                Decision { book, accepted },
-                (unaccepted, result.disagreements),
-            ))
+            Ok((Decision { book, accepted }, (unaccepted, result.disagreements)))
         };
         let (unaccepted, disagreements) = self.govern(Source::Replicated, evaluate).await?;
         for (record, error) in &unaccepted.refused {
@@ -285,9 +274,7 @@ impl Engine {
                 let refused = state.heard.refused.get(&from).into_iter();
                 let have = known.chain(refused.flat_map(RefusedRecords::ids));
                 let have = have.map(|id| id.as_bytes().to_vec().into());
-                let query = RecordsQuery {
-                    have: have.collect(),
-                };
+                let query = RecordsQuery { have: have.collect() };
                 [vec![RECORDS, QUERY], query.encode_to_vec()].concat()
             }
             [_, QUERY, query @ ..] => {

@@ -96,11 +96,7 @@ impl Engine {
         let lines = decoded.iter().map(|record| {
             let reason = refused.get(&record.id()).map(ToString::to_string);
             let reason = reason.unwrap_or_else(|| "too many records; submit it again".to_owned());
-            line(
-                record,
-                (!self.knows(record)).then_some(reason),
-                is_unattested(record),
-            )
+            line(record, (!self.knows(record)).then_some(reason), is_unattested(record))
         });
         Ok(lines.collect())
     }
@@ -119,10 +115,7 @@ impl Engine {
             let statements = record.statements;
             self.order(Order { statements }, origin).await.map(|_| ())
         } else {
-            let policy = InstallPolicy {
-                document: record.document,
-                signatures: record.statements,
-            };
+            let policy = InstallPolicy { document: record.document, signatures: record.statements };
             self.install_policy(policy, origin).await.map(|_| ())
         }
     }
@@ -134,9 +127,7 @@ impl Engine {
 
 fn decode(call: &Records) -> Result<Vec<Record>, String> {
     let records = call.records.iter().map(Record::try_from);
-    records
-        .collect::<Result<_, _>>()
-        .map_err(|failure| failure.message)
+    records.collect::<Result<_, _>>().map_err(|failure| failure.message)
 }
 
 /// The line of the answer about one record. It is no failure to refuse what no node has either.

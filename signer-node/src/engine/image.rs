@@ -33,10 +33,8 @@ pub(super) fn check_confirmations(
     settings: &Snapshots,
     cluster: &ClusterFile,
 ) -> Result<(), String> {
-    let (wanted, peers) = (
-        usize::from(settings.confirmations),
-        cluster.nodes.len().saturating_sub(1),
-    );
+    let (wanted, peers) =
+        (usize::from(settings.confirmations), cluster.nodes.len().saturating_sub(1));
     if wanted > peers {
         return Err(format!(
             "there are {peers} other nodes, and snapshots.confirmations in node.toml asks for {wanted}; lower it"
@@ -154,11 +152,7 @@ mod tests {
         let copy = |wall_ms, count| {
             let mut image = Image::new(&Snapshots::default()).unwrap();
             image.look(Reading::new(wall_ms, 1, [1; 16])).unwrap();
-            let page = Page {
-                boot: [2; 16],
-                count,
-                last: Vec::new(),
-            };
+            let page = Page { boot: [2; 16], count, last: Vec::new() };
             image.notes.read(NodeId::from_bytes([3; 32]), &page);
             [image.circumstances(), image.circumstances()]
         };

@@ -43,11 +43,7 @@ impl Inherited {
         for row in contents.rows(Table::Sharings) {
             let bad = super::load::bad(Table::Sharings, row);
             match Record::decode(&row.body).map_err(&bad)? {
-                Record::Joined {
-                    key,
-                    place,
-                    before_ms,
-                } => {
+                Record::Joined { key, place, before_ms } => {
                     joined.insert((key, place), (before_ms, None));
                 }
                 Record::Inherited { key, place, totals } => {
@@ -61,10 +57,8 @@ impl Inherited {
         }
         let mut all = Self::default();
         // The last one of a key was a part of all that had been spent before.
-        let latest: BTreeMap<[u8; 32], _> = joined
-            .into_iter()
-            .map(|((key, _), part)| (key, part))
-            .collect();
+        let latest: BTreeMap<[u8; 32], _> =
+            joined.into_iter().map(|((key, _), part)| (key, part)).collect();
         for (before_ms, bookings) in latest.into_values() {
             match bookings {
                 Some(bookings) => all.bookings.extend(bookings),
@@ -117,10 +111,7 @@ fn decode_scope(reader: &mut Reader<'_>) -> Result<ScopeKey, Malformed> {
     };
     let chain = || Chain::parse(&where_).map_err(|_| BAD);
     Ok(match (kind, to.as_str()) {
-        (1, "") => ScopeKey::Asset {
-            chain: chain()?,
-            asset: some(&asset)?.ok_or(BAD)?,
-        },
+        (1, "") => ScopeKey::Asset { chain: chain()?, asset: some(&asset)?.ok_or(BAD)? },
         (2, to) => ScopeKey::Destination {
             chain: chain()?,
             to: Address::parse(to).map_err(|_| BAD)?,

@@ -114,10 +114,7 @@ impl Intents {
 
     /// Another intent of the same initiator under the same idempotency key.
     pub(crate) fn conflict(&self, name: &[u8; 32], intent: &[u8; 32]) -> Option<[u8; 32]> {
-        self.names
-            .get(name)
-            .copied()
-            .filter(|other| other != intent)
+        self.names.get(name).copied().filter(|other| other != intent)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -137,11 +134,8 @@ impl Intents {
 
     /// Forgets what has expired: it can be neither announced nor signed any more.
     pub(crate) fn expire(&mut self, wall_ms: u64) {
-        while let Some((expires_ms, intent)) = self
-            .by_expiry
-            .first()
-            .copied()
-            .filter(|(at, _)| *at <= wall_ms)
+        while let Some((expires_ms, intent)) =
+            self.by_expiry.first().copied().filter(|(at, _)| *at <= wall_ms)
         {
             self.by_expiry.remove(&(expires_ms, intent));
             self.withdrawn.remove(&intent);
@@ -178,10 +172,7 @@ mod tests {
     fn the_first_announcement_counts_and_expiry_forgets() {
         let mut intents = Intents::default();
         intents.record(Record::Announced(seen(1, 7, 100)));
-        intents.record(Record::Announced(Seen {
-            first_seen_ms: 50,
-            ..seen(1, 7, 100)
-        }));
+        intents.record(Record::Announced(Seen { first_seen_ms: 50, ..seen(1, 7, 100) }));
         intents.record(Record::Withdrawn([1; 32]));
         assert_eq!(intents.get(&[1; 32]).unwrap().first_seen_ms, 5);
         assert_eq!(intents.conflict(&[7; 32], &[2; 32]), Some([1; 32]));

@@ -50,10 +50,8 @@ impl Nodes {
                 (Some((last, _)), _) => now_ms.max(last.saturating_add(1)),
                 (None, None) => now_ms,
             };
-            changes.push(append(&Record::Nodes {
-                from_ms,
-                nodes: today.iter().copied().collect(),
-            }));
+            changes
+                .push(append(&Record::Nodes { from_ms, nodes: today.iter().copied().collect() }));
             all.push((from_ms, today));
         }
         let first_ms = all.first().map_or(now_ms, |(from_ms, _)| *from_ms);
@@ -67,9 +65,7 @@ impl Nodes {
 
     fn at(&self, now_ms: u64) -> Option<&BTreeSet<u16>> {
         let seen = self.seen.iter().take_while(|(from, _)| *from <= now_ms);
-        seen.last()
-            .or_else(|| self.seen.first())
-            .map(|(_, nodes)| nodes)
+        seen.last().or_else(|| self.seen.first()).map(|(_, nodes)| nodes)
     }
 }
 

@@ -37,10 +37,7 @@ struct Batch {
 
 impl Key {
     pub(crate) fn new(share: KeyShare) -> Self {
-        Self {
-            share: Arc::new(share),
-            batches: Mutex::default(),
-        }
+        Self { share: Arc::new(share), batches: Mutex::default() }
     }
 
     /// Makes nonces and returns their signed commitments. More than `limit` are not kept: if there would be, all are dropped first, since
@@ -73,9 +70,7 @@ impl Key {
         let Some(batch) = batches.back_mut() else {
             return Err(Refusal::internal("there is no batch of nonces"));
         };
-        let made = batch
-            .nonces
-            .generate(&self.share, count.min(limit), &mut coins);
+        let made = batch.nonces.generate(&self.share, count.min(limit), &mut coins);
         let made =
             made.map_err(|error| Refusal::unavailable(error.to_string(), "see the node's log"))?;
         let seal = |commitment| wire::seal_commitment(identity, public, boot, commitment);
@@ -87,9 +82,7 @@ impl Key {
     /// The commitment in an envelope that this node has sealed, byte for byte, the first time that it comes back. Nothing of it needs a check.
     pub(crate) fn own_commitment(&self, envelope: &[u8]) -> Option<Commitment> {
         let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
-        batches
-            .iter_mut()
-            .find_map(|batch| batch.sealed.remove(envelope))
+        batches.iter_mut().find_map(|batch| batch.sealed.remove(envelope))
     }
 
     /// Drops all nonces.

@@ -157,16 +157,13 @@ impl Ledger {
             let before = before.filter(|held| held.version == entry.version);
             let held = Held {
                 by: entry.intent,
-                expires_ms: before
-                    .map_or(0, |held| held.expires_ms)
-                    .max(entry.expires_ms),
+                expires_ms: before.map_or(0, |held| held.expires_ms).max(entry.expires_ms),
                 version: entry.version,
             };
             self.held.insert(*name, held);
         }
         self.by_expiry.insert((entry.expires_ms, entry.intent));
-        self.bookings
-            .book(entry.intent, entry.version, entry.booking());
+        self.bookings.book(entry.intent, entry.version, entry.booking());
     }
 
     /// Removes the own record of an intent, and lets `with` say what becomes of its bookings.
@@ -187,9 +184,7 @@ impl Ledger {
     pub(crate) fn inherit(&mut self, bookings: Vec<Booking>) {
         for (number, booking) in (0_u64..).zip(bookings) {
             let mut name = [0xff; 32];
-            name.first_chunk_mut()
-                .into_iter()
-                .for_each(|first| *first = number.to_be_bytes());
+            name.first_chunk_mut().into_iter().for_each(|first| *first = number.to_be_bytes());
             self.bookings.book(name, name, booking);
             self.bookings.settle(&name);
         }
@@ -219,16 +214,12 @@ impl Ledger {
 
     /// Whether a share for a request may have left.
     pub(crate) fn may_be_signed(&self, intent: &[u8; 32]) -> bool {
-        self.own
-            .get(intent)
-            .is_some_and(|own| !own.packages.is_empty())
+        self.own.get(intent).is_some_and(|own| !own.packages.is_empty())
     }
 
     /// Whether a share for exactly this package may have left.
     pub(crate) fn released(&self, intent: &[u8; 32], package: &[u8; 32]) -> bool {
-        self.own
-            .get(intent)
-            .is_some_and(|own| own.packages.contains(package))
+        self.own.get(intent).is_some_and(|own| own.packages.contains(package))
     }
 
     /// Whether something was booked for a request with another transaction than the one with this digest: its message had another blockhash.
@@ -329,25 +320,17 @@ impl Ledger {
                 waiting.removals.extend(removals);
                 waiting.shares = waiting.shares.saturating_add(shares);
             } else {
-                self.over.push_back(Over {
-                    booking: None,
-                    removals,
-                    shares,
-                });
+                self.over.push_back(Over { booking: None, removals, shares });
             }
             self.forget(&intent, Bookings::settle);
         }
         for (version, booking) in self.bookings.take_closed() {
             let waited = self.waiting.remove(&version).unwrap_or_default();
-            self.over.push_back(Over {
-                booking: Some(booking),
-                ..waited
-            });
+            self.over.push_back(Over { booking: Some(booking), ..waited });
         }
         if witnessed_ms >= self.forgot_ms.saturating_add(FORGET_MS) {
             self.forgot_ms = witnessed_ms;
-            self.bookings
-                .forget_before(witnessed_ms.saturating_sub(LONGEST_MS));
+            self.bookings.forget_before(witnessed_ms.saturating_sub(LONGEST_MS));
         }
     }
 

@@ -22,11 +22,7 @@ struct Outbox {
 
 impl Outbox {
     fn send(&self, body: node_frame::Body) {
-        let frame = NodeFrame {
-            version: self.version,
-            call_id: 0,
-            body: Some(body),
-        };
+        let frame = NodeFrame { version: self.version, call_id: 0, body: Some(body) };
         if self.sender.try_send(frame).is_err() {
             tracing::warn!("the coordinator does not keep up: a frame was dropped");
         }

@@ -74,9 +74,8 @@ impl Engine {
             reason,
         };
         let index = PartyIndex::new(config.index).map_err(|error| refuse(error.to_string()))?;
-        let node = roster
-            .node_id(index)
-            .ok_or_else(|| refuse(format!("there is no node {index}")))?;
+        let node =
+            roster.node_id(index).ok_or_else(|| refuse(format!("there is no node {index}")))?;
         super::image::check_confirmations(&config.snapshots, &cluster).map_err(refuse)?;
         let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
         let ((store, contents, vault), seals) = seal::start(config, &owner)?;
@@ -84,23 +83,13 @@ impl Engine {
         let tunnel = TunnelIdentity::from_seed(&seed).map_err(|error| refuse(error.to_string()))?;
         let identity = IdentityKey::from_seed(seed);
         if identity.public().node_id() != node {
-            return Err(refuse(format!(
-                "node {index} has another identity than this store"
-            )));
+            return Err(refuse(format!("node {index} has another identity than this store")));
         }
         let mut boot = [0; 16];
         random(&mut boot)?;
         let mut challenge = [0; 32];
         random(&mut challenge)?;
-        let who = Who {
-            cluster,
-            roster,
-            node,
-            index,
-            identity: Arc::new(identity),
-            tunnel,
-            boot,
-        };
+        let who = Who { cluster, roster, node, index, identity: Arc::new(identity), tunnel, boot };
         let clock = Clock::resume(config.clock, contents.mark, time()?);
         let born_ms = clock.mark().witnessed_ms;
         let (nodes, mut new) = super::keepers::Nodes::read(&contents, &who.cluster, born_ms)?;
@@ -122,9 +111,7 @@ impl Engine {
             lost: {
                 let numbers = sharings::lost(&contents)?.into_iter();
                 let index = numbers.filter_map(|number| PartyIndex::new(number).ok());
-                index
-                    .filter_map(|index| who.roster.node_id(index))
-                    .collect()
+                index.filter_map(|index| who.roster.node_id(index)).collect()
             },
             challenge,
             ceremonies: Ceremonies::default(),
@@ -186,34 +173,22 @@ fn write_first(store: &Store, changes: Vec<Change>, mark: Mark) -> Result<(), St
     }
     let pending = store.commit(changes, mark);
     // The caller may be a task of the runtime, which must not block on a channel.
-    let written = std::thread::scope(|scope| {
-        scope
-            .spawn(|| pending.durable_blocking().map(|_| ()))
-            .join()
-    });
+    let written =
+        std::thread::scope(|scope| scope.spawn(|| pending.durable_blocking().map(|_| ())).join());
     written.unwrap_or_else(|_| {
-        Err(StoreError::Unavailable {
-            reason: "the writer has stopped".to_owned(),
-        })
+        Err(StoreError::Unavailable { reason: "the writer has stopped".to_owned() })
     })
 }
 
 pub(super) fn read_cluster(path: &Path) -> Result<(ClusterFile, Roster), OpenError> {
-    let refuse = |reason: String| OpenError::Cluster {
-        path: path.display().to_string(),
-        reason,
-    };
+    let refuse = |reason: String| OpenError::Cluster { path: path.display().to_string(), reason };
     let text = proto::settings::read_text(path).map_err(|problem| refuse(problem.message))?;
     let cluster = ClusterFile::parse(text.as_bytes()).map_err(|error| refuse(error.to_string()))?;
     let members = cluster.nodes.iter().map(|entry| {
         let index = PartyIndex::new(entry.index).map_err(|error| refuse(error.to_string()))?;
         let identity = IdentityPublic::from_bytes(&entry.identity)
             .map_err(|error| refuse(error.to_string()))?;
-        Ok(Member {
-            index,
-            identity,
-            exchange: entry.exchange,
-        })
+        Ok(Member { index, identity, exchange: entry.exchange })
     });
     let members = members.collect::<Result<Vec<_>, OpenError>>()?;
     let roster = Roster::new(members).map_err(|error| refuse(error.to_string()))?;
@@ -223,11 +198,7 @@ pub(super) fn read_cluster(path: &Path) -> Result<(ClusterFile, Roster), OpenErr
 /// A row whose bytes are authentic and still do not decode was written by other software.
 pub(super) fn bad(table: Table, row: &Row) -> impl Fn(Malformed) -> StoreError {
     let number = row.number;
-    move |error| StoreError::Damaged {
-        table: table.name(),
-        row: number,
-        what: error.to_string(),
-    }
+    move |error| StoreError::Damaged { table: table.name(), row: number, what: error.to_string() }
 }
 
 /// The stored governance records, applied as they were decided.
@@ -248,11 +219,7 @@ fn book(contents: &Contents, cluster: &ClusterFile) -> Result<Book, StoreError> 
         if orders.is_empty() {
             return Err(damaged(Malformed("order")));
         }
-        records.extend(
-            orders
-                .into_iter()
-                .map(|order| (order, at, decision.clone())),
-        );
+        records.extend(orders.into_iter().map(|order| (order, at, decision.clone())));
     }
     for row in contents.rows(Table::Sharings) {
         let record = Record::decode(&row.body).map_err(bad(Table::Sharings, row))?;
@@ -324,9 +291,7 @@ fn fill(mut state: State, contents: &Contents, vault: &Vault) -> Result<State, S
         }
     }
     if let Some(origin) = state.origin {
-        state
-            .ledger
-            .blind_before(origin.settled.unwrap_or(u64::MAX));
+        state.ledger.blind_before(origin.settled.unwrap_or(u64::MAX));
     }
     let lost = active
         .iter()
@@ -368,13 +333,7 @@ fn fill_pairs(contents: &Contents, vault: &Vault) -> Result<Pairs, StoreError> {
     for row in rows {
         let record = PairRow::decode(&row.body).map_err(bad(Table::Pairs, row))?;
         pairs.follow(&record);
-        if let PairRow::Active {
-            peer,
-            generation,
-            sealed,
-            ..
-        } = record
-        {
+        if let PairRow::Active { peer, generation, sealed, .. } = record {
             let held = newest.entry(peer).or_insert((generation, sealed, row));
             if held.0 <= generation {
                 *held = (generation, sealed, row);
@@ -399,7 +358,5 @@ fn fill_pairs(contents: &Contents, vault: &Vault) -> Result<Pairs, StoreError> {
 
 /// The sealed record of a label, if it is the one that a row was written with.
 fn sealed_as<'a>(contents: &'a Contents, label: &Label, digest: &[u8; 32]) -> Option<&'a [u8]> {
-    contents
-        .sealed(label)
-        .filter(|sealed| super::dkg::sealed_digest(sealed) == *digest)
+    contents.sealed(label).filter(|sealed| super::dkg::sealed_digest(sealed) == *digest)
 }

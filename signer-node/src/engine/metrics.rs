@@ -33,10 +33,8 @@ const CALL_TIME: Figure = Figure::histogram(
     "call_duration_seconds",
     "Time that this node takes for a call on the way to a signature",
 );
-const COORDINATORS: Figure = Figure::gauge(
-    "coordinators_connected",
-    "Coordinators that this node has a link to",
-);
+const COORDINATORS: Figure =
+    Figure::gauge("coordinators_connected", "Coordinators that this node has a link to");
 const CATCHING_UP: Figure = Figure::gauge(
     "catching_up",
     "1 while this node has come out of a backup and waits for its peers",
@@ -45,10 +43,7 @@ const DISAGREEMENTS: Figure = Figure::gauge(
     "governance_disagreements",
     "Governance records that another node has applied and this node has not accepted",
 );
-const KEYS: Figure = Figure::gauge(
-    "key_shares",
-    "Keys that this node knows, by their state here",
-);
+const KEYS: Figure = Figure::gauge("key_shares", "Keys that this node knows, by their state here");
 const RETAINED: Figure = Figure::gauge(
     "shares_retained",
     "Shares that this node keeps because the active sharing does not descend from them",
@@ -61,10 +56,8 @@ const POOL: Figure = Figure::gauge(
     "pool_entries",
     "ECDSA signatures that are prepared, over all sets of signers with this node",
 );
-const RESERVE: Figure = Figure::gauge(
-    "disk_reserve_bytes",
-    "With less room on its disk this node takes no new work",
-);
+const RESERVE: Figure =
+    Figure::gauge("disk_reserve_bytes", "With less room on its disk this node takes no new work");
 const LIMIT: Figure = Figure::gauge(
     "limit_used_ratio",
     "How much of its part of a windowed limit this node has booked",
@@ -82,10 +75,8 @@ const UNSAVED_SINCE: Figure = Figure::gauge(
     "Since when the oldest share without a backup is active",
 );
 
-const SEAL_UP: Figure = Figure::gauge(
-    "seal_up",
-    "1 if the seal opened the store when it was last tried",
-);
+const SEAL_UP: Figure =
+    Figure::gauge("seal_up", "1 if the seal opened the store when it was last tried");
 const SEAL_FAILURES: Figure = Figure::counter("seal_failures", "Tries of a seal that failed");
 
 /// So many limits are reported, the fullest first: a policy may have thousands of wallets.
@@ -176,9 +167,7 @@ pub(super) struct Figures {
 impl Default for Figures {
     fn default() -> Self {
         Self {
-            timings: Call::WORDS
-                .map(|(call, _)| (call, Timings::default()))
-                .into(),
+            timings: Call::WORDS.map(|(call, _)| (call, Timings::default())).into(),
             answers: Tally::default(),
             refused_certificates: Tally::default(),
             limits: Mutex::default(),
@@ -255,18 +244,10 @@ impl Engine {
     fn report_seals(&self, scrape: &mut Scrape) {
         for seal in self.seals().health() {
             let Some(is_up) = seal.is_up else { continue };
-            scrape.put(
-                &SEAL_UP,
-                &[("seal", &seal.name), ("kind", seal.kind)],
-                is_up,
-            );
+            scrape.put(&SEAL_UP, &[("seal", &seal.name), ("kind", seal.kind)], is_up);
             for cause in keystore::Cause::ALL.iter().map(|cause| cause.word()) {
                 let count = seal.failures.get(cause).copied().unwrap_or_default();
-                scrape.put(
-                    &SEAL_FAILURES,
-                    &[("seal", &seal.name), ("cause", cause)],
-                    count,
-                );
+                scrape.put(&SEAL_FAILURES, &[("seal", &seal.name), ("cause", cause)], count);
             }
         }
     }
@@ -304,10 +285,7 @@ impl Engine {
         {
             let state = self.state();
             scrape.put(&CATCHING_UP, &[], !Self::open_challenge(&state).is_empty());
-            let retained = state
-                .sharings
-                .values()
-                .map(|held| held.lineage.retained().len());
+            let retained = state.sharings.values().map(|held| held.lineage.retained().len());
             scrape.put(&RETAINED, &[], retained.sum::<usize>());
             for (key, held) in &state.sharings {
                 let word = held.word(&self.0.who.node);
@@ -348,11 +326,8 @@ impl Engine {
                 Counted::Amounts => "amounts",
                 Counted::Requests => "requests",
             };
-            let labels = [
-                ("scope", meter.scope()),
-                ("window", window.as_str()),
-                ("counted", counted),
-            ];
+            let labels =
+                [("scope", meter.scope()), ("window", window.as_str()), ("counted", counted)];
             scrape.put(&LIMIT, &labels, thousandths.value() / 1000.0);
         }
     }

@@ -70,11 +70,7 @@ pub(crate) fn of_announcement(body: &[u8]) -> Option<([u8; 32], Vec<u8>)> {
 
 /// Notes the name of a request.
 pub(super) fn bind(seen: &Seen, signed: bool) -> Change {
-    Change::Put {
-        table: Table::Names,
-        key: seen.name.to_vec(),
-        body: bound(&seen.intent, signed),
-    }
+    Change::Put { table: Table::Names, key: seen.name.to_vec(), body: bound(&seen.intent, signed) }
 }
 
 /// How far another node has come with telling its names.
@@ -100,10 +96,7 @@ pub(crate) struct Copying {
 /// stores were lost as well, all of them together know what is left. Nothing can be learnt of those that are lost for good: once the policy
 /// names them no more as `keepers`, the others are enough, unless one of them knows all and the rest is only late.
 fn is_told(tellers: &BTreeMap<u16, Teller>, keepers: Option<&BTreeSet<u16>>) -> bool {
-    let sure = tellers
-        .values()
-        .filter(|teller| teller.has_told && teller.knows)
-        .count();
+    let sure = tellers.values().filter(|teller| teller.has_told && teller.knows).count();
     if sure.saturating_mul(2) > tellers.len() || tellers.values().all(|teller| teller.has_told) {
         return true;
     }
@@ -150,9 +143,7 @@ impl Engine {
     /// From when on this node was told of every request itself, witnessed milliseconds: since it keeps the limits, and has its store. `None` if
     /// it does not keep them: others may be signed without its being told.
     fn told_since(&self, state: &State, now: Now) -> Option<u64> {
-        let keeps = state
-            .keepers
-            .since(self.0.who.index.get(), now.witnessed_ms)?;
+        let keeps = state.keepers.since(self.0.who.index.get(), now.witnessed_ms)?;
         Some(keeps.max(state.ledger.blind_ms()))
     }
 
@@ -191,12 +182,8 @@ impl Engine {
         let noted = receipts.iter().filter_map(|bytes| {
             let receipt = Receipt::decode(bytes).filter(|receipt| receipt.intent == *digest)?;
             let member = who.roster.get(&NodeId::from_bytes(receipt.node_id))?;
-            let signed = Receipt::digest(
-                cluster,
-                &receipt.intent,
-                &receipt.node_id,
-                receipt.first_seen_ms,
-            );
+            let signed =
+                Receipt::digest(cluster, &receipt.intent, &receipt.node_id, receipt.first_seen_ms);
             let is_signed = member.identity.verify(&signed, &receipt.signature);
             is_signed.then(|| member.index.get())
         });
@@ -223,17 +210,12 @@ impl Engine {
             let mut state = self.state();
             let now = self.now(&mut state)?;
             // A restored node does not know since when until it is confirmed; what it copied before would count for all time.
-            let missing = self
-                .told_since(&state, now)
-                .filter(|since_ms| *since_ms < u64::MAX);
+            let missing = self.told_since(&state, now).filter(|since_ms| *since_ms < u64::MAX);
             let Some(before_ms) = missing.filter(|_| !self.knows_names(&state, now)) else {
                 return Ok(());
             };
             if state.copying.before_ms != before_ms {
-                state.copying = Copying {
-                    before_ms,
-                    tellers: BTreeMap::new(),
-                };
+                state.copying = Copying { before_ms, tellers: BTreeMap::new() };
             }
             let keepers = state.keepers.at(before_ms.saturating_sub(1)).cloned();
             let keepers = keepers.unwrap_or_default();
@@ -264,9 +246,7 @@ impl Engine {
         let index = self.0.who.roster.index(node).map(|index| index.get());
         let missing = {
             let mut state = self.state();
-            let knows = self
-                .now(&mut state)
-                .is_ok_and(|now| self.knows_names(&state, now));
+            let knows = self.now(&mut state).is_ok_and(|now| self.knows_names(&state, now));
             let teller = index.and_then(|index| state.copying.tellers.get(&index).copied());
             teller.filter(|teller| !knows && !teller.has_told)
         };
@@ -311,10 +291,8 @@ impl Engine {
     pub(super) async fn take_names(&self, from: NodeId, message: Vec<u8>) -> Result<(), Refusal> {
         let mut reader = Reader::new("names", &message);
         let (knows, next) = (reader.u8(), reader.u16());
-        let (knows, next) = (
-            knows.map_err(Refusal::malformed)? == 1,
-            next.map_err(Refusal::malformed)?,
-        );
+        let (knows, next) =
+            (knows.map_err(Refusal::malformed)? == 1, next.map_err(Refusal::malformed)?);
         let names = reader.list().map_err(Refusal::malformed)?;
         reader.finish().map_err(Refusal::malformed)?;
         let Some(number) = self.0.who.roster.index(&from).map(|index| index.get()) else {
@@ -344,11 +322,7 @@ impl Engine {
             });
         }
         self.commit_now(new).await?;
-        let teller = Teller {
-            next,
-            has_told: next == 0,
-            knows,
-        };
+        let teller = Teller { next, has_told: next == 0, knows };
         if let Some(asked) = self.state().copying.tellers.get_mut(&number) {
             *asked = teller;
         }
@@ -366,10 +340,7 @@ impl Engine {
             let now = self.now(&mut state)?;
             let keepers = state.keepers.at(now.witnessed_ms);
             // It takes both this node's operator and the policy to say that nothing will be heard of a keeper. All others must tell then.
-            let lost = state
-                .lost
-                .iter()
-                .filter_map(|node| self.0.who.roster.index(node));
+            let lost = state.lost.iter().filter_map(|node| self.0.who.roster.index(node));
             let mut gone: BTreeSet<u16> = lost.map(|index| index.get()).collect();
             gone.retain(|index| keepers.is_some_and(|keepers| !keepers.contains(index)));
             let mut tellers = state.copying.tellers.iter();
@@ -397,16 +368,8 @@ mod tests {
 
     #[test]
     fn names_are_told_by_more_than_half_or_by_all_that_are_left() {
-        let teller = |has_told, knows| Teller {
-            next: 0,
-            has_told,
-            knows,
-        };
-        let (knows, lost, silent) = (
-            teller(true, true),
-            teller(true, false),
-            teller(false, false),
-        );
+        let teller = |has_told, knows| Teller { next: 0, has_told, knows };
+        let (knows, lost, silent) = (teller(true, true), teller(true, false), teller(false, false));
         let told = |tellers: [Teller; 3], keepers: &[u16]| {
             let keepers = keepers.iter().copied().collect();
             is_told(&(1..).zip(tellers).collect(), Some(&keepers))
@@ -415,19 +378,10 @@ mod tests {
         assert!(!told([knows, silent, silent], &[1, 2, 3]));
         assert!(told([lost, lost, lost], &[1, 2, 3]));
         assert!(!told([lost, lost, silent], &[1, 2, 3]));
-        assert!(
-            told([lost, lost, silent], &[1, 2]),
-            "the third is lost for good"
-        );
+        assert!(told([lost, lost, silent], &[1, 2]), "the third is lost for good");
         assert!(!told([lost, silent, silent], &[1, 2]));
-        assert!(
-            !told([lost, silent, silent], &[1]),
-            "the others may be late"
-        );
-        assert!(
-            !told([knows, silent, silent], &[1, 4]),
-            "the others are only late"
-        );
+        assert!(!told([lost, silent, silent], &[1]), "the others may be late");
+        assert!(!told([knows, silent, silent], &[1, 4]), "the others are only late");
         assert!(!told([silent, silent, silent], &[4]));
     }
 }

@@ -30,10 +30,7 @@ pub(super) fn check(
     if !on_solana || !solana::is_open(&intent.raw_tx) {
         return Ok(());
     }
-    if state
-        .ledger
-        .has_other_bytes(approved.digest(), approved.raw_digest())
-    {
+    if state.ledger.has_other_bytes(approved.digest(), approved.raw_digest()) {
         return Err(Refusal::new(
             FailureCode::Conflict,
             "this node has accepted another blockhash for the request",

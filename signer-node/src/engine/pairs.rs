@@ -47,9 +47,7 @@ struct Peer {
 impl Peer {
     /// Whether a failure forbids a setup of this generation.
     fn bans(&self, generation: u32) -> bool {
-        self.poison
-            .as_ref()
-            .is_some_and(|poison| generation <= poison.generation)
+        self.poison.as_ref().is_some_and(|poison| generation <= poison.generation)
     }
 
     /// A setup of this generation leaves behind what was wrong with lower ones.
@@ -75,16 +73,10 @@ pub(super) struct Pairs {
 impl Pairs {
     /// Follows a row of the log, but for the sealed record of an active setup.
     pub(super) fn follow(&mut self, record: &Record) {
-        let (Record::Prepared {
-            peer, generation, ..
-        }
-        | Record::Active {
-            peer, generation, ..
-        }
+        let (Record::Prepared { peer, generation, .. }
+        | Record::Active { peer, generation, .. }
         | Record::Rekeying { peer, generation }
-        | Record::Poisoned(Poison {
-            peer, generation, ..
-        })) = record;
+        | Record::Poisoned(Poison { peer, generation, .. })) = record;
         let state = self.peers.entry(*peer).or_default();
         state.last = state.last.max(*generation);
         match record {
@@ -105,10 +97,7 @@ impl Pairs {
     /// Whether a setup of this generation could be in use.
     pub(super) fn wants(&self, peer: &NodeId, generation: u32) -> bool {
         self.peers.get(peer).is_none_or(|state| {
-            let newer = state
-                .live
-                .as_ref()
-                .is_none_or(|live| live.generation() < generation);
+            let newer = state.live.as_ref().is_none_or(|live| live.generation() < generation);
             let rekeyed = state.rekeying.is_some_and(|old| generation <= old);
             let banned = state.bans(generation);
             newer && !rekeyed && !banned
@@ -132,9 +121,7 @@ impl Pairs {
 
     /// Whether exactly these setups are live.
     pub(super) fn are_live(&self, names: &BTreeMap<NodeId, PairId>) -> bool {
-        names
-            .iter()
-            .all(|(peer, name)| self.live(peer).is_some_and(|live| live.name() == *name))
+        names.iter().all(|(peer, name)| self.live(peer).is_some_and(|live| live.name() == *name))
     }
 
     /// The failure that stands against a peer, and how many there were in all.
@@ -155,9 +142,7 @@ impl Pairs {
     /// How often each peer has failed.
     pub(super) fn strikes(&self) -> BTreeMap<NodeId, u32> {
         let strikes = self.peers.iter();
-        strikes
-            .map(|(peer, state)| (*peer, state.strikes))
-            .collect()
+        strikes.map(|(peer, state)| (*peer, state.strikes)).collect()
     }
 
     /// A failure of one of these peers since its failures were counted.
@@ -207,13 +192,7 @@ impl Pairs {
     pub(super) fn statuses(&self) -> BTreeMap<NodeId, PairStatus> {
         let status = |(peer, state): (&NodeId, &Peer)| {
             let live = self.reusable(peer).cloned();
-            (
-                *peer,
-                PairStatus {
-                    last_generation: state.last,
-                    live,
-                },
-            )
+            (*peer, PairStatus { last_generation: state.last, live })
         };
         self.peers.iter().map(status).collect()
     }
@@ -241,10 +220,7 @@ impl Pairs {
                     .into(),
                 status: status.to_owned(),
                 why: poison.map(|poison| poison.why.clone()).unwrap_or_default(),
-                session: poison
-                    .map(|poison| poison.session.to_vec())
-                    .unwrap_or_default()
-                    .into(),
+                session: poison.map(|poison| poison.session.to_vec()).unwrap_or_default().into(),
                 at_ms: poison.map_or(0, |poison| poison.at_ms),
                 strikes: state.strikes.saturating_sub(unstored),
             }
@@ -255,11 +231,7 @@ impl Pairs {
 
 /// A row for the log of pairs.
 pub(super) fn append(record: &Record) -> Change {
-    Change::Append {
-        table: Table::Pairs,
-        key: record.key(),
-        body: record.encode(),
-    }
+    Change::Append { table: Table::Pairs, key: record.key(), body: record.encode() }
 }
 
 /// The rows that go with a share that has no certificate yet.
@@ -313,10 +285,7 @@ impl Engine {
             return BTreeSet::new();
         }
         let me = self.0.who.node;
-        let active = state
-            .sharings
-            .values()
-            .filter(|held| held.stopped.is_none());
+        let active = state.sharings.values().filter(|held| held.stopped.is_none());
         active
             .map(|held| held.lineage.active())
             .filter(|public| public.purpose().needs_pairs() && public.index_of(&me).is_some())
@@ -369,25 +338,16 @@ impl Engine {
                 continue;
             }
             let place = label(&peer, generation);
-            let sealed = self
-                .0
-                .vault
-                .seal_pair(&place, &record)
-                .map_err(StoreError::from)?;
+            let sealed = self.0.vault.seal_pair(&place, &record).map_err(StoreError::from)?;
             changes.push(append(&Record::Active {
                 peer,
                 generation,
                 name: *record.name().as_bytes(),
                 sealed: sealed_digest(&sealed),
             }));
-            changes.push(Change::Seal {
-                label: place,
-                record: sealed,
-            });
+            changes.push(Change::Seal { label: place, record: sealed });
             if let Some(old) = pairs.live(&peer) {
-                changes.push(Change::Erase {
-                    label: label(&peer, old.generation()),
-                });
+                changes.push(Change::Erase { label: label(&peer, old.generation()) });
             }
             wanted.push(record);
         }
@@ -434,10 +394,7 @@ impl Engine {
         }
         self.announce_poison(&poison);
         self.announce_pools();
-        self.banned(&Poison {
-            stored: true,
-            ..poison
-        })
+        self.banned(&Poison { stored: true, ..poison })
     }
 
     /// A failure that the store does not take, where the next start finds it all the same.
@@ -460,11 +417,7 @@ impl Engine {
 
     fn alarm(&self, poison: &Poison) -> PairAlarm {
         PairAlarm {
-            peer: self
-                .indices(&[poison.peer])
-                .first()
-                .copied()
-                .unwrap_or_default(),
+            peer: self.indices(&[poison.peer]).first().copied().unwrap_or_default(),
             generation: poison.generation,
             why: poison.why.clone(),
             session: poison.session.to_vec().into(),
@@ -493,9 +446,7 @@ impl Engine {
             let record = Record::Rekeying { peer, generation };
             pairs.follow(&record);
             self.pools().forget_peer(&peer);
-            let erase = Change::Erase {
-                label: label(&peer, generation),
-            };
+            let erase = Change::Erase { label: label(&peer, generation) };
             self.commit(&state, vec![append(&record), erase])
         };
         if let Err(error) = pending.durable().await {
@@ -584,11 +535,9 @@ impl Engine {
                 "take another entry, and look at the accused nodes",
             )
             .with_culprits(culprits),
-            Error::TimedOut { .. } => Refusal::new(
-                FailureCode::TimedOut,
-                error.to_string(),
-                "take another entry",
-            ),
+            Error::TimedOut { .. } => {
+                Refusal::new(FailureCode::TimedOut, error.to_string(), "take another entry")
+            }
             Error::Rejected(_) | Error::Misuse(_) => Refusal::malformed(error),
             Error::RandomnessUnavailable | Error::Unreachable(_) => Refusal::internal(error),
         }
@@ -598,11 +547,7 @@ impl Engine {
 /// The failed checks that changes record.
 fn poisons_in(changes: &[Change]) -> Vec<Poison> {
     let poison = |change: &Change| match change {
-        Change::Append {
-            table: Table::Pairs,
-            body,
-            ..
-        } => match Record::decode(body) {
+        Change::Append { table: Table::Pairs, body, .. } => match Record::decode(body) {
             Ok(Record::Poisoned(poison)) => Some(poison),
             _ => None,
         },
@@ -624,9 +569,7 @@ pub(super) fn poison_in_memory(
 ) -> Vec<Change> {
     let record = Record::Poisoned(poison.clone());
     if let Some(live) = pairs.live(&poison.peer) {
-        also.push(Change::Erase {
-            label: label(&poison.peer, live.generation()),
-        });
+        also.push(Change::Erase { label: label(&poison.peer, live.generation()) });
     }
     pairs.follow(&record);
     also.push(append(&record));

@@ -34,10 +34,7 @@ pub(super) fn encode(signed: &SignedDocument, at: Moment, decision: &[u8]) -> Ve
 /// Reads a row back.
 pub(super) fn decode(bytes: &[u8]) -> Result<(SignedDocument, Moment, &[u8]), Malformed> {
     let mut reader = Reader::new("policy", bytes);
-    let at = Moment {
-        wall_ms: reader.u64()?,
-        witnessed_ms: reader.u64()?,
-    };
+    let at = Moment { wall_ms: reader.u64()?, witnessed_ms: reader.u64()? };
     let document = reader.bytes()?.to_vec();
     let signatures = reader
         .list()?
@@ -49,10 +46,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<(SignedDocument, Moment, &[u8]), Ma
         return Err(Malformed("policy"));
     }
     reader.finish()?;
-    let signed = SignedDocument {
-        document,
-        signatures,
-    };
+    let signed = SignedDocument { document, signatures };
     Ok((signed, at, decision.unwrap_or_default()))
 }
 
@@ -98,10 +92,7 @@ impl Engine {
             .iter()
             .map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed));
         let signatures = signatures.collect::<Result<_, _>>()?;
-        let signed = SignedDocument {
-            document: call.document.into(),
-            signatures,
-        };
+        let signed = SignedDocument { document: call.document.into(), signatures };
         let cluster = self.0.who.cluster.clone();
         let evaluate = move |book: &Book, now| {
             let after = with_document(book, &cluster, &signed, origin, now)?;

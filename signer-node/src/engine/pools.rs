@@ -132,8 +132,7 @@ impl Pools {
                 self.changed.insert(set.clone());
             }
         }
-        self.runs
-            .retain(|_, run| !(run.own && run.signers.contains(peer)));
+        self.runs.retain(|_, run| !(run.own && run.signers.contains(peer)));
     }
 
     /// Drops everything that depends on a peer.
@@ -141,10 +140,8 @@ impl Pools {
         self.forget_halves(peer);
         self.runs.retain(|_, run| !run.signers.contains(peer));
         self.early.retain(|(from, _)| from != peer);
-        self.opened
-            .retain(|_, waiting| !waiting.pairs.contains_key(peer));
-        self.answered
-            .retain(|_, answered| !answered.pairs.contains_key(peer));
+        self.opened.retain(|_, waiting| !waiting.pairs.contains_key(peer));
+        self.answered.retain(|_, answered| !answered.pairs.contains_key(peer));
     }
 
     /// Drops everything that holds a nonce.
@@ -158,8 +155,7 @@ impl Pools {
 
     /// Drops every signature by a key that waits for its second round: the share it was opened with is worthless.
     pub(super) fn forget_key(&mut self, key: &[u8; 32]) {
-        self.opened
-            .retain(|_, waiting| waiting.key.share.public().key_id().as_bytes() != key);
+        self.opened.retain(|_, waiting| waiting.key.share.public().key_id().as_bytes() != key);
     }
 
     /// Notes which start of a peer speaks, and says whether this is the first word of it. Entries of an earlier one are dead.
@@ -187,10 +183,7 @@ impl Pools {
 
     /// Whether it is time to greet a peer again that this node does not agree with.
     fn nudge(&mut self, peer: NodeId) -> bool {
-        let due = self
-            .nudged
-            .get(&peer)
-            .is_none_or(|last| last.elapsed() >= NUDGE);
+        let due = self.nudged.get(&peer).is_none_or(|last| last.elapsed() >= NUDGE);
         if due {
             self.nudged.insert(peer, Instant::now());
         }
@@ -207,10 +200,7 @@ impl Pools {
     }
 
     fn running(&self, signers: &BTreeSet<NodeId>) -> usize {
-        self.runs
-            .values()
-            .filter(|run| run.signers == *signers)
-            .count()
+        self.runs.values().filter(|run| run.signers == *signers).count()
     }
 
     /// Whether a run of the node that `leads` certain sets can be joined. One that ends none of its runs must not keep the others' out.
@@ -274,11 +264,7 @@ impl Pools {
         since_ms: u64,
     ) {
         make_room(&mut self.answered, MAX_ANSWERED, |held| held.since_ms);
-        let answered = Answered {
-            responded,
-            pairs,
-            since_ms,
-        };
+        let answered = Answered { responded, pairs, since_ms };
         self.answered.insert(name, answered);
     }
 
@@ -293,8 +279,7 @@ impl Pools {
 
     /// Whether one more explanation may be given now; if so, it is counted.
     pub(super) fn may_explain(&mut self, now_ms: u64) -> bool {
-        self.explained
-            .retain(|at_ms| now_ms.saturating_sub(*at_ms) < EXPLAIN_MS);
+        self.explained.retain(|at_ms| now_ms.saturating_sub(*at_ms) < EXPLAIN_MS);
         let may = self.explained.len() < MAX_EXPLAINED;
         if may {
             self.explained.push_back(now_ms);
@@ -311,30 +296,21 @@ impl Pools {
     fn age(&mut self, now_ms: u64) {
         for (set, pool) in &mut self.pools {
             let before = pool.entries.len();
-            pool.entries
-                .retain(|_, kept| now_ms.saturating_sub(kept.at_ms) < MAX_AGE_MS);
+            pool.entries.retain(|_, kept| now_ms.saturating_sub(kept.at_ms) < MAX_AGE_MS);
             if pool.entries.len() != before {
                 self.changed.insert(set.clone());
             }
         }
-        self.opened
-            .retain(|_, held| now_ms.saturating_sub(held.since_ms) < OPENED_MS);
-        self.answered
-            .retain(|_, held| now_ms.saturating_sub(held.since_ms) < ANSWERED_MS);
+        self.opened.retain(|_, held| now_ms.saturating_sub(held.since_ms) < OPENED_MS);
+        self.answered.retain(|_, held| now_ms.saturating_sub(held.since_ms) < ANSWERED_MS);
     }
 
     fn list(&self, who: &Who, signers: &BTreeSet<NodeId>) -> PoolEntries {
-        let entries = self
-            .pools
-            .get(signers)
-            .into_iter()
-            .flat_map(|pool| pool.entries.keys());
+        let entries = self.pools.get(signers).into_iter().flat_map(|pool| pool.entries.keys());
         PoolEntries {
             signers: indices(who, signers),
             boot_id: who.boot.to_vec().into(),
-            entries: entries
-                .map(|name| name.as_bytes().to_vec().into())
-                .collect(),
+            entries: entries.map(|name| name.as_bytes().to_vec().into()).collect(),
         }
     }
 
@@ -342,10 +318,7 @@ impl Pools {
     pub(super) fn said_to(&self, who: &Who, node: &NodeId) -> Vec<Vec<u8>> {
         let mut messages = Vec::new();
         for (pool, run) in &self.runs {
-            let mine = run
-                .said
-                .iter()
-                .filter(|said| said.to == Recipient::One(*node));
+            let mine = run.said.iter().filter(|said| said.to == Recipient::One(*node));
             messages.extend(mine.map(|said| {
                 RunMessage {
                     pool: *pool,
@@ -402,9 +375,7 @@ impl Engine {
     pub(super) fn signer_set(&self, indices: &[u32]) -> Result<BTreeSet<NodeId>, Refusal> {
         let who = &self.0.who;
         if !indices.is_sorted_by(|one, next| one < next) {
-            return Err(Refusal::malformed(
-                "signers must be listed in ascending order",
-            ));
+            return Err(Refusal::malformed("signers must be listed in ascending order"));
         }
         let node = |index: &u32| {
             let index = PartyIndex::new(u16::try_from(*index).ok()?).ok()?;
@@ -466,10 +437,8 @@ impl Engine {
             return;
         }
         let who = &self.0.who;
-        let mut all: BTreeSet<BTreeSet<NodeId>> = committees
-            .iter()
-            .flat_map(|committee| sets(who, committee))
-            .collect();
+        let mut all: BTreeSet<BTreeSet<NodeId>> =
+            committees.iter().flat_map(|committee| sets(who, committee)).collect();
         self.join_early(&committees);
         let (mut due, mut strangers) = (Vec::new(), BTreeSet::new());
         {
@@ -533,9 +502,7 @@ impl Engine {
         let pairs = self.pairs();
         Greeting {
             boot: self.0.who.boot,
-            name: pairs
-                .live(peer)
-                .map_or([0; 32], |live| *live.name().as_bytes()),
+            name: pairs.live(peer).map_or([0; 32], |live| *live.name().as_bytes()),
             last: pairs.last_generation(peer),
         }
     }
@@ -564,8 +531,7 @@ impl Engine {
             let pools = self.pools();
             let held = pools.early.iter().filter_map(|(from, message)| {
                 let signers = unmask(&who.roster, message.signers)?;
-                self.may_join(&pools, committees, &signers, from)
-                    .then_some((message.pool, signers))
+                self.may_join(&pools, committees, &signers, from).then_some((message.pool, signers))
             });
             held.collect()
         };
@@ -595,10 +561,7 @@ impl Engine {
         let lists: Vec<PoolEntries> = {
             let mut pools = self.pools();
             let changed = core::mem::take(&mut pools.changed);
-            changed
-                .iter()
-                .map(|signers| pools.list(&self.0.who, signers))
-                .collect()
+            changed.iter().map(|signers| pools.list(&self.0.who, signers)).collect()
         };
         for list in lists {
             self.send(&node_frame::Body::PoolEntries(list));
@@ -635,10 +598,7 @@ impl Engine {
         let join = {
             let mut pools = self.pools();
             if let Some(run) = pools.runs.get(&message.pool) {
-                let inbound = Inbound {
-                    from,
-                    bytes: message.envelope,
-                };
+                let inbound = Inbound { from, bytes: message.envelope };
                 if run.signers == signers && run.inbox.try_send(inbound).is_err() {
                     tracing::warn!(peer = %from, "too many messages wait for a run");
                 }
@@ -689,20 +649,11 @@ mod tests {
         let (gone, here): (BTreeSet<NodeId>, BTreeSet<NodeId>) = (set(2), set(3));
         let mut pools = Pools::default();
         let (inbox, _messages) = mpsc::channel(1);
-        let run = Run {
-            signers: gone.clone(),
-            own: true,
-            inbox,
-            said: Vec::new(),
-        };
+        let run = Run { signers: gone.clone(), own: true, inbox, said: Vec::new() };
         pools.runs.insert([9; 32], run);
         let mut due = vec![gone.clone(), here.clone()];
         pools.take_turns(&mut due, 1);
-        assert_eq!(
-            due.as_slice(),
-            core::slice::from_ref(&here),
-            "nothing is under way for it"
-        );
+        assert_eq!(due.as_slice(), core::slice::from_ref(&here), "nothing is under way for it");
         pools.runs.clear();
         let mut due = vec![here, gone.clone()];
         pools.take_turns(&mut due, 1);

@@ -22,24 +22,13 @@ impl Engine {
         let boot_ms = self.read_clocks(&mut state)?.boot_ms;
         let coins = (self.coins(&mut state, &[b"frost"])?, state.image.losses());
         drop(state);
-        key.commitments(
-            &self.0.who.identity,
-            &self.0.who.boot,
-            boot_ms,
-            amount,
-            coins,
-        )
+        key.commitments(&self.0.who.identity, &self.0.who.boot, boot_ms, amount, coins)
     }
 
     pub(super) fn prepare(&self, call: &Prepare) -> Result<Commitments, Refusal> {
         let key_id = array("key id", &call.key_id).map_err(Refusal::malformed)?;
-        let key = require(
-            &self.state(),
-            &self.0.who.node,
-            &key_id,
-            call.epoch,
-            call.sharing.as_ref(),
-        )?;
+        let key =
+            require(&self.state(), &self.0.who.node, &key_id, call.epoch, call.sharing.as_ref())?;
         let count = usize::try_from(call.count).unwrap_or(usize::MAX);
         let limit = usize::try_from(self.0.limits.nonces_per_key).unwrap_or(usize::MAX);
         if count == 0 || count > MAX_COUNT.min(limit) {

@@ -28,12 +28,8 @@ impl Engine {
             (active.document().clone(), *active.hash(), public)
         };
         let wallet = wallet_of(&document, intent)?;
-        let decoded = transaction::decode(
-            wallet.chain,
-            &intent.raw_tx,
-            &PackageKeys(&public),
-            &wallet.path,
-        );
+        let decoded =
+            transaction::decode(wallet.chain, &intent.raw_tx, &PackageKeys(&public), &wallet.path);
         let lines = Lines::new(&document, intent, &decoded.map_err(Refusal::malformed)?);
         let who = &self.0.who;
         let reading = Reading::new(who.index.get(), intent, policy, lines);

@@ -67,10 +67,7 @@ impl Called {
             }
             _ => ("other", None),
         };
-        Self {
-            name,
-            signed_intent: signed_intent.cloned(),
-        }
+        Self { name, signed_intent: signed_intent.cloned() }
     }
 }
 
@@ -97,8 +94,7 @@ impl Engine {
 
     /// Notes a step in the life of a key; `place` is the epoch and the attempt of the sharing.
     pub(super) fn note_key(&self, kind: Kind, event: &str, key: &[u8], place: Option<(u32, u32)>) {
-        self.recorder()
-            .note(self.key_entry(kind, event, key, place));
+        self.recorder().note(self.key_entry(kind, event, key, place));
     }
 
     fn key_entry(&self, kind: Kind, event: &str, key: &[u8], place: Option<(u32, u32)>) -> Entry {
@@ -131,8 +127,7 @@ impl Engine {
     pub(super) fn note_generation(&self, request: &[u8], name: &str, key: Option<&[u8]>) {
         let event = key.map_or("key-start", |_| "key-active");
         let entry = self.generation_entry(event, request, name);
-        self.recorder()
-            .note(entry.with("key", key.map(hex::encode)));
+        self.recorder().note(entry.with("key", key.map(hex::encode)));
     }
 
     pub(super) fn note_generation_failed(&self, request: &[u8], name: &str, why: &Refusal) {

@@ -43,11 +43,7 @@ pub(crate) fn peer_message(bytes: &[u8]) -> Option<Vec<u8>> {
         return Some(note.encode());
     }
     let early = dkg::decode_message(NodeId::from_bytes([0; 32]), bytes).ok()?;
-    Some(dkg::encode_message(
-        &early.request,
-        early.attempt,
-        &early.envelope,
-    ))
+    Some(dkg::encode_message(&early.request, early.attempt, &early.envelope))
 }
 
 pub(crate) fn policy(bytes: &[u8]) -> Option<Vec<u8>> {

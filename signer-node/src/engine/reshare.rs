@@ -142,9 +142,7 @@ impl Engine {
             tracing::warn!(key = %hex::encode(key), "resharing without proofs of possession; upgrade every host, then refresh the key again");
         }
         self.note_key(Kind::CEREMONY, "reshare-start", &key, Some(approved.place));
-        let drive = self
-            .clone()
-            .drive(session, approved, setups, inbox, effects);
+        let drive = self.clone().drive(session, approved, setups, inbox, effects);
         tokio::spawn(Box::pin(drive));
         Ok(answer)
     }
@@ -204,11 +202,8 @@ impl Engine {
 
     /// The answer for a reshare that runs, is prepared or has been carried out.
     fn known_reshare(&self, request: &Request) -> Option<ReshareProgress> {
-        let (key, place, digest) = (
-            *request.key_id().as_bytes(),
-            place_of_request(request),
-            request.digest(),
-        );
+        let (key, place, digest) =
+            (*request.key_id().as_bytes(), place_of_request(request), request.digest());
         let state = self.state();
         let said = |stage: &str| ReshareProgress {
             request_id: digest.to_vec().into(),
@@ -270,11 +265,7 @@ impl Engine {
         let key = *request.key_id().as_bytes();
         let newcomer = {
             let known = self.state().sharings.contains_key(&key);
-            if known {
-                None
-            } else {
-                Some(self.newcomer(call, &statements)?)
-            }
+            if known { None } else { Some(self.newcomer(call, &statements)?) }
         };
         let mut state = self.state();
         let now = self.now(&mut state)?;
@@ -361,13 +352,7 @@ impl Engine {
         let request = array("key request", &call.key_request).map_err(Refusal::malformed)?;
         let parts = chain.base_parts.iter().map(|part| part.to_vec()).collect();
         let now_ms = self.state().clock.mark().wall_ms;
-        Ok(Held::new(
-            call.name.clone(),
-            request,
-            (Vec::new(), parts),
-            lineage,
-            now_ms,
-        ))
+        Ok(Held::new(call.name.clone(), request, (Vec::new(), parts), lineage, now_ms))
     }
 
     /// This node's share of the active sharing, if it deals. One out of a backup that peers have not confirmed is dealt only on people's
@@ -430,9 +415,7 @@ impl Engine {
             key_id: call.key_id.clone(),
             base: held.lineage.base().encode().into(),
             base_parts: held.parts.iter().map(|part| part.clone().into()).collect(),
-            certificates: certificates
-                .map(|certificate| certificate.encode().into())
-                .collect(),
+            certificates: certificates.map(|certificate| certificate.encode().into()).collect(),
             name: held.name.clone(),
             key_request: held.request.to_vec().into(),
             imported: state.ceremonies.is_imported(&held.request),

@@ -187,9 +187,8 @@ async fn change(
         });
         let share = found.ok_or_else(|| ShareError::NotHeld(hex::encode(sharing_id)))?;
         // The node's own clock mark stays: this process has not checked the host's clock.
-        let mark = contents
-            .mark
-            .unwrap_or_else(|| Clock::resume(config.clock, None, reading).mark());
+        let mark =
+            contents.mark.unwrap_or_else(|| Clock::resume(config.clock, None, reading).mark());
         store.commit(plan(&share)?, mark).durable().await?;
         Ok::<_, ShareError>((share.key, share.sharing))
     };
@@ -204,10 +203,7 @@ async fn change(
         .with("sharing", hex::encode(sharing_id));
     let recorded = leave_entry(&config.store, &entry);
     let unrecorded = recorded.err().map(|error| error.to_string());
-    Ok(ShareChange {
-        sharing,
-        unrecorded,
-    })
+    Ok(ShareChange { sharing, unrecorded })
 }
 
 fn plan_erasure(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
@@ -218,15 +214,8 @@ fn plan_erasure(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
     }
     lineage.lose(&share.sharing);
     let (seal, lineage) = seal_lineage(share.vault, &lineage)?;
-    let row = sharings::append(&Record::Noted {
-        key,
-        place,
-        lineage,
-    });
-    Ok([seal, row]
-        .into_iter()
-        .chain(erasures(key, place))
-        .collect())
+    let row = sharings::append(&Record::Noted { key, place, lineage });
+    Ok([seal, row].into_iter().chain(erasures(key, place)).collect())
 }
 
 fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
@@ -249,9 +238,7 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
     };
     resumed.map_err(|refusal| ShareError::Refused(share.sharing, refusal))?;
     let label = share_label(key, place);
-    let record = share
-        .vault
-        .seal_share(&label, &open_share(share, &lineage)?)?;
+    let record = share.vault.seal_share(&label, &open_share(share, &lineage)?)?;
     let (seal, digest) = seal_lineage(share.vault, &lineage)?;
     let row = share.held.append_recurring(&Record::Resumed {
         key,
@@ -260,9 +247,7 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
         sealed: sealed_digest(&record),
         lineage: digest,
     });
-    let prepared = Change::Erase {
-        label: prepared_label(key, place),
-    };
+    let prepared = Change::Erase { label: prepared_label(key, place) };
     Ok(vec![seal, row, Change::Seal { label, record }, prepared])
 }
 
@@ -290,10 +275,7 @@ fn chain_from_conflict(share: &StoredShare<'_>) -> Option<Vec<Certificate>> {
 fn open_share(share: &StoredShare<'_>, resumed: &Lineage) -> Result<KeyShare, ShareError> {
     let (contents, vault) = (share.contents, share.vault);
     let place = place_in_order(&share.sharing);
-    let (active, prepared) = (
-        share_label(share.key, place),
-        prepared_label(share.key, place),
-    );
+    let (active, prepared) = (share_label(share.key, place), prepared_label(share.key, place));
     let opened = match (contents.sealed(&active), contents.sealed(&prepared)) {
         (Some(sealed), _) => Some(vault.open_share(&active, sealed)?),
         (None, Some(sealed)) => {
@@ -316,9 +298,9 @@ fn has_proven_conflict(share: &StoredShare<'_>) -> bool {
     };
     let mut rows = share.contents.rows(Table::Sharings).iter().rev();
     let last = rows.find_map(|row| match Record::decode(&row.body).ok()? {
-        Record::Conflict {
-            key, one, other, ..
-        } if key == share.key => Some(is_proven(&one) && is_proven(&other)),
+        Record::Conflict { key, one, other, .. } if key == share.key => {
+            Some(is_proven(&one) && is_proven(&other))
+        }
         Record::Resumed { key, .. } if key == share.key => Some(false),
         _ => None,
     });

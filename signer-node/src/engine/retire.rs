@@ -19,9 +19,8 @@ pub(super) fn read_order(
     if statements.is_empty() || statements.len() > MAX_STATEMENTS {
         return Err(Refusal::malformed("an order has 1 to 64 statements"));
     }
-    let statements = statements
-        .iter()
-        .map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed));
+    let statements =
+        statements.iter().map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed));
     let statements: Vec<_> = statements.collect::<Result<_, _>>()?;
     let first = statements.first().map(SignedStatement::statement);
     let matter = first.and_then(Matter::of);
@@ -30,10 +29,7 @@ pub(super) fn read_order(
 
 /// The order that a row of an ended key holds, for those who were not there. Rows from backups have none.
 pub(super) fn order_of(record: &Record) -> Option<(decided::Record, Moment)> {
-    let Record::Retired {
-        at_ms, statements, ..
-    } = record
-    else {
+    let Record::Retired { at_ms, statements, .. } = record else {
         return None;
     };
     let statements = statements.iter();

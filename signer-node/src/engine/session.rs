@@ -158,10 +158,7 @@ impl Engine {
             if self.follow(work, session, step).await? {
                 return Ok(());
             }
-            while session
-                .deadline_ms()
-                .is_some_and(|deadline| deadline <= now_ms)
-            {
+            while session.deadline_ms().is_some_and(|deadline| deadline <= now_ms) {
                 let step = session.tick(now_ms);
                 if self.follow(work, session, step).await? {
                     return Ok(());
@@ -284,10 +281,7 @@ impl Engine {
                         "look at the accused nodes before starting again",
                     )
                 });
-                (
-                    refusal.with_culprits(self.indices(&error.culprits())),
-                    evidence,
-                )
+                (refusal.with_culprits(self.indices(&error.culprits())), evidence)
             }
             Error::TimedOut { missing } => {
                 let silent: Vec<_> = missing.iter().copied().collect();

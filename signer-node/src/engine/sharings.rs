@@ -168,9 +168,7 @@ impl Held {
             name: &self.name,
             package: self.lineage.active(),
         };
-        *self
-            .confirmation
-            .get_or_init(|| who.identity.sign(&record.digest()))
+        *self.confirmation.get_or_init(|| who.identity.sign(&record.digest()))
     }
 
     /// The row that makes the key known, for the sealed lineage of that digest.
@@ -193,11 +191,7 @@ impl Held {
         if self.resumptions > 0 {
             key.extend(self.resumptions.to_be_bytes());
         }
-        Change::Append {
-            table: Table::Sharings,
-            key,
-            body: record.encode(),
-        }
+        Change::Append { table: Table::Sharings, key, body: record.encode() }
     }
 
     /// What a backup says about the key beside its share; nothing of it is secret.
@@ -242,19 +236,12 @@ impl Held {
         if checked.active() != lineage.active() {
             return Err(BAD);
         }
-        Ok(Self {
-            stopped,
-            ..Self::new(name, request, (part, parts), lineage, since_ms)
-        })
+        Ok(Self { stopped, ..Self::new(name, request, (part, parts), lineage, since_ms) })
     }
 
     /// What this node is to the key, in one word.
     pub(super) fn word(&self, me: &NodeId) -> &'static str {
-        match (
-            self.stopped,
-            self.lineage.holds_active(),
-            self.lineage.active().index_of(me),
-        ) {
+        match (self.stopped, self.lineage.holds_active(), self.lineage.active().index_of(me)) {
             (Some(stop), ..) => stop.word(),
             (None, true, _) => "active",
             (None, false, Some(_)) => "lost",
@@ -355,12 +342,8 @@ pub(crate) const fn prepared_label(key: [u8; 32], place: Place) -> Label {
 /// Erases the share of a sharing under both labels that it can have.
 pub(super) const fn erasures(key: [u8; 32], place: Place) -> [Change; 2] {
     [
-        Change::Erase {
-            label: share_label(key, place),
-        },
-        Change::Erase {
-            label: prepared_label(key, place),
-        },
+        Change::Erase { label: share_label(key, place) },
+        Change::Erase { label: prepared_label(key, place) },
     ]
 }
 
@@ -371,11 +354,7 @@ pub(crate) const fn lineage_label(key: [u8; 32]) -> Label {
 
 /// A row for the log of sharings.
 pub(crate) fn append(record: &Record) -> Change {
-    Change::Append {
-        table: Table::Sharings,
-        key: record.key(),
-        body: record.encode(),
-    }
+    Change::Append { table: Table::Sharings, key: record.key(), body: record.encode() }
 }
 
 /// The change that stores a lineage, and the digest for the row that goes with it.
@@ -447,10 +426,7 @@ pub(super) fn require(
     epoch: u32,
     asked: Option<&v1::Sharing>,
 ) -> Result<Arc<Key>, Refusal> {
-    let held = state
-        .sharings
-        .get(key_id)
-        .ok_or_else(|| Refusal::unknown("the key"))?;
+    let held = state.sharings.get(key_id).ok_or_else(|| Refusal::unknown("the key"))?;
     same_sharing(held, epoch, asked)?;
     let public = held.lineage.active();
     let refuse = |code, message: &str, hint: &str| {
@@ -465,9 +441,9 @@ pub(super) fn require(
     }
     match state.keys.get(key_id) {
         Some(key) => Ok(Arc::clone(key)),
-        None if public.index_of(me).is_none() => Err(Refusal::denied(
-            "this node is no member of the key's committee any more",
-        )),
+        None if public.index_of(me).is_none() => {
+            Err(Refusal::denied("this node is no member of the key's committee any more"))
+        }
         None => refuse(
             FailureCode::ShareLost,
             "this node has no share of the active sharing",

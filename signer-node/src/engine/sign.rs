@@ -149,11 +149,7 @@ impl Engine {
         }
         if state.policies.frozen(now) {
             let hint = "signing is stopped; it takes a signed unfreeze";
-            return Err(Refusal::new(
-                FailureCode::Frozen,
-                "this node was stopped meanwhile",
-                hint,
-            ));
+            return Err(Refusal::new(FailureCode::Frozen, "this node was stopped meanwhile", hint));
         }
         if approved.intent().expires_ms <= now.wall_ms {
             return Err(Refusal::denied("the intent expired meanwhile"));
@@ -234,9 +230,7 @@ impl Engine {
     ) -> Result<(Arc<Key>, Judged), Refusal> {
         let signed = SignedIntent::decode(evidence.signed_intent).map_err(Refusal::malformed)?;
         if !state.intents.is_in_turn(&signed.digest(), evidence.turn) {
-            return Err(Refusal::stale(
-                "another coordinator has taken this request over",
-            ));
+            return Err(Refusal::stale("another coordinator has taken this request over"));
         }
         let key = self.key_for(state, &signed, evidence)?;
         let now = self.now(state)?;
@@ -292,11 +286,7 @@ impl Engine {
         open::check(state, public, &approved)?;
         let is_signer =
             matches!(keeping.role, Role::Signer(_)) || state.ledger.may_be_signed(&digest);
-        let threshold = if is_signer && keeping.is_keeper() {
-            threshold
-        } else {
-            0
-        };
+        let threshold = if is_signer && keeping.is_keeper() { threshold } else { 0 };
         let threshold = state.ledger.lasting_threshold(&digest, threshold);
         let parts = keeping.parts(approved.metered(), threshold);
         let version = keeping.version(approved.conflicts());
@@ -307,15 +297,7 @@ impl Engine {
             epoch: public.epoch().0,
             is_first: !state.ledger.may_be_signed(&digest),
         };
-        Ok(Judged {
-            approved,
-            grounds,
-            now,
-            unannounced,
-            threshold,
-            parts,
-            version,
-        })
+        Ok(Judged { approved, grounds, now, unannounced, threshold, parts, version })
     }
 
     /// The earlier version that a call shows, unless this node knows it to be void. What people signed about it is among the call's
@@ -367,11 +349,7 @@ impl Engine {
             at_ms: judged.now.witnessed_ms,
             expires_ms: approved.intent().expires_ms,
             raw: *approved.raw_digest(),
-            conflicts: approved
-                .conflicts()
-                .iter()
-                .map(ConflictKey::digest)
-                .collect(),
+            conflicts: approved.conflicts().iter().map(ConflictKey::digest).collect(),
             version: judged.version,
             debits: approved.debits().to_vec(),
             threshold: judged.threshold,
@@ -404,13 +382,8 @@ impl Engine {
         evidence: &Evidence<'_>,
     ) -> Result<Arc<Key>, Refusal> {
         let intent = signed.intent();
-        let key = require(
-            state,
-            &self.0.who.node,
-            &intent.key_id,
-            evidence.epoch,
-            evidence.sharing,
-        )?;
+        let key =
+            require(state, &self.0.who.node, &intent.key_id, evidence.epoch, evidence.sharing)?;
         let public = key.share.public();
         let chain = Chain::parse(&intent.chain).map_err(Refusal::malformed)?;
         if !takes(chain, public.purpose()) {
@@ -446,9 +419,7 @@ impl Engine {
             let receipt =
                 member.and_then(|member| FirstSeen::decode_time(bytes, cluster, &member.identity));
             if let Some(receipt) = receipt.filter(|receipt| receipt.intent == *digest) {
-                let time = times
-                    .entry(receipt.node_id)
-                    .or_insert(receipt.first_seen_ms);
+                let time = times.entry(receipt.node_id).or_insert(receipt.first_seen_ms);
                 *time = (*time).max(receipt.first_seen_ms);
                 self.heard_time(NodeId::from_bytes(receipt.node_id), receipt.first_seen_ms);
             }
@@ -461,9 +432,7 @@ impl Engine {
         // More receipts than needed: the threshold earliest are the ones that any honest caller could have shown.
         let mut earliest: Vec<u64> = times.into_values().collect();
         earliest.sort_unstable();
-        earliest
-            .get(usize::from(threshold).saturating_sub(1))
-            .copied()
+        earliest.get(usize::from(threshold).saturating_sub(1)).copied()
     }
 
     fn package(
@@ -493,14 +462,9 @@ impl Engine {
                 }
             })?;
             if opened.node == who.node && opened.boot_id != who.boot {
-                return Err(Refusal::stale(
-                    "this node's commitment is from before its last start",
-                ));
+                return Err(Refusal::stale("this node's commitment is from before its last start"));
             }
-            if commitments
-                .last_key_value()
-                .is_some_and(|(last, _)| *last >= opened.index)
-            {
+            if commitments.last_key_value().is_some_and(|(last, _)| *last >= opened.index) {
                 return Err(Refusal::malformed(
                     "commitments are not in ascending order of their signers",
                 ));
@@ -559,11 +523,8 @@ fn verdict(
         Verdict::Needs(needs) => {
             let hint = "gather the missing approvals or wait, then ask again";
             let lacks = |reason: &Reason| reason.code == Code::ApprovalsMissing;
-            let message = if needs.reasons.iter().any(lacks) {
-                UNAPPROVED
-            } else {
-                "time is missing"
-            };
+            let message =
+                if needs.reasons.iter().any(lacks) { UNAPPROVED } else { "time is missing" };
             let refusal = Refusal::new(FailureCode::NotYet, message, hint);
             Err(refusal.with_reasons(sentences(&needs.reasons)))
         }
@@ -585,32 +546,17 @@ fn sentences(reasons: &[Reason]) -> Vec<String> {
 
 fn refusal_code(reasons: &[Reason]) -> (FailureCode, &'static str) {
     if reasons.iter().any(|reason| reason.code == Code::Frozen) {
-        (
-            FailureCode::Frozen,
-            "signing is stopped; it takes a signed unfreeze",
-        )
-    } else if reasons
-        .iter()
-        .all(|reason| reason.code == Code::AddressCoolingOff)
-    {
-        (
-            FailureCode::NotYet,
-            "ask again later: time in which this node was off does not count",
-        )
+        (FailureCode::Frozen, "signing is stopped; it takes a signed unfreeze")
+    } else if reasons.iter().all(|reason| reason.code == Code::AddressCoolingOff) {
+        (FailureCode::NotYet, "ask again later: time in which this node was off does not count")
     } else if reasons.iter().any(|reason| reason.code == Code::Conflict) {
-        (
-            FailureCode::Conflict,
-            "another request uses the same; follow that one",
-        )
+        (FailureCode::Conflict, "another request uses the same; follow that one")
     } else if reasons.iter().all(|reason| reason.code == Code::Limit) {
         (
             FailureCode::Limit,
             "ask for this node's bookings, and have nodes with room vouch for the rest",
         )
     } else {
-        (
-            FailureCode::Denied,
-            "this request will not be signed as it is",
-        )
+        (FailureCode::Denied, "this request will not be signed as it is")
     }
 }

@@ -62,11 +62,8 @@ impl Engine {
             let state = self.state();
             let archive = state.ledger.archive();
             // What could not be written is tried again first.
-            let over = if archive.unwritten().is_empty() {
-                state.ledger.over(STEP)
-            } else {
-                Vec::new()
-            };
+            let over =
+                if archive.unwritten().is_empty() { state.ledger.over(STEP) } else { Vec::new() };
             (over, archive.clone(), state.clock.mark().witnessed_ms)
         };
         if over.is_empty() && archive.unwritten().is_empty() {

@@ -89,22 +89,9 @@ impl Tunnels {
         let others = roster.nodes().filter(|node| *node != me);
         let peers = others.filter_map(|node| {
             let key = *roster.get(&node)?.identity.as_bytes();
-            Some((
-                node,
-                Peer {
-                    key,
-                    dials: me < node,
-                    way: Way::Over(0),
-                    live: None,
-                },
-            ))
+            Some((node, Peer { key, dials: me < node, way: Way::Over(0), live: None }))
         });
-        Self {
-            me,
-            identity,
-            peers: peers.collect(),
-            breaks: 0,
-        }
+        Self { me, identity, peers: peers.collect(), breaks: 0 }
     }
 
     /// Forgets every session that travelled over a link: it is gone. The result asks the dialling peers without a session to start over.
@@ -130,18 +117,13 @@ impl Tunnels {
     pub(super) fn call(&self, up: &[u32]) -> Vec<Piece> {
         let waiting = self.peers.iter();
         let waiting = waiting.filter(|(_, peer)| !peer.dials && peer.live.is_none());
-        waiting
-            .flat_map(|(node, _)| ask_to_dial(self.me, *node, up))
-            .collect()
+        waiting.flat_map(|(node, _)| ask_to_dial(self.me, *node, up)).collect()
     }
 
     /// Dials every peer that this node dials and has no session with. `up` are the links that are up, in order.
     pub(super) fn dial(&mut self, up: &[u32]) -> Vec<(NodeId, Vec<Piece>)> {
         let (me, identity) = (self.me, &self.identity);
-        let idle = self
-            .peers
-            .iter_mut()
-            .filter(|(_, peer)| peer.dials && peer.live.is_none());
+        let idle = self.peers.iter_mut().filter(|(_, peer)| peer.dials && peer.live.is_none());
         idle.filter_map(|(node, peer)| {
             let link = peer.way.choose(up)?;
             let mut connection = [0; 16];
@@ -171,11 +153,7 @@ impl Tunnels {
             return Vec::new();
         };
         let Some(live) = peer.live.as_mut() else {
-            return if peer.dials {
-                Vec::new()
-            } else {
-                ask_to_dial(me, *to, up).collect()
-            };
+            return if peer.dials { Vec::new() } else { ask_to_dial(me, *to, up).collect() };
         };
         let records = messages.iter().map(|one| live.tunnel.send(one.as_ref()));
         match records.collect::<Result<Vec<_>, _>>() {
@@ -225,11 +203,7 @@ impl Tunnels {
             if known || peer.dials && asks {
                 peer.live = None;
                 // Only the peer itself asks; any other reset may come from a relay that does not reach it.
-                peer.way = if asks {
-                    Way::Over(link)
-                } else {
-                    Way::After(link)
-                };
+                peer.way = if asks { Way::Over(link) } else { Way::After(link) };
             }
             return Some((from, Outcome::default()));
         }
@@ -257,27 +231,14 @@ impl Tunnels {
                 if fed.closed {
                     peer.live = None;
                 }
-                Some((
-                    from,
-                    Outcome {
-                        pieces,
-                        messages: fed.messages,
-                        began,
-                    },
-                ))
+                Some((from, Outcome { pieces, messages: fed.messages, began }))
             }
             Err((error, last)) => {
                 tracing::warn!(peer = %from, %error, "the session with a peer broke");
                 let mut pieces = live.pieces(me, from, &last);
                 pieces.push(reset_piece(link, me, from, connection));
                 peer.live = None;
-                Some((
-                    from,
-                    Outcome {
-                        pieces,
-                        ..Outcome::default()
-                    },
-                ))
+                Some((from, Outcome { pieces, ..Outcome::default() }))
             }
         }
     }
@@ -285,14 +246,7 @@ impl Tunnels {
 
 impl Live {
     fn new(link: u32, connection: [u8; 16], tunnel: Tunnel) -> Self {
-        Self {
-            link,
-            connection,
-            tunnel,
-            sent: 0,
-            received: 0,
-            versions: Versions::said(0, 0),
-        }
+        Self { link, connection, tunnel, sent: 0, received: 0, versions: Versions::said(0, 0) }
     }
 
     fn feed(&mut self, frame: &v1::Tunnel) -> Result<Fed, (TunnelError, Vec<u8>)> {
@@ -300,9 +254,7 @@ impl Live {
             return Err((TunnelError::Truncated, Vec::new()));
         }
         self.received = self.received.saturating_add(1);
-        self.tunnel
-            .feed(&frame.data)
-            .map_err(|failed| (failed.error, failed.send))
+        self.tunnel.feed(&frame.data).map_err(|failed| (failed.error, failed.send))
     }
 
     fn pieces(&mut self, me: NodeId, to: NodeId, bytes: &[u8]) -> Vec<Piece> {
@@ -317,10 +269,7 @@ impl Live {
                 data: piece.to_vec().into(),
                 reset: false,
             };
-            Piece {
-                link: self.link,
-                frame,
-            }
+            Piece { link: self.link, frame }
         });
         cut.collect()
     }
@@ -328,8 +277,7 @@ impl Live {
 
 /// Asks a peer that dials this node to do so, over every link: it is not known over which one it can be reached.
 fn ask_to_dial(me: NodeId, to: NodeId, up: &[u32]) -> impl Iterator<Item = Piece> {
-    up.iter()
-        .map(move |link| reset_piece(*link, me, to, [0; 16]))
+    up.iter().map(move |link| reset_piece(*link, me, to, [0; 16]))
 }
 
 fn reset_piece(link: u32, me: NodeId, to: NodeId, connection: [u8; 16]) -> Piece {
@@ -372,11 +320,7 @@ mod tests {
             Tunnels::new(keys[at].public().node_id(), identity, &roster)
         };
         let (one, two) = (tunnels(0), tunnels(1));
-        if one.me < two.me {
-            (one, two)
-        } else {
-            (two, one)
-        }
+        if one.me < two.me { (one, two) } else { (two, one) }
     }
 
     /// Carries frames to and fro until there are none; what each side heard.
@@ -388,11 +332,7 @@ mod tests {
         let (mut pieces, mut heard) = (first, Vec::new());
         while let Some(piece) = (!pieces.is_empty()).then(|| pieces.remove(0)) {
             let to_acceptor = piece.frame.to.as_ref() == acceptor.me.as_bytes().as_slice();
-            let end = if to_acceptor {
-                &mut *acceptor
-            } else {
-                &mut *dialler
-            };
+            let end = if to_acceptor { &mut *acceptor } else { &mut *dialler };
             if let Some((_, outcome)) = end.receive(piece.link, &piece.frame) {
                 pieces.extend(outcome.pieces);
                 heard.extend(outcome.messages);
@@ -403,9 +343,7 @@ mod tests {
 
     fn dial(dialler: &mut Tunnels, to: &NodeId, up: &[u32]) -> Vec<Piece> {
         let all = dialler.dial(up).into_iter();
-        all.filter(|(node, _)| node == to)
-            .flat_map(|(_, pieces)| pieces)
-            .collect()
+        all.filter(|(node, _)| node == to).flat_map(|(_, pieces)| pieces).collect()
     }
 
     /// What a relay says that does not reach the other node.
@@ -439,18 +377,14 @@ mod tests {
         let from = dialler.me;
         let asks = |pieces: Vec<Piece>| -> Vec<Piece> {
             let own = pieces.into_iter();
-            own.filter(|piece| piece.frame.to == from.as_bytes().as_slice())
-                .collect()
+            own.filter(|piece| piece.frame.to == from.as_bytes().as_slice()).collect()
         };
         assert!(asks(acceptor.forget(0, &[1, 2])).is_empty());
         dialler.forget(1, &[2]);
         assert!(dial(&mut dialler, &to, &[2]).is_empty());
         // The side that cannot dial asks over every link; the peer comes back over the one on which it was heard.
         let asked = asks(acceptor.forget(2, &[1, 3]));
-        assert_eq!(
-            asked.iter().map(|piece| piece.link).collect::<Vec<_>>(),
-            [1, 3]
-        );
+        assert_eq!(asked.iter().map(|piece| piece.link).collect::<Vec<_>>(), [1, 3]);
         settle(&mut dialler, &mut acceptor, asked);
         let again = dial(&mut dialler, &to, &[0, 1, 3]);
         assert!(!again.is_empty() && again.iter().all(|piece| piece.link == 3));
@@ -473,10 +407,7 @@ mod tests {
             data: vec![1; 64].into(),
             reset: false,
         };
-        let forged = Piece {
-            link: 0,
-            frame: forged,
-        };
+        let forged = Piece { link: 0, frame: forged };
         settle(&mut dialler, &mut acceptor, vec![forged]);
         let noticed = dial(&mut dialler, &to, &[0]);
         assert!(noticed.is_empty(), "it noticed nothing");

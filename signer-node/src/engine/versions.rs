@@ -23,11 +23,7 @@ pub(super) const VERSIONS: u8 = 5;
 
 /// Says which versions a node speaks.
 pub(super) fn encode(versions: Versions) -> Vec<u8> {
-    Writer::new()
-        .u8(VERSIONS)
-        .u32(versions.lowest())
-        .u32(versions.highest())
-        .finish()
+    Writer::new().u8(VERSIONS).u32(versions.lowest()).u32(versions.highest()).finish()
 }
 
 fn decode(bytes: &[u8]) -> Result<Versions, Malformed> {

@@ -56,13 +56,8 @@ impl Engine {
                 replaced: &call.replaced,
                 turn: 0,
             };
-            let judged = self.judge(
-                &mut state,
-                &signed,
-                &evidence,
-                &public,
-                Role::Voucher(&asked),
-            )?;
+            let judged =
+                self.judge(&mut state, &signed, &evidence, &public, Role::Voucher(&asked))?;
             self.check_space()?;
             let vouched = Vouched {
                 key: *public.key_id().as_bytes(),
@@ -81,10 +76,7 @@ impl Engine {
         };
         pending.durable().await?;
         self.note_vouched(&approved, grounds);
-        Ok(ReceiptFrame {
-            signed_receipt: self.receipt(&seen),
-            voucher: voucher.encode().into(),
-        })
+        Ok(ReceiptFrame { signed_receipt: self.receipt(&seen), voucher: voucher.encode().into() })
     }
 
     /// What is booked for a request now, signed.
@@ -114,11 +106,7 @@ impl Engine {
     /// waits for all others: whoever showed the record could have named others.
     fn members_of(&self, state: &State, public: &PublicKeyPackage) -> BTreeSet<[u8; 32]> {
         if state.sharings.contains_key(public.key_id().as_bytes()) {
-            public
-                .nodes()
-                .values()
-                .map(|node| *node.as_bytes())
-                .collect()
+            public.nodes().values().map(|node| *node.as_bytes()).collect()
         } else {
             let others = self.0.who.roster.nodes();
             let others = others.filter(|node| *node != self.0.who.node);
@@ -157,18 +145,14 @@ impl Engine {
         let signers = confirmations.filter_map(|one| {
             let mut nodes = who.cluster.nodes.iter();
             let node = nodes.find(|node| u32::from(node.index) == one.node)?;
-            said.is_signed(&node.identity, &one.signature)
-                .then_some(node.index)
+            said.is_signed(&node.identity, &one.signature).then_some(node.index)
         });
         let signers: BTreeSet<u16> = signers.collect();
         let needed = package.params().threshold();
         if signers.len() < usize::from(needed) {
             return Err(refused(
                 FailureCode::NotAuthorised,
-                format!(
-                    "{} of {needed} nodes confirm the record of the key",
-                    signers.len()
-                ),
+                format!("{} of {needed} nodes confirm the record of the key", signers.len()),
                 "show the confirmations of more of its members",
             ));
         }
@@ -263,14 +247,9 @@ impl Engine {
     pub(super) async fn waive(&self, call: &Waive) -> Result<v1::Waiver, Refusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
         let (intent, digest) = (signed.intent(), signed.digest());
-        let sharing = call
-            .sharing
-            .as_ref()
-            .ok_or_else(|| Refusal::malformed("the call names no sharing"))?;
-        let row = Row::Waived {
-            intent: digest,
-            expires_ms: intent.expires_ms,
-        };
+        let sharing =
+            call.sharing.as_ref().ok_or_else(|| Refusal::malformed("the call names no sharing"))?;
+        let row = Row::Waived { intent: digest, expires_ms: intent.expires_ms };
         if let Some(pending) = self.begin_waiver(&signed, &row)? {
             match pending.durable().await {
                 // Another call was faster: the row is there.
@@ -289,9 +268,7 @@ impl Engine {
         };
         let digest = waiver.digest(who.cluster.cluster_id.as_str());
         waiver.signature = who.identity.sign(&digest);
-        Ok(v1::Waiver {
-            waiver: waiver.encode().into(),
-        })
+        Ok(v1::Waiver { waiver: waiver.encode().into() })
     }
 
     /// Stops signing a request, unless this node may have signed it; `None` if that is on disk already.
@@ -349,10 +326,7 @@ impl Engine {
                 Standing::Vouched(vouched) => vouched,
             };
             self.check_waivers(&intent, &vouched, &call.waivers)?;
-            let row = Row::GivenBack {
-                intent,
-                number: state.ledger.next_number(&intent),
-            };
+            let row = Row::GivenBack { intent, number: state.ledger.next_number(&intent) };
             state.ledger.record(&row);
             self.commit(&state, vec![row.append()])
         };
@@ -419,14 +393,10 @@ impl Engine {
                 at_ms: now.on_wall(at_ms).min(now.wall_ms),
                 part: part.to_be_bytes().to_vec().into(),
             });
-            Ok(MeterBooked {
-                sums: sums.collect(),
-            })
+            Ok(MeterBooked { sums: sums.collect() })
         };
         let meters = call.meters.iter().map(one);
-        let kept_ms = state
-            .keepers
-            .since(self.0.who.index.get(), now.witnessed_ms);
+        let kept_ms = state.keepers.since(self.0.who.index.get(), now.witnessed_ms);
         let since_ms = kept_ms.map_or(now.witnessed_ms, |kept| kept.max(state.ledger.blind_ms()));
         Ok(Booked {
             meters: meters.collect::<Result<_, Refusal>>()?,
@@ -440,11 +410,7 @@ impl Engine {
 
 fn read_meter(meter: Option<&v1::Meter>) -> Result<Meter, Refusal> {
     let meter = meter.ok_or_else(|| Refusal::malformed("a part without a meter"))?;
-    let counted = if meter.requests {
-        Counted::Requests
-    } else {
-        Counted::Amounts
-    };
+    let counted = if meter.requests { Counted::Requests } else { Counted::Amounts };
     Meter::named(&meter.scope, Period::from_ms(meter.window_ms), counted)
         .ok_or_else(|| Refusal::malformed("a meter that no limit can have"))
 }

@@ -68,8 +68,6 @@ impl Line {
     }
 
     fn with_readings(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.with_readings
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.with_readings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

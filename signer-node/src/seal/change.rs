@@ -242,9 +242,7 @@ pub fn add_parts(
     if !is_name || name == UNLOCK || configured(config, name).is_ok() {
         return Err(ChangeError::Name(name.to_owned()));
     }
-    add_wrap(config, (name, PARTS), parts, |vault| {
-        kept::wrap_for_parts(new, vault)
-    })
+    add_wrap(config, (name, PARTS), parts, |vault| kept::wrap_for_parts(new, vault))
 }
 
 fn add_wrap(

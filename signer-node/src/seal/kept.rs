@@ -39,13 +39,9 @@ impl<'a> Kept<'a> {
         let mut reader = Reader::new("seal", bytes.strip_prefix(MAGIC).ok_or(MALFORMED)?);
         let (kind, ticket, wrapped) = (reader.bytes()?, reader.bytes()?, reader.bytes()?);
         reader.finish()?;
-        let mut kinds = Device::KINDS
-            .into_iter()
-            .chain([KEY_FILE, PASSPHRASE, PARTS]);
+        let mut kinds = Device::KINDS.into_iter().chain([KEY_FILE, PASSPHRASE, PARTS]);
         Ok(Self {
-            kind: kinds
-                .find(|known| known.as_bytes() == kind)
-                .ok_or(MALFORMED)?,
+            kind: kinds.find(|known| known.as_bytes() == kind).ok_or(MALFORMED)?,
             ticket,
             wrapped,
         })

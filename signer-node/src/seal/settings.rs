@@ -78,9 +78,7 @@ impl Seals {
     ) -> Option<(Unlock, Self)> {
         let places = Places::new(base, store.and_then(Path::parent).unwrap_or(base));
         let names = reader.tables_below(TABLE, MOST).into_iter();
-        let named: Vec<_> = names
-            .map(|name| Seal::read(reader, name, base, places))
-            .collect();
+        let named: Vec<_> = names.map(|name| Seal::read(reader, name, base, places)).collect();
         check_credentials(reader, named.iter().flatten());
         let unlock = if named.is_empty() || reader.has_table(UNLOCK) {
             let kind = reader.choice(UNLOCK, "kind", &[KEY_FILE, PASSPHRASE]);
@@ -142,10 +140,7 @@ impl Seal {
     pub fn all(config: &Config) -> Vec<Self> {
         let mut all = config.seals.named.clone();
         if config.unlock != Unlock::Seals {
-            all.push(Self {
-                name: UNLOCK.to_owned(),
-                source: Source::File(config.unlock.clone()),
-            });
+            all.push(Self { name: UNLOCK.to_owned(), source: Source::File(config.unlock.clone()) });
         }
         let rank = |seal: &Self| {
             let is_file = seal.device().is_none();

@@ -163,9 +163,7 @@ impl Watch {
             } else if let Some(limit) = self.stop_after.filter(|limit| answered.elapsed() >= *limit)
             {
                 let limit = Period::from_ms(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX));
-                let entry = recorder
-                    .entry(Kind::SEAL, "withdrawn")
-                    .with("outcome", "failed");
+                let entry = recorder.entry(Kind::SEAL, "withdrawn").with("outcome", "failed");
                 recorder.note(entry.with("stop_after", limit.to_string()));
                 return Withdrawn(limit.to_string());
             }

@@ -52,17 +52,13 @@ impl Secret {
             Unlock::KeyFile(_) => {
                 let mut key = Zeroizing::new([0; 32]);
                 hex::decode_to_slice(trimmed, key.as_mut_slice()).map_err(|_| {
-                    SealError::File(format!(
-                        "{} must hold 64 hexadecimal digits",
-                        path.display()
-                    ))
+                    SealError::File(format!("{} must hold 64 hexadecimal digits", path.display()))
                 })?;
                 Ok(Self::KeyFile(key))
             }
-            _ if trimmed.is_empty() => Err(SealError::File(format!(
-                "{} holds no passphrase",
-                path.display()
-            ))),
+            _ if trimmed.is_empty() => {
+                Err(SealError::File(format!("{} holds no passphrase", path.display())))
+            }
             _ => Ok(Self::Passphrase(Zeroizing::new(trimmed.to_vec()))),
         }
     }
@@ -127,11 +123,9 @@ fn wrapping(secret: &Secret, salt: &[u8; 32], effort: Effort) -> Result<Wrapping
     }
     let hkdf = Hkdf::<Sha256>::new(Some(salt), root.as_slice());
     let mut check = [0; 16];
-    hkdf.expand(b"quorate/wrap/v1/check", &mut check)
-        .map_err(|_| malformed())?;
+    hkdf.expand(b"quorate/wrap/v1/check", &mut check).map_err(|_| malformed())?;
     let mut key = Zeroizing::new([0; 32]);
-    hkdf.expand(b"quorate/wrap/v1/key", key.as_mut_slice())
-        .map_err(|_| malformed())?;
+    hkdf.expand(b"quorate/wrap/v1/key", key.as_mut_slice()).map_err(|_| malformed())?;
     let cipher = XChaCha20Poly1305::new_from_slice(key.as_slice()).map_err(|_| malformed())?;
     Ok(Wrapping { check, cipher })
 }
@@ -166,17 +160,10 @@ pub(super) fn wrap(
     random(&mut nonce)?;
     let wrapping = wrapping(secret, &salt, effort)?;
     let header = header(secret, owner, effort, &salt, &wrapping.check);
-    let payload = Payload {
-        msg: data_key,
-        aad: &header,
-    };
+    let payload = Payload { msg: data_key, aad: &header };
     let sealed = wrapping.cipher.encrypt(&XNonce::from(nonce), payload);
     let sealed = sealed.map_err(|_| SealError::Malformed("data key".to_owned()))?;
-    Ok(Writer::new()
-        .bytes(&header)
-        .fixed(&nonce)
-        .bytes(&sealed)
-        .finish())
+    Ok(Writer::new().bytes(&header).fixed(&nonce).bytes(&sealed).finish())
 }
 
 struct Wrapped<'a> {
@@ -208,16 +195,7 @@ fn parse(bytes: &[u8]) -> Result<Wrapped<'_>, Malformed> {
     if effort.memory_kib > MAX_MEMORY_KIB || effort.passes > MAX_PASSES {
         return Err(Malformed("data key"));
     }
-    Ok(Wrapped {
-        header,
-        owner,
-        kind,
-        effort,
-        salt,
-        check,
-        nonce,
-        sealed,
-    })
+    Ok(Wrapped { header, owner, kind, effort, salt, check, nonce, sealed })
 }
 
 /// Whether a wrap says that it is under a passphrase.
@@ -232,17 +210,9 @@ pub(super) fn unwrap(
 ) -> Result<Box<Zeroizing<[u8; 32]>>, SealError> {
     let wrapped = parse(bytes).map_err(|_| SealError::Malformed("data key".to_owned()))?;
     if wrapped.owner != *owner {
-        let name = |owner: &Owner| {
-            format!(
-                "cluster {:?} node {}",
-                owner.cluster,
-                hex::encode(owner.node)
-            )
-        };
-        return Err(SealError::Swapped {
-            expected: name(owner),
-            found: name(&wrapped.owner),
-        });
+        let name =
+            |owner: &Owner| format!("cluster {:?} node {}", owner.cluster, hex::encode(owner.node));
+        return Err(SealError::Swapped { expected: name(owner), found: name(&wrapped.owner) });
     }
     if wrapped.kind != secret.byte() {
         return Err(SealError::WrongSecret(secret.name()));
@@ -251,14 +221,9 @@ pub(super) fn unwrap(
     if wrapping.check != wrapped.check {
         return Err(SealError::WrongSecret(secret.name()));
     }
-    let payload = Payload {
-        msg: wrapped.sealed,
-        aad: wrapped.header,
-    };
+    let payload = Payload { msg: wrapped.sealed, aad: wrapped.header };
     let damaged = || SealError::Damaged("data key".to_owned());
-    let opened = wrapping
-        .cipher
-        .decrypt(&XNonce::from(wrapped.nonce), payload);
+    let opened = wrapping.cipher.decrypt(&XNonce::from(wrapped.nonce), payload);
     let opened = Zeroizing::new(opened.map_err(|_| damaged())?);
     let mut key = Box::new(Zeroizing::new([0; 32]));
     if opened.len() != key.len() {

@@ -29,14 +29,7 @@ impl<'a> Draft<'a> {
         tags: &'a Mutex<Tags>,
         head: Head,
     ) -> Self {
-        Self {
-            connection,
-            vault,
-            tags,
-            head,
-            at_ms: 0,
-            buckets: BTreeMap::new(),
-        }
+        Self { connection, vault, tags, head, at_ms: 0, buckets: BTreeMap::new() }
     }
 
     pub(super) fn apply(&mut self, change: &Change) -> Result<(), StoreError> {
@@ -103,9 +96,7 @@ impl<'a> Draft<'a> {
         if table.is_keyed() {
             keyed::place(self.vault, table, key)
         } else {
-            Err(StoreError::NotKeyed {
-                table: table.name(),
-            })
+            Err(StoreError::NotKeyed { table: table.name() })
         }
     }
 
@@ -118,9 +109,7 @@ impl<'a> Draft<'a> {
     ) -> Result<(), StoreError> {
         let place = self.place(table, key)?;
         let mut rows = self.bucket(place)?;
-        let conflict = || StoreError::Conflict {
-            table: table.name(),
-        };
+        let conflict = || StoreError::Conflict { table: table.name() };
         let found = rows.binary_search_by(|row| row.key.as_slice().cmp(key));
         if must_be_new && found.is_ok() {
             return Err(conflict());
@@ -174,10 +163,7 @@ impl<'a> Draft<'a> {
         let rows = self.bucket(place)?;
         let (kept, gone): (Vec<Kept>, Vec<Kept>) = rows.into_iter().partition(keep);
         let (table, bucket) = place;
-        let sql = format!(
-            "DELETE FROM {} WHERE bucket = ?1 AND key = ?2",
-            table.name()
-        );
+        let sql = format!("DELETE FROM {} WHERE bucket = ?1 AND key = ?2", table.name());
         for row in &gone {
             run(self.connection, &sql, (bucket, &row.key))?;
         }
@@ -189,23 +175,17 @@ impl<'a> Draft<'a> {
 
     fn expire(&mut self, table: Table, before_ms: u64) -> Result<(), StoreError> {
         if !table.is_keyed() {
-            return Err(StoreError::NotKeyed {
-                table: table.name(),
-            });
+            return Err(StoreError::NotKeyed { table: table.name() });
         }
         let before_ms = i64::try_from(before_ms).unwrap_or(i64::MAX);
         let next = keyed::lock(self.tags).sweep(table);
-        next.into_iter()
-            .try_for_each(|place| self.retain(place, |row| row.at_ms >= before_ms))
+        next.into_iter().try_for_each(|place| self.retain(place, |row| row.at_ms >= before_ms))
     }
 
     /// Removes rows by their numbers. It reads the whole table.
     fn prune(&mut self, table: Table, through: u64) -> Result<(), StoreError> {
         let through = i64::try_from(through).unwrap_or(i64::MAX);
-        let sql = format!(
-            "SELECT DISTINCT bucket FROM {} WHERE number <= ?1",
-            table.name()
-        );
+        let sql = format!("SELECT DISTINCT bucket FROM {} WHERE number <= ?1", table.name());
         let read = || {
             let mut statement = self.connection.prepare_cached(&sql)?;
             let buckets = statement.query_map([through], |row| row.get(0))?;

@@ -28,31 +28,18 @@ pub(super) struct Head {
 
 impl Head {
     pub(super) const fn empty() -> Self {
-        const NEW: Extent = Extent {
-            base: 0,
-            base_tag: [0; 32],
-            last: 0,
-            last_tag: [0; 32],
-        };
-        Self {
-            extents: [NEW; Table::STORED.len()],
-            mark: None,
-        }
+        const NEW: Extent = Extent { base: 0, base_tag: [0; 32], last: 0, last_tag: [0; 32] };
+        Self { extents: [NEW; Table::STORED.len()], mark: None }
     }
 
     pub(super) fn extent(&self, table: Table) -> Extent {
-        let position = Table::STORED
-            .iter()
-            .position(|other| *other == table)
-            .unwrap_or(0);
+        let position = Table::STORED.iter().position(|other| *other == table).unwrap_or(0);
         self.extents.get(position).copied().unwrap_or_default()
     }
 
     pub(super) fn set(&mut self, table: Table, extent: Extent) {
-        if let Some((_, slot)) = Table::STORED
-            .iter()
-            .zip(&mut self.extents)
-            .find(|(other, _)| **other == table)
+        if let Some((_, slot)) =
+            Table::STORED.iter().zip(&mut self.extents).find(|(other, _)| **other == table)
         {
             *slot = extent;
         }

@@ -140,11 +140,7 @@ pub(super) fn write_tag(
             "INSERT INTO tags (name, bucket, tag) VALUES (?1, ?2, ?3) ON CONFLICT (name, bucket) DO UPDATE SET tag = excluded.tag",
             (name, bucket, tag),
         ),
-        None => run(
-            connection,
-            "DELETE FROM tags WHERE name = ?1 AND bucket = ?2",
-            (name, bucket),
-        ),
+        None => run(connection, "DELETE FROM tags WHERE name = ?1 AND bucket = ?2", (name, bucket)),
     }
 }
 
@@ -171,14 +167,10 @@ impl Tree {
     fn root(&mut self, vault: &Vault, table: Table) -> Result<[u8; 32], StoreError> {
         let name = table.name().as_bytes();
         while let Some(group) = self.stale.first().copied() {
-            let (first, last) = (
-                u16::from_be_bytes([group, 0]),
-                u16::from_be_bytes([group, u8::MAX]),
-            );
+            let (first, last) =
+                (u16::from_be_bytes([group, 0]), u16::from_be_bytes([group, u8::MAX]));
             let tags = self.buckets.range(first..=last);
-            let tags = tags.fold(Writer::new(), |all, (bucket, tag)| {
-                all.u16(*bucket).fixed(tag)
-            });
+            let tags = tags.fold(Writer::new(), |all, (bucket, tag)| all.u16(*bucket).fixed(tag));
             match tags.finish() {
                 tags if tags.is_empty() => self.groups.remove(&group),
                 tags => {
@@ -277,11 +269,7 @@ impl Tags {
             }));
             Ok(())
         })?;
-        if self
-            .tables
-            .get(&table)
-            .is_some_and(|tree| tree.buckets.len() != found)
-        {
+        if self.tables.get(&table).is_some_and(|tree| tree.buckets.len() != found) {
             return Err(damaged(table.name(), 0, "all rows of a bucket are gone"));
         }
         all.sort_unstable_by_key(|row| row.number);

@@ -23,10 +23,7 @@ pub(super) struct Lock {
 impl Lock {
     /// Takes the locks of a store that is there.
     pub(super) fn take(path: &Path) -> Result<Self, StoreError> {
-        let missing = |reason: String| StoreError::Missing {
-            path: path.to_path_buf(),
-            reason,
-        };
+        let missing = |reason: String| StoreError::Missing { path: path.to_path_buf(), reason };
         std::fs::metadata(path).map_err(|error| missing(error.to_string()))?;
         // First: nobody else has the database open then, and it may be opened and closed here.
         let own = lock(path)?;
@@ -34,20 +31,14 @@ impl Lock {
         let database = OpenOptions::new().read(true).write(true).open(path);
         let database = database.map_err(|error| missing(error.to_string()))?;
         hold(path, &database)?;
-        Ok(Self {
-            _own: own,
-            _database: database,
-        })
+        Ok(Self { _own: own, _database: database })
     }
 
     /// Makes an empty database file, with its locks.
     pub(super) fn create(path: &Path) -> Result<Self, StoreError> {
         let failed = |error: std::io::Error| match error.kind() {
             ErrorKind::AlreadyExists => StoreError::Exists(path.to_path_buf()),
-            _ => StoreError::Missing {
-                path: path.to_path_buf(),
-                reason: error.to_string(),
-            },
+            _ => StoreError::Missing { path: path.to_path_buf(), reason: error.to_string() },
         };
         if path.exists() {
             return Err(StoreError::Exists(path.to_path_buf()));
@@ -56,10 +47,7 @@ impl Lock {
         let database = keystore::create_private(path).map_err(failed)?;
         hold(path, &database)?;
         sync_folder_of(path).map_err(failed)?;
-        Ok(Self {
-            _own: own,
-            _database: database,
-        })
+        Ok(Self { _own: own, _database: database })
     }
 }
 
@@ -67,10 +55,8 @@ fn lock(path: &Path) -> Result<File, StoreError> {
     let mut name = path.as_os_str().to_owned();
     name.push(".lock");
     let file = keystore::open_or_create(Path::new(&name));
-    let file = file.map_err(|error| StoreError::Missing {
-        path: name.into(),
-        reason: error.to_string(),
-    })?;
+    let file =
+        file.map_err(|error| StoreError::Missing { path: name.into(), reason: error.to_string() })?;
     hold(path, &file)?;
     Ok(file)
 }

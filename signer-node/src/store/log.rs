@@ -40,16 +40,10 @@ pub(super) fn read(
 ) -> Result<(), StoreError> {
     let (mut number, mut before) = (extent.base, extent.base_tag);
     let at = |row: u64, error: &rusqlite::Error| unreadable(table.name(), row, error);
-    let sql = format!(
-        "SELECT number, key, body, tag FROM {} ORDER BY number",
-        table.name()
-    );
+    let sql = format!("SELECT number, key, body, tag FROM {} ORDER BY number", table.name());
     let mut statement = connection.prepare(&sql).map_err(|error| at(0, &error))?;
     let mut cursor = statement.query([]).map_err(|error| at(0, &error))?;
-    while let Some(row) = cursor
-        .next()
-        .map_err(|error| at(number.saturating_add(1), &error))?
-    {
+    while let Some(row) = cursor.next().map_err(|error| at(number.saturating_add(1), &error))? {
         let due = number.saturating_add(1);
         let fields = || {
             Ok((
@@ -73,11 +67,7 @@ pub(super) fn read(
             return Err(damaged(table.name(), due, "the row was changed"));
         }
         (number, before) = (due, expected);
-        each(Row {
-            number: due,
-            key,
-            body,
-        })?;
+        each(Row { number: due, key, body })?;
     }
     if number != extent.last || before != extent.last_tag {
         let missing = number.saturating_add(1);
@@ -100,10 +90,8 @@ pub(super) fn append(
     extent.last_tag = row_tag(vault, table, extent.last, &extent.last_tag, key, body)?;
     let number = i64::try_from(extent.last)
         .map_err(|_| damaged(table.name(), extent.last, "the log is full"))?;
-    let sql = format!(
-        "INSERT INTO {} (number, key, body, tag) VALUES (?1, ?2, ?3, ?4)",
-        table.name()
-    );
+    let sql =
+        format!("INSERT INTO {} (number, key, body, tag) VALUES (?1, ?2, ?3, ?4)", table.name());
     let inserted = connection
         .prepare_cached(&sql)
         .and_then(|mut statement| statement.execute((number, key, body, &extent.last_tag)));
@@ -112,9 +100,7 @@ pub(super) fn append(
         Err(error)
             if error.sqlite_error_code() == Some(rusqlite::ErrorCode::ConstraintViolation) =>
         {
-            Err(StoreError::Conflict {
-                table: table.name(),
-            })
+            Err(StoreError::Conflict { table: table.name() })
         }
         Err(error) => Err(failed(&error)),
     }
@@ -133,12 +119,10 @@ pub(super) fn prune(
     let number =
         i64::try_from(through).map_err(|_| damaged(table.name(), through, "no such row"))?;
     let sql = format!("SELECT tag FROM {} WHERE number = ?1", table.name());
-    let tag: Vec<u8> = connection
-        .query_row(&sql, [number], |row| row.get(0))
-        .map_err(|error| failed(&error))?;
-    extent.base_tag = tag
-        .try_into()
-        .map_err(|_| damaged(table.name(), through, "the row was changed"))?;
+    let tag: Vec<u8> =
+        connection.query_row(&sql, [number], |row| row.get(0)).map_err(|error| failed(&error))?;
+    extent.base_tag =
+        tag.try_into().map_err(|_| damaged(table.name(), through, "the row was changed"))?;
     extent.base = through;
     let sql = format!("DELETE FROM {} WHERE number <= ?1", table.name());
     run(connection, &sql, (number,))?;

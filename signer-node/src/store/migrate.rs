@@ -40,10 +40,7 @@ pub(super) fn migrate(
 pub(super) fn make_table(connection: &Connection, table: Table) -> Result<(), StoreError> {
     let name = table.name();
     let sql = if table.is_keyed() {
-        format!(
-            "CREATE TABLE {name} ({}) STRICT, WITHOUT ROWID",
-            keyed::COLUMNS
-        )
+        format!("CREATE TABLE {name} ({}) STRICT, WITHOUT ROWID", keyed::COLUMNS)
     } else {
         format!("CREATE TABLE {name} ({}) STRICT", log::COLUMNS)
     };
@@ -52,10 +49,7 @@ pub(super) fn make_table(connection: &Connection, table: Table) -> Result<(), St
 
 /// Makes the table of tags of keyed tables.
 pub(super) fn make_tags(connection: &Connection) -> Result<(), StoreError> {
-    let sql = format!(
-        "CREATE TABLE tags ({}) STRICT, WITHOUT ROWID",
-        keyed::TAG_COLUMNS
-    );
+    let sql = format!("CREATE TABLE tags ({}) STRICT, WITHOUT ROWID", keyed::TAG_COLUMNS);
     run(connection, &sql, ())
 }
 
@@ -68,11 +62,7 @@ fn key_tables(connection: &Connection, vault: &Vault) -> Result<(), StoreError> 
     make_table(connection, Table::Totals)?;
     for table in Table::ALL.into_iter().filter(|table| table.is_keyed()) {
         let root = key_table(connection, vault, &old, table)?;
-        let extent = Extent {
-            last: old.extent(table).last,
-            last_tag: root,
-            ..Extent::default()
-        };
+        let extent = Extent { last: old.extent(table).last, last_tag: root, ..Extent::default() };
         head.set(table, extent);
     }
     head.set(Table::Names, bind_names(connection, vault, &old)?);
@@ -128,10 +118,6 @@ fn key_table(
         run(connection, sql, (bucket, row.key, number, at_ms, row.body))
     })?;
     run(connection, &format!("DROP TABLE {name}"), ())?;
-    run(
-        connection,
-        &format!("ALTER TABLE moved RENAME TO {name}"),
-        (),
-    )?;
+    run(connection, &format!("ALTER TABLE moved RENAME TO {name}"), ())?;
     Tags::make(connection, vault, table)
 }

@@ -44,20 +44,14 @@ impl Contents {
     /// The rows of a log, or of [`Table::Intents`] or [`Table::Ledger`], oldest first. Other tables are not read; see [`Store::lookup`].
     #[must_use]
     pub fn rows(&self, table: Table) -> &[Row] {
-        self.logs
-            .iter()
-            .find(|(name, _)| *name == table)
-            .map_or(&[], |(_, rows)| rows.as_slice())
+        self.logs.iter().find(|(name, _)| *name == table).map_or(&[], |(_, rows)| rows.as_slice())
     }
 
     /// The sealed record in a label's place.
     #[must_use]
     pub fn sealed(&self, label: &Label) -> Option<&[u8]> {
         let row = label.row();
-        self.sealed
-            .iter()
-            .find(|(id, _)| *id == row)
-            .map(|(_, record)| record.as_slice())
+        self.sealed.iter().find(|(id, _)| *id == row).map(|(_, record)| record.as_slice())
     }
 }
 
@@ -118,9 +112,7 @@ impl Store {
             draft.apply(change)?;
         }
         draft.finish()?;
-        transaction
-            .pragma_update(None, "user_version", LAYOUT)
-            .map_err(|error| failed(&error))?;
+        transaction.pragma_update(None, "user_version", LAYOUT).map_err(|error| failed(&error))?;
         transaction.commit().map_err(|error| failed(&error))?;
         connection.close().map_err(|(_, error)| failed(&error))?;
         drop(lock);
@@ -148,26 +140,15 @@ impl Store {
     ) -> Result<(Self, Contents, Arc<Vault>), StoreError> {
         let lock = Lock::take(path)?;
         let mut connection = connect(path)?;
-        let transaction = connection
-            .transaction()
-            .map_err(|error| unreadable("meta", 0, &error))?;
+        let transaction =
+            connection.transaction().map_err(|error| unreadable("meta", 0, &error))?;
         let opened = checked(&transaction, path, unlock)?;
         transaction.commit().map_err(|error| failed(&error))?;
-        let Opened {
-            head,
-            tags,
-            contents,
-            vault,
-        } = opened;
+        let Opened { head, tags, contents, vault } = opened;
         let tags = Arc::new(Mutex::new(tags));
         let reader = Reader::open(path, Arc::clone(&vault), Arc::clone(&tags))?;
         let (jobs, writes) = writer::start(connection, lock, path, Arc::clone(&vault), head, tags)?;
-        let store = Self {
-            reader: Arc::new(reader),
-            jobs,
-            writes,
-            directory: parent(path),
-        };
+        let store = Self { reader: Arc::new(reader), jobs, writes, directory: parent(path) };
         Ok((store, contents, vault))
     }
 
@@ -191,9 +172,7 @@ impl Store {
     ) -> Result<(Contents, Arc<Vault>), StoreError> {
         let mut connection = connect_beside(path)?;
         // Dropped without a commit.
-        let moment = connection
-            .transaction()
-            .map_err(|error| unreadable("meta", 0, &error))?;
+        let moment = connection.transaction().map_err(|error| unreadable("meta", 0, &error))?;
         let opened = checked(&moment, path, unlock)?;
         Ok((opened.contents, opened.vault))
     }
@@ -215,10 +194,8 @@ fn by_secret(wraps: &Wraps, secret: &Secret, owner: Owner) -> Result<Vault, Seal
 
 /// Connects to a store without its process lock.
 pub(super) fn connect_beside(path: &Path) -> Result<Connection, StoreError> {
-    proto::settings::check_secret_file(path).map_err(|reason| StoreError::Missing {
-        path: path.to_path_buf(),
-        reason,
-    })?;
+    proto::settings::check_secret_file(path)
+        .map_err(|reason| StoreError::Missing { path: path.to_path_buf(), reason })?;
     connect(path)
 }
 
@@ -227,11 +204,7 @@ pub(super) fn layout(connection: &Connection, path: &Path) -> Result<i64, StoreE
     let found = connection.query_row("PRAGMA user_version", [], |row| row.get::<_, i64>(0));
     let found = found.map_err(|error| unreadable("meta", 0, &error))?;
     if found > LAYOUT {
-        return Err(StoreError::Newer {
-            path: path.to_path_buf(),
-            found,
-            known: LAYOUT,
-        });
+        return Err(StoreError::Newer { path: path.to_path_buf(), found, known: LAYOUT });
     }
     Ok(found)
 }
@@ -244,12 +217,7 @@ fn checked(
     let found = layout(connection, path)?;
     // The pages of tables that are not read whole are looked at by whoever reads them.
     let mut whole = vec!["meta", "sealed"];
-    whole.extend(
-        Table::ALL
-            .iter()
-            .filter(|table| table.is_read_whole())
-            .map(|table| table.name()),
-    );
+    whole.extend(Table::ALL.iter().filter(|table| table.is_read_whole()).map(|table| table.name()));
     for table in whole {
         let sql = format!("PRAGMA quick_check({table})");
         let check: String = connection
@@ -264,12 +232,7 @@ fn checked(
     let head = Head::decode(&meta(connection, "head")?, &vault, Table::STORED.len())?;
     let tags = Tags::read(connection, &head, &vault)?;
     let contents = read(connection, &head, &tags, &vault)?;
-    Ok(Opened {
-        head,
-        tags,
-        contents,
-        vault,
-    })
+    Ok(Opened { head, tags, contents, vault })
 }
 
 pub(super) fn connect(path: &Path) -> Result<Connection, StoreError> {
@@ -291,11 +254,7 @@ pub(super) fn connect(path: &Path) -> Result<Connection, StoreError> {
 }
 
 pub(super) fn damaged(table: &'static str, row: u64, what: impl Into<String>) -> StoreError {
-    StoreError::Damaged {
-        table,
-        row,
-        what: what.into(),
-    }
+    StoreError::Damaged { table, row, what: what.into() }
 }
 
 /// A file that is no database is damaged; a disk that does not answer is unavailable.
@@ -308,18 +267,14 @@ pub(super) fn unreadable(table: &'static str, row: u64, error: &rusqlite::Error)
         Some(
             CannotOpen | DatabaseBusy | DatabaseLocked | DiskFull | OutOfMemory | PermissionDenied
             | ReadOnly | SystemIoFailure,
-        ) => StoreError::Unavailable {
-            reason: error.to_string(),
-        },
+        ) => StoreError::Unavailable { reason: error.to_string() },
         _ => damaged(table, row, error.to_string()),
     }
 }
 
 pub(super) fn meta(connection: &Connection, name: &str) -> Result<Vec<u8>, StoreError> {
     connection
-        .query_row("SELECT body FROM meta WHERE name = ?1", [name], |row| {
-            row.get(0)
-        })
+        .query_row("SELECT body FROM meta WHERE name = ?1", [name], |row| row.get(0))
         .optional()
         .map_err(|error| unreadable("meta", 0, &error))?
         .ok_or_else(|| damaged("meta", 0, format!("the record {name} is missing")))
@@ -331,14 +286,8 @@ fn read(
     tags: &Tags,
     vault: &Vault,
 ) -> Result<Contents, StoreError> {
-    let mut contents = Contents {
-        mark: head.mark,
-        ..Contents::default()
-    };
-    for table in Table::STORED
-        .into_iter()
-        .filter(|table| table.is_read_whole())
-    {
+    let mut contents = Contents { mark: head.mark, ..Contents::default() };
+    for table in Table::STORED.into_iter().filter(|table| table.is_read_whole()) {
         let rows = if table.is_keyed() {
             tags.read_whole(connection, vault, table)?
         } else {
@@ -352,12 +301,9 @@ fn read(
         contents.logs.push((table, rows));
     }
     let failed = |error: rusqlite::Error| unreadable("sealed", 0, &error);
-    let mut statement = connection
-        .prepare("SELECT id, body FROM sealed ORDER BY id")
-        .map_err(failed)?;
-    let rows = statement
-        .query_map([], |row| Ok((row.get(0)?, row.get(1)?)))
-        .map_err(failed)?;
+    let mut statement =
+        connection.prepare("SELECT id, body FROM sealed ORDER BY id").map_err(failed)?;
+    let rows = statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?))).map_err(failed)?;
     contents.sealed = rows.collect::<Result<_, _>>().map_err(failed)?;
     Ok(contents)
 }
@@ -367,14 +313,10 @@ pub(super) fn run(
     sql: &str,
     values: impl rusqlite::Params,
 ) -> Result<(), StoreError> {
-    let done = connection
-        .prepare_cached(sql)
-        .and_then(|mut statement| statement.execute(values));
+    let done = connection.prepare_cached(sql).and_then(|mut statement| statement.execute(values));
     done.map(|_| ()).map_err(|error| failed(&error))
 }
 
 pub(super) fn failed(error: &rusqlite::Error) -> StoreError {
-    StoreError::Unavailable {
-        reason: error.to_string(),
-    }
+    StoreError::Unavailable { reason: error.to_string() }
 }

@@ -30,18 +30,12 @@ impl Reader {
         let connection = connect(path)?;
         let only = connection.pragma_update(None, "query_only", true);
         only.map_err(|error| unreadable("meta", 0, &error))?;
-        Ok(Self {
-            connection: Mutex::new(Some(connection)),
-            vault,
-            tags,
-        })
+        Ok(Self { connection: Mutex::new(Some(connection)), vault, tags })
     }
 
     pub(super) fn lookup(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         if !table.is_keyed() {
-            return Err(StoreError::NotKeyed {
-                table: table.name(),
-            });
+            return Err(StoreError::NotKeyed { table: table.name() });
         }
         let place = keyed::place(&self.vault, table, key)?;
         let guard = self.lock();
@@ -81,8 +75,6 @@ impl Reader {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Option<Connection>> {
-        self.connection
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.connection.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

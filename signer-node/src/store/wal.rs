@@ -89,15 +89,11 @@ mod tests {
         std::fs::write(&path, "").unwrap();
         let connection = super::super::open::connect(&path).unwrap();
         let secret = [0xa7; 900];
-        connection
-            .execute_batch("CREATE TABLE t (id INTEGER PRIMARY KEY, body BLOB)")
-            .unwrap();
+        connection.execute_batch("CREATE TABLE t (id INTEGER PRIMARY KEY, body BLOB)").unwrap();
         let insert = "INSERT INTO t (body) VALUES (?1)";
         connection.execute(insert, [&secret[..]]).unwrap();
         connection.execute(insert, [&[1; 9][..]]).unwrap();
-        connection
-            .execute("DELETE FROM t WHERE id = 1", [])
-            .unwrap();
+        connection.execute("DELETE FROM t WHERE id = 1", []).unwrap();
         let bytes = |name: &str| std::fs::read(dir.path().join(name)).unwrap();
         let holds = |bytes: &[u8]| bytes.windows(900).any(|window| window == secret);
         assert!(holds(&bytes("a.db-wal")), "the test shows nothing");
@@ -113,9 +109,7 @@ mod tests {
         }
         let rows = |connection: &Connection| {
             let sql = "SELECT count(*) FROM t";
-            connection
-                .query_row(sql, [], |row| row.get::<_, i64>(0))
-                .unwrap()
+            connection.query_row(sql, [], |row| row.get::<_, i64>(0)).unwrap()
         };
         let crashed = super::super::open::connect(&dir.path().join("crash.db")).unwrap();
         assert_eq!(rows(&crashed), 1);

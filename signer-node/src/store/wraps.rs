@@ -75,10 +75,7 @@ pub(crate) struct Editor {
 
 impl Editor {
     pub(crate) fn take(path: &Path) -> Result<Self, StoreError> {
-        Ok(Self {
-            _lock: Lock::take(path)?,
-            path: path.to_path_buf(),
-        })
+        Ok(Self { _lock: Lock::take(path)?, path: path.to_path_buf() })
     }
 
     pub(crate) fn add(&self, name: &str, wrap: &[u8]) -> Result<(), StoreError> {

@@ -71,9 +71,7 @@ pub(super) fn start(
     std::thread::Builder::new()
         .name("store".to_owned())
         .spawn(move || writer.run(&receiver))
-        .map_err(|error| StoreError::Unavailable {
-            reason: error.to_string(),
-        })?;
+        .map_err(|error| StoreError::Unavailable { reason: error.to_string() })?;
     Ok((sender, writes))
 }
 
@@ -183,10 +181,7 @@ const fn is_erasure(change: &Change) -> bool {
     let Change::Erase { label } = change else {
         return false;
     };
-    matches!(
-        label.kind,
-        Kind::Pair | Kind::Pending | Kind::Prepared | Kind::Share
-    )
+    matches!(label.kind, Kind::Pair | Kind::Pending | Kind::Prepared | Kind::Share)
 }
 
 fn answer(job: Job, error: Option<StoreError>) {

@@ -27,9 +27,7 @@ impl Cluster {
             window_ms: 7 * DAY,
             requests: false,
         };
-        let query = v1::RoomQuery {
-            meters: vec![meter],
-        };
+        let query = v1::RoomQuery { meters: vec![meter] };
         match self.call(node, Call::RoomQuery(query)).await {
             Ok(Answer::Booked(booked)) => booked.meters[0].sums.len(),
             other => panic!("{other:?}"),

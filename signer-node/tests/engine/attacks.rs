@@ -23,15 +23,9 @@ async fn a29_a_commitment_answers_once() {
     let (mut cluster, _, signed, approval) = setting().await;
     let mut request = cluster.request(&[0, 1], &signed, &[approval]).await;
     cluster.share(0, &request).await.unwrap();
-    assert_eq!(
-        code(cluster.share(0, &request).await),
-        FailureCode::Replayed
-    );
+    assert_eq!(code(cluster.share(0, &request).await), FailureCode::Replayed);
     request.attempt = 1;
-    assert_eq!(
-        code(cluster.share(0, &request).await),
-        FailureCode::Replayed
-    );
+    assert_eq!(code(cluster.share(0, &request).await), FailureCode::Replayed);
     // Also after a crash, when the nonces are gone anyway.
     cluster.restart(0).await;
     assert_eq!(code(cluster.share(0, &request).await), FailureCode::Stale);
@@ -46,9 +40,7 @@ async fn a30_a_restored_store_brings_back_no_nonces() {
     let live = cluster.home(0).join("node.db");
     let backup = cluster.dir.path().join("backup.db");
     let source = rusqlite::Connection::open(&live).unwrap();
-    source
-        .execute("VACUUM INTO ?1", [backup.to_str().unwrap()])
-        .unwrap();
+    source.execute("VACUUM INTO ?1", [backup.to_str().unwrap()]).unwrap();
     drop(source);
     cluster.share(0, &request).await.unwrap();
     cluster.stop(0).await;
@@ -61,10 +53,7 @@ async fn a30_a_restored_store_brings_back_no_nonces() {
     assert_eq!(cluster.engine(0).status().ledger_entries, 0);
     assert_eq!(code(cluster.share(0, &request).await), FailureCode::Stale);
     // A clone beside the running node does not start at all.
-    assert!(matches!(
-        cluster.open(0),
-        Err(OpenError::Store(StoreError::Busy(_)))
-    ));
+    assert!(matches!(cluster.open(0), Err(OpenError::Store(StoreError::Busy(_)))));
 }
 
 #[tokio::test]
@@ -83,13 +72,8 @@ async fn a44_the_same_commitments_serve_no_second_message_or_list() {
     other.commitments[1] = cluster.prepare(2, "hot", 1).await.unwrap().remove(0).into();
     assert_eq!(code(cluster.share(0, &other).await), FailureCode::Stale);
     // Two lists side by side: one is answered.
-    let fresh = cluster
-        .request(
-            &[0, 1],
-            &signed,
-            &[cluster.approve(&signed, &policy, "bob")],
-        )
-        .await;
+    let fresh =
+        cluster.request(&[0, 1], &signed, &[cluster.approve(&signed, &policy, "bob")]).await;
     let mut twin = fresh.clone();
     twin.commitments[1] = other.commitments[1].clone();
     let (one, two) = tokio::join!(cluster.share(0, &fresh), cluster.share(0, &twin));
@@ -106,14 +90,11 @@ async fn a57_a_key_serves_one_purpose() {
     let two = cluster.document_version(2, Some(&without_wallet(&one, "tap")), &[&rules]);
     cluster.install(&two, &["erin", "frank"]).await;
     cluster.advance(49 * HOUR);
-    let signed = SignedIntent::sign(
-        cluster.intent("tap", place(9), SOL / 10, 1),
-        &key("svc:payout"),
-    )
-    .unwrap();
-    let request = cluster
-        .request(&[0, 1], &signed, &[cluster.approve(&signed, &two, "alice")])
-        .await;
+    let signed =
+        SignedIntent::sign(cluster.intent("tap", place(9), SOL / 10, 1), &key("svc:payout"))
+            .unwrap();
+    let request =
+        cluster.request(&[0, 1], &signed, &[cluster.approve(&signed, &two, "alice")]).await;
     let refused = cluster.share(0, &request).await.unwrap_err();
     assert_eq!(refused.code(), FailureCode::Denied);
     assert!(refused.message.contains("bip340"), "{refused:?}");
@@ -121,9 +102,7 @@ async fn a57_a_key_serves_one_purpose() {
 
 /// The document as it was before a wallet was added.
 fn without_wallet(text: &str, name: &str) -> String {
-    let (before, wallet) = text
-        .split_once(&format!("[[wallet]]\nid = \"{name}\""))
-        .unwrap();
+    let (before, wallet) = text.split_once(&format!("[[wallet]]\nid = \"{name}\"")).unwrap();
     let (_, after) = wallet.split_once("max_fee = \"100000\"\n").unwrap();
     [before, after].concat()
 }
@@ -132,26 +111,14 @@ fn without_wallet(text: &str, name: &str) -> String {
 async fn a61_a_key_generation_is_never_run_again() {
     let mut cluster = Cluster::new().await;
     let order = Cluster::order("hot", "ed25519");
-    cluster
-        .call(0, Call::StartDkg(order.clone()))
-        .await
-        .unwrap();
+    cluster.call(0, Call::StartDkg(order.clone())).await.unwrap();
     // The node crashes in round 1; its first message may have left.
     cluster.restart(0).await;
-    assert_eq!(
-        code(cluster.call(0, Call::StartDkg(order.clone())).await),
-        FailureCode::Replayed
-    );
+    assert_eq!(code(cluster.call(0, Call::StartDkg(order.clone())).await), FailureCode::Replayed);
     // Another attempt is another session. (So is another name: nodes that were told different ones do not meet.)
-    let again = v1::StartDkg {
-        attempt: 1,
-        ..order.clone()
-    };
+    let again = v1::StartDkg { attempt: 1, ..order.clone() };
     for node in 0..3 {
-        cluster
-            .call(node, Call::StartDkg(again.clone()))
-            .await
-            .unwrap();
+        cluster.call(node, Call::StartDkg(again.clone())).await.unwrap();
     }
     cluster.finish(&again).await;
     // A finished one answers with what it made.
@@ -169,16 +136,10 @@ async fn a71_frames_of_strangers_and_for_others_change_nothing() {
     let mut cluster = Cluster::new().await;
     let order = Cluster::order("hot", "ed25519");
     for node in 0..3 {
-        cluster
-            .call(node, Call::StartDkg(order.clone()))
-            .await
-            .unwrap();
+        cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
     }
-    let ids: Vec<Vec<u8>> = cluster
-        .roster
-        .by_index()
-        .map(|(_, node)| node.as_bytes().to_vec())
-        .collect();
+    let ids: Vec<Vec<u8>> =
+        cluster.roster.by_index().map(|(_, node)| node.as_bytes().to_vec()).collect();
     for (from, to) in [
         (vec![7; 32], &ids[0]),
         (ids[0].clone(), &ids[0]),
@@ -195,11 +156,8 @@ async fn a71_frames_of_strangers_and_for_others_change_nothing() {
                 data: vec![1; 64].into(),
                 reset,
             };
-            let frame = v1::CoordinatorFrame {
-                version: 1,
-                call_id: 0,
-                body: Some(Call::Tunnel(frame)),
-            };
+            let frame =
+                v1::CoordinatorFrame { version: 1, call_id: 0, body: Some(Call::Tunnel(frame)) };
             assert!(cluster.send(0, frame).await.is_none());
         }
     }
@@ -213,11 +171,8 @@ async fn a71_frames_of_strangers_and_for_others_change_nothing() {
             data: vec![1; 64].into(),
             reset: false,
         };
-        let frame = v1::CoordinatorFrame {
-            version: 1,
-            call_id: 0,
-            body: Some(Call::Tunnel(frame)),
-        };
+        let frame =
+            v1::CoordinatorFrame { version: 1, call_id: 0, body: Some(Call::Tunnel(frame)) };
         cluster.send(victim, frame).await;
     }
     cluster.finish(&order).await;
@@ -235,10 +190,7 @@ async fn a71_a_node_starts_only_under_its_own_index() {
         std::fs::copy(cluster.dir.path().join(name), cluster.home(1).join(name)).unwrap();
     }
     let error = cluster.start(1).await.unwrap_err();
-    assert!(
-        matches!(error, OpenError::Store(StoreError::Seal(_))),
-        "{error}"
-    );
+    assert!(matches!(error, OpenError::Store(StoreError::Seal(_))), "{error}");
 }
 
 #[tokio::test]
@@ -250,13 +202,8 @@ async fn a85_the_coordinators_word_counts_for_nothing() {
     };
     assert_eq!(code(sign(vec![]).await), FailureCode::NotYet);
     // Signed by somebody else's key, by a person outside the group, by the initiator, or not signed at all.
-    let forged = cluster.vote(
-        &signed,
-        &policy,
-        "alice",
-        "mallory",
-        policy::approval::Decision::Approve,
-    );
+    let forged =
+        cluster.vote(&signed, &policy, "alice", "mallory", policy::approval::Decision::Approve);
     assert_eq!(code(sign(vec![forged]).await), FailureCode::NotYet);
     assert_eq!(
         code(sign(vec![cluster.approve(&signed, &policy, "erin")]).await),
@@ -291,10 +238,8 @@ async fn a85_the_coordinators_word_counts_for_nothing() {
         (cluster.intent("hot", place(9), SOL / 10, 5), "svc:other"),
     ] {
         let signed = SignedIntent::sign(intent, &key(signer)).unwrap();
-        let votes = [
-            cluster.approve(&signed, &policy, "alice"),
-            cluster.approve(&signed, &policy, "bob"),
-        ];
+        let votes =
+            [cluster.approve(&signed, &policy, "alice"), cluster.approve(&signed, &policy, "bob")];
         assert_eq!(
             code(cluster.sign(&[0, 1], &signed, &votes).await),
             FailureCode::Denied,
@@ -302,14 +247,9 @@ async fn a85_the_coordinators_word_counts_for_nothing() {
         );
     }
     let large = cluster.pay(3 * SOL, 3);
-    let votes = [
-        cluster.approve(&large, &policy, "alice"),
-        cluster.approve(&large, &policy, "bob"),
-    ];
-    assert_eq!(
-        code(cluster.sign(&[0, 1], &large, &votes).await),
-        FailureCode::Limit
-    );
+    let votes =
+        [cluster.approve(&large, &policy, "alice"), cluster.approve(&large, &policy, "bob")];
+    assert_eq!(code(cluster.sign(&[0, 1], &large, &votes).await), FailureCode::Limit);
     assert_eq!(cluster.engine(0).status().ledger_entries, 0);
     sign(vec![approval]).await.unwrap();
 }
@@ -326,14 +266,10 @@ async fn a88_counters_survive_everything() {
     let over = cluster.pay(SOL / 4, 12);
     let approval = cluster.approve(&over, &policy, "alice");
     for node in 0..2 {
-        let refused = cluster
-            .sign(&[node, 2], &over, core::slice::from_ref(&approval))
-            .await;
+        let refused = cluster.sign(&[node, 2], &over, core::slice::from_ref(&approval)).await;
         assert_eq!(code(refused), FailureCode::Limit);
         cluster.restart(node).await;
-        let refused = cluster
-            .sign(&[node, 2], &over, core::slice::from_ref(&approval))
-            .await;
+        let refused = cluster.sign(&[node, 2], &over, core::slice::from_ref(&approval)).await;
         assert!(reasons(refused).contains("limit"));
     }
     // What still fits is signed; the day after, there is room again.
@@ -351,21 +287,15 @@ async fn a89_a_share_that_left_is_spent_whatever_follows() {
     let (mut cluster, policy, _, _) = setting().await;
     for salt in 10..12 {
         let signed = cluster.pay(9 * SOL / 10, salt);
-        let request = cluster
-            .request(
-                &[0, 1],
-                &signed,
-                &[cluster.approve(&signed, &policy, "alice")],
-            )
-            .await;
+        let request =
+            cluster.request(&[0, 1], &signed, &[cluster.approve(&signed, &policy, "alice")]).await;
         // Node 2 never answers: the signature does not come about.
         cluster.share(0, &request).await.unwrap();
     }
     cluster.restart(0).await;
     let over = cluster.pay(SOL / 4, 12);
-    let request = cluster
-        .request(&[0, 1], &over, &[cluster.approve(&over, &policy, "alice")])
-        .await;
+    let request =
+        cluster.request(&[0, 1], &over, &[cluster.approve(&over, &policy, "alice")]).await;
     assert_eq!(code(cluster.share(0, &request).await), FailureCode::Limit);
     // The node that let nothing go has room.
     cluster.share(1, &request).await.unwrap();
@@ -383,24 +313,16 @@ async fn a91_an_approval_is_for_exactly_one_thing() {
             continue;
         };
         let refused = cluster.sign(&[0, 1], &signed, &[changed]).await;
-        assert!(
-            matches!(code(refused), FailureCode::NotYet | FailureCode::Denied),
-            "byte {at}"
-        );
+        assert!(matches!(code(refused), FailureCode::NotYet | FailureCode::Denied), "byte {at}");
     }
     let raw = signed.intent().raw_tx.clone();
     for at in (0..raw.len()).step_by(5) {
         let mut intent = signed.intent().clone();
         intent.raw_tx[at] ^= 1;
         let changed = SignedIntent::sign(intent, &key("svc:payout")).unwrap();
-        let refused = cluster
-            .sign(&[0, 1], &changed, core::slice::from_ref(&approval))
-            .await;
+        let refused = cluster.sign(&[0, 1], &changed, core::slice::from_ref(&approval)).await;
         assert!(
-            matches!(
-                code(refused),
-                FailureCode::NotYet | FailureCode::Denied | FailureCode::Limit
-            ),
+            matches!(code(refused), FailureCode::NotYet | FailureCode::Denied | FailureCode::Limit),
             "byte {at}"
         );
     }
@@ -409,35 +331,21 @@ async fn a91_an_approval_is_for_exactly_one_thing() {
     again.idempotency_key = "payout again".to_owned();
     let again = SignedIntent::sign(again, &key("svc:payout")).unwrap();
     assert_eq!(
-        code(
-            cluster
-                .sign(&[0, 1], &again, core::slice::from_ref(&approval))
-                .await
-        ),
+        code(cluster.sign(&[0, 1], &again, core::slice::from_ref(&approval)).await),
         FailureCode::NotYet
     );
     // Two votes of one person are one, and a request for the same transaction is refused once the first was signed.
-    let large = SignedIntent::sign(
-        cluster.intent("hot", place(9), 3 * SOL / 2, 6),
-        &key("svc:payout"),
-    )
-    .unwrap();
-    let twice = [
-        cluster.approve(&large, &policy, "alice"),
-        cluster.approve(&large, &policy, "alice"),
-    ];
+    let large =
+        SignedIntent::sign(cluster.intent("hot", place(9), 3 * SOL / 2, 6), &key("svc:payout"))
+            .unwrap();
+    let twice =
+        [cluster.approve(&large, &policy, "alice"), cluster.approve(&large, &policy, "alice")];
     cluster.announce(0, &large).await.unwrap();
     cluster.advance(HOUR);
-    assert_eq!(
-        code(cluster.sign(&[0, 1], &large, &twice).await),
-        FailureCode::NotYet
-    );
+    assert_eq!(code(cluster.sign(&[0, 1], &large, &twice).await), FailureCode::NotYet);
     cluster.sign(&[0, 1], &signed, &[approval]).await.unwrap();
     let own = cluster.approve(&again, &policy, "alice");
-    assert_eq!(
-        code(cluster.sign(&[0, 1], &again, &[own]).await),
-        FailureCode::Conflict
-    );
+    assert_eq!(code(cluster.sign(&[0, 1], &again, &[own]).await), FailureCode::Conflict);
 }
 
 #[tokio::test]
@@ -447,10 +355,7 @@ async fn requests_expire_and_may_not_come_from_the_future() {
     early.created_ms += 2 * HOUR;
     let early = SignedIntent::sign(early, &key("svc:payout")).unwrap();
     let vote = cluster.approve(&early, &policy, "alice");
-    assert_eq!(
-        code(cluster.sign(&[0, 1], &early, &[vote]).await),
-        FailureCode::Denied
-    );
+    assert_eq!(code(cluster.sign(&[0, 1], &early, &[vote]).await), FailureCode::Denied);
     cluster.advance(13 * HOUR);
     assert_eq!(
         code(cluster.sign(&[0, 1], &signed, &[approval]).await),
@@ -464,10 +369,7 @@ async fn requests_expire_and_may_not_come_from_the_future() {
         FailureCode::Denied,
         "the request has expired"
     );
-    assert_eq!(
-        code(cluster.announce(0, &signed).await),
-        FailureCode::Denied
-    );
+    assert_eq!(code(cluster.announce(0, &signed).await), FailureCode::Denied);
 }
 
 #[tokio::test]
@@ -481,9 +383,7 @@ async fn a93_a_change_of_the_policy_voids_approvals() {
     );
     let state = cluster.install(&two, &["erin"]).await;
     assert_eq!((state.version, state.pending_version), (2, 0));
-    let refused = cluster
-        .sign(&[0, 1], &signed, core::slice::from_ref(&approval))
-        .await;
+    let refused = cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await;
     assert_eq!(code(refused), FailureCode::NotYet);
     let again = cluster.approve(&signed, &two, "alice");
     cluster.sign(&[0, 1], &signed, &[again]).await.unwrap();
@@ -504,51 +404,28 @@ async fn a94_the_policy_never_goes_back_and_loosens_slowly() {
         async move { code(cluster.call(0, call).await) }
     };
     // The old version again, a version with a gap, one on the wrong base, one with too few or the wrong signatures.
-    assert_eq!(
-        refuse(one.clone(), &["erin", "frank"]).await,
-        FailureCode::NotAuthorised
-    );
+    assert_eq!(refuse(one.clone(), &["erin", "frank"]).await, FailureCode::NotAuthorised);
     let rules = WALLET_RULES.replace("\"2500000000\"", "\"9000000000\"");
     assert_eq!(
-        refuse(
-            cluster.document_version(4, Some(&two), &[&rules]),
-            &["erin", "frank"]
-        )
-        .await,
+        refuse(cluster.document_version(4, Some(&two), &[&rules]), &["erin", "frank"]).await,
         FailureCode::NotAuthorised
     );
     assert_eq!(
-        refuse(
-            cluster.document_version(3, Some(&one), &[&rules]),
-            &["erin", "frank"]
-        )
-        .await,
+        refuse(cluster.document_version(3, Some(&one), &[&rules]), &["erin", "frank"]).await,
         FailureCode::NotAuthorised
     );
     let three = cluster.document_version(3, Some(&two), &[&rules]);
-    assert_eq!(
-        refuse(three.clone(), &["erin"]).await,
-        FailureCode::NotAuthorised
-    );
-    assert_eq!(
-        refuse(three.clone(), &["alice", "bob"]).await,
-        FailureCode::NotAuthorised
-    );
+    assert_eq!(refuse(three.clone(), &["erin"]).await, FailureCode::NotAuthorised);
+    assert_eq!(refuse(three.clone(), &["alice", "bob"]).await, FailureCode::NotAuthorised);
     // A loosening waits two days, over restarts too.
     let state = cluster.install(&three, &["erin", "frank"]).await;
     assert_eq!((state.version, state.pending_version), (2, 3));
     cluster.restart(0).await;
     cluster.advance(47 * HOUR);
     let policy = |cluster: &Cluster| cluster.engine(0).status().policy.unwrap();
-    assert_eq!(
-        (policy(&cluster).version, policy(&cluster).pending_version),
-        (2, 3)
-    );
+    assert_eq!((policy(&cluster).version, policy(&cluster).pending_version), (2, 3));
     cluster.advance(2 * HOUR);
-    assert_eq!(
-        (policy(&cluster).version, policy(&cluster).pending_version),
-        (3, 0)
-    );
+    assert_eq!((policy(&cluster).version, policy(&cluster).pending_version), (3, 0));
     cluster.restart(0).await;
     assert_eq!(policy(&cluster).version, 3);
     // Sending it once more is answered, not repeated.
@@ -558,19 +435,11 @@ async fn a94_the_policy_never_goes_back_and_loosens_slowly() {
 #[tokio::test]
 async fn a97_nothing_signs_a_digest() {
     let (cluster, _, signed, _) = setting().await;
-    for raw in [
-        vec![0x5a; 32],
-        vec![0; 32],
-        [vec![1], vec![0x5a; 31]].concat(),
-        vec![0x5a; 64],
-    ] {
+    for raw in [vec![0x5a; 32], vec![0; 32], [vec![1], vec![0x5a; 31]].concat(), vec![0x5a; 64]] {
         let mut intent = signed.intent().clone();
         intent.raw_tx = raw;
         let digest = SignedIntent::sign(intent, &key("svc:payout")).unwrap();
-        assert_eq!(
-            code(cluster.sign(&[0, 1], &digest, &[]).await),
-            FailureCode::Denied
-        );
+        assert_eq!(code(cluster.sign(&[0, 1], &digest, &[]).await), FailureCode::Denied);
     }
     assert_eq!(cluster.engine(0).status().ledger_entries, 0);
 }
@@ -610,10 +479,7 @@ async fn a99_wallets_and_keys_are_not_mixed_up() {
             "{signed:?} {refused:?}"
         );
         let announced = code(cluster.announce(0, &signed).await);
-        assert!(
-            matches!(announced, FailureCode::Denied | FailureCode::Unknown),
-            "{announced:?}"
-        );
+        assert!(matches!(announced, FailureCode::Denied | FailureCode::Unknown), "{announced:?}");
     }
     // A transaction that moves another wallet's money.
     let mut crossed = cluster.intent("cold", place(9), SOL / 10, 2);
@@ -623,15 +489,9 @@ async fn a99_wallets_and_keys_are_not_mixed_up() {
     assert_eq!(code(cluster.share(0, &request).await), FailureCode::Denied);
     // Commitments of one key in a request for the other.
     let signed = cluster.pay(SOL / 10, 3);
-    let mut request = cluster
-        .request(&[0, 1], &signed, &[cluster.approve(&signed, &two, "alice")])
-        .await;
-    request.commitments[1] = cluster
-        .prepare(1, "cold", 1)
-        .await
-        .unwrap()
-        .remove(0)
-        .into();
+    let mut request =
+        cluster.request(&[0, 1], &signed, &[cluster.approve(&signed, &two, "alice")]).await;
+    request.commitments[1] = cluster.prepare(1, "cold", 1).await.unwrap().remove(0).into();
     assert_eq!(code(cluster.share(0, &request).await), FailureCode::Stale);
 }
 
@@ -639,14 +499,8 @@ async fn a99_wallets_and_keys_are_not_mixed_up() {
 async fn lists_of_commitments_are_checked() {
     let (cluster, _, signed, approval) = setting().await;
     let request = cluster.request(&[0, 1], &signed, &[approval]).await;
-    let with = |commitments: Vec<_>| v1::Sign {
-        commitments,
-        ..request.clone()
-    };
-    let (first, second) = (
-        request.commitments[0].clone(),
-        request.commitments[1].clone(),
-    );
+    let with = |commitments: Vec<_>| v1::Sign { commitments, ..request.clone() };
+    let (first, second) = (request.commitments[0].clone(), request.commitments[1].clone());
     let third: prost::bytes::Bytes = cluster.prepare(2, "hot", 1).await.unwrap().remove(0).into();
     let mut forged = second.to_vec();
     *forged.last_mut().unwrap() ^= 1;
@@ -660,29 +514,16 @@ async fn lists_of_commitments_are_checked() {
     ] {
         assert_eq!(code(cluster.share(0, &with(list)).await), expected);
     }
-    let wrong_epoch = v1::Sign {
-        epoch: 1,
-        sharing: None,
-        ..request.clone()
-    };
-    assert_eq!(
-        code(cluster.share(0, &wrong_epoch).await),
-        FailureCode::NeedCertificate
-    );
+    let wrong_epoch = v1::Sign { epoch: 1, sharing: None, ..request.clone() };
+    assert_eq!(code(cluster.share(0, &wrong_epoch).await), FailureCode::NeedCertificate);
     // All of that cost neither nonces nor money.
     assert_eq!(cluster.engine(0).status().ledger_entries, 0);
     let share = cluster.share(0, &request).await.unwrap();
     assert_eq!(share.next_commitments.len(), 1);
-    let next = wire::open_commitment(
-        &cluster.roster,
-        &cluster.keys["hot"],
-        &share.next_commitments[0],
-    )
-    .unwrap();
-    assert_eq!(
-        (next.node, next.boot_id),
-        (cluster.engine(0).node(), cluster.engine(0).boot())
-    );
+    let next =
+        wire::open_commitment(&cluster.roster, &cluster.keys["hot"], &share.next_commitments[0])
+            .unwrap();
+    assert_eq!((next.node, next.boot_id), (cluster.engine(0).node(), cluster.engine(0).boot()));
 }
 
 /// Keeps the writer of a node's store waiting until it is dropped.
@@ -702,9 +543,7 @@ async fn a86_an_order_to_stop_that_arrives_while_a_share_is_written_down_keeps_i
         cluster.share(0, &request),
         async {
             pause(100).await;
-            cluster
-                .call(0, Call::Order(cluster.freeze("alice", 1)))
-                .await
+            cluster.call(0, Call::Order(cluster.freeze("alice", 1))).await
         },
         async {
             cluster.until_frozen(0).await;
@@ -712,8 +551,6 @@ async fn a86_an_order_to_stop_that_arrives_while_a_share_is_written_down_keeps_i
         }
     );
     assert_eq!(code(share), FailureCode::Frozen);
-    let Ok(Answer::FreezeState(state)) = order else {
-        panic!("{order:?}")
-    };
+    let Ok(Answer::FreezeState(state)) = order else { panic!("{order:?}") };
     assert!(state.frozen);
 }

@@ -20,19 +20,10 @@ async fn a90_a_node_whose_clock_was_set_signs_nothing() {
     let approval = [cluster.approve(&signed, &policy, "alice")];
     for jump in [48 * HOUR, (48 * HOUR).wrapping_neg()] {
         cluster.clocks[0].wall.fetch_add(jump, Ordering::SeqCst);
-        assert_eq!(
-            code(cluster.sign(&[0, 1], &signed, &approval).await),
-            FailureCode::Unavailable
-        );
+        assert_eq!(code(cluster.sign(&[0, 1], &signed, &approval).await), FailureCode::Unavailable);
         cluster.restart(0).await;
-        assert_eq!(
-            code(cluster.sign(&[0, 1], &signed, &approval).await),
-            FailureCode::Unavailable
-        );
-        assert_eq!(
-            code(cluster.announce(0, &signed).await),
-            FailureCode::Unavailable
-        );
+        assert_eq!(code(cluster.sign(&[0, 1], &signed, &approval).await), FailureCode::Unavailable);
+        assert_eq!(code(cluster.announce(0, &signed).await), FailureCode::Unavailable);
         assert_eq!(cluster.engine(0).status().clock_ms, 0);
         // The others go on without it.
         cluster.sign(&[1, 2], &signed, &approval).await.unwrap();
@@ -79,14 +70,9 @@ async fn a90_setting_every_clock_while_the_machines_are_off_shortens_no_delay_an
     for node in 0..3 {
         cluster.start(node).await.unwrap();
     }
-    let votes = [
-        cluster.approve(&large, &policy, "alice"),
-        cluster.approve(&large, &policy, "bob"),
-    ];
-    assert_eq!(
-        code(cluster.sign(&[1, 2], &large, &votes).await),
-        FailureCode::NotYet
-    );
+    let votes =
+        [cluster.approve(&large, &policy, "alice"), cluster.approve(&large, &policy, "bob")];
+    assert_eq!(code(cluster.sign(&[1, 2], &large, &votes).await), FailureCode::NotYet);
     cluster.advance(31 * MINUTE);
     cluster.sign(&[1, 2], &large, &votes).await.unwrap();
     // A day on the wall, of which the machines saw nothing.
@@ -101,10 +87,7 @@ async fn a90_setting_every_clock_while_the_machines_are_off_shortens_no_delay_an
     }
     let over = cluster.pay(9 * SOL / 10, 3);
     let votes = [cluster.approve(&over, &policy, "alice")];
-    assert_eq!(
-        code(cluster.sign(&[1, 2], &over, &votes).await),
-        FailureCode::Limit
-    );
+    assert_eq!(code(cluster.sign(&[1, 2], &over, &votes).await), FailureCode::Limit);
     // What the day really brings, it brings.
     cluster.advance(25 * HOUR);
     let votes = [cluster.approve(&over, &policy, "bob")];
@@ -164,10 +147,7 @@ async fn a90_no_order_shortens_the_wait_before_signing_resumes() {
     // Neither somebody's order nor a second one of the quorum has the wait counted from another moment.
     for names in [&["svc:other"][..], &["erin", "frank"]] {
         let again = Call::Order(cluster.unfreeze(names, 3));
-        assert_eq!(
-            code(cluster.call(0, again).await),
-            FailureCode::NotAuthorised
-        );
+        assert_eq!(code(cluster.call(0, again).await), FailureCode::NotAuthorised);
         assert!(cluster.engine(0).status().freeze.unwrap().frozen);
     }
     cluster.advance(2 * HOUR);
@@ -324,21 +304,14 @@ async fn a90_an_operator_settles_the_clock_of_one_node_once() {
     let node = cluster.engine(0).node();
     let reading = cluster.clocks[0].reading();
     let said = Settlement { node, reading }.encode();
-    let other = Settlement {
-        node: cluster.engine(1).node(),
-        reading,
-    }
-    .encode();
+    let other = Settlement { node: cluster.engine(1).node(), reading }.encode();
     for (bytes, mode, why) in [
         (&said[1..], 0o600, "malformed"),
         (&said[..], 0o640, "has mode 0640"),
         (&other[..], 0o600, "is about the clock of node"),
     ] {
         let answer = hand_in(&cluster, 0, "bad", bytes, mode).await;
-        assert!(
-            answer.starts_with("refused") && answer.contains(why),
-            "{answer}"
-        );
+        assert!(answer.starts_with("refused") && answer.contains(why), "{answer}");
         assert!(cluster.engine(0).status().clock.is_some());
     }
     let answer = hand_in(&cluster, 0, "good", &said, 0o600).await;

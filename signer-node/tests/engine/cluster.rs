@@ -71,11 +71,7 @@ impl TestClock {
         let machine = self.machine.load(Ordering::SeqCst).to_be_bytes();
         let mut boot = [1; 16];
         boot[..8].copy_from_slice(&machine);
-        Reading::new(
-            self.wall.load(Ordering::SeqCst),
-            self.boot.load(Ordering::SeqCst),
-            boot,
-        )
+        Reading::new(self.wall.load(Ordering::SeqCst), self.boot.load(Ordering::SeqCst), boot)
     }
 }
 
@@ -168,17 +164,10 @@ impl Cluster {
         for index in 1..=u16::try_from(count).unwrap() {
             let home = dir.path().join(format!("node-{index}"));
             std::fs::create_dir(&home).unwrap();
-            write(
-                &home.join("store.key"),
-                &format!("{}\n", format!("{index:02x}").repeat(32)),
-            );
+            write(&home.join("store.key"), &format!("{}\n", format!("{index:02x}").repeat(32)));
             let unlock = Unlock::KeyFile(home.join("store.key"));
             let made = create(&home.join("node.db"), &unlock, &cluster_id).unwrap();
-            nodes.push(NodeEntry {
-                index,
-                identity: made.identity,
-                exchange: made.exchange,
-            });
+            nodes.push(NodeEntry { index, identity: made.identity, exchange: made.exchange });
         }
         let governor = |name: &str| Governor {
             person: PersonId::parse(name).unwrap(),
@@ -195,10 +184,7 @@ impl Cluster {
                 pins: vec![[0; 32]],
             },
             nodes,
-            genesis: GenesisEntry {
-                min: 2,
-                governors: vec![governor("erin"), governor("frank")],
-            },
+            genesis: GenesisEntry { min: 2, governors: vec![governor("erin"), governor("frank")] },
         };
         std::fs::write(dir.path().join("cluster.toml"), file.render()).unwrap();
         let members = file.nodes.iter().map(|node| Member {
@@ -207,11 +193,7 @@ impl Cluster {
             exchange: node.exchange,
         });
         let roster = Roster::new(members).unwrap();
-        let clock = || TestClock {
-            wall: NOW.into(),
-            boot: 1_000_000.into(),
-            machine: 1.into(),
-        };
+        let clock = || TestClock { wall: NOW.into(), boot: 1_000_000.into(), machine: 1.into() };
         let clocks = (0..count).map(|_| Arc::new(clock())).collect();
         let mut cluster = Self {
             dir,
@@ -287,22 +269,16 @@ impl Cluster {
             }
         });
         let found = Arc::clone(&self.evidence);
-        let (alarms, pools, relay) = (
-            Arc::clone(&self.alarms),
-            Arc::clone(&self.pools),
-            Arc::clone(&self.relay),
-        );
+        let (alarms, pools, relay) =
+            (Arc::clone(&self.alarms), Arc::clone(&self.pools), Arc::clone(&self.relay));
         let (mut receiver, switch, progress, reshares) = (
             engine.attach_in(self.version),
             Arc::clone(&self.switch),
             Arc::clone(&self.progress),
             Arc::clone(&self.reshares),
         );
-        let ids: Vec<Vec<u8>> = self
-            .roster
-            .by_index()
-            .map(|(_, node)| node.as_bytes().to_vec())
-            .collect();
+        let ids: Vec<Vec<u8>> =
+            self.roster.by_index().map(|(_, node)| node.as_bytes().to_vec()).collect();
         runtime.spawn(async move {
             while let Some(frame) = receiver.recv().await {
                 match frame.body {
@@ -427,45 +403,24 @@ impl Cluster {
 
     /// Waits until an order to stop holds at a node, stored or not.
     pub(crate) async fn until_frozen(&self, node: usize) {
-        let frozen = || {
-            self.engine(node)
-                .status()
-                .freeze
-                .filter(|state| state.frozen)
-        };
+        let frozen = || self.engine(node).status().freeze.filter(|state| state.frozen);
         patiently(frozen).await.expect("the node stops");
     }
 
     /// A running node.
     pub(crate) fn engine(&self, node: usize) -> Engine {
-        self.switch.lock().unwrap()[node]
-            .clone()
-            .expect("the node runs")
-            .engine
+        self.switch.lock().unwrap()[node].clone().expect("the node runs").engine
     }
 
     /// Hands a frame to a node; there may be no answer.
     pub(crate) async fn send(&self, node: usize, frame: CoordinatorFrame) -> Option<v1::NodeFrame> {
-        let running = self.switch.lock().unwrap()[node]
-            .clone()
-            .expect("the node runs");
-        running
-            .runtime
-            .spawn(async move { running.engine.call(frame).await })
-            .await
-            .unwrap()
+        let running = self.switch.lock().unwrap()[node].clone().expect("the node runs");
+        running.runtime.spawn(async move { running.engine.call(frame).await }).await.unwrap()
     }
 
     pub(crate) async fn call(&self, node: usize, body: Call) -> Result<Answer, Failure> {
-        let frame = CoordinatorFrame {
-            version: FRAME_VERSION,
-            call_id: 7,
-            body: Some(body),
-        };
-        let answer = self
-            .send(node, frame)
-            .await
-            .expect("a call with a number is answered");
+        let frame = CoordinatorFrame { version: FRAME_VERSION, call_id: 7, body: Some(body) };
+        let answer = self.send(node, frame).await.expect("a call with a number is answered");
         assert_eq!((answer.version, answer.call_id), (FRAME_VERSION, 7));
         match answer.body.unwrap() {
             Answer::Failure(failure) => Err(failure),
@@ -513,8 +468,7 @@ impl Cluster {
     pub(crate) async fn finish(&mut self, order: &v1::StartDkg) -> PublicKeyPackage {
         let has_it = |node| {
             let keys = self.engine(node).status().keys;
-            keys.iter()
-                .any(|key| key.state == "active" && key.request_id == order.request_id)
+            keys.iter().any(|key| key.state == "active" && key.request_id == order.request_id)
         };
         let all = || (0..self.committee).all(has_it).then_some(());
         let first = patiently(|| (0..self.committee).any(has_it).then_some(())).await;
@@ -523,11 +477,7 @@ impl Cluster {
             // Who is through says nothing more: a node that missed the last word has it from the coordinator.
             self.hand_over(order).await;
         }
-        assert!(
-            patiently(all).await.is_some(),
-            "no key: {:?}",
-            self.progress.lock().unwrap()
-        );
+        assert!(patiently(all).await.is_some(), "no key: {:?}", self.progress.lock().unwrap());
         // A node takes its pair setups into use just after the key, and before it answers anything else.
         for node in 0..self.committee {
             let query = Call::StatusQuery(v1::StatusQuery {});
@@ -548,18 +498,13 @@ impl Cluster {
         let part = |node| {
             let keys = self.engine(node).status().keys;
             let mut own = keys.into_iter();
-            own.find(|key| key.request_id == order.request_id)
-                .map(|key| key.certificate_part)
+            own.find(|key| key.request_id == order.request_id).map(|key| key.certificate_part)
         };
         let parts = (0..self.committee).filter_map(part);
-        let certificate = v1::DkgCertificate {
-            request_id: order.request_id.clone(),
-            parts: parts.collect(),
-        };
+        let certificate =
+            v1::DkgCertificate { request_id: order.request_id.clone(), parts: parts.collect() };
         for node in 0..self.committee {
-            self.call(node, Call::DkgCertificate(certificate.clone()))
-                .await
-                .unwrap();
+            self.call(node, Call::DkgCertificate(certificate.clone())).await.unwrap();
         }
     }
 
@@ -647,12 +592,8 @@ impl Cluster {
     }
 
     pub(crate) fn signed_policy(&self, text: &str, names: &[&str]) -> v1::InstallPolicy {
-        let version = text
-            .lines()
-            .find_map(|line| line.strip_prefix("version = "))
-            .unwrap()
-            .parse()
-            .unwrap();
+        let version =
+            text.lines().find_map(|line| line.strip_prefix("version = ")).unwrap().parse().unwrap();
         let sign = |name: &&str| {
             let statement = Statement::Policy(PolicyConsent {
                 common: self.common(name, 1),
@@ -660,10 +601,7 @@ impl Cluster {
                 version,
                 policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
             });
-            SignedStatement::sign(&statement, &key(name))
-                .unwrap()
-                .encode()
-                .into()
+            SignedStatement::sign(&statement, &key(name)).unwrap().encode().into()
         };
         v1::InstallPolicy {
             document: text.as_bytes().to_vec().into(),
@@ -687,32 +625,20 @@ impl Cluster {
     }
 
     pub(crate) fn freeze(&self, name: &str, nonce: u8) -> v1::Order {
-        let statement = Statement::Freeze(Freeze {
-            common: self.common(name, nonce),
-        });
+        let statement = Statement::Freeze(Freeze { common: self.common(name, nonce) });
         v1::Order {
             statements: vec![
-                SignedStatement::sign(&statement, &key(name))
-                    .unwrap()
-                    .encode()
-                    .into(),
+                SignedStatement::sign(&statement, &key(name)).unwrap().encode().into(),
             ],
         }
     }
 
     pub(crate) fn unfreeze(&self, names: &[&str], nonce: u8) -> v1::Order {
         let sign = |name: &&str| {
-            let statement = Statement::Unfreeze(Unfreeze {
-                common: self.common(name, nonce),
-            });
-            SignedStatement::sign(&statement, &key(name))
-                .unwrap()
-                .encode()
-                .into()
+            let statement = Statement::Unfreeze(Unfreeze { common: self.common(name, nonce) });
+            SignedStatement::sign(&statement, &key(name)).unwrap().encode().into()
         };
-        v1::Order {
-            statements: names.iter().map(sign).collect(),
-        }
+        v1::Order { statements: names.iter().map(sign).collect() }
     }
 
     /// A transfer from the wallet `wallet`, as the payout service asks for it.
@@ -745,11 +671,8 @@ impl Cluster {
     }
 
     pub(crate) fn pay(&self, lamports: u64, salt: u8) -> SignedIntent {
-        SignedIntent::sign(
-            self.intent("hot", place(9), lamports, salt),
-            &key("svc:payout"),
-        )
-        .unwrap()
+        SignedIntent::sign(self.intent("hot", place(9), lamports, salt), &key("svc:payout"))
+            .unwrap()
     }
 
     pub(crate) fn approve(
@@ -806,11 +729,9 @@ impl Cluster {
             sharing: Some(sharing_to_wire(sharing_of(&self.keys[key]))),
         });
         match self.call(node, call).await? {
-            Answer::Commitments(answer) => Ok(answer
-                .envelopes
-                .iter()
-                .map(|bytes| bytes.to_vec())
-                .collect()),
+            Answer::Commitments(answer) => {
+                Ok(answer.envelopes.iter().map(|bytes| bytes.to_vec()).collect())
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -832,10 +753,7 @@ impl Cluster {
         }
         v1::Sign {
             signed_intent: signed.encode().into(),
-            approvals: approvals
-                .iter()
-                .map(|approval| approval.encode().into())
-                .collect(),
+            approvals: approvals.iter().map(|approval| approval.encode().into()).collect(),
             receipts: Vec::new(),
             epoch: self.keys[name].epoch().0,
             attempt: 0,
@@ -878,10 +796,8 @@ impl Cluster {
         let mut receipts = Vec::new();
         for node in (0..self.clocks.len()).filter(|node| self.runs(*node)) {
             let _unheard = self.engine(node).tick().await;
-            let announce = v1::Announce {
-                signed_intent: signed_intent.clone(),
-                ..v1::Announce::default()
-            };
+            let announce =
+                v1::Announce { signed_intent: signed_intent.clone(), ..v1::Announce::default() };
             if let Ok(Answer::Receipt(receipt)) = self.call(node, Call::Announce(announce)).await {
                 receipts.push(receipt.signed_receipt);
             }
@@ -915,29 +831,19 @@ impl Cluster {
         for node in quorum {
             let share = self.share(*node, &request).await?;
             let request_id = RequestId::from_bytes(signed.digest());
-            let (index, share) = wire::open_share(
-                &self.roster,
-                &package,
-                request_id,
-                Attempt(0),
-                &share.envelope,
-            )
-            .unwrap();
+            let (index, share) =
+                wire::open_share(&self.roster, &package, request_id, Attempt(0), &share.envelope)
+                    .unwrap();
             shares.insert(index, share);
         }
         let signature = frost::aggregate(&package, &shares).unwrap();
         let bytes: [u8; 64] = signature.as_bytes().to_owned();
         let verifying = ed25519_dalek::VerifyingKey::from_bytes(
-            self.wallet_address(&signed.intent().wallet)
-                .solana()
-                .unwrap(),
+            self.wallet_address(&signed.intent().wallet).solana().unwrap(),
         )
         .unwrap();
         verifying
-            .verify_strict(
-                &signed.intent().raw_tx,
-                &ed25519_dalek::Signature::from_bytes(&bytes),
-            )
+            .verify_strict(&signed.intent().raw_tx, &ed25519_dalek::Signature::from_bytes(&bytes))
             .unwrap();
         Ok(bytes)
     }
@@ -945,13 +851,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for running in self
-            .switch
-            .lock()
-            .unwrap()
-            .iter_mut()
-            .filter_map(Option::take)
-        {
+        for running in self.switch.lock().unwrap().iter_mut().filter_map(Option::take) {
             if let Some(runtime) = running.stop.lock().unwrap().take() {
                 runtime.shutdown_background();
             }

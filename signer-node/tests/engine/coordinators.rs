@@ -54,20 +54,15 @@ impl Second {
     async fn pass_on(&self, piece: v1::Tunnel) {
         let find = |id: &[u8]| {
             let linked = self.linked.lock().unwrap();
-            linked
-                .get(&NodeId::from_bytes(id.try_into().unwrap()))
-                .cloned()
+            linked.get(&NodeId::from_bytes(id.try_into().unwrap())).cloned()
         };
         let (target, piece) = match find(&piece.to) {
             Some(target) => (Some(target), Some(piece)),
             None => (find(&piece.from), refused(&piece)),
         };
         if let (Some(target), Some(piece)) = (target, piece) {
-            let frame = CoordinatorFrame {
-                version: RECORDS,
-                call_id: 0,
-                body: Some(Call::Tunnel(piece)),
-            };
+            let frame =
+                CoordinatorFrame { version: RECORDS, call_id: 0, body: Some(Call::Tunnel(piece)) };
             target.call_over(SECOND, frame).await;
         }
     }
@@ -115,10 +110,7 @@ async fn keys_are_made_by_nodes_with_different_links_also_while_a_coordinator_di
     most.store(first + 2, Ordering::SeqCst);
     let order = Cluster::order("cold", "ed25519");
     for node in 0..3 {
-        cluster
-            .call(node, Call::StartDkg(order.clone()))
-            .await
-            .unwrap();
+        cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
     }
     for node in [1, 2] {
         cluster.engine(node).detach_link(0);
@@ -127,13 +119,9 @@ async fn keys_are_made_by_nodes_with_different_links_also_while_a_coordinator_di
 
     let everybody = || {
         let all = (0..3).flat_map(|node| [(node, "hot"), (node, "cold")]);
-        all.into_iter()
-            .all(|(node, key)| second.has_heard(node, key))
-            .then_some(())
+        all.into_iter().all(|(node, key)| second.has_heard(node, key)).then_some(())
     };
-    patiently(everybody)
-        .await
-        .expect("each has told the second");
+    patiently(everybody).await.expect("each has told the second");
     let told = cluster.progress.lock().unwrap();
     let told_first = |node| told.iter().any(|(from, _)| *from == node);
     assert!(told_first(1) && told_first(2) && !told_first(0));

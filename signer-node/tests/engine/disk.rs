@@ -40,16 +40,10 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
         assert!(salt < 250, "the disk never fills");
     };
     assert_eq!(refused.code(), FailureCode::Unavailable);
-    assert_eq!(
-        code(cluster.share(0, &request).await),
-        FailureCode::Unavailable
-    );
+    assert_eq!(code(cluster.share(0, &request).await), FailureCode::Unavailable);
     // A valid order to stop holds although it cannot be stored.
     let freeze = cluster.freeze("alice", 1);
-    assert_eq!(
-        code(cluster.call(0, Call::Order(freeze.clone())).await),
-        FailureCode::Unavailable
-    );
+    assert_eq!(code(cluster.call(0, Call::Order(freeze.clone())).await), FailureCode::Unavailable);
     drop(file);
     std::fs::remove_file(&ballast).unwrap();
     let again = cluster.request(&[0, 1], &signed, &approval).await;
@@ -62,17 +56,10 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
     cluster.restart(0).await;
     assert!(cluster.engine(0).status().freeze.unwrap().frozen);
     cluster.advance(1_000);
-    cluster
-        .call(0, Call::Order(cluster.unfreeze(&["erin", "frank"], 2)))
-        .await
-        .unwrap();
+    cluster.call(0, Call::Order(cluster.unfreeze(&["erin", "frank"], 2))).await.unwrap();
     cluster.sign(&[0, 1], &signed, &approval).await.unwrap();
     drop(cluster);
-    Command::new("umount")
-        .arg("-l")
-        .arg(place.path())
-        .status()
-        .unwrap();
+    Command::new("umount").arg("-l").arg(place.path()).status().unwrap();
 }
 
 #[tokio::test]
@@ -90,17 +77,12 @@ async fn a96_no_refused_write_frees_the_name_of_a_request_that_is_signed() {
     cluster.allow(0);
 
     let mut second = cluster.intent("hot", place(9), SOL / 10, 2);
-    second
-        .idempotency_key
-        .clone_from(&first.intent().idempotency_key);
+    second.idempotency_key.clone_from(&first.intent().idempotency_key);
     let second = SignedIntent::sign(second, &key("svc:payout")).unwrap();
     let approval = [cluster.approve(&second, &policy, "alice")];
     for _ in 0..2 {
         let request = cluster.request(&[0, 2], &second, &approval).await;
-        assert_eq!(
-            code(cluster.share(0, &request).await),
-            FailureCode::Conflict
-        );
+        assert_eq!(code(cluster.share(0, &request).await), FailureCode::Conflict);
         cluster.restart(0).await;
     }
 }

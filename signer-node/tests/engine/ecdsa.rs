@@ -112,13 +112,8 @@ impl Cluster {
         let decoded = transaction::decode(chain, &intent.raw_tx, &keys, &[]).unwrap();
         let lines = summary_lines(intent, &decoded.rendering);
         let hash = *PolicyHash::of(policy.as_bytes()).as_bytes();
-        let approval = Approval::new(
-            self.common("alice", 3),
-            intent,
-            hash,
-            Decision::Approve,
-            lines,
-        );
+        let approval =
+            Approval::new(self.common("alice", 3), intent, hash, Decision::Approve, lines);
         SignedStatement::sign(&Statement::Approval(approval), &key("alice")).unwrap()
     }
 
@@ -179,10 +174,7 @@ impl Cluster {
     /// Leaves the entries that all nodes of a quorum still have. That those of an old setup are gone is announced a little later.
     async fn keep_held(&self, quorum: &[usize], entries: &mut Vec<Vec<u8>>) {
         for node in quorum {
-            let call = v1::FillPool {
-                signers: indices(quorum),
-                count: 0,
-            };
+            let call = v1::FillPool { signers: indices(quorum), count: 0 };
             let Ok(Answer::PoolEntries(held)) = self.call(*node, Call::FillPool(call)).await else {
                 panic!("no list of entries")
             };
@@ -207,9 +199,7 @@ impl Cluster {
             let nonce = NONCE.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
             let signed = self.withdrawal(nonce, FINNEY);
             let approval = self.approve_ecdsa(&signed, policy);
-            self.withdraw_with(&quorum, &signed, &approval, &entry)
-                .await
-                .unwrap();
+            self.withdraw_with(&quorum, &signed, &approval, &entry).await.unwrap();
         }
     }
 
@@ -312,11 +302,7 @@ impl Cluster {
 
     fn pair(&self, node: usize, peer: u32) -> v1::PairState {
         let status = self.engine(node).status();
-        status
-            .pairs
-            .into_iter()
-            .find(|pair| pair.peer == peer)
-            .expect("a pair")
+        status.pairs.into_iter().find(|pair| pair.peer == peer).expect("a pair")
     }
 
     fn pair_names(&self, node: usize) -> BTreeMap<u32, Vec<u8>> {
@@ -337,21 +323,14 @@ async fn every_quorum_signs_from_its_pool_and_a_second_key_goes_on_with_the_pair
         let entry = cluster.filled(&quorum, 1).await.remove(0);
         let signed = cluster.withdrawal(nonce, FINNEY);
         let approval = cluster.approve_ecdsa(&signed, &policy);
-        cluster
-            .withdraw_with(&quorum, &signed, &approval, &entry)
-            .await
-            .unwrap();
+        cluster.withdraw_with(&quorum, &signed, &approval, &entry).await.unwrap();
         let gone = || (!cluster.entries(&quorum).contains(&entry)).then_some(());
         cluster.until(gone).await;
     }
     let before = cluster.pair_names(0);
     assert_eq!(before.len(), 2);
     let states = cluster.engine(0).status().pairs;
-    assert!(
-        states
-            .iter()
-            .all(|pair| pair.status == "active" && pair.generation == 1)
-    );
+    assert!(states.iter().all(|pair| pair.status == "active" && pair.generation == 1));
     cluster.generate("second", "ecdsa").await;
     assert_eq!(cluster.pair_names(0), before);
     // A restart keeps the pairs and starts with empty pools, which fill again.
@@ -363,10 +342,7 @@ async fn every_quorum_signs_from_its_pool_and_a_second_key_goes_on_with_the_pair
 #[tokio::test]
 async fn a_key_generation_waits_for_the_setups_of_the_one_before_it() {
     let mut cluster = Cluster::new().await;
-    let start = |name: &str| v1::StartDkg {
-        nodes: vec![1, 2, 3],
-        ..Cluster::order(name, "ecdsa")
-    };
+    let start = |name: &str| v1::StartDkg { nodes: vec![1, 2, 3], ..Cluster::order(name, "ecdsa") };
     let (first, second) = (start("first"), start("second"));
     for node in [0, 1] {
         let begun = cluster.call(node, Call::StartDkg(first.clone())).await;

@@ -66,18 +66,11 @@ impl Cluster {
         names: &[&str],
     ) -> Result<v1::Exported, Failure> {
         let sign = |name: &&str| {
-            let statement = Statement::Export(Export {
-                common: self.common(name, 9),
-                matter: order.clone(),
-            });
-            SignedStatement::sign(&statement, &key(name))
-                .unwrap()
-                .encode()
-                .into()
+            let statement =
+                Statement::Export(Export { common: self.common(name, 9), matter: order.clone() });
+            SignedStatement::sign(&statement, &key(name)).unwrap().encode().into()
         };
-        let call = v1::Export {
-            statements: names.iter().map(sign).collect(),
-        };
+        let call = v1::Export { statements: names.iter().map(sign).collect() };
         match self.call(node, Call::Export(call)).await? {
             Answer::Exported(given) => Ok(given),
             other => panic!("{other:?}"),
@@ -100,24 +93,16 @@ async fn nobody_without_all_consents_gets_a_share() {
     // The policy in force lets nobody export.
     let refused = cluster.give(0, &order, &BOTH).await.unwrap_err();
     assert_eq!(refused.code(), FailureCode::NotAuthorised);
-    assert!(
-        refused.message.contains("no key is ever exported"),
-        "{refused:?}"
-    );
+    assert!(refused.message.contains("no key is ever exported"), "{refused:?}");
 
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
-    let policy = cluster
-        .document(&[WALLET_RULES])
-        .replace("[governance]\n", EXPORTS);
+    let policy = cluster.document(&[WALLET_RULES]).replace("[governance]\n", EXPORTS);
     cluster.install(&policy, &BOTH).await;
     let order = cluster.export_order("hot", recovery().public());
     // The default: this node's operators have never allowed it.
     let refused = cluster.give(0, &order, &BOTH).await.unwrap_err();
-    assert!(
-        refused.message.contains("names no operators"),
-        "{refused:?}"
-    );
+    assert!(refused.message.contains("names no operators"), "{refused:?}");
     for node in 0..2 {
         cluster.name_operators(node).await;
     }
@@ -147,10 +132,7 @@ async fn nobody_without_all_consents_gets_a_share() {
     cluster.keep_apart();
     let stop = cluster.freeze("erin", 5);
     cluster.call(0, Call::Order(stop)).await.unwrap();
-    assert_eq!(
-        code(cluster.give(0, &order, &BOTH).await),
-        FailureCode::Frozen
-    );
+    assert_eq!(code(cluster.give(0, &order, &BOTH).await), FailureCode::Frozen);
     cluster.advance(MINUTE);
     let go = cluster.unfreeze(&BOTH, 6);
     cluster.call(0, Call::Order(go)).await.unwrap();
@@ -159,11 +141,7 @@ async fn nobody_without_all_consents_gets_a_share() {
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
     cluster.give(0, &order, &BOTH).await.unwrap();
     let recorded = cluster.recorded(0).await;
-    assert!(
-        recorded
-            .iter()
-            .any(|it| it.text("event") == Some("exported"))
-    );
+    assert!(recorded.iter().any(|it| it.text("event") == Some("exported")));
     // Not without an entry in the audit log.
     cluster.engine(0).recorder().close().await;
     let refused = cluster.give(0, &order, &BOTH).await;
@@ -174,9 +152,7 @@ async fn nobody_without_all_consents_gets_a_share() {
 async fn what_the_nodes_give_opens_to_the_key_and_they_sign_no_more() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
-    let policy = cluster
-        .document(&[WALLET_RULES])
-        .replace("[governance]\n", EXPORTS);
+    let policy = cluster.document(&[WALLET_RULES]).replace("[governance]\n", EXPORTS);
     cluster.install(&policy, &BOTH).await;
     let key = recovery();
     let order = cluster.export_order("hot", key.public());
@@ -205,19 +181,13 @@ async fn what_the_nodes_give_opens_to_the_key_and_they_sign_no_more() {
     };
     let culprit = cluster.engine(1).node();
     assert_eq!((got, refused.len()), (1, 1));
-    assert_eq!(
-        (refused[0].node, refused[0].why),
-        (Some(culprit), GiftFault::WrongShare)
-    );
+    assert_eq!((refused[0].node, refused[0].why), (Some(culprit), GiftFault::WrongShare));
 
     // Both are marked for good; asked again, they give the same share again.
     for node in 0..2 {
         cluster.restart(node).await;
         assert_eq!(cluster.engine(node).status().keys[0].state, "exported");
-        assert_eq!(
-            code(cluster.prepare(node, "hot", 1).await),
-            FailureCode::Denied
-        );
+        assert_eq!(code(cluster.prepare(node, "hot", 1).await), FailureCode::Denied);
         let again = cluster.give(node, &order, &BOTH).await.unwrap();
         let again = [again.sealed.to_vec(), gifts[1 - node].clone()];
         assert!(open(&again, &key, &reason, package).is_ok());

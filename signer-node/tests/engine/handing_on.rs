@@ -13,10 +13,7 @@ const DAY: u64 = 24 * HOUR;
 
 /// All records of a node with its testimony.
 async fn records(cluster: &Cluster, node: usize) -> v1::Records {
-    match cluster
-        .call(node, Call::RecordsQuery(v1::RecordsQuery::default()))
-        .await
-    {
+    match cluster.call(node, Call::RecordsQuery(v1::RecordsQuery::default())).await {
         Ok(Answer::Records(records)) => records,
         other => panic!("{other:?}"),
     }
@@ -83,10 +80,7 @@ async fn until(cluster: &Cluster, mut done: impl FnMut(&Cluster) -> bool) -> boo
         }
         let found = patiently(|| done(cluster).then_some(()));
         let soon = core::time::Duration::from_millis(200);
-        if tokio::time::timeout(soon, found)
-            .await
-            .is_ok_and(|found| found.is_some())
-        {
+        if tokio::time::timeout(soon, found).await.is_ok_and(|found| found.is_some()) {
             return true;
         }
     }
@@ -115,11 +109,7 @@ async fn nodes_tell_each_other_in_their_own_sessions() {
     cluster.advance(30 * DAY);
     assert!(cluster.open(2).unwrap().status().freeze.unwrap().frozen);
     cluster.start(2).await.unwrap();
-    assert!(
-        until(&cluster, |cluster| !frozen(cluster, 1)
-            && !frozen(cluster, 2))
-        .await
-    );
+    assert!(until(&cluster, |cluster| !frozen(cluster, 1) && !frozen(cluster, 2)).await);
     let all = |node: usize| cluster.engine(node).status().records;
     assert_eq!(all(0), all(2));
 }
@@ -136,23 +126,16 @@ async fn a_suspended_approver_counts_no_more_at_a_node_and_after_a_restart() {
         suspended: "laptop".to_owned(),
     });
     let suspend = SignedStatement::sign(&suspend, &key("bob")).unwrap();
-    let order = v1::Order {
-        statements: vec![suspend.encode().into()],
-    };
+    let order = v1::Order { statements: vec![suspend.encode().into()] };
     cluster.call(0, Call::Order(order)).await.unwrap();
     for _ in 0..2 {
-        let refused = cluster
-            .sign(&[0, 1], &signed, core::slice::from_ref(&approval))
-            .await;
+        let refused = cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await;
         assert_eq!(code(refused), FailureCode::NotYet);
         assert_eq!(cluster.engine(0).status().suspended[0].person, "alice");
         cluster.restart(0).await;
     }
     let other = cluster.approve(&signed, &policy, "bob");
-    cluster
-        .sign(&[0, 1], &signed, &[approval, other])
-        .await
-        .unwrap();
+    cluster.sign(&[0, 1], &signed, &[approval, other]).await.unwrap();
 }
 
 #[tokio::test]
@@ -164,16 +147,8 @@ async fn a_suspension_that_arrives_after_it_has_expired_lifts_no_freeze() {
         holder: "alice".to_owned(),
         suspended: "laptop".to_owned(),
     });
-    let statements = vec![
-        SignedStatement::sign(&suspend, &key("bob"))
-            .unwrap()
-            .encode()
-            .into(),
-    ];
-    cluster
-        .call(2, Call::Order(v1::Order { statements }))
-        .await
-        .unwrap();
+    let statements = vec![SignedStatement::sign(&suspend, &key("bob")).unwrap().encode().into()];
+    cluster.call(2, Call::Order(v1::Order { statements })).await.unwrap();
     cluster.advance(40 * DAY);
     let freeze = Call::Order(cluster.freeze("alice", 1));
     cluster.call(0, freeze).await.unwrap();
@@ -216,10 +191,7 @@ async fn an_operator_hands_in_what_the_coordinator_keeps_back() {
     };
     let freeze = freeze.encode_to_vec();
     let open = hand_in(&cluster, 2, host::JUDGED, &freeze, 0o644).await;
-    assert!(
-        open.starts_with("refused") && open.contains("chmod 600"),
-        "{open}"
-    );
+    assert!(open.starts_with("refused") && open.contains("chmod 600"), "{open}");
     let junk = hand_in(&cluster, 2, host::JUDGED, b"not a record", 0o600).await;
     assert!(junk.starts_with("refused: no file with records"), "{junk}");
     assert!(!cluster.engine(2).status().freeze.unwrap().frozen);
@@ -242,8 +214,7 @@ async fn kept_records_count_after_restored_nodes_have_said_that_they_know_nothin
     cluster.keep_apart();
     let of_two = async |cluster: &Cluster| {
         let mut both = records(cluster, 0).await;
-        both.testimonies
-            .extend(records(cluster, 1).await.testimonies);
+        both.testimonies.extend(records(cluster, 1).await.testimonies);
         both
     };
     let kept = of_two(&cluster).await;

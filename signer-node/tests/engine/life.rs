@@ -18,10 +18,7 @@ async fn a_payment_is_signed_by_any_two_nodes() {
         cluster.sign(&quorum, &signed, &[approval]).await.unwrap();
     }
     let status = cluster.engine(0).status();
-    assert_eq!(
-        (status.ledger_entries, status.index, status.keys.len()),
-        (2, 1, 1)
-    );
+    assert_eq!((status.ledger_entries, status.index, status.keys.len()), (2, 1, 1));
 }
 
 #[tokio::test]
@@ -36,16 +33,11 @@ async fn many_payments_side_by_side_are_each_signed_once() {
         })
         .collect();
     let begun = std::time::Instant::now();
-    let all = payments
-        .iter()
-        .map(|(signed, approval)| cluster.sign(&[0, 1], signed, approval));
+    let all = payments.iter().map(|(signed, approval)| cluster.sign(&[0, 1], signed, approval));
     for outcome in futures_util::future::join_all(all).await {
         outcome.unwrap();
     }
-    println!(
-        "100 signatures by two nodes, side by side: {:?}",
-        begun.elapsed()
-    );
+    println!("100 signatures by two nodes, side by side: {:?}", begun.elapsed());
     assert_eq!(cluster.engine(0).status().ledger_entries, 100);
     assert_eq!(cluster.engine(1).status().ledger_entries, 100);
 }
@@ -56,14 +48,8 @@ async fn a_restarted_node_keeps_keys_policy_and_ledger() {
     let policy = cluster.document(&[WALLET_RULES]);
     let signed = cluster.pay(SOL / 10, 1);
     let approval = cluster.approve(&signed, &policy, "alice");
-    cluster
-        .sign(&[0, 1], &signed, core::slice::from_ref(&approval))
-        .await
-        .unwrap();
-    let status = |cluster: &Cluster| v1::NodeStatus {
-        free_bytes: 0,
-        ..cluster.engine(0).status()
-    };
+    cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await.unwrap();
+    let status = |cluster: &Cluster| v1::NodeStatus { free_bytes: 0, ..cluster.engine(0).status() };
     let before = status(&cluster);
     for node in 0..3 {
         cluster.restart(node).await;
@@ -81,10 +67,8 @@ async fn a_large_payment_waits_for_people_and_time() {
     let cluster = Cluster::ready().await;
     let policy = cluster.document(&[WALLET_RULES]);
     let signed = cluster.pay(3 * SOL / 2, 1);
-    let both = [
-        cluster.approve(&signed, &policy, "alice"),
-        cluster.approve(&signed, &policy, "bob"),
-    ];
+    let both =
+        [cluster.approve(&signed, &policy, "alice"), cluster.approve(&signed, &policy, "bob")];
     let mut receipts = Vec::new();
     for node in 0..2 {
         receipts.push(cluster.announce(node, &signed).await.unwrap());
@@ -94,10 +78,7 @@ async fn a_large_payment_waits_for_people_and_time() {
     let single = cluster.sign(&[0, 1], &signed, &both[..1]).await;
     assert_eq!(code(single), FailureCode::NotYet);
     cluster.advance(29 * MINUTE);
-    assert_eq!(
-        code(cluster.sign(&[0, 1], &signed, &both).await),
-        FailureCode::NotYet
-    );
+    assert_eq!(code(cluster.sign(&[0, 1], &signed, &both).await), FailureCode::NotYet);
     cluster.advance(2 * MINUTE);
     cluster.sign(&[0, 1], &signed, &both).await.unwrap();
     // Node 3 was away: the receipts of two nodes stand in for its own, one does not.
@@ -105,10 +86,7 @@ async fn a_large_payment_waits_for_people_and_time() {
     assert_eq!(code(cluster.share(2, &request).await), FailureCode::NotYet);
     request.receipts = vec![receipts[0].clone().into(), receipts[0].clone().into()];
     assert_eq!(code(cluster.share(2, &request).await), FailureCode::NotYet);
-    request.receipts = receipts
-        .iter()
-        .map(|receipt| receipt.clone().into())
-        .collect();
+    request.receipts = receipts.iter().map(|receipt| receipt.clone().into()).collect();
     cluster.share(2, &request).await.unwrap();
 }
 
@@ -126,36 +104,21 @@ async fn announcing_again_gives_the_same_receipt_and_withdrawing_ends_it() {
     let mut other = signed.intent().clone();
     other.note = "other".to_owned();
     let other = policy::intent::SignedIntent::sign(other, &key("svc:payout")).unwrap();
-    assert_eq!(
-        code(cluster.announce(0, &other).await),
-        FailureCode::Conflict
-    );
-    let withdraw = v1::Withdraw {
-        intent_digest: signed.digest().to_vec().into(),
-        reason: String::new(),
-    };
-    cluster
-        .call(0, Call::Withdraw(withdraw.clone()))
-        .await
-        .unwrap();
+    assert_eq!(code(cluster.announce(0, &other).await), FailureCode::Conflict);
+    let withdraw =
+        v1::Withdraw { intent_digest: signed.digest().to_vec().into(), reason: String::new() };
+    cluster.call(0, Call::Withdraw(withdraw.clone())).await.unwrap();
     cluster.restart(0).await;
     let approval = cluster.approve(&signed, &policy, "alice");
     assert_eq!(
-        code(
-            cluster
-                .sign(&[0, 1], &signed, core::slice::from_ref(&approval))
-                .await
-        ),
+        code(cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await),
         FailureCode::Denied
     );
     // After a share may have left, nothing can be withdrawn.
     cluster.announce(1, &signed).await.unwrap();
     let request = cluster.request(&[1, 2], &signed, &[approval]).await;
     cluster.share(1, &request).await.unwrap();
-    assert_eq!(
-        code(cluster.call(1, Call::Withdraw(withdraw)).await),
-        FailureCode::Conflict
-    );
+    assert_eq!(code(cluster.call(1, Call::Withdraw(withdraw)).await), FailureCode::Conflict);
 }
 
 #[tokio::test]
@@ -169,10 +132,7 @@ async fn a96_an_idempotency_key_counts_though_nothing_was_announced() {
     cluster.restart(0).await;
     let second = cluster.sign(&[0, 1], &other, &other_votes).await;
     assert_eq!(code(second), FailureCode::Conflict);
-    assert_eq!(
-        code(cluster.announce(0, &other).await),
-        FailureCode::Conflict
-    );
+    assert_eq!(code(cluster.announce(0, &other).await), FailureCode::Conflict);
     // The first one still is what it was, by another quorum too.
     cluster.sign(&[0, 2], &one, &votes).await.unwrap();
 }
@@ -190,37 +150,21 @@ async fn one_person_stops_everything_and_a_quorum_resumes_it() {
     };
     assert!(state.frozen && state.by == "alice");
     assert_eq!(
-        code(
-            cluster
-                .sign(&[0, 1], &signed, core::slice::from_ref(&approval))
-                .await
-        ),
+        code(cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await),
         FailureCode::Frozen
     );
     cluster.restart(0).await;
     assert_eq!(
-        code(
-            cluster
-                .sign(&[0, 1], &signed, core::slice::from_ref(&approval))
-                .await
-        ),
+        code(cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await),
         FailureCode::Frozen
     );
     cluster.advance(1_000);
     assert_eq!(
-        code(
-            cluster
-                .call(0, Call::Order(cluster.unfreeze(&["erin"], 2)))
-                .await
-        ),
+        code(cluster.call(0, Call::Order(cluster.unfreeze(&["erin"], 2))).await),
         FailureCode::NotAuthorised
     );
     assert_eq!(
-        code(
-            cluster
-                .call(0, Call::Order(cluster.unfreeze(&["alice", "bob"], 2)))
-                .await
-        ),
+        code(cluster.call(0, Call::Order(cluster.unfreeze(&["alice", "bob"], 2))).await),
         FailureCode::NotAuthorised
     );
     let resume = cluster.unfreeze(&["erin", "frank"], 2);
@@ -245,10 +189,7 @@ async fn a_rejection_denies() {
         cluster.approve(&signed, &policy, "alice"),
         cluster.vote(&signed, &policy, "bob", "bob", Decision::Reject),
     ];
-    assert_eq!(
-        code(cluster.sign(&[0, 1], &signed, &votes).await),
-        FailureCode::Denied
-    );
+    assert_eq!(code(cluster.sign(&[0, 1], &signed, &votes).await), FailureCode::Denied);
 }
 
 #[tokio::test]
@@ -258,10 +199,7 @@ async fn a_node_that_missed_the_certificate_finishes_later() {
     cluster.forbid(2, "sharings", "1");
     let order = Cluster::order("hot", "ed25519");
     for node in 0..3 {
-        cluster
-            .call(node, Call::StartDkg(order.clone()))
-            .await
-            .unwrap();
+        cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
     }
     let own = |node: usize, cluster: &Cluster| {
         let keys = cluster.engine(node).status().keys;
@@ -279,23 +217,17 @@ async fn a_node_that_missed_the_certificate_finishes_later() {
     cluster.allow(2);
     cluster.start(2).await.unwrap();
     // A certificate with a part missing, or with one changed, makes nothing active.
-    let incomplete = v1::DkgCertificate {
-        request_id: order.request_id.clone(),
-        parts: parts[..1].to_vec(),
-    };
+    let incomplete =
+        v1::DkgCertificate { request_id: order.request_id.clone(), parts: parts[..1].to_vec() };
     assert_eq!(cluster.engine(2).status().keys[0].state, "pending");
     assert_eq!(
         code(cluster.call(2, Call::DkgCertificate(incomplete)).await),
         FailureCode::Malformed
     );
-    let certificate = v1::DkgCertificate {
-        request_id: order.request_id.clone(),
-        parts,
-    };
+    let certificate = v1::DkgCertificate { request_id: order.request_id.clone(), parts };
     for node in 0..3 {
-        let Ok(Answer::DkgProgress(done)) = cluster
-            .call(node, Call::DkgCertificate(certificate.clone()))
-            .await
+        let Ok(Answer::DkgProgress(done)) =
+            cluster.call(node, Call::DkgCertificate(certificate.clone())).await
         else {
             panic!("not done")
         };
@@ -317,18 +249,12 @@ async fn a_silent_node_ends_a_key_generation_without_blame() {
     let cluster = Cluster::new().await;
     let order = Cluster::order("hot", "ed25519");
     for node in 0..2 {
-        cluster
-            .call(node, Call::StartDkg(order.clone()))
-            .await
-            .unwrap();
+        cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
     }
     // Let the two who are there say what they have to say.
     let other = cluster.id(1);
     let heard = patiently(|| {
-        cluster
-            .engine(0)
-            .peer_version(&other)
-            .filter(|it| *it > proto::versions::GREETING)
+        cluster.engine(0).peer_version(&other).filter(|it| *it > proto::versions::GREETING)
     });
     heard.await.expect("they have a session");
     tokio::time::sleep(std::time::Duration::from_millis(500)).await;
@@ -393,11 +319,7 @@ async fn calls_that_make_no_sense_are_refused() {
         }),
         Call::Withdraw(v1::Withdraw::default()),
     ] {
-        assert_eq!(
-            code(cluster.call(0, call.clone()).await),
-            FailureCode::Malformed,
-            "{call:?}"
-        );
+        assert_eq!(code(cluster.call(0, call.clone()).await), FailureCode::Malformed, "{call:?}");
     }
     assert_eq!(
         code(cluster.call(0, order(|order| order.threshold = 1)).await),
@@ -464,10 +386,7 @@ async fn a_node_with_another_threshold_is_named_at_once_and_not_accused() {
     let mut order = Cluster::order("odd", "ed25519");
     for (node, threshold) in [(0, 2), (2, 3)] {
         order.threshold = threshold;
-        cluster
-            .call(node, Call::StartDkg(order.clone()))
-            .await
-            .unwrap();
+        cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
     }
     for (node, other) in [(0, "node 3"), (2, "node 1")] {
         let said = || {

@@ -29,11 +29,7 @@ limits = [{ scope = "wallet", window = "24h", asset = "native", max = "300000000
 "#;
 
 fn meter() -> v1::Meter {
-    v1::Meter {
-        scope: SCOPE.to_owned(),
-        window_ms: 24 * HOUR,
-        requests: false,
-    }
+    v1::Meter { scope: SCOPE.to_owned(), window_ms: 24 * HOUR, requests: false }
 }
 
 /// So much of a payment, fee included, divided by so many.
@@ -89,9 +85,7 @@ impl Cluster {
             key: Some(v1::KeyRecord {
                 name: "hot".to_owned(),
                 package: key.encode().into(),
-                confirmations: confirmations
-                    .filter(|one| !one.signature.is_empty())
-                    .collect(),
+                confirmations: confirmations.filter(|one| !one.signature.is_empty()).collect(),
             }),
             ..v1::Announce::default()
         };
@@ -157,9 +151,7 @@ impl Cluster {
 
     /// What a node has booked within the last day.
     async fn booked(&self, node: usize) -> Part {
-        let call = v1::RoomQuery {
-            meters: vec![meter()],
-        };
+        let call = v1::RoomQuery { meters: vec![meter()] };
         match self.call(node, Call::RoomQuery(call)).await {
             Ok(Answer::Booked(booked)) => {
                 booked.meters[0].sums.iter().fold(Part::ZERO, |all, sum| {
@@ -176,29 +168,20 @@ async fn a_whole_limit_passes_in_one_payment_and_nothing_after_it() {
     let mut cluster = Cluster::limited(3, 3).await;
     let whole = LIMIT - FEE;
     let signed = cluster.pay(whole, 1);
-    assert_eq!(
-        code(cluster.sign(&[0, 1], &signed, &[]).await),
-        FailureCode::Limit
-    );
+    assert_eq!(code(cluster.sign(&[0, 1], &signed, &[]).await), FailureCode::Limit);
     let vouchers = cluster.vouchers(&[0, 1, 2], &signed, share(whole, 3)).await;
     // A node that comes back between its word and its share still has it booked.
     cluster.restart(1).await;
     assert_eq!(cluster.booked(1).await, share(whole, 3));
     for node in [0, 1] {
-        cluster
-            .share_with(node, &[0, 1], &signed, &vouchers)
-            .await
-            .unwrap();
+        cluster.share_with(node, &[0, 1], &signed, &vouchers).await.unwrap();
     }
     for node in 0..3 {
         assert_eq!(cluster.booked(node).await, share(whole, 3));
     }
     for (salt, quorum) in [(2, [0, 1]), (3, [1, 2]), (4, [0, 2])] {
         let next = cluster.pay(1, salt);
-        assert_eq!(
-            code(cluster.sign(&quorum, &next, &[]).await),
-            FailureCode::Limit
-        );
+        assert_eq!(code(cluster.sign(&quorum, &next, &[]).await), FailureCode::Limit);
     }
     cluster.advance(25 * HOUR);
     let next = cluster.pay(SOL, 5);
@@ -246,12 +229,8 @@ async fn vouchers_that_are_not_what_they_should_be_are_refused_by_name() {
     assert_eq!(refused.code(), FailureCode::Stale);
     assert!(refused.message.contains("node 2"), "{}", refused.message);
     // Another clock is ahead by more than clocks may differ.
-    cluster.clocks[1]
-        .wall
-        .fetch_add(6 * MINUTE, std::sync::atomic::Ordering::SeqCst);
-    cluster.clocks[1]
-        .boot
-        .fetch_add(6 * MINUTE, std::sync::atomic::Ordering::SeqCst);
+    cluster.clocks[1].wall.fetch_add(6 * MINUTE, std::sync::atomic::Ordering::SeqCst);
+    cluster.clocks[1].boot.fetch_add(6 * MINUTE, std::sync::atomic::Ordering::SeqCst);
     let ahead = cluster.vouch(1, &signed, part).await.unwrap();
     assert_eq!(code(ask(ahead).await), FailureCode::Stale);
 }
@@ -264,20 +243,11 @@ async fn a_node_that_keeps_no_limits_vouches_for_nothing_and_signs_what_others_h
     cluster.install(&policy, &["erin", "frank"]).await;
     let signed = cluster.pay(SOL, 1);
     let half = share(SOL, 2);
-    assert_eq!(
-        code(cluster.vouch(2, &signed, half).await),
-        FailureCode::Limit
-    );
-    assert_eq!(
-        code(cluster.sign(&[1, 2], &signed, &[]).await),
-        FailureCode::Limit
-    );
+    assert_eq!(code(cluster.vouch(2, &signed, half).await), FailureCode::Limit);
+    assert_eq!(code(cluster.sign(&[1, 2], &signed, &[]).await), FailureCode::Limit);
     let vouchers = cluster.vouchers(&[0, 1], &signed, half).await;
     for node in [1, 2] {
-        cluster
-            .share_with(node, &[1, 2], &signed, &vouchers)
-            .await
-            .unwrap();
+        cluster.share_with(node, &[1, 2], &signed, &vouchers).await.unwrap();
     }
     assert_eq!(cluster.booked(2).await, Part::ZERO);
 }
@@ -287,14 +257,9 @@ async fn a_node_without_a_share_of_the_key_makes_up_the_rest_of_a_limit() {
     let cluster = Cluster::limited(4, 2).await;
     let whole = LIMIT - FEE;
     let signed = cluster.pay(whole, 1);
-    let vouchers = cluster
-        .vouchers(&[0, 1, 2, 3], &signed, share(whole, 4))
-        .await;
+    let vouchers = cluster.vouchers(&[0, 1, 2, 3], &signed, share(whole, 4)).await;
     for node in [0, 1] {
-        cluster
-            .share_with(node, &[0, 1], &signed, &vouchers)
-            .await
-            .unwrap();
+        cluster.share_with(node, &[0, 1], &signed, &vouchers).await.unwrap();
     }
     assert_eq!(cluster.booked(3).await, share(whole, 4));
     // It believes nobody's record of a key that too few confirm.
@@ -343,9 +308,7 @@ async fn what_nobody_signed_is_given_back_with_the_waivers_of_all_members() {
         assert_eq!(cluster.give_back(node, &signed, &waivers).await, Ok(0));
         cluster.restart(node).await;
         assert_eq!(cluster.booked(node).await, Part::ZERO);
-        let refused = cluster
-            .share_with(node, &[0, 1, 2][..], &signed, &vouchers)
-            .await;
+        let refused = cluster.share_with(node, &[0, 1, 2][..], &signed, &vouchers).await;
         assert_eq!(code(refused), FailureCode::Denied);
     }
     // The same bytes under another name, and all of the limit.
@@ -354,10 +317,7 @@ async fn what_nobody_signed_is_given_back_with_the_waivers_of_all_members() {
     let again = SignedIntent::sign(intent, &key("svc:payout")).unwrap();
     let vouchers = cluster.vouchers(&[0, 1, 2], &again, share(whole, 3)).await;
     for node in [0, 2] {
-        cluster
-            .share_with(node, &[0, 2], &again, &vouchers)
-            .await
-            .unwrap();
+        cluster.share_with(node, &[0, 2], &again, &vouchers).await.unwrap();
     }
 }
 
@@ -381,10 +341,7 @@ async fn a_reshare_leaves_limits_alone_and_ends_old_vouchers() {
     }
     let signed = cluster.pay(SOL / 2, 4);
     let old = cluster.vouch(3, &signed, share(SOL / 2, 2)).await.unwrap();
-    let wish = Wish {
-        members: vec![2, 3],
-        ..Wish::refresh(&[0, 1, 2])
-    };
+    let wish = Wish { members: vec![2, 3], ..Wish::refresh(&[0, 1, 2]) };
     cluster.reshare("hot", &wish).await;
     assert!(cluster.asking().is_empty());
     assert_eq!(cluster.booked(2).await, share(SOL - FEE, 2));
@@ -394,10 +351,7 @@ async fn a_reshare_leaves_limits_alone_and_ends_old_vouchers() {
     let next = cluster.pay(SOL / 2 - FEE, 5);
     cluster.sign(&[2, 3], &next, &[]).await.unwrap();
     let next = cluster.pay(1, 6);
-    assert_eq!(
-        code(cluster.sign(&[2, 3], &next, &[]).await),
-        FailureCode::Limit
-    );
+    assert_eq!(code(cluster.sign(&[2, 3], &next, &[]).await), FailureCode::Limit);
 }
 
 #[tokio::test]
@@ -422,10 +376,7 @@ async fn who_shows_a_record_of_a_key_cannot_name_others_as_its_members() {
     let mut package = cluster.keys["hot"].encode();
     for (member, other) in [(0, 2), (1, 3)] {
         let [member, other] = [member, other].map(|node| *cluster.engine(node).node().as_bytes());
-        let at = package
-            .windows(32)
-            .position(|bytes| bytes == member)
-            .unwrap();
+        let at = package.windows(32).position(|bytes| bytes == member).unwrap();
         package[at..at + 32].copy_from_slice(&other);
     }
     let package = PublicKeyPackage::decode(&package).unwrap();
@@ -462,15 +413,9 @@ async fn a_node_waives_nothing_that_nobody_of_the_cluster_asked_for() {
     let cluster = Cluster::limited(3, 3).await;
     let intent = cluster.pay(SOL, 1).intent().clone();
     let forged = SignedIntent::sign(intent.clone(), &key("svc:unknown")).unwrap();
-    assert_eq!(
-        code(cluster.waive(0, &forged).await),
-        FailureCode::NotAuthorised
-    );
+    assert_eq!(code(cluster.waive(0, &forged).await), FailureCode::NotAuthorised);
     // A node that came back from a backup could not tell that it had waived this.
-    let ahead = Intent {
-        created_ms: cluster.now() + MINUTE,
-        ..intent
-    };
+    let ahead = Intent { created_ms: cluster.now() + MINUTE, ..intent };
     let ahead = SignedIntent::sign(ahead, &key("svc:payout")).unwrap();
     assert_eq!(code(cluster.waive(0, &ahead).await), FailureCode::NotYet);
     cluster.advance(MINUTE);
@@ -484,10 +429,7 @@ async fn nodes_that_come_to_a_cluster_in_use_have_no_room_before_a_window_has_pa
     let mut cluster = cluster.with_limit().await;
     for _ in 0..2 {
         let early = cluster.pay(1, 1);
-        assert_eq!(
-            code(cluster.sign(&[0, 1], &early, &[]).await),
-            FailureCode::Limit
-        );
+        assert_eq!(code(cluster.sign(&[0, 1], &early, &[]).await), FailureCode::Limit);
         cluster.restart(0).await;
         cluster.advance(12 * HOUR);
     }

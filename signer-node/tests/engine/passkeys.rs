@@ -17,10 +17,7 @@ async fn a95_nodes_count_a_passkeys_approval_and_no_other_answer_of_it() {
     let pairs = |key: CredentialKey| key.toml_pairs().join("\n");
     let plain = CredentialKey::Ed25519(key("alice").verifying_key().to_bytes());
     let policy = cluster
-        .document(&[
-            WALLET_RULES,
-            "[[group]]\nid = \"treasury\"\nsynced_passkeys = false\n",
-        ])
+        .document(&[WALLET_RULES, "[[group]]\nid = \"treasury\"\nsynced_passkeys = false\n"])
         .replace(&pairs(plain), &pairs(phone.passkey().into()));
     cluster.install(&policy, &["erin", "frank"]).await;
     cluster.restart(0).await;
@@ -39,22 +36,10 @@ async fn a95_nodes_count_a_passkeys_approval_and_no_other_answer_of_it() {
     };
     let another = cluster.approve(&cluster.pay(SOL / 20, 2), &policy, "alice");
     for (answer, why) in [
-        (
-            phone.assert(&signed_hash(another.body()), 0),
-            "another challenge",
-        ),
-        (
-            device(1, rp_id, "https://clone.pay.example.org").assert(&challenge, 0),
-            "at an origin",
-        ),
-        (
-            device(1, "example.org", origin).assert(&challenge, 0),
-            "another rp_id",
-        ),
-        (
-            device(2, rp_id, origin).assert(&challenge, 0),
-            "does not verify",
-        ),
+        (phone.assert(&signed_hash(another.body()), 0), "another challenge"),
+        (device(1, rp_id, "https://clone.pay.example.org").assert(&challenge, 0), "at an origin"),
+        (device(1, "example.org", origin).assert(&challenge, 0), "another rp_id"),
+        (device(2, rp_id, origin).assert(&challenge, 0), "does not verify"),
         (flagged(0x04), "nobody was present"),
         (flagged(0x01), "did not verify its user"),
         (flagged(0x1d), "no synced passkey"),
@@ -66,8 +51,5 @@ async fn a95_nodes_count_a_passkeys_approval_and_no_other_answer_of_it() {
             assert!(said.contains(why), "node {node}: {said}");
         }
     }
-    cluster
-        .sign(&[0, 1], &payment, &approval(&good))
-        .await
-        .unwrap();
+    cluster.sign(&[0, 1], &payment, &approval(&good)).await.unwrap();
 }

@@ -44,15 +44,9 @@ impl Cluster {
     async fn cosign(&self) -> WitnessRefusal {
         let mut held = String::new();
         for _ in 0..2 {
-            let call = WitnessCall {
-                publish: true,
-                held: vec![held],
-                ..WitnessCall::default()
-            };
-            let call = WitnessCall {
-                offers: self.ask(0, call).await.offers,
-                ..WitnessCall::default()
-            };
+            let call = WitnessCall { publish: true, held: vec![held], ..WitnessCall::default() };
+            let call =
+                WitnessCall { offers: self.ask(0, call).await.offers, ..WitnessCall::default() };
             let verdict = self.ask(1, call).await.verdicts.remove(0);
             if verdict.refusal() != WitnessRefusal::Stale {
                 return verdict.refusal();
@@ -100,9 +94,7 @@ async fn a_share_is_attested_and_refusals_are_folded() {
 
     let entries = cluster.recorded(0).await;
     let of = |kind: Kind| Vec::from_iter(entries.iter().filter(move |entry| entry.kind == kind));
-    let [share] = of(Kind::SHARE)[..] else {
-        panic!("{entries:?}")
-    };
+    let [share] = of(Kind::SHARE)[..] else { panic!("{entries:?}") };
     assert_eq!(share.request, Some(signed.digest()));
     assert_eq!(share.actor.as_deref(), Some("svc:payout"));
     let hash = PolicyHash::of(policy.as_bytes()).to_string();
@@ -123,41 +115,20 @@ async fn a_share_is_attested_and_refusals_are_folded() {
         entry.text("call") == Some("sign") && entry.details.contains_key("reasons")
     };
     let refusals = Vec::from_iter(of(Kind::VERDICT).into_iter().filter(is_waiting));
-    let [first, rest @ ..] = &refusals[..] else {
-        panic!("{entries:?}")
-    };
+    let [first, rest @ ..] = &refusals[..] else { panic!("{entries:?}") };
     assert_eq!(first.request, Some(signed.digest()));
     assert!(first.details["reasons"].to_string().contains("treasury"));
-    let times = |entry: &&Entry| {
-        entry
-            .details
-            .get("repeats")
-            .map_or(1, |n| n.as_u64().unwrap())
-    };
+    let times = |entry: &&Entry| entry.details.get("repeats").map_or(1, |n| n.as_u64().unwrap());
     assert_eq!(rest.iter().map(times).sum::<u64>(), 19);
     assert!(rest.len() <= 3, "a minute may end in between: {rest:?}");
 
-    assert_eq!(
-        of(Kind::POLICY)[0].details["people"],
-        json!(["erin", "frank"])
-    );
+    assert_eq!(of(Kind::POLICY)[0].details["people"], json!(["erin", "frank"]));
     assert_eq!(of(Kind::BACKUP)[0].details["keys"], json!(["hot"]));
     assert_eq!(of(Kind::STOP).len(), 1);
-    let [before, after] = of(Kind::START)[..] else {
-        panic!("{entries:?}")
-    };
-    assert_eq!(
-        before.details["configuration"],
-        after.details["configuration"]
-    );
-    assert_eq!(
-        [&before.details["new_log"], &after.details["new_log"]],
-        [true, false]
-    );
-    assert_eq!(
-        cluster.events(0, Kind::CEREMONY).await,
-        ["key-start", "key-active"]
-    );
+    let [before, after] = of(Kind::START)[..] else { panic!("{entries:?}") };
+    assert_eq!(before.details["configuration"], after.details["configuration"]);
+    assert_eq!([&before.details["new_log"], &after.details["new_log"]], [true, false]);
+    assert_eq!(cluster.events(0, Kind::CEREMONY).await, ["key-start", "key-active"]);
 }
 
 #[tokio::test]
@@ -238,9 +209,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     assert!(writable.is_some());
     assert!(engine.status().can_sign());
     cluster.advance(1_000);
-    order(cluster.unfreeze(&["erin", "frank"], 2))
-        .await
-        .unwrap();
+    order(cluster.unfreeze(&["erin", "frank"], 2)).await.unwrap();
     cluster.sign(&[0, 1], &signed, &approval).await.unwrap();
     engine.recorder().flush().await.unwrap();
     let reader = audit::Reader::open(&folder).unwrap();
@@ -377,10 +346,7 @@ async fn an_edited_or_cut_log_stops_the_start() {
     let size = audit::Reader::open(&folder).unwrap().size();
     let bundle = folder.join(format!("tile/entries/000.p/{size}"));
     let bytes = fs::read(&bundle).unwrap();
-    let at = bytes
-        .windows(7)
-        .position(|word| word == b"genuine")
-        .unwrap();
+    let at = bytes.windows(7).position(|word| word == b"genuine").unwrap();
     let mut edited = bytes.clone();
     edited[at] = b'G';
     for spoilt in [&edited[..], &bytes[..at]] {

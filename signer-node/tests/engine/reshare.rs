@@ -48,10 +48,7 @@ impl Wish {
 }
 
 fn numbers(nodes: &[usize]) -> BTreeSet<u16> {
-    nodes
-        .iter()
-        .map(|node| u16::try_from(node + 1).unwrap())
-        .collect()
+    nodes.iter().map(|node| u16::try_from(node + 1).unwrap()).collect()
 }
 
 impl Cluster {
@@ -74,14 +71,9 @@ impl Cluster {
         };
         let plan = draft.plan(&self.roster).unwrap();
         let sign = |person: &str| {
-            let statement = Statement::Reshare(Reshare {
-                common: self.common(person, 9),
-                plan: plan.clone(),
-            });
-            SignedStatement::sign(&statement, &key(person))
-                .unwrap()
-                .encode()
-                .into()
+            let statement =
+                Statement::Reshare(Reshare { common: self.common(person, 9), plan: plan.clone() });
+            SignedStatement::sign(&statement, &key(person)).unwrap().encode().into()
         };
         let statements = ["erin", "frank"].map(sign);
         let start = |name: &&str| {
@@ -107,9 +99,7 @@ impl Cluster {
 
     /// The public history of a key, as a node tells it.
     pub(crate) async fn chain(&self, node: usize, name: &str) -> v1::Chain {
-        let call = Call::ChainQuery(v1::ChainQuery {
-            key_id: self.key_id(name).to_vec().into(),
-        });
+        let call = Call::ChainQuery(v1::ChainQuery { key_id: self.key_id(name).to_vec().into() });
         match self.call(node, call).await {
             Ok(Answer::Chain(chain)) => chain,
             other => panic!("{other:?}"),
@@ -148,9 +138,7 @@ impl Cluster {
     pub(crate) fn key_state(&self, node: usize, name: &str) -> v1::KeyState {
         let id = self.key_id(name);
         let keys = self.engine(node).status().keys;
-        keys.into_iter()
-            .find(|key| *key.key_id == id)
-            .unwrap_or_default()
+        keys.into_iter().find(|key| *key.key_id == id).unwrap_or_default()
     }
 
     fn place(&self, node: usize, name: &str) -> (u32, u32) {
@@ -284,11 +272,7 @@ async fn a_refresh_keeps_the_key_and_every_quorum_signs_before_and_after_a_resta
     assert_eq!(cluster.engine(1).status().keys, before.keys);
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
     // A second one, dealt by two of the three.
-    let wish = Wish {
-        dealers: vec![0, 2],
-        attempt: 4,
-        ..Wish::refresh(&[0, 1, 2])
-    };
+    let wish = Wish { dealers: vec![0, 2], attempt: 4, ..Wish::refresh(&[0, 1, 2]) };
     let newer = cluster.reshare("hot", &wish).await;
     assert_eq!((newer.epoch().0, newer.attempt().0), (2, 4));
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
@@ -308,9 +292,7 @@ async fn two_of_three_become_three_of_five_and_the_node_that_is_gone_has_nothing
     };
     let new = cluster.reshare("hot", &wish).await;
     assert_eq!((new.params().threshold(), new.params().parties()), (3, 5));
-    cluster
-        .every_quorum_signs(&policy, &[0, 2, 3, 4, 5], 3)
-        .await;
+    cluster.every_quorum_signs(&policy, &[0, 2, 3, 4, 5], 3).await;
     // It comes back with its old share: nobody signs with it, and once it has seen the certificate it has no share at all.
     cluster.start(1).await.unwrap();
     let signed = cluster.pay(SOL / 100, 200);
@@ -324,10 +306,7 @@ async fn two_of_three_become_three_of_five_and_the_node_that_is_gone_has_nothing
     let answer = cluster.activate(1, "hot", &certificate).await.unwrap();
     assert_eq!((answer.stage.as_str(), answer.holds), ("active", false));
     assert_eq!(cluster.key_state(1, "hot").state, "left");
-    assert_eq!(
-        code(cluster.prepare(1, "hot", 1).await),
-        FailureCode::Denied
-    );
+    assert_eq!(code(cluster.prepare(1, "hot", 1).await), FailureCode::Denied);
     cluster.stop(1).await;
     let (contents, _) = cluster.steal(1);
     assert!(contents.sealed(&label).is_none(), "the old share is erased");
@@ -340,17 +319,9 @@ async fn two_of_three_become_three_of_five_and_the_node_that_is_gone_has_nothing
 async fn a_node_that_was_away_catches_up_over_several_epochs() {
     let (mut cluster, policy) = ready(4).await;
     cluster.stop(2).await;
-    let shrink = Wish {
-        dealers: vec![0, 1],
-        members: vec![0, 1, 3],
-        ..Wish::refresh(&[0, 1])
-    };
+    let shrink = Wish { dealers: vec![0, 1], members: vec![0, 1, 3], ..Wish::refresh(&[0, 1]) };
     cluster.reshare("hot", &shrink).await;
-    let again = Wish {
-        members: vec![0, 1, 3],
-        dealers: vec![1, 3],
-        ..Wish::refresh(&[0, 1, 3])
-    };
+    let again = Wish { members: vec![0, 1, 3], dealers: vec![1, 3], ..Wish::refresh(&[0, 1, 3]) };
     cluster.reshare("hot", &again).await;
     cluster.start(2).await.unwrap();
     let chain = cluster.chain(0, "hot").await;
@@ -362,11 +333,7 @@ async fn a_node_that_was_away_catches_up_over_several_epochs() {
     }
     assert_eq!(cluster.key_state(2, "hot").state, "left");
     // It is taken back in, and deals again later.
-    let back = Wish {
-        dealers: vec![0, 3],
-        members: vec![0, 2, 3],
-        ..Wish::refresh(&[0, 2, 3])
-    };
+    let back = Wish { dealers: vec![0, 3], members: vec![0, 2, 3], ..Wish::refresh(&[0, 2, 3]) };
     cluster.reshare("hot", &back).await;
     cluster.every_quorum_signs(&policy, &[0, 2, 3], 2).await;
     assert_eq!(cluster.key_state(1, "hot").state, "left");
@@ -377,23 +344,12 @@ async fn a_lost_share_is_said_and_mended_by_the_others() {
     let (mut cluster, policy) = ready(3).await;
     // Node 2 takes part up to the end, and its prepared share is lost with a certificate that it never helped to make: it was away.
     cluster.stop(1).await;
-    let wish = Wish {
-        dealers: vec![0, 2],
-        members: vec![0, 2],
-        ..Wish::refresh(&[0, 2])
-    };
+    let wish = Wish { dealers: vec![0, 2], members: vec![0, 2], ..Wish::refresh(&[0, 2]) };
     cluster.reshare("hot", &wish).await;
-    let mend = Wish {
-        dealers: vec![0, 2],
-        members: vec![0, 1, 2],
-        ..Wish::refresh(&[0, 2])
-    };
+    let mend = Wish { dealers: vec![0, 2], members: vec![0, 1, 2], ..Wish::refresh(&[0, 2]) };
     cluster.start(1).await.unwrap();
     let chain = cluster.chain(0, "hot").await;
-    cluster
-        .activate(1, "hot", &chain.certificates[0])
-        .await
-        .unwrap();
+    cluster.activate(1, "hot", &chain.certificates[0]).await.unwrap();
     cluster.reshare("hot", &mend).await;
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
 }
@@ -415,9 +371,7 @@ async fn ecdsa_keys_get_new_setups_and_sign_with_them() {
     assert_eq!(names(&cluster), [active(2, 1), active(3, 1)].into());
     cluster.reshare("eth", &Wish::refresh(&[0, 1, 2])).await;
     assert_eq!(names(&cluster), [active(2, 2), active(3, 2)].into());
-    cluster
-        .every_ecdsa_quorum_signs(&policy, &[0, 1, 2], 2)
-        .await;
+    cluster.every_ecdsa_quorum_signs(&policy, &[0, 1, 2], 2).await;
     // Kept setups and one new member: only its own are made.
     let wish = Wish {
         dealers: vec![0, 1],
@@ -426,13 +380,8 @@ async fn ecdsa_keys_get_new_setups_and_sign_with_them() {
         ..Wish::refresh(&[0, 1])
     };
     cluster.reshare("eth", &wish).await;
-    assert_eq!(
-        names(&cluster),
-        [active(2, 2), active(3, 2), active(4, 1)].into()
-    );
-    cluster
-        .every_ecdsa_quorum_signs(&policy, &[0, 1, 3], 2)
-        .await;
+    assert_eq!(names(&cluster), [active(2, 2), active(3, 2), active(4, 1)].into());
+    cluster.every_ecdsa_quorum_signs(&policy, &[0, 1, 3], 2).await;
 }
 
 #[tokio::test]
@@ -449,14 +398,9 @@ async fn a_retired_key_signs_no_more() {
                 common: cluster.common(name, 9),
                 matter: matter.clone(),
             });
-            SignedStatement::sign(&statement, &key(name))
-                .unwrap()
-                .encode()
-                .into()
+            SignedStatement::sign(&statement, &key(name)).unwrap().encode().into()
         };
-        Call::Retire(v1::Retire {
-            statements: names.iter().map(sign).collect(),
-        })
+        Call::Retire(v1::Retire { statements: names.iter().map(sign).collect() })
     };
     let few = sign(&cluster, &["erin"]);
     assert_eq!(code(cluster.call(0, few).await), FailureCode::NotAuthorised);
@@ -467,10 +411,7 @@ async fn a_retired_key_signs_no_more() {
             panic!("not retired")
         };
         assert_eq!(state.state, "retired");
-        assert_eq!(
-            code(cluster.prepare(0, "hot", 1).await),
-            FailureCode::Denied
-        );
+        assert_eq!(code(cluster.prepare(0, "hot", 1).await), FailureCode::Denied);
         cluster.restart(0).await;
     }
     let (call, _) = cluster.draft("hot", &Wish::refresh(&[0, 1, 2]));

@@ -62,41 +62,20 @@ async fn a30_a_restored_node_signs_when_peers_confirm_and_not_what_it_may_have_s
     let secrets = cluster.secrets(0);
     cluster.rebuild(0, &secrets).await;
     assert_eq!(cluster.engine(0).status().catching_up.len(), 32);
-    assert_eq!(
-        code(cluster.prepare(0, "hot", 1).await),
-        FailureCode::CatchingUp
-    );
-    let said = [
-        cluster.attestation(1, 0).await,
-        cluster.attestation(2, 0).await,
-    ];
+    assert_eq!(code(cluster.prepare(0, "hot", 1).await), FailureCode::CatchingUp);
+    let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
     // One member may lie; the same one twice is one.
     let one = [said[0].clone(), said[0].clone()];
-    assert_eq!(
-        code(cluster.catch_up(0, &one).await),
-        FailureCode::CatchingUp
-    );
+    assert_eq!(code(cluster.catch_up(0, &one).await), FailureCode::CatchingUp);
     let mut forged = said.to_vec();
     let end = forged[1].len() - 1;
     forged[1][end] ^= 1;
-    assert_eq!(
-        code(cluster.catch_up(0, &forged).await),
-        FailureCode::CatchingUp
-    );
-    assert_eq!(
-        code(cluster.catch_up(0, &forged[1..]).await),
-        FailureCode::Malformed
-    );
+    assert_eq!(code(cluster.catch_up(0, &forged).await), FailureCode::CatchingUp);
+    assert_eq!(code(cluster.catch_up(0, &forged[1..]).await), FailureCode::Malformed);
     // Statements answer one start of one node.
     cluster.restart(0).await;
-    assert_eq!(
-        code(cluster.catch_up(0, &said).await),
-        FailureCode::Replayed
-    );
-    let said = [
-        cluster.attestation(1, 0).await,
-        cluster.attestation(2, 0).await,
-    ];
+    assert_eq!(code(cluster.catch_up(0, &said).await), FailureCode::Replayed);
+    let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
     // A statement that nobody has signed takes nothing from those of the others.
     let with_garbage = [vec![vec![0; 40]], forged, said.to_vec()].concat();
     let status = cluster.catch_up(0, &with_garbage).await.unwrap();
@@ -113,10 +92,7 @@ async fn a30_a_restored_node_signs_when_peers_confirm_and_not_what_it_may_have_s
     cluster.advance(1);
     let signed = cluster.pay(SOL / 100, 240);
     let approval = [cluster.approve(&signed, &policy, "alice")];
-    assert_eq!(
-        code(cluster.sign(&[0, 1], &signed, &approval).await),
-        FailureCode::Limit
-    );
+    assert_eq!(code(cluster.sign(&[0, 1], &signed, &approval).await), FailureCode::Limit);
     cluster.sign(&[1, 2], &signed, &approval).await.unwrap();
     for _ in 0..26 {
         cluster.advance(HOUR);
@@ -137,10 +113,7 @@ async fn a_restored_node_makes_no_key_that_was_asked_for_before() {
         assert_eq!(code(cluster.call(0, at(before)).await), FailureCode::Stale);
     }
     let ahead = cluster.now() + 11 * MINUTE;
-    assert_eq!(
-        code(cluster.call(1, at(ahead)).await),
-        FailureCode::Malformed
-    );
+    assert_eq!(code(cluster.call(1, at(ahead)).await), FailureCode::Malformed);
     cluster.call(1, at(1)).await.unwrap();
     cluster.call(0, at(restored + 1)).await.unwrap();
 }
@@ -151,34 +124,18 @@ async fn a70_a_restored_share_of_an_old_sharing_is_refused_and_mended() {
     let secrets = cluster.secrets(0);
     cluster.reshare("hot", &Wish::refresh(&[0, 1, 2])).await;
     cluster.rebuild(0, &secrets).await;
-    let said = [
-        cluster.attestation(1, 0).await,
-        cluster.attestation(2, 0).await,
-    ];
-    assert_eq!(
-        code(cluster.catch_up(0, &said).await),
-        FailureCode::NeedCertificate
-    );
+    let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
+    assert_eq!(code(cluster.catch_up(0, &said).await), FailureCode::NeedCertificate);
     let chain = cluster.chain(1, "hot").await;
-    let shown = cluster
-        .activate(0, "hot", &chain.certificates[0])
-        .await
-        .unwrap();
+    let shown = cluster.activate(0, "hot", &chain.certificates[0]).await.unwrap();
     assert!(!shown.holds);
     assert_eq!(cluster.key_state(0, "hot").state, "lost");
-    assert_eq!(
-        code(cluster.prepare(0, "hot", 1).await),
-        FailureCode::ShareLost
-    );
+    assert_eq!(code(cluster.prepare(0, "hot", 1).await), FailureCode::ShareLost);
     cluster.install(&policy, &["erin", "frank"]).await;
     // Lost, and not to be dealt from.
     let (call, _) = cluster.draft("hot", &Wish::refresh(&[0, 1, 2]));
     assert!(cluster.begin(0, &call).await.is_err());
-    let mend = Wish {
-        dealers: vec![1, 2],
-        attempt: 2,
-        ..Wish::refresh(&[0, 1, 2])
-    };
+    let mend = Wish { dealers: vec![1, 2], attempt: 2, ..Wish::refresh(&[0, 1, 2]) };
     cluster.reshare("hot", &mend).await;
     cluster.every_quorum_signs(&policy, &[1, 2], 2).await;
     for _ in 0..26 {
@@ -200,10 +157,7 @@ async fn after_a_total_loss_all_nodes_come_back_together_and_sign() {
         let others: Vec<usize> = (0..3).filter(|other| *other != node).collect();
         let first = [cluster.attestation(others[0], node).await];
         if node == 0 {
-            assert_eq!(
-                code(cluster.catch_up(node, &first).await),
-                FailureCode::CatchingUp
-            );
+            assert_eq!(code(cluster.catch_up(node, &first).await), FailureCode::CatchingUp);
         }
         let said = [first[0].clone(), cluster.attestation(others[1], node).await];
         cluster.catch_up(node, &said).await.unwrap();
@@ -264,10 +218,7 @@ async fn a18_a_backup_is_no_way_around_a_failed_pair() {
     cluster.fail_check(&policy, 0).await;
     let secrets = cluster.secrets(0);
     cluster.rebuild(0, &secrets).await;
-    let said = [
-        cluster.attestation(1, 0).await,
-        cluster.attestation(2, 0).await,
-    ];
+    let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
     cluster.catch_up(0, &said).await.unwrap();
     cluster.install(&policy, &["erin", "frank"]).await;
     // It has forgotten which pair had failed, so it makes none with those peers because somebody asks for another key.
@@ -294,10 +245,7 @@ async fn a_node_that_was_called_lost_confirms_nothing() {
     cluster.advance(1);
     cluster.start(0).await.unwrap();
     let of_lost = [cluster.attestation(2, 0).await];
-    assert_eq!(
-        code(cluster.catch_up(0, &of_lost).await),
-        FailureCode::CatchingUp
-    );
+    assert_eq!(code(cluster.catch_up(0, &of_lost).await), FailureCode::CatchingUp);
     let of_left = [cluster.attestation(1, 0).await];
     cluster.catch_up(0, &of_left).await.unwrap();
 }

@@ -16,10 +16,7 @@ struct Captured(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Captured {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .extend_from_slice(bytes);
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend_from_slice(bytes);
         Ok(bytes.len())
     }
 
@@ -71,44 +68,24 @@ async fn a80_the_most_talkative_log_tells_no_secret() {
     let signed = cluster.pay(SOL / 10, 1);
     let approval = cluster.approve(&signed, &policy, "alice");
     cluster.announce(0, &signed).await.unwrap();
-    cluster
-        .sign(&[0, 1], &signed, core::slice::from_ref(&approval))
-        .await
-        .unwrap();
+    cluster.sign(&[0, 1], &signed, core::slice::from_ref(&approval)).await.unwrap();
     // Refusals and errors talk too.
     cluster.sign(&[0, 1], &signed, &[]).await.unwrap_err();
     let request = cluster.request(&[0, 1], &signed, &[approval]).await;
     cluster.restart(0).await;
     cluster.share(0, &request).await.unwrap_err();
-    let talk = format!(
-        "{:?} {:?} {:?}",
-        cluster.engine(0),
-        cluster.config(0),
-        cluster.engine(0).status()
-    );
-    let mut texts = vec![
-        talk,
-        String::from_utf8(log.0.lock().unwrap().clone()).unwrap(),
-    ];
-    assert!(
-        texts[1].contains("share released"),
-        "the log was not captured"
-    );
+    let talk =
+        format!("{:?} {:?} {:?}", cluster.engine(0), cluster.config(0), cluster.engine(0).status());
+    let mut texts = vec![talk, String::from_utf8(log.0.lock().unwrap().clone()).unwrap()];
+    assert!(texts[1].contains("share released"), "the log was not captured");
     for node in 0..3 {
         let entries = cluster.recorded(node).await;
         let lines = entries.iter().map(audit::Entry::to_bytes);
         texts.extend(lines.map(|line| String::from_utf8(line).unwrap()));
     }
-    let ids: Vec<[u8; 32]> = cluster
-        .roster
-        .by_index()
-        .map(|(_, node)| *node.as_bytes())
-        .collect();
+    let ids: Vec<[u8; 32]> = cluster.roster.by_index().map(|(_, node)| *node.as_bytes()).collect();
     let key_id = cluster.key_id("hot");
-    let (home, roster_ids) = (
-        (0..3).map(|node| cluster.home(node)).collect::<Vec<_>>(),
-        ids,
-    );
+    let (home, roster_ids) = ((0..3).map(|node| cluster.home(node)).collect::<Vec<_>>(), ids);
     let _dir = cluster.shut_down().await;
     let mut secrets = Vec::new();
     for node in 0..3_usize {
@@ -126,17 +103,10 @@ async fn a80_the_most_talkative_log_tells_no_secret() {
         };
         for kind in [Kind::Identity, Kind::Exchange] {
             let label = Label::new(kind, [0; 32], 0, 0);
-            secrets.push(
-                vault
-                    .open(&label, contents.sealed(&label).unwrap())
-                    .unwrap()
-                    .to_vec(),
-            );
+            secrets.push(vault.open(&label, contents.sealed(&label).unwrap()).unwrap().to_vec());
         }
         let label = Label::new(Kind::Share, key_id, 0, 0);
-        let share: KeyShare = vault
-            .open_share(&label, contents.sealed(&label).unwrap())
-            .unwrap();
+        let share: KeyShare = vault.open_share(&label, contents.sealed(&label).unwrap()).unwrap();
         let (_, scalar) = share.view::<mpc_core::group::Ed25519>().unwrap();
         secrets.push(scalar.dangerous_to_bytes().to_vec());
         // On disk they are sealed: neither the database nor its log holds them in clear.
@@ -144,9 +114,7 @@ async fn a80_the_most_talkative_log_tells_no_secret() {
             let bytes = std::fs::read(home[node].join(side)).unwrap_or_default();
             for secret in &secrets {
                 assert!(
-                    !bytes
-                        .windows(secret.len())
-                        .any(|window| window == secret.as_slice()),
+                    !bytes.windows(secret.len()).any(|window| window == secret.as_slice()),
                     "a secret in {side}"
                 );
             }
@@ -156,10 +124,7 @@ async fn a80_the_most_talkative_log_tells_no_secret() {
     for text in &texts {
         for secret in &secrets {
             for spelling in spellings(secret) {
-                assert!(
-                    !text.contains(&spelling),
-                    "a secret was written as {spelling}"
-                );
+                assert!(!text.contains(&spelling), "a secret was written as {spelling}");
             }
         }
     }

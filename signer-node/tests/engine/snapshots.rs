@@ -21,11 +21,7 @@ const PATIENT: &str = "patience = \"120s\"";
 const CONFIRMED: &str = "patience = \"120s\", confirmations = 2";
 
 fn frame(body: Call) -> v1::CoordinatorFrame {
-    v1::CoordinatorFrame {
-        version: FRAME_VERSION,
-        call_id: 1,
-        body: Some(body),
-    }
+    v1::CoordinatorFrame { version: FRAME_VERSION, call_id: 1, body: Some(body) }
 }
 
 /// A cluster whose first node has the settings under test.
@@ -41,10 +37,7 @@ impl Hosted {
 
     /// A key generation has three rounds: the first notes of its sessions are answered when it ends.
     async fn with_keys(settings: &str, ecdsa: bool) -> Self {
-        let mut hosted = Self {
-            cluster: Cluster::new().await,
-            policy: String::new(),
-        };
+        let mut hosted = Self { cluster: Cluster::new().await, policy: String::new() };
         hosted.configure(settings).await.unwrap();
         let Self { cluster, policy } = &mut hosted;
         cluster.generate("hot", "ed25519").await;
@@ -178,10 +171,7 @@ async fn a79_after_a_pause_a_node_asks_its_peers_and_uses_no_nonce_of_its_image(
     let (first, second) = (hosted.request().await, hosted.request().await);
     hosted.cluster.advance(1_000);
     hosted.run_copy().await;
-    assert_eq!(
-        hosted.resume_with(Call::Sign(first)).await,
-        FailureCode::Stale
-    );
+    assert_eq!(hosted.resume_with(Call::Sign(first)).await, FailureCode::Stale);
     assert_eq!(hosted.share(&second).await, Err(FailureCode::Stale));
     assert_eq!(hosted.pay().await, Ok(()));
 }
@@ -192,10 +182,7 @@ async fn a79_with_confirmations_an_image_is_found_out_though_no_time_has_passed(
     assert_eq!(hosted.pay().await, Ok(()));
     let request = hosted.request().await;
     hosted.run_copy().await;
-    assert_eq!(
-        hosted.resume_with(Call::Sign(request)).await,
-        FailureCode::Stale
-    );
+    assert_eq!(hosted.resume_with(Call::Sign(request)).await, FailureCode::Stale);
     assert_eq!(hosted.pay().await, Ok(()));
 }
 
@@ -220,15 +207,10 @@ async fn a79_an_entry_of_an_image_is_neither_opened_nor_answered() {
         };
         hosted.run_copy().await;
         assert_eq!(hosted.resume_with(call).await, FailureCode::Stale);
-        assert_eq!(
-            code(cluster.open_entry(1, &open).await),
-            FailureCode::Replayed
-        );
+        assert_eq!(code(cluster.open_entry(1, &open).await), FailureCode::Replayed);
         // Runs that were cut off end.
         cluster.advance(MINUTE);
-        cluster
-            .every_ecdsa_quorum_signs(&hosted.policy, &[0, 1], 2)
-            .await;
+        cluster.every_ecdsa_quorum_signs(&hosted.policy, &[0, 1], 2).await;
     }
 }
 
@@ -281,12 +263,7 @@ async fn a_peer_that_is_down_stops_only_a_node_that_needs_it() {
 #[tokio::test]
 async fn a_node_does_not_start_that_needs_more_peers_than_there_are() {
     let refused = Hosted::new("").await.configure("confirmations = 3").await;
-    assert!(
-        refused
-            .unwrap_err()
-            .to_string()
-            .contains("there are 2 other nodes")
-    );
+    assert!(refused.unwrap_err().to_string().contains("there are 2 other nodes"));
 }
 
 #[tokio::test]
@@ -297,10 +274,7 @@ async fn a79_peers_that_have_started_again_confirm_no_older_nonce() {
     for peer in [1, 2] {
         hosted.cluster.restart(peer).await;
     }
-    assert_eq!(
-        hosted.resume_with(Call::Sign(request)).await,
-        FailureCode::Stale
-    );
+    assert_eq!(hosted.resume_with(Call::Sign(request)).await, FailureCode::Stale);
     assert_eq!(hosted.pay().await, Ok(()));
 }
 
@@ -333,12 +307,7 @@ async fn a79_nonces_end_with_the_generation_that_the_hypervisor_counts() {
     show(vmclock(0, 8));
     assert_eq!(hosted.share(&request).await, Err(FailureCode::Unavailable));
     let refused = hosted.configure(&settings).await;
-    assert!(matches!(
-        refused,
-        Err(OpenError::Clock(ClockFault::Vmclock(
-            ErrorKind::Unsupported
-        )))
-    ));
+    assert!(matches!(refused, Err(OpenError::Clock(ClockFault::Vmclock(ErrorKind::Unsupported)))));
 }
 
 #[tokio::test]
@@ -346,17 +315,12 @@ async fn a79_nonces_end_when_the_kernel_tells_of_a_new_generation_id() {
     let mut log = tempfile::NamedTempFile::new().unwrap();
     let mut hosted = Hosted::new(&format!("kernel_log = \"{}\"", log.path().display())).await;
     let (first, second) = (hosted.request().await, hosted.request().await);
-    log.write_all(b"5,338,5140800,-;random: crng init done\n")
-        .unwrap();
+    log.write_all(b"5,338,5140800,-;random: crng init done\n").unwrap();
     assert_eq!(hosted.share(&first).await, Ok(()));
-    log.write_all(b"5,339,5140900,-;random: crng reseeded due to virtual machine fork\n")
-        .unwrap();
+    log.write_all(b"5,339,5140900,-;random: crng reseeded due to virtual machine fork\n").unwrap();
     assert_eq!(hosted.share(&second).await, Err(FailureCode::Stale));
     assert_eq!(hosted.pay().await, Ok(()));
 
     let refused = hosted.configure("kernel_log = \"missing\"").await;
-    assert!(matches!(
-        refused,
-        Err(OpenError::Clock(ClockFault::KernelLog(ErrorKind::NotFound)))
-    ));
+    assert!(matches!(refused, Err(OpenError::Clock(ClockFault::KernelLog(ErrorKind::NotFound)))));
 }

@@ -53,14 +53,7 @@ impl Later {
         envelope[0] = 2;
         let length = u32::try_from(envelope.len()).unwrap().to_be_bytes();
         let attempt = order.attempt.to_be_bytes();
-        [
-            &[1][..],
-            &order.request_id[..],
-            &attempt,
-            &length,
-            &envelope,
-        ]
-        .concat()
+        [&[1][..], &order.request_id[..], &attempt, &length, &envelope].concat()
     }
 
     fn answer(&mut self, piece: &v1::Tunnel) -> Vec<v1::Tunnel> {
@@ -68,10 +61,7 @@ impl Later {
             self.live = None;
             return Vec::new();
         }
-        let known = self
-            .live
-            .as_ref()
-            .is_some_and(|live| piece.connection == live.0);
+        let known = self.live.as_ref().is_some_and(|live| piece.connection == live.0);
         if !known {
             let identity = TunnelIdentity::from_seed(&self.seed).unwrap();
             let mut tunnel = Tunnel::accept(&identity, &self.peer).unwrap();
@@ -130,10 +120,7 @@ async fn a62_what_a_node_of_a_later_build_says_is_dropped_and_the_session_goes_o
     });
 
     // A key generation makes the node dial.
-    cluster
-        .call(node, Call::StartDkg(order.clone()))
-        .await
-        .unwrap();
+    cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
     let agreed = patiently(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 6));
     assert_eq!(agreed.await, Some(6), "it has read the last message");
     assert_eq!(sessions.load(Ordering::SeqCst), 1, "in the first session");

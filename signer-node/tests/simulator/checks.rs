@@ -148,10 +148,9 @@ impl Checks {
 
     /// Remembers who the members of a key are.
     pub(crate) fn on_order(&mut self, request: [u8; 32], members: &[usize]) {
-        self.keys.entry(request).or_insert_with(|| Made {
-            members: members.to_vec(),
-            ..Made::default()
-        });
+        self.keys
+            .entry(request)
+            .or_insert_with(|| Made { members: members.to_vec(), ..Made::default() });
     }
 
     fn on_part(
@@ -162,10 +161,7 @@ impl Checks {
         disk: &Image,
     ) -> Result<(), Broken> {
         self.figures.checks += 1;
-        let known = self
-            .keys
-            .get(&request)
-            .and_then(|made| made.parts.get(&from));
+        let known = self.keys.get(&request).and_then(|made| made.parts.get(&from));
         if known.is_some_and(|known| known == part) && disk.has(Table::Pending, &request) {
             return Ok(());
         }
@@ -195,10 +191,7 @@ impl Checks {
         for (request, made) in &self.keys {
             let is_gone = made.parts.contains_key(&node) && !disk.has(Table::Pending, request);
             if is_gone && !self.first_share_may_go(node, request, disk) {
-                return Err(format!(
-                    "node {node} has lost its share of key {}",
-                    short(request)
-                ));
+                return Err(format!("node {node} has lost its share of key {}", short(request)));
             }
         }
         self.on_sharings(node, disk)
@@ -224,12 +217,8 @@ impl Checks {
 
     fn check_key(&mut self, request: &[u8; 32], disks: &[&Image]) -> Result<(), Broken> {
         let made = &self.keys[request];
-        let honest: Vec<usize> = made
-            .members
-            .iter()
-            .copied()
-            .filter(|node| !self.traitors.contains(node))
-            .collect();
+        let honest: Vec<usize> =
+            made.members.iter().copied().filter(|node| !self.traitors.contains(node)).collect();
         // The parts of liars are on their disks, whatever they have sent.
         let mut parts = Vec::new();
         for node in &made.members {
@@ -246,9 +235,7 @@ impl Checks {
         }
         let mut shares = BTreeMap::new();
         for node in honest {
-            let bytes = disks[node]
-                .get(Table::Pending, request)
-                .expect("looked at above");
+            let bytes = disks[node].get(Table::Pending, request).expect("looked at above");
             let pending = Pending::dangerous_from_bytes(bytes).expect("looked at above");
             let output = pending.finish(&parts);
             let output = output.map_err(|error| format!("the share of node {node}: {error}"))?;
@@ -268,10 +255,7 @@ impl Checks {
         };
         let package = first.public().clone();
         if let Some((node, _)) = shares.iter().find(|(_, share)| *share.public() != package) {
-            return Err(format!(
-                "node {node} knows key {} as another one",
-                short(name)
-            ));
+            return Err(format!("node {node} knows key {} as another one", short(name)));
         }
         let holders: Vec<usize> = shares.keys().copied().collect();
         for subset in subsets(&holders, package.params().threshold().into()) {
@@ -282,10 +266,7 @@ impl Checks {
             self.figures.checks += 1;
             let chosen: Vec<&KeyShare> = subset.iter().map(|node| &*shares[node]).collect();
             sign_with(&chosen, &mut self.rng).map_err(|why| {
-                format!(
-                    "nodes {subset:?} do not sign with key {}: {why}",
-                    short(name)
-                )
+                format!("nodes {subset:?} do not sign with key {}: {why}", short(name))
             })?;
         }
         Ok(())
@@ -305,12 +286,7 @@ impl Checks {
         match note {
             Note::Said(_) => Ok(()),
             Note::Released(released) => self.on_released(from, released, disk, now_ms),
-            Note::Accused {
-                culprits,
-                fault,
-                evidence,
-                members,
-            } => {
+            Note::Accused { culprits, fault, evidence, members } => {
                 self.figures.accused += culprits.len() as u64;
                 self.on_accused(culprits, &format!("node {from} ({fault})"))?;
                 let Some(bytes) = evidence else { return Ok(()) };
@@ -336,12 +312,8 @@ impl Checks {
         };
         let package = &request.package;
         let chain = Chain::parse(&request.intent.intent().chain).expect("a chain");
-        let decoded = transaction::decode(
-            chain,
-            &request.intent.intent().raw_tx,
-            &PackageKeys(package),
-            &[],
-        );
+        let decoded =
+            transaction::decode(chain, &request.intent.intent().raw_tx, &PackageKeys(package), &[]);
         let decoded = decoded.map_err(|error| error.to_string())?;
         if decoded.tasks[0].is_signed_by(&PackageKeys(package), signature) {
             Ok(())
@@ -372,17 +344,13 @@ impl Checks {
         let request = short(&released.digest);
         // No signature without a verdict.
         let Some((merit, amount)) = self.requests.get(&released.digest).copied() else {
-            return Err(format!(
-                "node {from} signed {request}, which nobody has asked for"
-            ));
+            return Err(format!("node {from} signed {request}, which nobody has asked for"));
         };
         if !merit.may_be_signed() {
             return Err(format!("node {from} signed {request}, which is {merit:?}"));
         }
         if !disk.has(Table::Ledger, &released.row) {
-            return Err(format!(
-                "node {from} signed {request} and its disk does not know"
-            ));
+            return Err(format!("node {from} signed {request} and its disk does not know"));
         }
         // Never with another sharing than the highest certified one that its disk knows.
         let place = self.sharings.place(from, &released.key);
@@ -394,24 +362,17 @@ impl Checks {
         }
         self.check_floor(from, &released.key, place)?;
         // No nonce twice.
-        let used = self
-            .nonces
-            .insert(released.commitment.clone(), released.package);
+        let used = self.nonces.insert(released.commitment.clone(), released.package);
         if used.is_some() {
-            return Err(format!(
-                "node {from} used a nonce twice, the second time for {request}"
-            ));
+            return Err(format!("node {from} used a nonce twice, the second time for {request}"));
         }
         self.on_booked(from, &released.digest, disk, now_ms)?;
         let cluster = &self.cluster;
-        let attempted = self
-            .attempted
-            .entry(released.package)
-            .or_insert_with(|| Attempted {
-                digest: released.digest,
-                signers: cluster.places(released.signers.iter().copied()),
-                released: BTreeSet::new(),
-            });
+        let attempted = self.attempted.entry(released.package).or_insert_with(|| Attempted {
+            digest: released.digest,
+            signers: cluster.places(released.signers.iter().copied()),
+            released: BTreeSet::new(),
+        });
         attempted.released.insert(from);
         let traitors = &self.traitors;
         let mut missing = attempted.signers.difference(&attempted.released);

@@ -34,10 +34,7 @@ impl Cluster {
             identities.push(Arc::new(IdentityKey::generate(&mut rng)));
         }
         Self {
-            nodes: identities
-                .iter()
-                .map(|key| key.public().node_id())
-                .collect(),
+            nodes: identities.iter().map(|key| key.public().node_id()).collect(),
             identities,
             threshold,
             exchange: ExchangeKey::generate(&mut rng).public(),
@@ -62,9 +59,7 @@ impl Cluster {
             exchange: self.exchange,
         };
         let roster = Roster::new(indices.zip(members).map(member)).unwrap();
-        self.rosters
-            .borrow_mut()
-            .insert(members.to_vec(), roster.clone());
+        self.rosters.borrow_mut().insert(members.to_vec(), roster.clone());
         roster
     }
 
@@ -81,9 +76,6 @@ impl Cluster {
 
     /// The numbers of these nodes.
     pub(crate) fn places(&self, nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<usize> {
-        nodes
-            .into_iter()
-            .filter_map(|node| self.place(&node))
-            .collect()
+        nodes.into_iter().filter_map(|node| self.place(&node)).collect()
     }
 }

@@ -251,33 +251,23 @@ impl Coordinator {
                 RunKind::Reshare => self.on_reshare_failed(run),
             },
             Body::ResharePart { digest, part } => self.on_reshare_part(from, digest, part, context),
-            Body::Standing {
-                key,
-                place,
-                holds,
-                certificate,
-            } => self.on_standing(from, key, (place, holds), &certificate),
+            Body::Standing { key, place, holds, certificate } => {
+                self.on_standing(from, key, (place, holds), &certificate)
+            }
             Body::Commitments { key, digest, list } => {
                 self.on_commitments(from, key, digest, &list, context);
             }
-            Body::Share {
-                digest,
-                attempt,
-                envelope,
-            } => self.on_share(digest, attempt, &envelope, context),
-            Body::Refused {
-                digest,
-                lacks_room: true,
-                ..
-            } if !self.bookings.contains_key(&digest) && self.signings.contains_key(&digest) => {
+            Body::Share { digest, attempt, envelope } => {
+                self.on_share(digest, attempt, &envelope, context)
+            }
+            Body::Refused { digest, lacks_room: true, .. }
+                if !self.bookings.contains_key(&digest) && self.signings.contains_key(&digest) =>
+            {
                 self.book(digest, context);
             }
-            Body::Refused {
-                digest,
-                attempt,
-                is_final,
-                ..
-            } => self.on_refusal(from, digest, attempt, is_final, context),
+            Body::Refused { digest, attempt, is_final, .. } => {
+                self.on_refusal(from, digest, attempt, is_final, context)
+            }
             Body::Room { digest, room } => self.on_room(from, digest, room),
             Body::Voucher { digest, voucher } => self.on_voucher(from, digest, voucher),
             _ => {}
@@ -294,21 +284,12 @@ impl Coordinator {
         let is_late = |making: &Making| making.since_ms + KEY_PATIENCE_MS <= context.now_ms;
         if self.making.as_ref().is_none_or(is_late) {
             // A share of an older request may wait for its certificate for ever: a try has a request of its own.
-            let order = NewKey {
-                request: context.dice.bytes(),
-                ..template.clone()
-            };
+            let order = NewKey { request: context.dice.bytes(), ..template.clone() };
             self.requests.insert(
                 order.request,
-                Collected {
-                    members: order.members.clone(),
-                    ..Collected::default()
-                },
+                Collected { members: order.members.clone(), ..Collected::default() },
             );
-            self.making = Some(Making {
-                order,
-                since_ms: context.now_ms,
-            });
+            self.making = Some(Making { order, since_ms: context.now_ms });
         }
         if let Some(making) = &self.making {
             let done = self.requests.get(&making.order.request);
@@ -365,11 +346,7 @@ impl Coordinator {
     }
 
     fn on_failed(&mut self, run: RunName) {
-        if self
-            .making
-            .as_ref()
-            .is_some_and(|making| making.order.request == run.request)
-        {
+        if self.making.as_ref().is_some_and(|making| making.order.request == run.request) {
             self.making = None;
         }
     }
@@ -403,19 +380,9 @@ impl Coordinator {
             let chosen = self.bookings.get(&digest);
             let chosen = chosen.and_then(booking::Booking::signers);
             let request = request.clone();
-            let signing = start(
-                package,
-                request,
-                &members,
-                chosen.unwrap_or(&members),
-                context,
-            );
+            let signing = start(package, request, &members, chosen.unwrap_or(&members), context);
             self.signings.insert(digest, signing);
-            let hoard = if is_past {
-                self.hoard.clone()
-            } else {
-                Vec::new()
-            };
+            let hoard = if is_past { self.hoard.clone() } else { Vec::new() };
             // One signer less than needed: who is fooled makes the last commitment.
             let mut kept = BTreeSet::new();
             for (from, bytes) in hoard {
@@ -484,13 +451,9 @@ impl Coordinator {
                 if self.is_evil && self.hoard.len() < MAX_HOARD {
                     self.hoard.push((from, bytes.clone()));
                 }
-                signing
-                    .envelopes
-                    .insert(opened.commitment.encode(), bytes.clone());
+                signing.envelopes.insert(opened.commitment.encode(), bytes.clone());
                 *signing.spare.entry(from).or_default() += 1;
-                let more = signing
-                    .robust
-                    .on_commitment(opened.index, opened.commitment);
+                let more = signing.robust.on_commitment(opened.index, opened.commitment);
                 actions.extend(more.unwrap_or_default());
             }
         }
@@ -570,11 +533,7 @@ impl Coordinator {
         package: Package,
         context: &mut Context<'_>,
     ) {
-        let other = self
-            .wanted
-            .values()
-            .find(|other| other.intent.digest() != digest)
-            .cloned();
+        let other = self.wanted.values().find(|other| other.intent.digest() != digest).cloned();
         let Some(signing) = self.signings.get_mut(&digest) else {
             return;
         };
@@ -588,11 +547,7 @@ impl Coordinator {
             key: package.key_id(),
             intent: signing.request.intent.clone(),
             approvals: signing.request.approvals.clone(),
-            commitments: package
-                .signers()
-                .keys()
-                .map(|index| sealed(*index))
-                .collect(),
+            commitments: package.signers().keys().map(|index| sealed(*index)).collect(),
             attempt: attempt.0,
             sharing,
             vouchers: Vec::new(),

@@ -132,11 +132,7 @@ impl Disk {
     /// Queues changes; the ticket comes back with their answer.
     pub(crate) fn submit(&mut self, changes: Vec<Change>, write: Option<Write>) -> Ticket {
         self.next += 1;
-        self.queue.push(Job {
-            ticket: self.next,
-            changes,
-            write,
-        });
+        self.queue.push(Job { ticket: self.next, changes, write });
         self.next
     }
 
@@ -162,9 +158,7 @@ impl Disk {
             } else if new.iter().any(taken) {
                 Some(Answer::Conflict)
             } else {
-                job.changes
-                    .iter()
-                    .for_each(|change| encode(change, &mut payload));
+                job.changes.iter().for_each(|change| encode(change, &mut payload));
                 there.extend(new);
                 None
             };
@@ -210,10 +204,7 @@ impl Disk {
 
     /// Puts another content on the disk. The node must be down.
     pub(crate) fn restore(&mut self, image: Image) {
-        *self = Self {
-            image,
-            ..Self::default()
-        };
+        *self = Self { image, ..Self::default() };
     }
 }
 

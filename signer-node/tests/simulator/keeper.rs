@@ -64,8 +64,7 @@ impl Keeper {
 
     fn used_beside(&self, asked: &Asked<'_>) -> (Part, Part) {
         let (request, version) = (asked.request, asked.version);
-        self.bookings
-            .used_beside(asked.meter, request, version, asked.since_ms())
+        self.bookings.used_beside(asked.meter, request, version, asked.since_ms())
     }
 
     /// What is booked for a request.

@@ -47,10 +47,7 @@ fn no_coordinator_gets_more_than_the_limit_signed() {
         }
     }
     show(&format!("limits: {signatures} signatures"));
-    assert!(
-        signatures > RUNS * SETTINGS.len() as u64,
-        "{signatures} signatures"
-    );
+    assert!(signatures > RUNS * SETTINGS.len() as u64, "{signatures} signatures");
 }
 
 #[test]
@@ -60,9 +57,7 @@ fn every_broken_rule_of_limits_is_found() {
         let mut runs = FIRST..FIRST + WITHIN;
         let found = runs.find_map(|seed| Some((seed, World::play(seed, setting, Some(rule)).1?)));
         let (seed, broken) = found.unwrap_or_else(|| panic!("{rule:?} is not found"));
-        show(&format!(
-            "limits: {rule:?} is found by run {seed}: {broken}"
-        ));
+        show(&format!("limits: {rule:?} is found by run {seed}: {broken}"));
     }
 }
 
@@ -101,9 +96,7 @@ fn whatever_is_left_can_be_paid() {
             divided += u64::from(vouched);
         }
     }
-    show(&format!(
-        "limits: {payments} payments, parts of {divided} booked before"
-    ));
+    show(&format!("limits: {payments} payments, parts of {divided} booked before"));
     assert!(0 < divided && divided < payments);
 }
 
@@ -118,10 +111,7 @@ fn who_is_away_takes_its_part_of_the_limit_along() {
                 let most = LIMIT * up as u64 / nodes as u64;
                 let there = &everybody[..up];
                 assert_eq!(purse.pay(0, [most + 1, 0], there), None);
-                assert!(
-                    purse.pay(0, [most, 0], there).is_some(),
-                    "{most}, {up} of {nodes}"
-                );
+                assert!(purse.pay(0, [most, 0], there).is_some(), "{most}, {up} of {nodes}");
                 assert_eq!(purse.pay(0, [1, 0], there), None);
             }
         }

@@ -57,10 +57,7 @@ const FOUND: &str = include_str!("seeds.txt");
 
 fn number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
-    Some(
-        text.parse()
-            .unwrap_or_else(|_| panic!("{name} must be a number")),
-    )
+    Some(text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }
 
 /// What a schedule says about itself: its figures, and what was broken.
@@ -123,9 +120,7 @@ fn seeds(found: &str, usual: u64) -> Vec<u64> {
     let found = found.map(|line| line.trim().parse().expect("a seed"));
     let first = number("QUORATE_SIM_FIRST").unwrap_or(FIRST);
     let count = number("QUORATE_SIM_SCHEDULES").unwrap_or(SCHEDULES);
-    found
-        .chain(first..first + usual * count / SCHEDULES)
-        .collect()
+    found.chain(first..first + usual * count / SCHEDULES).collect()
 }
 
 /// Fails and says how to see it again.
@@ -166,9 +161,7 @@ fn is_found(rule: &str, play: impl Fn(u64) -> Report + Sync) {
     let seeds: Vec<u64> = (FIRST..FIRST + WITHIN).collect();
     let found = first_broken(&seeds, |seed| play(seed).broken);
     let (seed, broken) = found.unwrap_or_else(|| panic!("{rule} is not found"));
-    show(&format!(
-        "simulator: {rule} is found by run {seed}: {broken}"
-    ));
+    show(&format!("simulator: {rule} is found by run {seed}: {broken}"));
 }
 
 #[test]
@@ -197,10 +190,7 @@ fn every_schedule_keeps_every_promise() {
 #[test]
 fn a_seed_plays_the_same_schedule_again() {
     for seed in [FIRST, FIRST + 1, FIRST + 2] {
-        let (one, other) = (
-            World::play(seed, Bug::None, true),
-            World::play(seed, Bug::None, true),
-        );
+        let (one, other) = (World::play(seed, Bug::None, true), World::play(seed, Bug::None, true));
         assert!(one.trace.len() > 50, "seed {seed} does something");
         assert_eq!(one.trace, other.trace, "seed {seed}");
         assert_eq!(one.figures, other.figures, "seed {seed}");
@@ -217,8 +207,6 @@ fn every_broken_rule_is_found() {
     for bug in Bug::ALL {
         let (_, broken) = play_all(&seeds, bug);
         let (seed, what) = broken.unwrap_or_else(|| panic!("{bug:?} is not found"));
-        show(&format!(
-            "simulator: {bug:?} is found by schedule {seed}: {what}"
-        ));
+        show(&format!("simulator: {bug:?} is found by schedule {seed}: {what}"));
     }
 }

@@ -80,11 +80,7 @@ pub(crate) fn certificate(bytes: &[u8]) -> Result<Certificate, String> {
 }
 
 pub(crate) fn package(bytes: &[u8]) -> Option<PublicKeyPackage> {
-    MEMOS.with(|memos| {
-        of(&memos.packages, bytes, || {
-            PublicKeyPackage::decode(bytes).ok()
-        })
-    })
+    MEMOS.with(|memos| of(&memos.packages, bytes, || PublicKeyPackage::decode(bytes).ok()))
 }
 
 /// The row of a lineage: the request that made the key, whether peers must confirm it first, and the lineage.

@@ -28,10 +28,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn new(weather: Weather) -> Self {
-        Self {
-            weather,
-            ..Self::default()
-        }
+        Self { weather, ..Self::default() }
     }
 
     /// When copies of a message arrive: after so many milliseconds each. Mostly one, perhaps none.
@@ -48,11 +45,7 @@ impl Network {
     }
 
     fn delay(&self, dice: &mut Dice) -> u64 {
-        if dice.chance(self.weather.delay) {
-            dice.between(300, 6_000)
-        } else {
-            dice.between(1, 30)
-        }
+        if dice.chance(self.weather.delay) { dice.between(300, 6_000) } else { dice.between(1, 30) }
     }
 
     /// The links change. Says whether somebody is cut off now who was not before.
@@ -60,10 +53,8 @@ impl Network {
         if !dice.chance(self.weather.partition) {
             return false;
         }
-        let all: Vec<Address> = (0..nodes)
-            .map(Address::Node)
-            .chain([Address::Coordinator])
-            .collect();
+        let all: Vec<Address> =
+            (0..nodes).map(Address::Node).chain([Address::Coordinator]).collect();
         match dice.below(4) {
             0 => {
                 let count = dice.place(all.len());

@@ -66,12 +66,7 @@ pub(crate) enum Note {
     /// It lets a share of a signature out.
     Released(Released),
     /// It accuses somebody.
-    Accused {
-        culprits: Vec<NodeId>,
-        fault: Fault,
-        evidence: Option<Vec<u8>>,
-        members: Vec<usize>,
-    },
+    Accused { culprits: Vec<NodeId>, fault: Fault, evidence: Option<Vec<u8>>, members: Vec<usize> },
     /// A line for the trace.
     Said(String),
 }
@@ -331,21 +326,15 @@ impl Node {
             Body::RoomQuery(digest) => self.on_room_query(digest, context),
             Body::Vouch(call) => self.on_vouch(&call, context),
             Body::Reshare(call) => self.on_reshare(&call, context),
-            Body::ReshareParts {
-                key,
-                sharing,
-                parts,
-            } => self.on_reshare_parts(key, &sharing, &parts, context),
+            Body::ReshareParts { key, sharing, parts } => {
+                self.on_reshare_parts(key, &sharing, &parts, context)
+            }
             Body::Attest { key, challenge } => {
                 if let Address::Node(from) = from {
                     self.on_attest(from, key, challenge, context);
                 }
             }
-            Body::Attested {
-                key,
-                challenge,
-                sharing,
-            } => {
+            Body::Attested { key, challenge, sharing } => {
                 if let Address::Node(from) = from {
                     self.on_attested(from, (key, challenge), sharing, context);
                 }
@@ -484,10 +473,7 @@ impl Node {
     }
 
     fn on_peer(&mut self, from: usize, run: RunName, bytes: Vec<u8>, context: &mut Context<'_>) {
-        let inbound = Inbound {
-            from: self.cluster.nodes[from],
-            bytes: bytes.clone(),
-        };
+        let inbound = Inbound { from: self.cluster.nodes[from], bytes: bytes.clone() };
         let memory = self.memory();
         match memory.runs.get_mut(&run) {
             Some(found) => {
@@ -569,10 +555,8 @@ impl Node {
             .into_iter()
             .partition::<VecDeque<_>, _>(|(_, run, _)| *run == name);
         memory.early = rest;
-        let inbox = mine.into_iter().map(|(from, _, bytes)| Inbound {
-            from: cluster.nodes[from],
-            bytes,
-        });
+        let inbox =
+            mine.into_iter().map(|(from, _, bytes)| Inbound { from: cluster.nodes[from], bytes });
         let run = Run {
             session,
             members,
@@ -610,10 +594,7 @@ impl Node {
             context.out.push(Out::Note(Note::Accused {
                 culprits: error.culprits(),
                 fault: abort.fault.clone(),
-                evidence: abort
-                    .evidence
-                    .as_ref()
-                    .map(mpc_core::evidence::Evidence::encode),
+                evidence: abort.evidence.as_ref().map(mpc_core::evidence::Evidence::encode),
                 members: members.to_vec(),
             }));
         }
@@ -634,10 +615,7 @@ fn post(
         Recipient::One(node) => cluster.place(&node).into_iter().collect(),
     };
     for to in receivers.into_iter().filter(|to| cluster.nodes[*to] != me) {
-        let body = Body::Peer {
-            run,
-            envelope: outbound.bytes.clone(),
-        };
+        let body = Body::Peer { run, envelope: outbound.bytes.clone() };
         context.out.push(Out::Send(Address::Node(to), body));
     }
 }
@@ -654,10 +632,6 @@ fn released<T>(answer: Answer, held: Held<T>) -> Result<T, String> {
 
 impl RunName {
     fn generate(order: &NewKey) -> Self {
-        Self {
-            kind: RunKind::Generate,
-            request: order.request,
-            attempt: order.attempt,
-        }
+        Self { kind: RunKind::Generate, request: order.request, attempt: order.attempt }
     }
 }

@@ -27,9 +27,7 @@ const RUNS: u64 = 8;
 #[test]
 fn what_people_decide_holds_at_every_node() {
     let found = include_str!("records/seeds.txt");
-    crate::every_run("what_people_decide", found, RUNS, |seed| {
-        World::play(seed, None)
-    });
+    crate::every_run("what_people_decide", found, RUNS, |seed| World::play(seed, None));
 }
 
 #[test]

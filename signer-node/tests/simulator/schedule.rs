@@ -59,11 +59,7 @@ impl Schedule {
         let nodes = parties + 2;
         let all: Vec<usize> = (0..nodes).collect();
         let has_key = dice.chance(700);
-        let members = if has_key {
-            (0..parties).collect()
-        } else {
-            dice.some(&all, parties)
-        };
+        let members = if has_key { (0..parties).collect() } else { dice.some(&all, parties) };
         let calm = dice.chance(100);
         let level = |dice: &mut Dice, most: u64| if calm { 0 } else { dice.below(most + 1) };
         let weather = Weather {
@@ -79,11 +75,7 @@ impl Schedule {
             traitors.extend(dice.some(&members, count));
         }
         // Most lives are short, some are long.
-        let length = if dice.chance(850) {
-            dice.between(1, 3)
-        } else {
-            dice.between(4, 8)
-        };
+        let length = if dice.chance(850) { dice.between(1, 3) } else { dice.between(4, 8) };
         let wishes = (0..length).map(|_| Wish::draw(dice)).collect();
         Self {
             purpose,

@@ -59,27 +59,18 @@ impl Treason {
                 };
                 Some(Body::Peer { run, envelope })
             }
-            Body::Share {
-                digest,
-                attempt,
-                envelope,
-            } => match dice.below(3) {
+            Body::Share { digest, attempt, envelope } => match dice.below(3) {
                 0 => None,
                 1 => Some(Body::Share {
                     digest,
                     attempt,
                     envelope: change(cluster, place, &envelope, dice),
                 }),
-                _ => Some(Body::Share {
-                    digest,
-                    attempt,
-                    envelope,
-                }),
+                _ => Some(Body::Share { digest, attempt, envelope }),
             },
-            Body::Voucher { digest, voucher } => Some(Body::Voucher {
-                digest,
-                voucher: inflate(cluster, place, &voucher),
-            }),
+            Body::Voucher { digest, voucher } => {
+                Some(Body::Voucher { digest, voucher: inflate(cluster, place, &voucher) })
+            }
             Body::Part { .. } if dice.chance(300) => None,
             body => Some(body),
         }
@@ -124,11 +115,8 @@ fn change(cluster: &Cluster, place: usize, bytes: &[u8], dice: &mut Dice) -> Vec
     };
     let (header, mut body) = (*envelope.header(), envelope.body().to_vec());
     let last = body.len().min(96);
-    let at = if dice.chance(700) {
-        body.len() - 1 - dice.place(last)
-    } else {
-        dice.place(body.len())
-    };
+    let at =
+        if dice.chance(700) { body.len() - 1 - dice.place(last) } else { dice.place(body.len()) };
     body[at] ^= 1 << dice.below(8);
     debug_assert!(header.to == Recipient::Everyone || dice.chance(1000));
     Envelope::seal(&cluster.identities[place], &header, &body)

@@ -206,28 +206,16 @@ impl Treasury {
             expires_ms,
             note: String::new(),
         };
-        let signer = if merit == Merit::Forged {
-            "svc:other"
-        } else {
-            "svc:payout"
-        };
+        let signer = if merit == Merit::Forged { "svc:other" } else { "svc:payout" };
         let intent = SignedIntent::sign(intent, &key(signer)).unwrap();
         let voters: &[&str] = match merit {
             Merit::Approved => &["alice", "bob"],
             Merit::Unapproved => &["bob"],
             _ => &[],
         };
-        let approvals = voters
-            .iter()
-            .map(|name| self.approve(package, &intent, name, now_ms))
-            .collect();
-        Request {
-            intent,
-            approvals,
-            merit,
-            package: package.clone(),
-            amount: amount + coin.fee,
-        }
+        let approvals =
+            voters.iter().map(|name| self.approve(package, &intent, name, now_ms)).collect();
+        Request { intent, approvals, merit, package: package.clone(), amount: amount + coin.fee }
     }
 
     fn approve(
@@ -250,10 +238,8 @@ impl Treasury {
 
 /// What the limit of the wallet adds up.
 pub(crate) fn meter() -> Meter {
-    let scope = ScopeKey::Wallet {
-        wallet: WalletId::parse("hot").unwrap(),
-        asset: Some(Asset::Native),
-    };
+    let scope =
+        ScopeKey::Wallet { wallet: WalletId::parse("hot").unwrap(), asset: Some(Asset::Native) };
     Meter::new(&scope, Period::from_ms(WINDOW), Counted::Amounts)
 }
 
@@ -304,10 +290,7 @@ fn cluster() -> ClusterFile {
             pins: vec![[0; 32]],
         },
         nodes: Vec::new(),
-        genesis: GenesisEntry {
-            min: 2,
-            governors: vec![governor("erin"), governor("frank")],
-        },
+        genesis: GenesisEntry { min: 2, governors: vec![governor("erin"), governor("frank")] },
     }
 }
 
@@ -317,12 +300,9 @@ fn document(key_id: &KeyId, purpose: Purpose, rules: &str) -> String {
     let mut text = "schema = 1\npolicy_id = \"treasury\"\nversion = 1\ncluster_id = \"c-01\"\nnot_before = \"2026-11-01T00:00:00Z\"\n".to_owned();
     let (_, rules) = rules.split_once("[[rule]]").unwrap();
     text.push_str(GOVERNANCE);
-    for (name, group) in [
-        ("alice", "treasury"),
-        ("bob", "treasury"),
-        ("erin", "security"),
-        ("frank", "security"),
-    ] {
+    for (name, group) in
+        [("alice", "treasury"), ("bob", "treasury"), ("erin", "security"), ("frank", "security")]
+    {
         text.push_str(&format!(
             "[[person]]\nid = \"{name}\"\ngroups = [\"{group}\"]\n[[person.credential]]\nid = \"laptop\"\nkind = \"ed25519\"\nkey = \"{}\"\n",
             public(name)
@@ -379,12 +359,7 @@ fn bitcoin(
     let chain = Chain::Bitcoin(Network::Regtest);
     let own = policy::address::at(chain, Scheme::Bip340, &package.public_key()).unwrap();
     let own = script(&own);
-    let spent = [
-        &(amount + fee).to_le_bytes()[..],
-        &[own.len() as u8],
-        own.as_slice(),
-    ]
-    .concat();
+    let spent = [&(amount + fee).to_le_bytes()[..], &[own.len() as u8], own.as_slice()].concat();
     let mut name = [1; 32];
     name[..8].copy_from_slice(&number.to_be_bytes());
     let to = script(&bitcoin_place(if stranger { 8 } else { 9 }));

@@ -80,10 +80,7 @@ pub(crate) enum Body {
     /// To a node: make a key.
     NewKey(NewKey),
     /// To a node: the parts of a certificate of a key.
-    Certify {
-        request: [u8; 32],
-        parts: Vec<Vec<u8>>,
-    },
+    Certify { request: [u8; 32], parts: Vec<Vec<u8>> },
     /// To a node: what have you?
     Query,
     /// To a node: remember this intent.
@@ -100,31 +97,18 @@ pub(crate) enum Body {
     /// To a node: take part in a reshare.
     Reshare(Box<ReshareCall>),
     /// To a node: the parts of the certificate of a reshare.
-    ReshareParts {
-        key: KeyId,
-        sharing: Sharing,
-        parts: Vec<Vec<u8>>,
-    },
+    ReshareParts { key: KeyId, sharing: Sharing, parts: Vec<Vec<u8>> },
     /// To a node, from anybody: the certificate of a sharing.
     Activate { key: KeyId, certificate: Vec<u8> },
     /// Between nodes: what do you know of this key? To a start of a node that came back from a backup.
     Attest { key: KeyId, challenge: [u8; 16] },
     /// Between nodes: the active sharing here.
-    Attested {
-        key: KeyId,
-        challenge: [u8; 16],
-        sharing: Sharing,
-    },
+    Attested { key: KeyId, challenge: [u8; 16], sharing: Sharing },
 
     /// To the coordinator: this node's part of the certificate of a reshare.
     ResharePart { digest: [u8; 32], part: Vec<u8> },
     /// To the coordinator: the active sharing of a key here, with its certificate; nothing if the key is not known.
-    Standing {
-        key: KeyId,
-        place: Option<(u32, u32)>,
-        holds: bool,
-        certificate: Vec<u8>,
-    },
+    Standing { key: KeyId, place: Option<(u32, u32)>, holds: bool, certificate: Vec<u8> },
     /// To the coordinator: this node's part of the certificate of a key.
     Part { request: [u8; 32], part: Vec<u8> },
     /// To the coordinator: the key is active here. The public package.
@@ -132,17 +116,9 @@ pub(crate) enum Body {
     /// To the coordinator: the run has ended here without a result.
     Failed { run: RunName, why: String },
     /// To the coordinator: commitments.
-    Commitments {
-        key: KeyId,
-        digest: [u8; 32],
-        list: Vec<Vec<u8>>,
-    },
+    Commitments { key: KeyId, digest: [u8; 32], list: Vec<Vec<u8>> },
     /// To the coordinator: a share of a signature.
-    Share {
-        digest: [u8; 32],
-        attempt: u32,
-        envelope: Vec<u8>,
-    },
+    Share { digest: [u8; 32], attempt: u32, envelope: Vec<u8> },
     /// To the coordinator: no share.
     Refused {
         digest: [u8; 32],
@@ -192,12 +168,7 @@ impl Body {
             }
             Self::Reshare(_) => "reshare".to_owned(),
             Self::ReshareParts { sharing, parts, .. } => {
-                format!(
-                    "{} parts for {}.{}",
-                    parts.len(),
-                    sharing.epoch.0,
-                    sharing.attempt.0
-                )
+                format!("{} parts for {}.{}", parts.len(), sharing.epoch.0, sharing.attempt.0)
             }
             Self::Activate { .. } => "activate".to_owned(),
             Self::Attest { .. } => "attest".to_owned(),
@@ -210,15 +181,12 @@ impl Body {
             Self::Active { request, .. } => format!("{} is active", short(request)),
             Self::Failed { run, why } => format!("{} failed: {why}", run.label()),
             Self::Commitments { list, .. } => format!("{} commitments", list.len()),
-            Self::Share {
-                digest, attempt, ..
-            } => format!("share for {} try {attempt}", short(digest)),
-            Self::Refused {
-                digest,
-                attempt,
-                why,
-                ..
-            } => format!("refused {} try {attempt}: {why}", short(digest)),
+            Self::Share { digest, attempt, .. } => {
+                format!("share for {} try {attempt}", short(digest))
+            }
+            Self::Refused { digest, attempt, why, .. } => {
+                format!("refused {} try {attempt}: {why}", short(digest))
+            }
             Self::Room { digest, room } => format!("room for {room} of {}", short(digest)),
             Self::Voucher { digest, .. } => format!("voucher for {}", short(digest)),
         }
@@ -227,12 +195,7 @@ impl Body {
 
 impl RunName {
     pub(crate) fn label(&self) -> String {
-        format!(
-            "{:?} {} try {}",
-            self.kind,
-            short(&self.request),
-            self.attempt
-        )
+        format!("{:?} {} try {}", self.kind, short(&self.request), self.attempt)
     }
 }
 

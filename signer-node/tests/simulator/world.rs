@@ -93,11 +93,7 @@ impl World {
         if let Some(broken) = &broken {
             world.note(|| format!("BROKEN: {broken}"));
         }
-        Report {
-            figures: world.checks.figures,
-            broken,
-            trace: world.trace.unwrap_or_default(),
-        }
+        Report { figures: world.checks.figures, broken, trace: world.trace.unwrap_or_default() }
     }
 
     fn new(seed: u64, bug: Bug, wants_trace: bool) -> Self {
@@ -105,25 +101,14 @@ impl World {
         let mut schedule = Schedule::draw(&mut dice);
         bug.favour(&mut schedule);
         let made = schedule.has_key.then(|| {
-            made::key(
-                schedule.purpose,
-                schedule.threshold,
-                schedule.members.len() as u16,
-            )
+            made::key(schedule.purpose, schedule.threshold, schedule.members.len() as u16)
         });
         let first = made.as_ref().map_or(&[][..], |made| &made.identities);
-        let cluster = Rc::new(Cluster::new(
-            first,
-            (schedule.threshold, schedule.nodes),
-            &mut dice,
-        ));
+        let cluster = Rc::new(Cluster::new(first, (schedule.threshold, schedule.nodes), &mut dice));
         let nodes: Vec<Node> = (0..schedule.nodes)
             .map(|place| Node::new(place, &cluster, dice.below(60_000), bug))
             .collect();
-        let treasons = schedule
-            .traitors
-            .iter()
-            .map(|node| (*node, Treason::default()));
+        let treasons = schedule.traitors.iter().map(|node| (*node, Treason::default()));
         let checks = Checks::new(&cluster, &schedule, dice.fork());
         let mut world = Self {
             treasons: treasons.collect(),
@@ -153,12 +138,8 @@ impl World {
             for (node, disk) in made.disks.iter().enumerate() {
                 world.nodes[node].disk.restore(disk.clone());
             }
-            world
-                .checks
-                .adopt(made.request, &schedule.members, &made.parts);
-            world
-                .coordinator
-                .adopt(made.request, &schedule.members, &made.package, &made.parts);
+            world.checks.adopt(made.request, &schedule.members, &made.parts);
+            world.coordinator.adopt(made.request, &schedule.members, &made.package, &made.parts);
             world.treasury = Some((made.package.key_id(), Rc::clone(&made.treasury)));
         }
         for node in 0..world.nodes.len() {
@@ -186,11 +167,7 @@ impl World {
             (0..self.nodes.len()).for_each(|node| self.back_up(node));
         }
         let wishes = self.schedule.wishes.clone();
-        for wish in wishes
-            .into_iter()
-            .filter(|_| self.treasury.is_some())
-            .collect::<Vec<_>>()
-        {
+        for wish in wishes.into_iter().filter(|_| self.treasury.is_some()).collect::<Vec<_>>() {
             self.grant(wish)?;
         }
         self.rest()
@@ -202,11 +179,7 @@ impl World {
         self.network.weather = Weather::default();
         self.network.heal();
         self.coordinator.reform();
-        (
-            self.schedule.crashes,
-            self.schedule.accidents,
-            self.schedule.full_disks,
-        ) = (0, 0, 0);
+        (self.schedule.crashes, self.schedule.accidents, self.schedule.full_disks) = (0, 0, 0);
         for node in &mut self.nodes {
             node.disk.full = false;
         }
@@ -229,10 +202,7 @@ impl World {
         if !has_key && self.schedule.traitors.is_empty() {
             return Err("no key, though nobody lies and nothing goes wrong".to_owned());
         }
-        let able = self
-            .coordinator
-            .active()
-            .is_some_and(|active| self.checks.may_sign(active));
+        let able = self.coordinator.active().is_some_and(|active| self.checks.may_sign(active));
         if has_key && able {
             let before = self.checks.figures.signatures;
             self.ask(Merit::Small);
@@ -265,10 +235,8 @@ impl World {
             Wish::Reshare(count, threshold) => {
                 let all: Vec<usize> = (0..self.nodes.len()).collect();
                 let members = self.dice.some(&all, count);
-                let honest = members
-                    .iter()
-                    .filter(|node| !self.schedule.traitors.contains(node))
-                    .count();
+                let honest =
+                    members.iter().filter(|node| !self.schedule.traitors.contains(node)).count();
                 let liars = members.len() - honest;
                 // More liars than a committee bears are not what is played here.
                 if honest >= usize::from(threshold)
@@ -300,22 +268,14 @@ impl World {
             Wish::Burst(count) => (0..count).for_each(|_| self.ask(Merit::Small)),
         }
         // Often the next wish comes in the midst of this one.
-        let patience = if self.dice.chance(400) {
-            self.dice.below(500)
-        } else {
-            PATIENCE_MS
-        };
+        let patience = if self.dice.chance(400) { self.dice.below(500) } else { PATIENCE_MS };
         self.go_on(patience)
     }
 
     fn reshare(&mut self, members: Vec<usize>, threshold: u16) {
         let absent = self.dice.place(self.nodes.len());
-        let change = Change {
-            members,
-            threshold,
-            absent: BTreeSet::from([absent]),
-            issued_ms: self.now_ms,
-        };
+        let change =
+            Change { members, threshold, absent: BTreeSet::from([absent]), issued_ms: self.now_ms };
         self.note(|| format!("{change:?}"));
         self.coordinator.begin(Task::Reshare(change));
     }
@@ -553,8 +513,7 @@ impl World {
         self.lives[place] += 1;
         self.nodes[place].stop();
         self.nodes[place].disk.crash(&mut self.dice);
-        self.checks
-            .on_disk(place, self.nodes[place].disk.synced())?;
+        self.checks.on_disk(place, self.nodes[place].disk.synced())?;
         let pause = self.dice.between(10, 4_000);
         self.after(pause, Event::Restart(Address::Node(place)));
         Ok(())
@@ -611,10 +570,7 @@ impl World {
                     } else {
                         self.checks.figures.reshares += 1;
                     }
-                    let now = self
-                        .coordinator
-                        .active()
-                        .map(mpc_core::lineage::Sharing::of);
+                    let now = self.coordinator.active().map(mpc_core::lineage::Sharing::of);
                     self.note(|| format!("reshared: {now:?}"));
                 }
                 Outcome::Signed(digest, signature) => {

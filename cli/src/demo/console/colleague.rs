@@ -60,12 +60,7 @@ impl Colleague {
     /// The address at which a person sets up a passkey.
     pub(super) async fn invite(&mut self, person: &str) -> Result<String, Fail> {
         self.sign_in().await?;
-        text(
-            &self
-                .call("invitations", Some(json!({"person": person})))
-                .await?,
-            "link",
-        )
+        text(&self.call("invitations", Some(json!({"person": person}))).await?, "link")
     }
 
     /// Signs new passkeys and whatever somebody else has signed, unread. Says what that was.
@@ -89,18 +84,11 @@ impl Colleague {
     pub(super) async fn sign(&mut self, action: &str, subject: &str) -> Result<(), Fail> {
         self.sign_in().await?;
         let text = text(
-            &self
-                .call(
-                    "statements",
-                    Some(json!({"action": action, "subject": subject})),
-                )
-                .await?,
+            &self.call("statements", Some(json!({"action": action, "subject": subject}))).await?,
             "text",
         )?;
         let answer = self.answer(&signed_hash(text.as_bytes()))?;
-        self.call("signatures", Some(json!({"text": text, "answer": answer})))
-            .await
-            .map(drop)
+        self.call("signatures", Some(json!({"text": text, "answer": answer}))).await.map(drop)
     }
 
     async fn sign_in(&mut self) -> Result<(), Fail> {
@@ -108,12 +96,8 @@ impl Colleague {
             let ticket = text(&self.call("challenges", Some(json!({}))).await?, "ticket")?;
             let answer = self
                 .answer(&Sha256::digest(format!("quorate/console/v1/sign-in\n{ticket}")).into())?;
-            let session = self
-                .call(
-                    "sessions",
-                    Some(json!({"ticket": ticket, "answer": answer})),
-                )
-                .await?;
+            let session =
+                self.call("sessions", Some(json!({"ticket": ticket, "answer": answer}))).await?;
             self.csrf_token = text(&session, "csrf_token")?;
         }
         Ok(())
@@ -134,11 +118,7 @@ impl Colleague {
     async fn call(&mut self, path: &str, body: Option<Value>) -> Result<Value, Fail> {
         let exchange = async {
             let request = Request::builder()
-                .method(if body.is_some() {
-                    Method::POST
-                } else {
-                    Method::GET
-                })
+                .method(if body.is_some() { Method::POST } else { Method::GET })
                 .uri(format!("/console/{path}"))
                 .header(header::HOST, Web::HOST)
                 .header(header::ORIGIN, self.web.origin())

@@ -25,37 +25,14 @@ pub(super) async fn make(
 ) -> Result<Vec<RequestId>, Fail> {
     let sol = |to, lamports| transfer(hot.solana()?, to, lamports, [0xc0; 32]);
     let usdc = |nonce, units| {
-        ethereum(
-            CHAIN_ID,
-            nonce,
-            TOKEN_GAS,
-            TOKEN,
-            0,
-            erc20_transfer(chains::EXCHANGE, units),
-        )
+        ethereum(CHAIN_ID, nonce, TOKEN_GAS, TOKEN, 0, erc20_transfer(chains::EXCHANGE, units))
     };
     let payments = [
-        (
-            story::WALLET,
-            sol(story::EXCHANGE, SOL * 4 / 10)?,
-            "Daily sweep",
-        ),
-        (
-            BITCOIN,
-            chains::small_withdrawal(taproot, 0xc0, 2_000)?,
-            "To cold storage",
-        ),
+        (story::WALLET, sol(story::EXCHANGE, SOL * 4 / 10)?, "Daily sweep"),
+        (BITCOIN, chains::small_withdrawal(taproot, 0xc0, 2_000)?, "To cold storage"),
         (ETHEREUM, usdc(9_000, 950 * TOKEN_UNIT), "Trading fees"),
-        (
-            story::WALLET,
-            sol(story::STRANGER, SOL / 10)?,
-            "Urgent: new account of a supplier",
-        ),
-        (
-            ETHEREUM,
-            usdc(9_001, 25_000 * TOKEN_UNIT),
-            "Liquidity for next week",
-        ),
+        (story::WALLET, sol(story::STRANGER, SOL / 10)?, "Urgent: new account of a supplier"),
+        (ETHEREUM, usdc(9_001, 25_000 * TOKEN_UNIT), "Liquidity for next week"),
         (story::WALLET, sol(story::EXCHANGE, 5 * SOL)?, "Rebalancing"),
     ];
     let client = cluster.client("client").await?;
@@ -65,10 +42,7 @@ pub(super) async fn make(
         let mut order = Order::new(wallet, raw, format!("treasury-{number}"), sample::INITIATOR);
         order.note = note.to_owned();
         order.lifetime = Duration::from_hours(24);
-        match client
-            .submit(&client.prepare(&order, &initiator).await?)
-            .await
-        {
+        match client.submit(&client.prepare(&order, &initiator).await?).await {
             Ok(status) if status.state == State::Announced => waiting.push(status.id),
             Err(error) if denial(&error).is_none() => return Err(error.into()),
             _ => {}
@@ -80,10 +54,7 @@ pub(super) async fn make(
 /// Whether a request waits for an approval that this person could give.
 pub(super) async fn lacks(client: &Client, id: RequestId, person: &str) -> Result<bool, Fail> {
     let status = client.status(id).await?;
-    let mut candidates = status
-        .needs
-        .iter()
-        .flat_map(|needs| &needs.groups)
-        .flat_map(|group| &group.candidates);
+    let mut candidates =
+        status.needs.iter().flat_map(|needs| &needs.groups).flat_map(|group| &group.candidates);
     Ok(status.state == State::Announced && candidates.any(|name| name == person))
 }

@@ -53,19 +53,14 @@ impl Sight {
 
 /// The public key of what these shares interpolate to.
 fn key_of(shares: &[&KeyShare]) -> Result<Vec<u8>, Fail> {
-    let first = shares
-        .first()
-        .ok_or_else(|| Fail::failed("no share was given"))?;
+    let first = shares.first().ok_or_else(|| Fail::failed("no share was given"))?;
     match first.public().purpose().suite() {
         Suite::Ed25519 => key_on::<Ed25519>(shares),
         Suite::Secp256k1 => key_on::<Secp256k1>(shares),
     }
 }
 
-#[expect(
-    clippy::arithmetic_side_effects,
-    reason = "field and group operations wrap by definition"
-)]
+#[expect(clippy::arithmetic_side_effects, reason = "field and group operations wrap by definition")]
 fn key_on<G: KeyGroup + Group>(shares: &[&KeyShare]) -> Result<Vec<u8>, Fail> {
     let indices = shares.iter().map(|share| share.index()).collect();
     let weights = lagrange_at_zero::<G>(&indices).map_err(Fail::failed)?;

@@ -52,16 +52,9 @@ pub(in crate::demo) fn ethereum_wallet(key: &Key) -> SampleWallet {
         chain: format!("ethereum:{CHAIN_ID}"),
         kinds: vec!["transfer", "erc20_transfer"],
         max_fee: 10_000_000_000_000_000,
-        addresses: vec![(
-            "exchange".to_owned(),
-            Address::Ethereum(EXCHANGE).to_string(),
-        )],
+        addresses: vec![("exchange".to_owned(), Address::Ethereum(EXCHANGE).to_string())],
         assets: vec![
-            SampleAsset {
-                name: "native".to_owned(),
-                daily: 5 * ETHER,
-                large: ETHER,
-            },
+            SampleAsset { name: "native".to_owned(), daily: 5 * ETHER, large: ETHER },
             SampleAsset {
                 name: format!("erc20:{}", Address::Ethereum(TOKEN)),
                 daily: 50_000 * TOKEN_UNIT,
@@ -82,11 +75,7 @@ pub(in crate::demo) fn bitcoin_wallet(key: &Key) -> SampleWallet {
         kinds: vec!["transfer"],
         max_fee: 50_000,
         addresses: vec![("vault".to_owned(), Address::Bitcoin(vault()).to_string())],
-        assets: vec![SampleAsset {
-            name: "native".to_owned(),
-            daily: 2 * COIN,
-            large: COIN / 2,
-        }],
+        assets: vec![SampleAsset { name: "native".to_owned(), daily: 2 * COIN, large: COIN / 2 }],
         lock: format!("{}s", LOCK.as_secs()),
         window: "24h".to_owned(),
     }
@@ -94,14 +83,7 @@ pub(in crate::demo) fn bitcoin_wallet(key: &Key) -> SampleWallet {
 
 /// A transfer that needs nobody.
 pub(in crate::demo) fn small_ether(nonce: u64) -> Vec<u8> {
-    ethereum(
-        CHAIN_ID,
-        nonce,
-        TRANSFER_GAS,
-        EXCHANGE,
-        ETHER / 1000,
-        Vec::new(),
-    )
+    ethereum(CHAIN_ID, nonce, TRANSFER_GAS, EXCHANGE, ETHER / 1000, Vec::new())
 }
 
 /// A withdrawal of two coins that needs nobody. The fee is in satoshi and comes out of the change.
@@ -138,8 +120,7 @@ pub(super) struct Waiting {
 
 impl Story<'_> {
     pub(super) async fn other_chains(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("0.2 ETH to the exchange need nobody: an EIP-1559 transfer by two nodes");
+        self.report.title("0.2 ETH to the exchange need nobody: an EIP-1559 transfer by two nodes");
         let raw = ethereum(CHAIN_ID, 0, TRANSFER_GAS, EXCHANGE, ETHER / 5, Vec::new());
         self.pay("ethereum-transfer", ETHEREUM, raw).await?;
         self.raise_fees().await?;
@@ -149,31 +130,18 @@ impl Story<'_> {
         );
         let tokens = erc20_transfer(EXCHANGE, 25_000 * TOKEN_UNIT);
         let tokens = ethereum(CHAIN_ID, 1, TOKEN_GAS, TOKEN, 0, tokens);
-        let tokens = self
-            .wait_for_people("erc20-transfer", ETHEREUM, tokens)
-            .await?;
+        let tokens = self.wait_for_people("erc20-transfer", ETHEREUM, tokens).await?;
         let coins = self.withdrawal(1, COIN * 8 / 10)?;
-        let coins = self
-            .wait_for_people("bitcoin-withdrawal", BITCOIN, coins)
-            .await?;
+        let coins = self.wait_for_people("bitcoin-withdrawal", BITCOIN, coins).await?;
         for waiting in [tokens, coins] {
             self.released_after_the_lock(waiting).await?;
         }
 
         self.report.title("What no approval can move");
         let raw = ethereum(CHAIN_ID, 2, TRANSFER_GAS, STRANGER, ETHER / 5, Vec::new());
-        self.denied_raw("ethereum-not-on-allow-list", ETHEREUM, raw)
-            .await?;
-        let raw = ethereum(
-            CHAIN_ID,
-            2,
-            TOKEN_GAS,
-            TOKEN,
-            0,
-            erc20_approve_all(EXCHANGE),
-        );
-        self.denied_raw("ethereum-unlimited-approve", ETHEREUM, raw)
-            .await?;
+        self.denied_raw("ethereum-not-on-allow-list", ETHEREUM, raw).await?;
+        let raw = ethereum(CHAIN_ID, 2, TOKEN_GAS, TOKEN, 0, erc20_approve_all(EXCHANGE));
+        self.denied_raw("ethereum-unlimited-approve", ETHEREUM, raw).await?;
         let raw = self.withdrawal(2, COIN * 15 / 10)?;
         self.denied_raw("bitcoin-over-limit", BITCOIN, raw).await
     }
@@ -254,24 +222,13 @@ impl Story<'_> {
             self.client.decide(prepared.id(), approval).await?;
         }
         if !waits {
-            self.report
-                .check(name, false, format!("it did not wait: {}", status.state));
+            self.report.check(name, false, format!("it did not wait: {}", status.state));
         }
-        Ok(Waiting {
-            name,
-            raw,
-            prepared,
-            started,
-        })
+        Ok(Waiting { name, raw, prepared, started })
     }
 
     async fn released_after_the_lock(&mut self, waiting: Waiting) -> Result<(), Fail> {
-        let Waiting {
-            name,
-            raw,
-            prepared,
-            started,
-        } = waiting;
+        let Waiting { name, raw, prepared, started } = waiting;
         let end = self.client.wait(prepared.id(), PATIENCE).await?;
         let waited = started.elapsed();
         let chain = self.client.wallet(&end.status().wallet).await?.chain;

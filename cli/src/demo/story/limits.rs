@@ -35,13 +35,11 @@ pub(super) fn vault(key: &Key) -> SampleWallet {
 impl Story<'_> {
     /// One payment for which every node has to book a part, not only those that sign.
     pub(super) async fn nearly_all(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("13.5 SOL at once, of a limit of 15 SOL in 24 hours, need 2 of 3 people");
+        self.report.title("13.5 SOL at once, of a limit of 15 SOL in 24 hours, need 2 of 3 people");
         let raw = self.vault_payment(MOST).await?;
         let waiting = self.wait_for_people("nearly-all", VAULT, raw).await?;
         let end = self.client.wait(waiting.prepared.id(), PATIENCE).await?;
-        self.report
-            .released("nearly-all", CHAIN, &waiting.raw, &end, waiting.started);
+        self.report.released("nearly-all", CHAIN, &waiting.raw, &end, waiting.started);
         self.report.check(
             "nearly-all",
             true,
@@ -55,8 +53,7 @@ impl Story<'_> {
 
     /// With one of three nodes away two thirds of what is left pass, and whoever asks for more is told so.
     pub(super) async fn rest_without_a_node(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("Of that limit 1.5 SOL are left; without node 3 two thirds of them pass");
+        self.report.title("Of that limit 1.5 SOL are left; without node 3 two thirds of them pass");
         let started = Instant::now();
         let raw = self.vault_payment(LEFT).await?;
         let prepared = self.prepared("rest-too-large", VAULT, &raw).await?;
@@ -64,8 +61,7 @@ impl Story<'_> {
         let reasons = status.reasons.iter();
         let reasons = reasons.map(|reason| format!("{reason}: {}", reason.remedy));
         let why = reasons.collect::<Vec<_>>().join("; ");
-        self.report
-            .refused("rest-too-large", CHAIN, &raw, &prepared, &why, started);
+        self.report.refused("rest-too-large", CHAIN, &raw, &prepared, &why, started);
         let told = [LEFT, WITHOUT_ONE].map(|figure| why.contains(&figure.to_string()));
         let refused = status.state == State::Denied && told == [true; 2];
         self.report.check("rest-too-large", refused, why);

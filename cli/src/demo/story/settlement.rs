@@ -49,10 +49,7 @@ pub(super) fn wallet(key: &Key) -> SampleWallet {
 
 /// What a running demonstration tells whoever wants to pay from this wallet.
 pub(in crate::demo) fn destinations() -> [(&'static str, String); 2] {
-    [
-        ("settlement_to", SUPPLIER.to_string()),
-        ("usdc", USDC.to_owned()),
-    ]
+    [("settlement_to", SUPPLIER.to_string()), ("usdc", USDC.to_owned())]
 }
 
 fn none(what: &str) -> Fail {
@@ -76,8 +73,7 @@ impl Story<'_> {
         let prepared = order.sign(self.client.cluster_id(), &wallet, &self.initiator, made_ms)?;
         let waiting = self.wait_for_people_on(NAME, raw, prepared).await?;
         let end = self.client.wait(waiting.prepared.id(), PATIENCE).await?;
-        self.report
-            .released(NAME, CHAIN, &waiting.raw, &end, waiting.started);
+        self.report.released(NAME, CHAIN, &waiting.raw, &end, waiting.started);
         self.report.check(
             NAME,
             true,

@@ -18,22 +18,14 @@ use crate::{
 impl Story<'_> {
     /// Takes the coordinator's place and asks nodes 1 and 2 directly.
     pub(super) async fn hostile(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("The coordinator is taken over: its host, its certificate, its key");
+        self.report.title("The coordinator is taken over: its host, its certificate, its key");
         let (_, plain) = self.order("no-approvals", EXCHANGE, 3 * SOL / 2).await?;
         let (raw, approved) = self.order("approved", EXCHANGE, 3 * SOL / 2 + 7).await?;
         self.client.submit(&approved).await?;
         let review = self.client.review(approved.id()).await?;
         let approvals = self.approvals(&review)?;
 
-        let address = self
-            .cluster
-            .made()
-            .cluster
-            .coordinator
-            .addr
-            .parse()
-            .map_err(Fail::failed)?;
+        let address = self.cluster.made().cluster.coordinator.addr.parse().map_err(Fail::failed)?;
         self.cluster.crash_coordinator()?;
         let id = &self.cluster.made().cluster.cluster_id;
         let rogue = Rogue::start(self.cluster.layout(), id, address).await?;
@@ -84,35 +76,20 @@ impl Story<'_> {
         ];
         for (name, prepared, raw, approvals, at, what) in cases {
             let own = receipts.get(at).map_or(&[][..], |r| &r[..]);
-            let reactions = rogue
-                .sign(
-                    &nodes,
-                    (&self.key.id, 0),
-                    prepared.as_bytes(),
-                    approvals,
-                    own,
-                )
-                .await?;
+            let reactions =
+                rogue.sign(&nodes, (&self.key.id, 0), prepared.as_bytes(), approvals, own).await?;
             let refused = reactions.values().all(Reaction::is_refusal);
             let why = reactions
                 .iter()
                 .map(|(node, reaction)| format!("node {node}: {}", reaction.why()))
                 .collect::<Vec<_>>()
                 .join("; ");
-            self.report
-                .refused(name, CHAIN, raw, prepared, &why, started);
+            self.report.refused(name, CHAIN, raw, prepared, &why, started);
             self.report.check(name, refused, format!("{what}: {why}"));
         }
         let own = receipts.get(1).map_or(&[][..], |r| &r[..]);
-        let reactions = rogue
-            .sign(
-                &nodes,
-                (&self.key.id, 0),
-                approved.as_bytes(),
-                &approvals,
-                own,
-            )
-            .await?;
+        let reactions =
+            rogue.sign(&nodes, (&self.key.id, 0), approved.as_bytes(), &approvals, own).await?;
         self.report.check(
             "same-question-unchanged",
             !raw.is_empty() && reactions.values().all(|r| !r.is_refusal()),

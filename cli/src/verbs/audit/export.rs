@@ -32,16 +32,11 @@ enum Stop {
 
 pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail> {
     if output.is_json() && args.out.is_none() {
-        return Err(
-            Fail::new(Exit::Usage, "with --json the entries need a file").hint(
-                "add --out FILE, or leave --json out: --format says what the entries look like",
-            ),
-        );
+        return Err(Fail::new(Exit::Usage, "with --json the entries need a file").hint(
+            "add --out FILE, or leave --json out: --format says what the entries look like",
+        ));
     }
-    let (mut query, reader) = (
-        query(&args.filter, output)?,
-        Source::find(&args.log)?.open()?,
-    );
+    let (mut query, reader) = (query(&args.filter, output)?, Source::find(&args.log)?.open()?);
     let after = match &args.cursor_file {
         Some(path) => read_cursor(path)?,
         None => args.after.clone(),
@@ -49,10 +44,7 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
     if let Some(cursor) = &after {
         query.from = reader.resume(cursor).map_err(fail)?;
     }
-    let name = args
-        .out
-        .as_deref()
-        .unwrap_or_else(|| Path::new("standard output"));
+    let name = args.out.as_deref().unwrap_or_else(|| Path::new("standard output"));
     interrupt::check()?;
     let file = match &args.out {
         Some(path) => File::create_new(path).and_then(|file| sync_folder_of(path).map(|()| file)),
@@ -66,10 +58,7 @@ pub(super) fn run(args: &AuditExportArgs, output: Output) -> Result<Reply, Fail>
         count: 0,
     };
     // A cursor file counts on what was written, and a signal is how --follow ends.
-    let partial = args
-        .out
-        .as_deref()
-        .filter(|_| args.cursor_file.is_none() && !args.follow);
+    let partial = args.out.as_deref().filter(|_| args.cursor_file.is_none() && !args.follow);
     let _unfinished = partial.map(Unfinished::new);
     // On standard output a resumed export is added to one that has its header.
     let header = args.out.is_some() || after.is_none();
@@ -125,9 +114,7 @@ impl Export<'_> {
         loop {
             for record in found(&self.reader, &self.query) {
                 let line = format.line(self.reader.origin(), &record.map_err(Stop::Other)?);
-                self.to
-                    .write_all((line + end).as_bytes())
-                    .map_err(Stop::Write)?;
+                self.to.write_all((line + end).as_bytes()).map_err(Stop::Write)?;
                 self.count = self.count.saturating_add(1);
             }
             self.sync().map_err(Stop::Write)?;
@@ -143,19 +130,12 @@ impl Export<'_> {
     fn sync(&mut self) -> io::Result<()> {
         self.to.flush()?;
         let file = self.to.get_ref();
-        if file.metadata()?.is_file() {
-            file.sync_data()
-        } else {
-            Ok(())
-        }
+        if file.metadata()?.is_file() { file.sync_data() } else { Ok(()) }
     }
 
     /// Behind the last entry that was looked at, whether it fitted or not.
     fn note_cursor(&self) -> Result<Option<Cursor>, Fail> {
-        let last = self
-            .reader
-            .entries(self.reader.size().saturating_sub(1))
-            .next();
+        let last = self.reader.entries(self.reader.size().saturating_sub(1)).next();
         let last = last.transpose().map_err(fail)?;
         let cursor = last.map(|last| Cursor::after(self.reader.origin(), &last));
         if let (Some(cursor), Some(path)) = (&cursor, &self.args.cursor_file) {

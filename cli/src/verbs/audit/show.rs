@@ -18,19 +18,11 @@ use crate::{
 
 pub(super) fn tail(args: &AuditTailArgs, output: Output) -> Result<Reply, Fail> {
     if args.follow && output.is_json() {
-        return Err(Fail::new(
-            Exit::Usage,
-            "--json prints one object, and --follow never ends",
-        )
-        .hint("`quorate audit export --follow` prints a line of JSON for each entry"));
+        return Err(Fail::new(Exit::Usage, "--json prints one object, and --follow never ends")
+            .hint("`quorate audit export --follow` prints a line of JSON for each entry"));
     }
-    let (mut query, mut reader) = (
-        query(&args.filter, output)?,
-        Source::find(&args.log)?.open()?,
-    );
-    query.from = reader
-        .start_of_last(&query, args.lines.into())
-        .map_err(fail)?;
+    let (mut query, mut reader) = (query(&args.filter, output)?, Source::find(&args.log)?.open()?);
+    query.from = reader.start_of_last(&query, args.lines.into()).map_err(fail)?;
     if !args.follow {
         let records: Vec<_> = found(&reader, &query).collect::<Result<_, _>>()?;
         return Ok(listed(&reader, &records, output));
@@ -46,18 +38,12 @@ pub(super) fn tail(args: &AuditTailArgs, output: Output) -> Result<Reply, Fail> 
 }
 
 pub(super) fn search(args: &AuditSearchArgs, output: Output) -> Result<Reply, Fail> {
-    let (mut query, reader) = (
-        query(&args.filter, output)?,
-        Source::find(&args.log)?.open()?,
-    );
+    let (mut query, reader) = (query(&args.filter, output)?, Source::find(&args.log)?.open()?);
     if let Some(cursor) = &args.after {
         query.from = reader.resume(cursor).map_err(fail)?;
     }
     let mut all = found(&reader, &query);
-    let records: Vec<_> = all
-        .by_ref()
-        .take(args.limit.into())
-        .collect::<Result<_, _>>()?;
+    let records: Vec<_> = all.by_ref().take(args.limit.into()).collect::<Result<_, _>>()?;
     let last = records.last().filter(|_| all.next().is_some());
     let next = last.map(|last| Cursor::after(reader.origin(), last).to_string());
     if let Some(next) = &next {
@@ -71,9 +57,7 @@ fn listed(reader: &Reader, records: &[Record], output: Output) -> Reply {
         output.note(&format!("none of the log's {} entries fits", reader.size()));
     }
     let lines: Vec<_> = records.iter().map(line).collect();
-    let entries = records
-        .iter()
-        .map(|record| export::json(reader.origin(), record));
+    let entries = records.iter().map(|record| export::json(reader.origin(), record));
     let json = json!({
         "log": reader.origin().to_string(), "size": reader.size(), "entries": entries.collect::<Value>(),
     });
@@ -86,17 +70,8 @@ pub(super) fn line(record: &Record) -> String {
     let (index, time, kind) = (record.index, export::time(entry), word(entry.kind.as_str()));
     let mut words = vec![format!("{index:>6}  {time}  {kind}")];
     words.extend(entry.text("event").map(word));
-    words.extend(
-        entry
-            .actor
-            .as_deref()
-            .map(|actor| format!("actor={}", word(actor))),
-    );
-    words.extend(
-        entry
-            .request
-            .map(|id| format!("request={}", hex::encode(id))),
-    );
+    words.extend(entry.actor.as_deref().map(|actor| format!("actor={}", word(actor))));
+    words.extend(entry.request.map(|id| format!("request={}", hex::encode(id))));
     for (key, value) in &entry.details {
         let value = match value {
             Value::String(_) if key == "event" => continue,

@@ -25,10 +25,7 @@ impl Source {
     pub(super) fn find(args: &LogArgs) -> Result<Self, Fail> {
         match &args.config {
             Some(path) => Self::configured(path),
-            None => Ok(Self {
-                dir: args.log.clone().unwrap_or_default(),
-                cluster: None,
-            }),
+            None => Ok(Self { dir: args.log.clone().unwrap_or_default(), cluster: None }),
         }
     }
 
@@ -36,10 +33,7 @@ impl Source {
         let service = ServiceFiles::read(path).map_err(|fail| {
             fail.hint("--log DIR names the log's folder without a configuration")
         })?;
-        Ok(Self {
-            dir: service.log(),
-            cluster: Some(service.cluster),
-        })
+        Ok(Self { dir: service.log(), cluster: Some(service.cluster) })
     }
 
     pub(super) fn open(&self) -> Result<Reader, Fail> {
@@ -55,11 +49,7 @@ pub(super) fn read_saved(path: &Path) -> Result<String, Fail> {
     let read = File::open(path).and_then(|file| file.take(MOST).read_to_end(&mut bytes));
     read.map_err(|e| Fail::read(path, &e))?;
     let text = client::input::text(&bytes).unwrap_or_default();
-    Ok(text
-        .trim()
-        .lines()
-        .flat_map(|line| [line.trim_end(), "\n"])
-        .collect())
+    Ok(text.trim().lines().flat_map(|line| [line.trim_end(), "\n"]).collect())
 }
 
 pub(super) fn broken(what: impl Display) -> Fail {

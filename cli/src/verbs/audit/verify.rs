@@ -28,19 +28,10 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     }
     let source = Source::find(&args.log)?;
     let is_unnamed = named == Path::new("cluster.toml") && !named.exists();
-    let trust = trust(
-        source
-            .cluster
-            .as_deref()
-            .filter(|_| is_unnamed)
-            .unwrap_or(named),
-    )?;
+    let trust = trust(source.cluster.as_deref().filter(|_| is_unnamed).unwrap_or(named))?;
 
     // What the log must continue is read first: it goes on growing meanwhile.
-    let kept = args
-        .against
-        .iter()
-        .map(|path| Kept::read(path, &source.dir));
+    let kept = args.against.iter().map(|path| Kept::read(path, &source.dir));
     let kept: Vec<_> = kept.collect::<Result<_, _>>()?;
     let mut reader = source.open()?;
     let cosigned = reader.cosigned().map_err(fail)?;
@@ -57,9 +48,7 @@ pub(super) fn run(context: &Context, args: &AuditVerifyArgs) -> Result<Reply, Fa
     for held in Held::read_all(&source.dir).map_err(fail)? {
         if held.forked {
             let (log, dir) = (held.checkpoint.origin(), held.dir.display());
-            warnings.push(format!(
-                "{dir} holds evidence that the log {log} was cut or rewritten"
-            ));
+            warnings.push(format!("{dir} holds evidence that the log {log} was cut or rewritten"));
         }
     }
     Ok(report(&reader, &cosigners, &against, &warnings))
@@ -89,11 +78,7 @@ fn cosigners(reader: &Reader, all: &[Cosigned], trust: &Trust) -> Result<Vec<Cos
     for cosigned in all {
         let cosigners = cosigned.verify(trust).map_err(refused)?;
         continues(reader, cosigned.checkpoint(), "its file `cosigned`")?;
-        last.extend(
-            cosigners
-                .into_iter()
-                .map(|cosigner| (cosigner.node, cosigner)),
-        );
+        last.extend(cosigners.into_iter().map(|cosigner| (cosigner.node, cosigner)));
     }
     Ok(last.into_values().collect())
 }
@@ -104,10 +89,7 @@ fn continues(reader: &Reader, earlier: &Checkpoint, whose: &str) -> Result<(), F
     }
     let (size, then) = (reader.size(), earlier.size());
     let what = if earlier.origin() != reader.origin() {
-        format!(
-            "the log was replaced: {whose} has a checkpoint of {}",
-            earlier.origin()
-        )
+        format!("the log was replaced: {whose} has a checkpoint of {}", earlier.origin())
     } else if size < then {
         format!(
             "the log was cut, or is an older copy: it has {size} entries, and {whose} has a checkpoint of {then}"
@@ -143,9 +125,7 @@ impl Kept {
         let checkpoints = if path.is_dir() {
             let own = Reader::open(path).map_err(fail)?.checkpoint().clone();
             let held = Held::read_all(path).map_err(fail)?.into_iter();
-            held.map(|held| (held.checkpoint, held.forked))
-                .chain([(own, false)])
-                .collect()
+            held.map(|held| (held.checkpoint, held.forked)).chain([(own, false)]).collect()
         } else {
             let text = read_saved(path)?;
             let proven = |_| text.parse().map(|proof: Proof| proof.checkpoint().clone());
@@ -197,12 +177,7 @@ impl Kept {
 fn cosigned_rows(cosigners: &[Cosigner]) -> (Vec<String>, Value) {
     let at_ms = |cosigner: &Cosigner| cosigner.at_s.saturating_mul(1000);
     let row = |c: &Cosigner| {
-        format!(
-            "cosigned  by node {} at {}: {} entries",
-            c.node,
-            format_utc(at_ms(c)),
-            c.size
-        )
+        format!("cosigned  by node {} at {}: {} entries", c.node, format_utc(at_ms(c)), c.size)
     };
     let object = |c: &Cosigner| json!({"node": c.node, "size": c.size, "at_ms": at_ms(c)});
     let mut rows: Vec<_> = cosigners.iter().map(row).collect();
@@ -218,16 +193,10 @@ fn report(
     against: &[(&PathBuf, u64)],
     warnings: &[String],
 ) -> Reply {
-    let (origin, size, root) = (
-        reader.origin(),
-        reader.size(),
-        hex::encode(reader.checkpoint().root()),
-    );
+    let (origin, size, root) =
+        (reader.origin(), reader.size(), hex::encode(reader.checkpoint().root()));
     let sizes = cosigners.iter().map(|cosigner| cosigner.size);
-    let witnessed = sizes
-        .chain(against.iter().map(|(_, size)| *size))
-        .max()
-        .unwrap_or(0);
+    let witnessed = sizes.chain(against.iter().map(|(_, size)| *size)).max().unwrap_or(0);
     let verified = origin.party() != Party::Coordinator || witnessed > 0;
     let verdict = if verified {
         "the log is intact"
@@ -235,9 +204,8 @@ fn report(
         "the log agrees with itself, but no node vouches for it: anybody could have written it"
     };
     let (cosigned, objects) = cosigned_rows(cosigners);
-    let mut rows = vec![format!(
-        "{verdict}\nlog       {origin}\nentries   {size}\nroot      {root}"
-    )];
+    let mut rows =
+        vec![format!("{verdict}\nlog       {origin}\nentries   {size}\nroot      {root}")];
     rows.extend(cosigned);
     rows.extend(
         against
@@ -261,11 +229,7 @@ fn report(
         "verifier_key": reader.key().verifier_key(origin), "cosigners": objects,
         "against": against.collect::<Value>(), "warnings": warnings,
     });
-    let exit = if verified {
-        Exit::Done
-    } else {
-        Exit::CheckFailed
-    };
+    let exit = if verified { Exit::Done } else { Exit::CheckFailed };
     Reply::new(rows.join("\n"), json).exit(exit)
 }
 

@@ -54,9 +54,7 @@ pub(super) fn install_in(folder: &Path, issued: &Issued) -> Result<(), Fail> {
 }
 
 fn text(path: &Path) -> Result<Zeroizing<String>, Fail> {
-    fs::read_to_string(path)
-        .map(Zeroizing::new)
-        .map_err(|e| Fail::read(path, &e))
+    fs::read_to_string(path).map(Zeroizing::new).map_err(|e| Fail::read(path, &e))
 }
 
 impl Place {
@@ -124,10 +122,7 @@ impl Place {
                     .into_iter()
                     .map(|number| (coordinator_name(number), Role::Coordinator)),
             )
-            .chain([
-                ("client".to_owned(), Role::Client),
-                ("operator".to_owned(), Role::Operator),
-            ])
+            .chain([("client".to_owned(), Role::Client), ("operator".to_owned(), Role::Operator)])
             .collect()
     }
 
@@ -236,24 +231,13 @@ impl Place {
     }
 
     pub(super) fn install_next(&self, who: &str, issued: &Issued) -> Result<(), Fail> {
-        replace(
-            &self.file(who, "tls.next.key"),
-            issued.key_pem.as_bytes(),
-            true,
-        )?;
-        replace(
-            &self.file(who, "tls.next.pem"),
-            issued.cert_pem.as_bytes(),
-            false,
-        )
+        replace(&self.file(who, "tls.next.key"), issued.key_pem.as_bytes(), true)?;
+        replace(&self.file(who, "tls.next.pem"), issued.cert_pem.as_bytes(), false)
     }
 
     /// Puts the prepared certificate in place of the present one, if its key is pinned.
     pub(super) fn activate_next(&self, who: &str, pins: &[[u8; 32]]) -> Result<Leaf, Fail> {
-        let (cert, key) = (
-            self.file(who, "tls.next.pem"),
-            self.file(who, "tls.next.key"),
-        );
+        let (cert, key) = (self.file(who, "tls.next.pem"), self.file(who, "tls.next.key"));
         if !cert.exists() {
             return Err(Fail::invalid("no next certificate is prepared")
                 .hint("begin with --new-key prepare"));

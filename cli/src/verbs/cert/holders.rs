@@ -58,9 +58,7 @@ pub(super) fn all(place: &Place) -> Result<Vec<Holder>, Fail> {
     for file in files {
         let file = file.map_err(|e| Fail::read(&folder, &e))?.file_name();
         for kind in HOLDERS {
-            let name = file
-                .to_str()
-                .and_then(|file| file.strip_suffix(&format!(".{kind}.pem")));
+            let name = file.to_str().and_then(|file| file.strip_suffix(&format!(".{kind}.pem")));
             if let Some(name) = name.filter(|name| check_name(name).is_ok()) {
                 holders.push(read(place, kind, name)?);
             }
@@ -81,10 +79,7 @@ fn read(place: &Place, kind: &'static str, name: &str) -> Result<Holder, Fail> {
         let der = der.map_err(|e| bad(&e))?;
         valid.push(Leaf::read(&der, &place.cluster.cluster_id).map_err(|e| bad(&e))?);
     }
-    let last = valid
-        .last()
-        .cloned()
-        .ok_or_else(|| bad(&"it holds no certificate"))?;
+    let last = valid.last().cloned().ok_or_else(|| bad(&"it holds no certificate"))?;
     let (list, now) = (place.revocations()?, now()?);
     valid.retain(|leaf| leaf.not_after >= now && !list.names(&leaf.serial));
     let present = valid.last().cloned().unwrap_or(last);
@@ -104,15 +99,10 @@ fn check_name(name: &str) -> Result<(), Fail> {
             "a name has 1 to 64 characters of a-z 0-9 . _ : - and begins with a letter or a digit",
         ));
     }
-    let is_service = matches!(
-        name.trim_end_matches(char::is_numeric),
-        "node-" | "coordinator-"
-    );
+    let is_service = matches!(name.trim_end_matches(char::is_numeric), "node-" | "coordinator-");
     if is_service || matches!(name, "all" | "client" | "coordinator" | "operator") {
-        return Err(Fail::invalid(format_args!(
-            "`quorate cert` means something else by {name}"
-        ))
-        .hint("choose another name"));
+        return Err(Fail::invalid(format_args!("`quorate cert` means something else by {name}"))
+            .hint("choose another name"));
     }
     Ok(())
 }
@@ -126,19 +116,12 @@ pub(super) fn hand_over(
 ) -> Result<PathBuf, Fail> {
     let own = Layout::new(&place.layout().holders(kind).join(name));
     for folder in [register(place), own.ca(), own.identity("client")] {
-        let made = fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o755)
-            .create(&folder);
+        let made = fs::DirBuilder::new().recursive(true).mode(0o755).create(&folder);
         made.map_err(|e| Fail::write(&folder, &e))?;
     }
     let record = record(place, kind, name);
     proto::settings::sync_folder_of(&register(place)).map_err(|e| Fail::write(&record, &e))?;
-    let earlier = if record.exists() {
-        disk::read(&record)?
-    } else {
-        Vec::new()
-    };
+    let earlier = if record.exists() { disk::read(&record)? } else { Vec::new() };
     disk::replace(&record, &[&earlier, issued.cert_pem.as_bytes()].concat())?;
     place.layout().hand_to(&own)?;
     install_in(&own.identity("client"), issued)?;
@@ -160,10 +143,7 @@ pub(in crate::verbs) fn issue(context: &Context, args: &CertIssueArgs) -> Result
             return Err(Fail::new(Exit::Conflict, message).hint("choose another name"));
         }
         Some(same) if !same.valid.is_empty() => {
-            let message = format!(
-                "{name} has a certificate until {}",
-                day(same.present.not_after)
-            );
+            let message = format!("{name} has a certificate until {}", day(same.present.not_after));
             return Err(Fail::new(Exit::Conflict, message).hint(format_args!(
                 "`quorate cert rotate {name}` writes the folder anew; a second machine gets a name of its own"
             )));
@@ -171,14 +151,9 @@ pub(in crate::verbs) fn issue(context: &Context, args: &CertIssueArgs) -> Result
         _ => {}
     }
     let validity = Validity::days(now()?, u32::from(args.days));
-    let issued = place
-        .authority()?
-        .issue_client(name, validity)
-        .map_err(Fail::failed)?;
+    let issued = place.authority()?.issue_client(name, validity).map_err(Fail::failed)?;
     let folder = hand_over(&place, kind, name, &issued)?;
-    let Leaf {
-        serial, not_after, ..
-    } = &issued.leaf;
+    let Leaf { serial, not_after, .. } = &issued.leaf;
     let human = format!(
         "{kind} {name} has certificate {serial} until {}\n\
          move {} to its machine by a safe way: it holds a secret key\n\

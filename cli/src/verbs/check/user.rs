@@ -152,11 +152,8 @@ mod tests {
         let file = folder.path().join("store.key");
         fs::write(&file, "x").expect("written");
         let metadata = fs::metadata(&file).expect("a file");
-        let user = |id, groups: &[u32]| User {
-            name: "quorate".to_owned(),
-            id,
-            groups: groups.to_vec(),
-        };
+        let user =
+            |id, groups: &[u32]| User { name: "quorate".to_owned(), id, groups: groups.to_vec() };
         // Nobody's number can be root's, who is never refused.
         let owner = metadata.uid();
         let (other, group) = (owner + 4711, metadata.gid());
@@ -165,9 +162,7 @@ mod tests {
         };
         open(0o600);
         assert_eq!(user(owner, &[]).is_granted(&file, READ), Ok(()));
-        let closed = user(other, &[group])
-            .is_granted(&file, READ)
-            .expect_err("closed");
+        let closed = user(other, &[group]).is_granted(&file, READ).expect_err("closed");
         assert!(
             closed.contains("user quorate cannot read") && closed.contains("mode 0600"),
             "{closed}"

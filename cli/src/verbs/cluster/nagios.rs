@@ -51,10 +51,7 @@ pub(crate) async fn check(context: &Context) -> Reply {
                 Exit::Unavailable | Exit::Security => Level::Critical,
                 _ => Level::Unknown,
             };
-            Findings {
-                problems: vec![(level, fail.message)],
-                ..Findings::default()
-            }
+            Findings { problems: vec![(level, fail.message)], ..Findings::default() }
         }
     };
     reply(findings)
@@ -70,10 +67,7 @@ fn judge(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
     let lacks_quorum = blockers.iter().any(|it| it.reason == "no_quorum");
     match spare {
         _ if lacks_quorum => {}
-        ..0 => say(
-            Level::Critical,
-            "too few nodes can sign with some key".to_owned(),
-        ),
+        ..0 => say(Level::Critical, "too few nodes can sign with some key".to_owned()),
         0 => say(Level::Warning, "no node to spare".to_owned()),
         _ => {}
     }
@@ -85,11 +79,7 @@ fn judge(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
     for node in info.convicted.iter().filter(|node| is_of_today(node)) {
         say(Level::Critical, format!("node {node} broke the protocol"));
     }
-    for set in info
-        .stopped
-        .iter()
-        .filter(|set| set.signers.iter().all(is_of_today))
-    {
+    for set in info.stopped.iter().filter(|set| set.signers.iter().all(is_of_today)) {
         let text = format!("signatures of nodes {:?} do not verify", set.signers);
         say(Level::Critical, text);
     }
@@ -117,10 +107,7 @@ fn judge(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
         say(Level::Warning, text);
     }
     let connected = info.nodes.iter().filter(|node| node.connected).count();
-    Findings {
-        problems,
-        figures: vec![("connected", number(connected)), ("spare", spare)],
-    }
+    Findings { problems, figures: vec![("connected", number(connected)), ("spare", spare)] }
 }
 
 fn number(count: usize) -> i64 {
@@ -128,10 +115,7 @@ fn number(count: usize) -> i64 {
 }
 
 fn reply(findings: Findings) -> Reply {
-    let Findings {
-        mut problems,
-        figures,
-    } = findings;
+    let Findings { mut problems, figures } = findings;
     problems.sort_by_key(|(level, _)| *level);
     let level = problems.first().map_or(Level::Ok, |(level, _)| *level);
     let (word, exit) = level.told();
@@ -145,11 +129,7 @@ fn reply(findings: Findings) -> Reply {
     };
     if !figures.is_empty() {
         human.push_str(" |");
-        human.extend(
-            figures
-                .iter()
-                .map(|(name, value)| format!(" {name}={value}")),
-        );
+        human.extend(figures.iter().map(|(name, value)| format!(" {name}={value}")));
     }
     human.extend(lines.map(|line| format!("\n{line}")));
     let problems = problems
@@ -191,16 +171,11 @@ mod tests {
         let mut info = v1::ClusterInfo {
             threshold: 2,
             nodes: (1..=4).map(node).collect(),
-            policy: Some(v1::PolicyState {
-                active: true,
-                ..Default::default()
-            }),
+            policy: Some(v1::PolicyState { active: true, ..Default::default() }),
             ..Default::default()
         };
         change(&mut info);
-        let levels = judge(&info, &Readiness::estimate(&info))
-            .problems
-            .into_iter();
+        let levels = judge(&info, &Readiness::estimate(&info)).problems.into_iter();
         levels.map(|(level, _)| level).min().unwrap_or(Level::Ok)
     }
 
@@ -219,10 +194,7 @@ mod tests {
         assert_eq!(worst(|_| ()), Level::Ok);
         assert_eq!(worst(|info| info.nodes[3].drained = true), Level::Ok);
         assert_eq!(worst(|info| info.nodes[0].drained = true), Level::Warning);
-        assert_eq!(
-            worst(|info| status(info, 0).keys[0].epoch = 0),
-            Level::Warning
-        );
+        assert_eq!(worst(|info| status(info, 0).keys[0].epoch = 0), Level::Warning);
         let two_out = worst(|info| {
             status(info, 0).keys[0].state = "lost".to_owned();
             status(info, 1).clock_ms = 0;
@@ -239,26 +211,13 @@ mod tests {
     fn a_liar_is_critical_until_it_has_left_the_cluster() {
         assert_eq!(worst(|info| info.convicted = vec![2]), Level::Critical);
         assert_eq!(worst(|info| info.convicted = vec![9]), Level::Ok);
-        let pair = v1::PairState {
-            peer: 2,
-            status: "poisoned".to_owned(),
-            ..Default::default()
-        };
-        assert_eq!(
-            worst(|info| status(info, 0).pairs.push(pair)),
-            Level::Critical
-        );
+        let pair = v1::PairState { peer: 2, status: "poisoned".to_owned(), ..Default::default() };
+        assert_eq!(worst(|info| status(info, 0).pairs.push(pair)), Level::Critical);
     }
 
     #[test]
     fn a_clock_that_is_off_is_a_warning() {
-        assert_eq!(
-            worst(|info| info.nodes[1].clock_offset_ms = -29_000),
-            Level::Ok
-        );
-        assert_eq!(
-            worst(|info| info.nodes[1].clock_offset_ms = -31_000),
-            Level::Warning
-        );
+        assert_eq!(worst(|info| info.nodes[1].clock_offset_ms = -29_000), Level::Ok);
+        assert_eq!(worst(|info| info.nodes[1].clock_offset_ms = -31_000), Level::Warning);
     }
 }

@@ -19,10 +19,7 @@ pub(super) async fn fetch(context: &Context) -> Result<(v1::ClusterInfo, Readine
     let client = context.connect("client").await?;
     let info = client.cluster_info().await?;
     let readiness = match client.readiness().await? {
-        Some(report) => Readiness {
-            report,
-            is_estimate: false,
-        },
+        Some(report) => Readiness { report, is_estimate: false },
         None => Readiness::estimate(&info),
     };
     Ok((info, readiness))
@@ -46,10 +43,7 @@ impl Readiness {
             hint: "see `quorate node status`".to_owned(),
         });
         Self {
-            report: v1::ReadinessReport {
-                blockers: blockers.collect(),
-                spare_nodes,
-            },
+            report: v1::ReadinessReport { blockers: blockers.collect(), spare_nodes },
             is_estimate: true,
         }
     }

@@ -85,11 +85,7 @@ fn reply(outlook: &Outlook) -> Reply {
         "pauses": outlook.pauses, "off": outlook.off,
     });
     let reply = Reply::new(human, json);
-    if outlook.obstacles.is_empty() {
-        reply
-    } else {
-        reply.exit(Exit::CheckFailed)
-    }
+    if outlook.obstacles.is_empty() { reply } else { reply.exit(Exit::CheckFailed) }
 }
 
 fn judge(facts: &Facts) -> Outlook {
@@ -260,11 +256,7 @@ mod tests {
         NodeInfo {
             index,
             connected: true,
-            highest_version: if upgraded {
-                versions::Versions::OURS.highest()
-            } else {
-                1
-            },
+            highest_version: if upgraded { versions::Versions::OURS.highest() } else { 1 },
             status: Some(NodeStatus {
                 clock_ms: 1,
                 software: software.to_owned(),
@@ -275,11 +267,7 @@ mod tests {
     }
 
     fn key(scheme: &str, threshold: u32, nodes: &[u32]) -> KeyInfo {
-        let holder = |node: &u32| KeyHolder {
-            node: *node,
-            member: true,
-            ..KeyHolder::default()
-        };
+        let holder = |node: &u32| KeyHolder { node: *node, member: true, ..KeyHolder::default() };
         KeyInfo {
             name: "hot".to_owned(),
             scheme: scheme.to_owned(),
@@ -295,9 +283,7 @@ mod tests {
     fn facts(upgraded: u32) -> Facts {
         Facts {
             info: ClusterInfo {
-                nodes: (1..=3)
-                    .map(|index| node(index, index <= upgraded))
-                    .collect(),
+                nodes: (1..=3).map(|index| node(index, index <= upgraded)).collect(),
                 software: SOFTWARE.to_owned(),
                 ..ClusterInfo::default()
             },
@@ -343,10 +329,7 @@ mod tests {
 
         // A node that runs this build already and gives no signatures: the others have to wait for it.
         let mut drained = facts(0);
-        drained.info.nodes[1] = NodeInfo {
-            drained: true,
-            ..node(2, true)
-        };
+        drained.info.nodes[1] = NodeInfo { drained: true, ..node(2, true) };
         let outlook = judge(&drained);
         assert_eq!(outlook.next, None);
         assert!(outlook.obstacles[0].contains("hot"), "{outlook:?}");
@@ -364,11 +347,7 @@ mod tests {
     #[test]
     fn two_nodes_that_do_not_work_together_are_one_for_ecdsa() {
         let mut parted = facts(0);
-        let poisoned = PairState {
-            peer: 3,
-            status: "poisoned".to_owned(),
-            ..PairState::default()
-        };
+        let poisoned = PairState { peer: 3, status: "poisoned".to_owned(), ..PairState::default() };
         let status = parted.info.nodes[1].status.as_mut().unwrap();
         status.pairs.push(poisoned);
         assert_eq!(judge(&parted).next.as_deref(), Some("node-1"));
@@ -396,19 +375,14 @@ mod tests {
         });
         assert!(order.contains("order abababab"), "{order}");
         bad(|facts| {
-            facts.keys.push(KeyInfo {
-                state: "running".to_owned(),
-                ..key("ecdsa", 2, &[])
-            });
+            facts.keys.push(KeyInfo { state: "running".to_owned(), ..key("ecdsa", 2, &[]) });
         });
         bad(|facts| facts.info.nodes[2].clock_offset_ms = -300_001);
         bad(|facts| facts.info.clock = Some(ClockState::default()));
         bad(|facts| {
             let status = facts.info.nodes[0].status.as_mut().unwrap();
-            status.clock = Some(ClockState {
-                fault: "it went back".to_owned(),
-                ..ClockState::default()
-            });
+            status.clock =
+                Some(ClockState { fault: "it went back".to_owned(), ..ClockState::default() });
         });
         bad(|facts| {
             let status = facts.info.nodes[0].status.as_mut().unwrap();
@@ -416,10 +390,7 @@ mod tests {
         });
         // An order that waits for signatures interrupts nothing.
         let mut waiting = facts(0);
-        waiting.orders.push(OrderStatus {
-            state: "waiting".to_owned(),
-            ..OrderStatus::default()
-        });
+        waiting.orders.push(OrderStatus { state: "waiting".to_owned(), ..OrderStatus::default() });
         assert!(judge(&waiting).obstacles.is_empty());
     }
 }

@@ -62,10 +62,7 @@ fn page(verb: &Command, name: &str, above: Option<&str>) -> io::Result<Vec<u8>> 
     rest.control("SH", ["EXAMPLES"]);
     for line in after.lines().filter(|line| *line != "Examples:") {
         match line.strip_prefix("  ") {
-            Some(example) => rest
-                .control("EX", [])
-                .text([roman(example)])
-                .control("EE", []),
+            Some(example) => rest.control("EX", []).text([roman(example)]).control("EE", []),
             None => rest.control("PP", []).text([roman(line)]),
         };
     }

@@ -28,18 +28,11 @@ impl Rights {
     /// They stay the installer's, and the service reads them by its group. A secret must be its reader's own.
     pub(super) fn settings(service: &User) -> Self {
         let (user, group) = service.ids();
-        Self {
-            user,
-            group,
-            writes: false,
-        }
+        Self { user, group, writes: false }
     }
 
     pub(super) fn state(service: &User) -> Self {
-        Self {
-            writes: true,
-            ..Self::settings(service)
-        }
+        Self { writes: true, ..Self::settings(service) }
     }
 
     pub(super) fn finish_folder(self, path: &Path) -> Result<(), Fail> {

@@ -47,25 +47,13 @@ mod tests {
     #[test]
     fn a_value_is_replaced_or_added_and_nothing_else_changes() {
         for (before, key, after) in [
-            (
-                "a = 'x' # why\r\nb = 1\r\n",
-                "a",
-                "a = \"/v\" # why\r\nb = 1\r\n",
-            ),
-            (
-                "\u{feff}# c\n[t]\na = 1\n",
-                "a",
-                "a = \"/v\"\n# c\n[t]\na = 1\n",
-            ),
+            ("a = 'x' # why\r\nb = 1\r\n", "a", "a = \"/v\" # why\r\nb = 1\r\n"),
+            ("\u{feff}# c\n[t]\na = 1\n", "a", "a = \"/v\"\n# c\n[t]\na = 1\n"),
             ("a = 1", "t.a", "a = 1\n[t]\na = \"/v\"\n"),
             ("[t] # c\nb = 1\n", "t.a", "[t] # c\na = \"/v\"\nb = 1\n"),
             ("[t]", "t.a", "[t]\na = \"/v\"\n"),
             ("t = { a = 'x' }\n", "t.a", "t = { a = \"/v\" }\n"),
-            (
-                "[s.x]\na = 1\n[s.y]\na = 2\n",
-                "s.y.a",
-                "[s.x]\na = 1\n[s.y]\na = \"/v\"\n",
-            ),
+            ("[s.x]\na = 1\n[s.y]\na = 2\n", "s.y.a", "[s.x]\na = 1\n[s.y]\na = \"/v\"\n"),
         ] {
             assert_eq!(*set(before, key, "/v").expect(before), after);
         }

@@ -37,10 +37,7 @@ pub(super) fn short(key: &KeyInfo, now_ms: u64) -> String {
     } else if key.refresh_overdue || key.refresh_due_ms <= now_ms {
         "refresh OVERDUE".to_owned()
     } else {
-        format!(
-            "refresh in {}",
-            length(key.refresh_due_ms.saturating_sub(now_ms))
-        )
+        format!("refresh in {}", length(key.refresh_due_ms.saturating_sub(now_ms)))
     };
     format!("{} old, {next}", length(age))
 }
@@ -76,10 +73,7 @@ pub(super) fn lines(key: &KeyInfo, now_ms: u64) -> String {
         text.push_str("imported    yes: whoever kept a copy of it can sign alone\n");
     }
     if !key.order.is_empty() {
-        text.push_str(&format!(
-            "order       {} is under way\n",
-            hex::encode(&key.order)
-        ));
+        text.push_str(&format!("order       {} is under way\n", hex::encode(&key.order)));
     }
     text
 }
@@ -105,11 +99,7 @@ mod tests {
             state: "active".to_owned(),
             since_ms,
             refresh_every_ms: every_ms,
-            refresh_due_ms: if every_ms == 0 {
-                0
-            } else {
-                since_ms.saturating_add(every_ms)
-            },
+            refresh_due_ms: if every_ms == 0 { 0 } else { since_ms.saturating_add(every_ms) },
             ..KeyInfo::default()
         }
     }
@@ -121,10 +111,7 @@ mod tests {
         assert_eq!(short(&key(since, 7 * DAY), now), "3 d old, refresh in 3 d");
         assert_eq!(short(&key(since, 2 * DAY), now), "3 d old, refresh OVERDUE");
         assert_eq!(short(&key(0, 0), now), "-", "not active yet");
-        let retired = KeyInfo {
-            state: "retired".to_owned(),
-            ..key(since, 7 * DAY)
-        };
+        let retired = KeyInfo { state: "retired".to_owned(), ..key(since, 7 * DAY) };
         assert_eq!(short(&retired, now), "3 d old, no refresh set");
     }
 

@@ -87,11 +87,7 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
     context.output.must_see(WARNING);
     let key = people::read_key(&args.operator_key)?;
     let operator = key.verifying_key().to_bytes();
-    if !config
-        .export_operators
-        .iter()
-        .any(|known| *known.as_bytes() == operator)
-    {
+    if !config.export_operators.iter().any(|known| *known.as_bytes() == operator) {
         return Err(Fail::invalid(format_args!(
             "{} is none of the operators that {} names",
             hex::encode(operator),
@@ -100,18 +96,10 @@ pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> R
         .hint("they stand in `export_operators`"));
     }
     let request = hex::encode(matter.request);
-    let path = config
-        .export_consents
-        .join(consent_file(&matter.request, &operator));
+    let path = config.export_consents.join(consent_file(&matter.request, &operator));
     if args.dry_run {
-        let human = format!(
-            "nothing was written; the consent goes to {}",
-            path.display()
-        );
-        return Ok(Reply::new(
-            human,
-            json!({"dry_run": true, "order": request, "file": path}),
-        ));
+        let human = format!("nothing was written; the consent goes to {}", path.display());
+        return Ok(Reply::new(human, json!({"dry_run": true, "order": request, "file": path})));
     }
     order::ask(args.yes, "export")?;
     let seed = Zeroizing::new(key.to_bytes());
@@ -137,25 +125,13 @@ pub(super) async fn fetch(context: &Context, args: &KeyExportFetchArgs) -> Resul
     }
     let gifts = Gifts {
         schema: 1,
-        statement: found
-            .statements
-            .first()
-            .map(hex::encode)
-            .unwrap_or_default(),
+        statement: found.statements.first().map(hex::encode).unwrap_or_default(),
         package: hex::encode(&key.public_package),
-        gifts: found
-            .exported
-            .iter()
-            .map(|one| hex::encode(&one.sealed))
-            .collect(),
+        gifts: found.exported.iter().map(|one| hex::encode(&one.sealed)).collect(),
     };
     let text = serde_json::to_vec_pretty(&gifts).map_err(Fail::failed)?;
     write_new(&args.out, &text)?;
-    let human = format!(
-        "wrote what {} nodes gave to {}",
-        gifts.gifts.len(),
-        args.out.display()
-    );
+    let human = format!("wrote what {} nodes gave to {}", gifts.gifts.len(), args.out.display());
     let json = json!({"file": args.out, "gifts": gifts.gifts.len(), "state": found.state});
     Ok(Reply::new(human, json))
 }
@@ -178,15 +154,9 @@ pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<R
     if *package.key_id().as_bytes() != matter.key.key
         || *package.sharing().as_bytes() != matter.key.sharing
     {
-        return Err(bad(
-            "the public record is not that of the sharing in the order",
-        ));
+        return Err(bad("the public record is not that of the sharing in the order"));
     }
-    let gifts = file
-        .gifts
-        .iter()
-        .map(|gift| bytes(gift))
-        .collect::<Result<Vec<_>, Fail>>()?;
+    let gifts = file.gifts.iter().map(|gift| bytes(gift)).collect::<Result<Vec<_>, Fail>>()?;
     let key = recovery::read(&args.recovery_key, args.passphrase.as_deref())?;
     let reason = matter.digest(&statement.statement().common().cluster);
     let opened = open(&gifts, &key, &reason, &package).map_err(|error| {
@@ -210,10 +180,7 @@ pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<R
     }
     let refused = names(&opened.refused, &package);
     let public_key = hex::encode(package.public_key());
-    let mut human = format!(
-        "key         {}\npublic key  {public_key}\n",
-        matter.key.name
-    );
+    let mut human = format!("key         {}\npublic key  {public_key}\n", matter.key.name);
     for line in &refused {
         human.push_str(&format!("refused     {line}\n"));
     }
@@ -234,11 +201,7 @@ fn names(refused: &[RefusedGift], package: &PublicKeyPackage) -> Vec<String> {
     let name = |one: &RefusedGift| {
         let member = one.node.and_then(|node| package.index_of(&node));
         let who = member.map_or_else(|| "nobody".to_owned(), |index| format!("member {index}"));
-        format!(
-            "gift {}, of {who}: {}",
-            one.position.saturating_add(1),
-            one.why
-        )
+        format!("gift {}, of {who}: {}", one.position.saturating_add(1), one.why)
     };
     refused.iter().map(name).collect()
 }

@@ -59,20 +59,17 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
         Suite::Ed25519 => public_key::<Ed25519>(&brought.secret)?,
         Suite::Secp256k1 => public_key::<Secp256k1>(&brought.secret)?,
     };
-    let known = Known {
-        purpose,
-        public_key: &public_key,
-        chain_code: brought.chain_code,
-    };
+    let known = Known { purpose, public_key: &public_key, chain_code: brought.chain_code };
     expected(args, &known, &brought)?;
     if args.dry_run {
         return Ok(dry_run(args, &known, &brought));
     }
     let cluster = ClusterFile::parse(&read(&context.common.cluster)?).map_err(Fail::invalid)?;
     let roster = committee(&cluster, &args.key.nodes)?;
-    let threshold = args.key.threshold.map_or(cluster.threshold, |threshold| {
-        u16::try_from(threshold).unwrap_or(u16::MAX)
-    });
+    let threshold = args
+        .key
+        .threshold
+        .map_or(cluster.threshold, |threshold| u16::try_from(threshold).unwrap_or(u16::MAX));
     let parties = u16::try_from(roster.len()).unwrap_or(u16::MAX);
     let params = Params::new(threshold, parties).map_err(Fail::invalid)?;
     context.output.must_see(WARNING);
@@ -115,22 +112,12 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
     let rng = &mut UnwrapErr(getrandom::SysRng);
     let Brought { secret, form, .. } = brought;
     let now = std::time::Instant::now();
-    let started = Dealer::start(
-        setup,
-        announcement.clone(),
-        secret,
-        identity,
-        rng,
-        0,
-        ROUND_MS,
-    );
+    let started = Dealer::start(setup, announcement.clone(), secret, identity, rng, 0, ROUND_MS);
     let (mut dealer, step) = started.map_err(|error| Fail::invalid(error.to_string()))?;
     let mut certificate = follow(&import, step).await?;
     let end = loop {
         let elapsed = u64::try_from(now.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let due = dealer
-            .deadline_ms()
-            .is_some_and(|deadline| deadline <= elapsed);
+        let due = dealer.deadline_ms().is_some_and(|deadline| deadline <= elapsed);
         if certificate.is_none() && due {
             let step = dealer.tick(elapsed).map_err(|error| broken(&error))?;
             certificate = follow(&import, step).await?;
@@ -216,9 +203,7 @@ fn checked(
         return Err(security("the nodes have certified another key"));
     }
     if key.bytes() != announced.public_key || *key.chain_code() != announced.chain_code {
-        return Err(security(
-            "the public key or the chain code shown is not that of the secret",
-        ));
+        return Err(security("the public key or the chain code shown is not that of the secret"));
     }
     Ok(key)
 }
@@ -269,16 +254,11 @@ fn committee(cluster: &ClusterFile, nodes: &[u32]) -> Result<Roster, Fail> {
     let asked = |index: &PartyIndex| nodes.is_empty() || nodes.contains(&u32::from(index.get()));
     let chosen: Vec<_> = all.by_index().filter(|(index, _)| asked(index)).collect();
     if !nodes.is_empty() && chosen.len() != nodes.len() {
-        return Err(Fail::invalid(
-            "the nodes must be distinct numbers of the cluster file",
-        ));
+        return Err(Fail::invalid("the nodes must be distinct numbers of the cluster file"));
     }
     let member = |(index, (_, node)): (u16, &(PartyIndex, _))| {
         let index = PartyIndex::new(index).ok()?;
-        Some(Member {
-            index,
-            ..*all.get(node)?
-        })
+        Some(Member { index, ..*all.get(node)? })
     };
     let members: Option<Vec<Member>> = (1..).zip(&chosen).map(member).collect();
     members
@@ -324,10 +304,7 @@ fn expected(args: &KeyImportArgs, known: &Known<'_>, brought: &Brought) -> Resul
     let is_seed = brought.form == Form::Scalar
         && known.purpose == Purpose::Ed25519
         && secret::as_seed(args).is_some_and(|public_key| {
-            let known = Known {
-                public_key: &public_key,
-                ..*known
-            };
+            let known = Known { public_key: &public_key, ..*known };
             known.has(expected)
         });
     Err(fail.hint(if is_seed {

@@ -17,11 +17,7 @@ pub(super) struct Watched<'a> {
 
 impl<'a> Watched<'a> {
     pub(super) fn new(key: &PublicKey, chain: &'a str, wallet: &'a DerivationPath) -> Self {
-        Self {
-            chain,
-            wallet,
-            descriptors: key.descriptors(chain, wallet),
-        }
+        Self { chain, wallet, descriptors: key.descriptors(chain, wallet) }
     }
 
     /// One line for the extended key, and one for each descriptor with the path of its addresses.

@@ -37,10 +37,7 @@ pub(super) async fn run(context: &Context, args: &NodeClockArgs) -> Result<Reply
         format_utc(reading.wall_ms)
     ));
     ask(args.yes, "settle")?;
-    let said = Settlement {
-        node,
-        reading: read()?,
-    };
+    let said = Settlement { node, reading: read()? };
     let answer = deliver(context, &args.config, Settlement::ENDING, &said.encode()).await?;
     let settled = !answer.starts_with("refused");
     let exit = if settled { Exit::Done } else { Exit::Denied };
@@ -82,10 +79,7 @@ pub fn words(clock: &ClockState) -> String {
         text.push_str(&format!(", since {}", format_utc(clock.since_ms)));
     }
     if clock.until_ms > 0 {
-        text.push_str(&format!(
-            ", until {} at the latest",
-            format_utc(clock.until_ms)
-        ));
+        text.push_str(&format!(", until {} at the latest", format_utc(clock.until_ms)));
     }
     text
 }

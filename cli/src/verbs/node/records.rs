@@ -28,9 +28,7 @@ pub(crate) async fn order_despite_suspension(
         let record = Record::try_from(record).map_err(|failure| Fail::invalid(failure.message))?;
         let signers: Vec<&str> = record.statements().iter().map(|one| one.person()).collect();
         let (kind, id, signers) = (record.kind().first_line(), record.id(), signers.join(", "));
-        context
-            .output
-            .must_see(&format!("{kind} {id}, signed by {signers}"));
+        context.output.must_see(&format!("{kind} {id}, signed by {signers}"));
     }
     context.output.must_see("This node will count suspended keys. Confirm with each signer, over another channel, that they signed this record.");
     hand_in(context, args, host::DESPITE_SUSPENSION).await
@@ -48,10 +46,7 @@ pub(super) async fn accept(context: &Context, args: &NodeRecordArgs) -> Result<R
 }
 
 fn gather(args: &NodeRecordArgs) -> Result<Records, Fail> {
-    let statements = args
-        .statements
-        .iter()
-        .map(|path| people::read_statement(path));
+    let statements = args.statements.iter().map(|path| people::read_statement(path));
     let statements = statements.map(|signed| signed.map(|signed| signed.encode().into()));
     let statements = statements.collect::<Result<Vec<_>, Fail>>()?;
     let document = match &args.file {
@@ -60,10 +55,7 @@ fn gather(args: &NodeRecordArgs) -> Result<Records, Fail> {
         None => Vec::new(),
     };
     Ok(Records {
-        records: vec![v1::Record {
-            document: document.into(),
-            statements,
-        }],
+        records: vec![v1::Record { document: document.into(), statements }],
         testimonies: Vec::new(),
     })
 }

@@ -37,10 +37,8 @@ pub(super) fn read(path: &Path) -> Result<Account, Fail> {
     } else {
         disk::read(path)?
     };
-    parse(&bytes).map_err(|fail| Fail {
-        message: format!("{}: {}", path.display(), fail.message),
-        ..fail
-    })
+    parse(&bytes)
+        .map_err(|fail| Fail { message: format!("{}: {}", path.display(), fail.message), ..fail })
 }
 
 fn unknown() -> Fail {
@@ -51,11 +49,7 @@ fn unknown() -> Fail {
 fn parse(bytes: &[u8]) -> Result<Account, Fail> {
     // `solana account --output-file` writes the data as it is.
     if let Ok(nonce) = NonceAccount::parse(bytes) {
-        return Ok(Account {
-            nonce,
-            lamports: None,
-            address: None,
-        });
+        return Ok(Account { nonce, lamports: None, address: None });
     }
     let text = input::text(bytes).filter(|text| !text.trim().is_empty());
     let text = text.ok_or_else(unknown)?;
@@ -64,11 +58,7 @@ fn parse(bytes: &[u8]) -> Result<Account, Fail> {
         _ => (decode(text.trim().trim_matches('"'), "base64")?, None, None),
     };
     let nonce = NonceAccount::parse(&data).map_err(|why| Fail::new(Exit::CheckFailed, why))?;
-    Ok(Account {
-        nonce,
-        lamports,
-        address,
-    })
+    Ok(Account { nonce, lamports, address })
 }
 
 type Parts = (Vec<u8>, Option<u64>, Option<Address>);
@@ -146,27 +136,15 @@ mod tests {
             (full.to_string().into_bytes(), lamports, None),
             (rpc.to_string().into_bytes(), lamports, None),
             (rpc["result"].to_string().into_bytes(), lamports, None),
-            (
-                json!({"pubkey": PLACE, "account": full}).to_string().into(),
-                lamports,
-                place,
-            ),
-            (
-                account(&json!([base58, "base58"])).to_string().into(),
-                lamports,
-                None,
-            ),
+            (json!({"pubkey": PLACE, "account": full}).to_string().into(), lamports, place),
+            (account(&json!([base58, "base58"])).to_string().into(), lamports, None),
             (account(&json!(base58)).to_string().into(), lamports, None),
         ] {
             let shown = String::from_utf8_lossy(&file).into_owned();
             let read = parse(&file).expect(&shown);
             let value = Address::from_bytes(read.nonce.value).to_string();
             assert_eq!(value, VALUE, "{shown}");
-            assert_eq!(
-                (read.lamports, read.address),
-                (lamports, address),
-                "{shown}"
-            );
+            assert_eq!((read.lamports, read.address), (lamports, address), "{shown}");
         }
     }
 
@@ -179,32 +157,16 @@ mod tests {
             ("".to_owned(), Exit::Invalid, "no account data"),
             ("hello".to_owned(), Exit::Invalid, "no account data"),
             ("[1]".to_owned(), Exit::Invalid, "no account data"),
-            (
-                json!({"error": {"code": -32602}}).to_string(),
-                Exit::Invalid,
-                "no account data",
-            ),
-            (
-                account(&parsed).to_string(),
-                Exit::Invalid,
-                "no account data",
-            ),
-            (
-                json!({"result": {"value": null}}).to_string(),
-                Exit::CheckFailed,
-                "no such account",
-            ),
+            (json!({"error": {"code": -32602}}).to_string(), Exit::Invalid, "no account data"),
+            (account(&parsed).to_string(), Exit::Invalid, "no account data"),
+            (json!({"result": {"value": null}}).to_string(), Exit::CheckFailed, "no such account"),
             (token.to_string(), Exit::CheckFailed, "belongs to program"),
             (
                 account(&json!(["", "base64"])).to_string(),
                 Exit::CheckFailed,
                 "something else than a nonce",
             ),
-            (
-                BASE64_STANDARD.encode([0; 80]),
-                Exit::CheckFailed,
-                "no value yet",
-            ),
+            (BASE64_STANDARD.encode([0; 80]), Exit::CheckFailed, "no value yet"),
         ] {
             let fail = parse(file.as_bytes()).expect_err(&file);
             assert_eq!(fail.exit, exit, "{file}: {fail}");

@@ -14,22 +14,13 @@ use serde_json::{Value, json};
 use crate::fail::{Exit, Fail};
 
 /// Lines that say who signs and when, and nothing of what.
-const WHO: [&str; 5] = [
-    "person: ",
-    "credential: ",
-    "nonce: ",
-    "issued: ",
-    "expires: ",
-];
+const WHO: [&str; 5] = ["person: ", "credential: ", "nonce: ", "issued: ", "expires: "];
 
 /// The text that is signed, line by line.
 #[must_use]
 pub(super) fn lines(statement: &Statement) -> Vec<String> {
     let text = statement.render();
-    String::from_utf8_lossy(&text)
-        .lines()
-        .map(str::to_owned)
-        .collect()
+    String::from_utf8_lossy(&text).lines().map(str::to_owned).collect()
 }
 
 /// The same without who signs: what is equal in the statements of all.

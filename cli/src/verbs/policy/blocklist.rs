@@ -44,22 +44,13 @@ pub(super) async fn run(context: &Context, verb: &BlocklistVerbs) -> Result<Repl
         BlocklistVerbs::Remove(args) => {
             let session = Session::open(context).await?;
             let all = session.client.restrictions().await?;
-            tighten::lift(
-                &session,
-                &known(&all, &args.name)?,
-                &BTreeSet::new(),
-                &args.draft,
-            )
+            tighten::lift(&session, &known(&all, &args.name)?, &BTreeSet::new(), &args.draft)
         }
     }
 }
 
 fn parts<'a>(all: &'a [Listed], name: &RuleId) -> Vec<&'a Listed> {
-    let is_part = |one: &&Listed| {
-        one.restriction
-            .block_list()
-            .is_some_and(|it| it.name == *name)
-    };
+    let is_part = |one: &&Listed| one.restriction.block_list().is_some_and(|it| it.name == *name);
     all.iter().filter(is_part).collect()
 }
 
@@ -72,9 +63,7 @@ fn known<'a>(all: &'a [Listed], name: &RuleId) -> Result<Vec<&'a Listed>, Fail> 
 }
 
 fn addresses(parts: Vec<&Listed>) -> BTreeSet<Address> {
-    let lists = parts
-        .into_iter()
-        .filter_map(|it| it.restriction.block_list());
+    let lists = parts.into_iter().filter_map(|it| it.restriction.block_list());
     lists.flat_map(|it| it.addresses.iter().copied()).collect()
 }
 
@@ -82,14 +71,7 @@ fn addresses(parts: Vec<&Listed>) -> BTreeSet<Address> {
 fn list(all: &[Listed]) -> Reply {
     let mut rows: BTreeMap<(&RuleId, &str, &str), (usize, Vec<String>)> = BTreeMap::new();
     for it in all.iter().map(|one| &one.restriction) {
-        if let Some(BlockList {
-            name,
-            source,
-            date,
-            addresses,
-            ..
-        }) = it.block_list()
-        {
+        if let Some(BlockList { name, source, date, addresses, .. }) = it.block_list() {
             let (count, records) = rows.entry((name, date, source)).or_default();
             *count = count.saturating_add(addresses.len());
             records.push(it.record.to_string());
@@ -97,9 +79,7 @@ fn list(all: &[Listed]) -> Reply {
     }
     let (mut human, mut objects) = (String::new(), Vec::new());
     for ((name, date, source), (count, records)) in rows {
-        human.push_str(&format!(
-            "{name}  {date}  {count} addresses from {source:?}\n"
-        ));
+        human.push_str(&format!("{name}  {date}  {count} addresses from {source:?}\n"));
         objects.push(json!({
             "name": name.as_str(), "source": source, "date": date, "addresses": count, "records": records,
         }));
@@ -136,16 +116,13 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     let signer = args.order.guardian.as_ref();
     let guardian = signer.and_then(|name| session.policy.guardian(name.as_str()));
     let guardian = guardian.map(|guardian| &guardian.id);
-    let own: Vec<Listed> = all
-        .into_iter()
-        .filter(|one| one.guardian.as_ref() == guardian)
-        .collect();
+    let own: Vec<Listed> =
+        all.into_iter().filter(|one| one.guardian.as_ref() == guardian).collect();
     let before = parts(&own, &args.name);
     let listed = addresses(before.clone());
     let new: Vec<Address> = found.addresses.difference(&listed).copied().collect();
-    let texts = new
-        .chunks(MAX_ADDRESSES)
-        .map(|part| session.write(&args.order, &measure(args, part)));
+    let texts =
+        new.chunks(MAX_ADDRESSES).map(|part| session.write(&args.order, &measure(args, part)));
     let mut texts: Vec<Text> = texts.collect::<Result<_, _>>()?;
     if !texts.is_empty() {
         // Who signs what is only written is not known here.
@@ -155,27 +132,11 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     texts.extend(before.into_iter().map(Text::again));
 
     let mut reply = session.order(&args.order, &texts).await?;
-    let (total, stay) = (
-        found.addresses.len(),
-        listed.difference(&found.addresses).count(),
-    );
-    let mut lines = vec![format!(
-        "{file} has {total} addresses; {} are new on {}",
-        new.len(),
-        args.name
-    )];
-    lines.extend(
-        found
-            .heading
-            .iter()
-            .map(|it| format!("heading  {}", place(it))),
-    );
-    lines.extend(
-        found
-            .invalid
-            .iter()
-            .map(|it| format!("skipped  {}", place(it))),
-    );
+    let (total, stay) = (found.addresses.len(), listed.difference(&found.addresses).count());
+    let mut lines =
+        vec![format!("{file} has {total} addresses; {} are new on {}", new.len(), args.name)];
+    lines.extend(found.heading.iter().map(|it| format!("heading  {}", place(it))));
+    lines.extend(found.invalid.iter().map(|it| format!("skipped  {}", place(it))));
     lines.extend(found.doubtful.iter().map(|it| {
         format!(
             "doubtful {} is listed as it stands, but its checksum is wrong: ask the source",
@@ -190,10 +151,7 @@ async fn import(context: &Context, args: &ImportArgs) -> Result<Reply, Fail> {
     }
     reply = reply.line(&lines.join("\n"));
     let objects = |all: &[Remark]| {
-        Value::from_iter(
-            all.iter()
-                .map(|it| json!({"line": it.line, "text": it.text})),
-        )
+        Value::from_iter(all.iter().map(|it| json!({"line": it.line, "text": it.text})))
     };
     Ok(reply
         .field("addresses", total.into())
@@ -216,14 +174,8 @@ fn measure(args: &ImportArgs, addresses: &[Address]) -> String {
 
 /// So that a list is not imported by half.
 fn check_room(own: &[Listed], texts: &[Text]) -> Result<(), Fail> {
-    let new = texts
-        .iter()
-        .map(|text| Room::of(&text.restriction, text.bytes.len()));
-    let taken = own
-        .iter()
-        .map(|one| one.takes)
-        .chain(new)
-        .fold(Room::default(), Room::and);
+    let new = texts.iter().map(|text| Room::of(&text.restriction, text.bytes.len()));
+    let taken = own.iter().map(|one| one.takes).chain(new).fold(Room::default(), Room::and);
     taken.check().map_err(|error| {
         Fail::new(Exit::Denied, format_args!("nothing is imported: {error}"))
             .hint("`quorate blocklist remove` drafts the policy that makes room; each guardian has room of its own")

@@ -17,16 +17,8 @@ pub(super) fn lines(comparison: &Comparison) -> Vec<String> {
         return vec!["nothing changes but the version".to_owned()];
     }
     let line = |one: &Difference| format!("{}: {one}", one.direction.as_str());
-    let reasons = comparison
-        .reasons
-        .iter()
-        .map(|why| format!("why it loosens: {why}"));
-    comparison
-        .differences
-        .iter()
-        .map(line)
-        .chain(reasons)
-        .collect()
+    let reasons = comparison.reasons.iter().map(|why| format!("why it loosens: {why}"));
+    comparison.differences.iter().map(line).chain(reasons).collect()
 }
 
 /// Who must sign, and how long it waits.
@@ -37,10 +29,7 @@ pub(super) fn needs(comparison: &Comparison, document: &Document) -> Result<Stri
         delay => format!("{delay} after it is activated"),
     };
     if document.not_before_ms() > now_ms()? {
-        wait.push_str(&format!(
-            ", and not before {}",
-            format_utc(document.not_before_ms())
-        ));
+        wait.push_str(&format!(", and not before {}", format_utc(document.not_before_ms())));
     }
     Ok(format!(
         "counts as  a {}\nmust sign  {}\nin force   {wait}",

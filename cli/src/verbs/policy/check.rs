@@ -51,11 +51,7 @@ pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fai
         "findings": found.iter().map(object).collect::<Vec<_>>(),
     });
     let warned = found.iter().any(|one| one.level == Level::Warning);
-    let exit = if args.strict && warned {
-        Exit::CheckFailed
-    } else {
-        Exit::Done
-    };
+    let exit = if args.strict && warned { Exit::CheckFailed } else { Exit::Done };
     Ok(Reply::new(human, json).exit(exit))
 }
 
@@ -98,8 +94,5 @@ pub(super) fn cluster(context: &Context, document: &Document) -> Option<ClusterF
 }
 
 fn nodes(cluster: &ClusterFile) -> Option<Nodes> {
-    Some(Nodes {
-        threshold: cluster.threshold,
-        parties: u16::try_from(cluster.nodes.len()).ok()?,
-    })
+    Some(Nodes { threshold: cluster.threshold, parties: u16::try_from(cluster.nodes.len()).ok()? })
 }

@@ -30,10 +30,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> R
     let editor = (!args.no_editor).then(editor).transpose()?;
     let base = base(context, args).await?;
     let version = base.document.version().saturating_add(1);
-    let path = args
-        .draft
-        .clone()
-        .unwrap_or_else(|| format!("policy-{version}.toml").into());
+    let path = args.draft.clone().unwrap_or_else(|| format!("policy-{version}.toml").into());
     let file = path.display();
     if path.exists() {
         // Nobody is to work on a draft that another version has overtaken.
@@ -47,9 +44,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> R
     }
     let edited = edit(context, editor.as_ref(), &path).await;
     let (bytes, document) = edited.map_err(|fail| {
-        fail.hint(format_args!(
-            "what you saved is in {file}; the same command goes on with it"
-        ))
+        fail.hint(format_args!("what you saved is in {file}; the same command goes on with it"))
     })?;
     follows(&document, &base, &path)?;
     let (hash, comparison) = (PolicyHash::of(&bytes), compare(&base.document, &document));
@@ -79,26 +74,16 @@ pub(in crate::verbs) async fn run(context: &Context, args: &PolicyEditArgs) -> R
 async fn base(context: &Context, args: &PolicyEditArgs) -> Result<Base, Fail> {
     if let Some(path) = &args.previous {
         let (bytes, document) = read(path)?;
-        return Ok(Base {
-            bytes,
-            document,
-            waiting_ms: None,
-        });
+        return Ok(Base { bytes, document, waiting_ms: None });
     }
     let client = context.connect("client").await?;
     let bytes = active(&client).await?.document.to_vec();
     let document = Document::parse(&bytes).map_err(|error| {
-        Fail::invalid(format_args!(
-            "the active document cannot be read here: {error}"
-        ))
-        .hint("use the build that the coordinator runs")
+        Fail::invalid(format_args!("the active document cannot be read here: {error}"))
+            .hint("use the build that the coordinator runs")
     })?;
     let waiting = client.policy(document.version().saturating_add(1)).await;
-    Ok(Base {
-        bytes,
-        document,
-        waiting_ms: waiting.ok().map(|info| info.effective_ms),
-    })
+    Ok(Base { bytes, document, waiting_ms: waiting.ok().map(|info| info.effective_ms) })
 }
 
 /// Whether nodes would take the draft for the next document.
@@ -155,16 +140,12 @@ async fn edit(
 }
 
 fn editor() -> Result<OsString, Fail> {
-    let mut named = ["VISUAL", "EDITOR"]
-        .into_iter()
-        .filter_map(std::env::var_os);
+    let mut named = ["VISUAL", "EDITOR"].into_iter().filter_map(std::env::var_os);
     let editor = named.find(|editor| !editor.is_empty());
-    editor
-        .or_else(|| terminal::is_attended().then(|| "vi".into()))
-        .ok_or_else(|| {
-            Fail::new(Exit::Usage, "there is no terminal, and no editor is named")
-                .hint("set EDITOR, or add --no-editor")
-        })
+    editor.or_else(|| terminal::is_attended().then(|| "vi".into())).ok_or_else(|| {
+        Fail::new(Exit::Usage, "there is no terminal, and no editor is named")
+            .hint("set EDITOR, or add --no-editor")
+    })
 }
 
 /// An editor may come with arguments, so a shell reads it. The path is an argument of that shell and no part of its script.
@@ -182,12 +163,9 @@ async fn open(editor: &OsString, path: &Path) -> Result<(), Fail> {
         .await;
     match status {
         Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(Fail::failed(format_args!(
-            "the editor `{}` failed ({status})",
-            editor.display()
-        ))),
-        Err(error) => Err(Fail::failed(format_args!(
-            "cannot start the editor: {error}"
-        ))),
+        Ok(status) => {
+            Err(Fail::failed(format_args!("the editor `{}` failed ({status})", editor.display())))
+        }
+        Err(error) => Err(Fail::failed(format_args!("cannot start the editor: {error}"))),
     }
 }

@@ -59,9 +59,7 @@ pub(super) fn run(args: &PolicyEvalArgs) -> Result<Reply, Fail> {
         share_of_limit: Fraction::WHOLE,
     };
     let hash = PolicyHash::of(&bytes);
-    Ok(told(&explain(
-        &document, &hash, &keys, &intent, &approvals, &facts,
-    )))
+    Ok(told(&explain(&document, &hash, &keys, &intent, &approvals, &facts)))
 }
 
 fn instant(name: &str, text: &str) -> Result<u64, Fail> {
@@ -91,16 +89,10 @@ fn told(explanation: &Explanation) -> Reply {
             });
             Reply::new(human, json).exit(Exit::Waiting)
         }
-        Explanation::WouldSign {
-            outline,
-            expires_ms,
-        } => {
+        Explanation::WouldSign { outline, expires_ms } => {
             let rules: Vec<&str> = outline.rules.iter().map(AsRef::as_ref).collect();
-            let human = format!(
-                "would sign, under {}\n{}",
-                rules.join(", "),
-                outline.lines.join("\n")
-            );
+            let human =
+                format!("would sign, under {}\n{}", rules.join(", "), outline.lines.join("\n"));
             let json = json!({
                 "verdict": "sign", "rules": rules, "lines": outline.lines, "expires_ms": expires_ms,
             });

@@ -51,11 +51,7 @@ impl Text {
             return Ok(None);
         }
         let restriction = Restriction::parse(&bytes).map_err(|error| faults(path, &error))?;
-        Ok(Some(Self {
-            bytes,
-            restriction,
-            is_again: false,
-        }))
+        Ok(Some(Self { bytes, restriction, is_again: false }))
     }
 }
 
@@ -90,25 +86,17 @@ impl Session {
             ));
         };
         let (why, file) = (printable(&fail.message), beside.display());
-        context
-            .output
-            .note(&format!("{why}; taking the policy's id from {file}"));
+        context.output.note(&format!("{why}; taking the policy's id from {file}"));
         Self::of(client).await
     }
 
     async fn of(client: Client) -> Result<Self, Fail> {
         let text = active(&client).await?.document.to_vec();
         let policy = Document::parse(&text).map_err(|error| {
-            Fail::invalid(format_args!(
-                "the active document cannot be read here: {error}"
-            ))
-            .hint("use the build that the coordinator runs")
+            Fail::invalid(format_args!("the active document cannot be read here: {error}"))
+                .hint("use the build that the coordinator runs")
         })?;
-        Ok(Self {
-            client,
-            policy,
-            text,
-        })
+        Ok(Self { client, policy, text })
     }
 
     /// The restriction that orders a measure, which is given as TOML.
@@ -131,11 +119,7 @@ impl Session {
             let each = each.map(|problem| format!("{} {}", problem.path, problem.message));
             Fail::invalid(each.collect::<Vec<_>>().join("\n").trim_start())
         })?;
-        Ok(Text {
-            bytes,
-            restriction,
-            is_again: false,
-        })
+        Ok(Text { bytes, restriction, is_again: false })
     }
 
     /// Signs restrictions and hands them in one after the other, or writes them to files.
@@ -151,9 +135,7 @@ impl Session {
             let cluster = self.client.cluster_id();
             let common = people::common(cluster, name.as_str(), order.credential.as_str())?;
             let consent = Statement::Policy(text.restriction.consent(common));
-            SignedStatement::sign(&consent, key)
-                .map(Some)
-                .map_err(Fail::invalid)
+            SignedStatement::sign(&consent, key).map(Some).map_err(Fail::invalid)
         };
         if let Some(out) = &order.out {
             return write_files(out, texts, sign);
@@ -196,12 +178,9 @@ impl Taken {
         statements: &[SignedStatement],
     ) -> Result<(), Fail> {
         let added = client.restrict(&text.bytes, statements).await?;
-        let Restriction {
-            record, measure, ..
-        } = &text.restriction;
+        let Restriction { record, measure, .. } = &text.restriction;
         let (lines, nodes) = answers(&added.nodes);
-        self.human
-            .push_str(&format!("in force {measure}\nrecord   {record}\n{lines}"));
+        self.human.push_str(&format!("in force {measure}\nrecord   {record}\n{lines}"));
         self.objects.push(
             json!({"record": record.to_string(), "measure": measure.to_string(), "nodes": nodes}),
         );
@@ -217,11 +196,7 @@ impl Taken {
     }
 
     pub(super) fn reply(self) -> Reply {
-        let exit = if self.is_short {
-            Exit::CheckFailed
-        } else {
-            Exit::Done
-        };
+        let exit = if self.is_short { Exit::CheckFailed } else { Exit::Done };
         Reply::new(self.human, json!({"restrictions": self.objects})).exit(exit)
     }
 }
@@ -263,10 +238,7 @@ fn write_files(
                 "quorate policy activate {files}\nor, on each node's host:\n  quorate node order {files} --config node.toml"
             );
         }
-        human.push_str(&format!(
-            "wrote {file}: {}\n{state}:\n  {next}\n",
-            it.measure
-        ));
+        human.push_str(&format!("wrote {file}: {}\n{state}:\n  {next}\n", it.measure));
         objects.push(object);
     }
     Ok(Reply::new(human, json!({"restrictions": objects})))

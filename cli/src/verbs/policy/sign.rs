@@ -80,17 +80,11 @@ pub(in crate::verbs) async fn run(
     args: &PolicySignArgs,
     flags: &PolicySignFlags,
 ) -> Result<Reply, Fail> {
-    let Shown {
-        cluster,
-        policy_id,
-        version,
-        hash,
-        comparison,
-        warnings,
-    } = match Text::read(&args.document)? {
-        Some(text) => show_restriction(context, &text),
-        None => show_version(context, args, flags).await?,
-    };
+    let Shown { cluster, policy_id, version, hash, comparison, warnings } =
+        match Text::read(&args.document)? {
+            Some(text) => show_restriction(context, &text),
+            None => show_version(context, args, flags).await?,
+        };
     context.output.must_see(&format!("hash       {hash}"));
     // Last, so that no long document scrolls them away.
     for warning in &warnings {
@@ -118,8 +112,7 @@ pub(in crate::verbs) async fn run(
     match people::sign(&args.person, fresh, check)? {
         Signing::Done(signed) => {
             let out = args.out.clone().unwrap_or_else(|| {
-                args.document
-                    .with_extension(format!("{}.statement", args.person.person))
+                args.document.with_extension(format!("{}.statement", args.person.person))
             });
             let wrote = people::write_statement(&out, &signed)?;
             let human = format!(
@@ -155,10 +148,7 @@ async fn previous(
     if let Some(path) = &flags.previous {
         let (bytes, previous) = read(path)?;
         if document.prev_hash() != Some(&PolicyHash::of(&bytes)) {
-            let message = format!(
-                "{} is not the document that prev_hash names",
-                path.display()
-            );
+            let message = format!("{} is not the document that prev_hash names", path.display());
             return Err(Fail::invalid(message).hint(
                 "give the very file that was signed as the version before, or leave --previous out",
             ));
@@ -185,9 +175,7 @@ async fn previous(
 async fn fetch(context: &Context, version: u64, hash: &PolicyHash) -> Result<Document, Fail> {
     let info = context.connect("client").await?.policy(version).await?;
     if PolicyHash::of(&info.document) != *hash {
-        return Err(Fail::invalid(
-            "the coordinator's is not the one that prev_hash names",
-        ));
+        return Err(Fail::invalid("the coordinator's is not the one that prev_hash names"));
     }
     Document::parse(&info.document).map_err(Fail::invalid)
 }
@@ -206,9 +194,7 @@ fn show(
     );
     let Some(previous) = previous else {
         output.must_see(&format!("{about} All that it says:"));
-        output.must_read(&Vec::from_iter(
-            describe(document).iter().map(Difference::to_string),
-        ));
+        output.must_read(&Vec::from_iter(describe(document).iter().map(Difference::to_string)));
         return Ok(None);
     };
     let comparison = compare(previous, document);

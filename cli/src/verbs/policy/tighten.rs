@@ -34,10 +34,7 @@ pub(in crate::verbs) async fn run(context: &Context, verb: &DefenceVerbs) -> Res
         TightenVerbs::Limit(args) => (&args.order, limit(args)),
         TightenVerbs::Delay(args) => {
             let wallets = key("wallet", &args.wallet).unwrap_or_default();
-            (
-                &args.order,
-                format!("delay = \"{}\"\n{wallets}\n", args.delay),
-            )
+            (&args.order, format!("delay = \"{}\"\n{wallets}\n", args.delay))
         }
         TightenVerbs::Deny(args) => (&args.order, deny(args)),
         TightenVerbs::List => {
@@ -50,9 +47,7 @@ pub(in crate::verbs) async fn run(context: &Context, verb: &DefenceVerbs) -> Res
         }
     };
     let session = Session::for_order(context, order).await?;
-    session
-        .order(order, &[session.write(order, &measure)?])
-        .await
+    session.order(order, &[session.write(order, &measure)?]).await
 }
 
 /// `name = ["a", "b"]`, unless there are none. No name, address, asset or kind has a character that would need escaping.
@@ -65,10 +60,7 @@ fn limit(args: &LimitArgs) -> String {
     let usual = args.window.map_or("tx", |_| "wallet");
     let asset = args.asset.or_else(|| args.max.map(|_| Asset::Native));
     let keys = [
-        Some(format!(
-            "scope = \"{}\"",
-            args.scope.as_deref().unwrap_or(usual)
-        )),
+        Some(format!("scope = \"{}\"", args.scope.as_deref().unwrap_or(usual))),
         args.window.map(|window| format!("window = \"{window}\"")),
         asset.map(|asset| format!("asset = \"{asset}\"")),
         args.max.map(|max| format!("max = \"{max}\"")),
@@ -90,10 +82,7 @@ fn deny(args: &DenyArgs) -> String {
 }
 
 fn table(keys: impl IntoIterator<Item = Option<String>>) -> String {
-    format!(
-        "{{ {} }}",
-        Vec::from_iter(keys.into_iter().flatten()).join(", ")
-    )
+    format!("{{ {} }}", Vec::from_iter(keys.into_iter().flatten()).join(", "))
 }
 
 fn object(one: &Listed) -> Value {
@@ -164,9 +153,7 @@ fn lift_chosen(session: &Session, all: &[Listed], args: &LiftArgs) -> Result<Rep
     }
     let mut reply = lift(session, &ended, &unknown, &args.draft)?;
     if !kept.is_empty() {
-        reply = reply.line(&format!(
-            "--by leaves these parts of block lists out; {how}:"
-        ));
+        reply = reply.line(&format!("--by leaves these parts of block lists out; {how}:"));
     }
     for one in &kept {
         reply = reply.line(&format!("  {}  {}", one.restriction.record, words(one)));

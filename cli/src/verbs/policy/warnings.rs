@@ -23,12 +23,7 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     let mut all = Vec::from_iter(cautions.new_keys.iter().map(new_key));
     if !cautions.reinstated.is_empty() {
         let suspended = suspended(context).await.unwrap_or_default();
-        all.extend(
-            cautions
-                .reinstated
-                .iter()
-                .map(|record| reinstated(record, &suspended)),
-        );
+        all.extend(cautions.reinstated.iter().map(|record| reinstated(record, &suspended)));
     }
     let is_new = |record: &&RecordId| old.is_none_or(|old| !old.lifts().contains(record));
     let mut lifts = new.lifts().iter().filter(is_new).peekable();
@@ -41,35 +36,16 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
 }
 
 fn new_key(key: &NewKey) -> String {
-    format!(
-        "ask the holder of {} for its check code: {}",
-        key.name, key.check_code
-    )
+    format!("ask the holder of {} for its check code: {}", key.name, key.check_code)
 }
 
 async fn suspended(context: &Context) -> Option<Vec<Suspended>> {
-    let info = async {
-        context
-            .connect("client")
-            .await
-            .ok()?
-            .cluster_info()
-            .await
-            .ok()
-    };
+    let info = async { context.connect("client").await.ok()?.cluster_info().await.ok() };
     Some(tokio::time::timeout(PATIENCE, info).await.ok()??.suspended)
 }
 
 async fn restrictions(context: &Context) -> Option<Vec<Listed>> {
-    let listed = async {
-        context
-            .connect("client")
-            .await
-            .ok()?
-            .restrictions()
-            .await
-            .ok()
-    };
+    let listed = async { context.connect("client").await.ok()?.restrictions().await.ok() };
     tokio::time::timeout(PATIENCE, listed).await.ok()?
 }
 
@@ -86,13 +62,9 @@ fn lifted(record: &RecordId, listed: &[Listed]) -> String {
 /// Only operators are given the records themselves, so the names are the coordinator's word.
 fn reinstated(record: &RecordId, suspended: &[Suspended]) -> String {
     let named = || {
-        let one = suspended
-            .iter()
-            .find(|one| *one.record == *record.as_bytes())?;
-        let (holder, by) = (
-            PrincipalId::parse(&one.person).ok()?,
-            PrincipalId::parse(&one.by).ok()?,
-        );
+        let one = suspended.iter().find(|one| *one.record == *record.as_bytes())?;
+        let (holder, by) =
+            (PrincipalId::parse(&one.person).ok()?, PrincipalId::parse(&one.by).ok()?);
         let credential = CredentialId::parse(&one.credential).ok()?;
         Some(format!(
             "a suspended key counts again: {holder}/{credential}, says the coordinator; ask {by}, who suspended it, about record {record}"

@@ -27,9 +27,7 @@ pub(super) async fn put(context: &Context, args: &BlockhashArgs) -> Result<Reply
     let id = parse_id(&args.request.id)?;
     let blockhash = address("blockhash", &args.blockhash)?;
     let (initiator, key) = initiator(&args.initiator)?;
-    client
-        .put_blockhash(id, blockhash, initiator, &*key)
-        .await?;
+    client.put_blockhash(id, blockhash, initiator, &*key).await?;
     // It was the last thing that was missing.
     super::wait(context, &client, id, SIGNING_SECONDS, None).await
 }
@@ -45,11 +43,7 @@ pub(super) async fn wait(
     let (initiator, key) = initiator(who)?;
     let progress = context.output.spinner("waiting");
     let told = |status: &Status| progress.message(&super::told(status));
-    let completion = Completion {
-        initiator,
-        key: &*key,
-        recent: || recent(program),
-    };
+    let completion = Completion { initiator, key: &*key, recent: || recent(program) };
     let patience = Duration::from_secs(seconds);
     let end = client
         .wait_completing(id, patience, told, completion)
@@ -71,10 +65,7 @@ fn initiator(args: &InitiatorArgs) -> Result<(&str, Box<dyn InitiatorKey>), Fail
 /// Runs the program and reads one blockhash from what it prints.
 async fn recent(program: &Path) -> Result<[u8; 32], String> {
     let named = program.display();
-    let running = Command::new(program)
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output();
+    let running = Command::new(program).stdin(Stdio::null()).kill_on_drop(true).output();
     let output = match timeout(PATIENCE, running).await {
         Ok(Ok(output)) => output,
         Ok(Err(error)) => return Err(format!("{named} cannot be run: {error}")),

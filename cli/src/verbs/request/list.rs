@@ -37,10 +37,7 @@ pub(super) async fn run(context: &Context, args: &RequestListArgs) -> Result<Rep
     if let Some(next) = &next {
         human.push_str(&format!("there are more: add --page {next}"));
     }
-    Ok(Reply::new(
-        human,
-        json!({"requests": objects, "next_page": next}),
-    ))
+    Ok(Reply::new(human, json!({"requests": objects, "next_page": next})))
 }
 
 fn line(status: &Status) -> String {

@@ -23,9 +23,8 @@ pub(super) async fn raw(
         (None, None) => return Ok(None),
     };
     let raw = client.wallet(wallet).await?.message(&text)?;
-    context.output.note(&format!(
-        "taken for a text of {} bytes, to be signed as a message",
-        text.len()
-    ));
+    context
+        .output
+        .note(&format!("taken for a text of {} bytes, to be signed as a message", text.len()));
     Ok(Some(raw))
 }

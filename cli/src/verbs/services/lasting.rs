@@ -58,13 +58,7 @@ fn of_seal(error: &SealError) -> bool {
 
 const fn of_log(error: &record::OpenError) -> bool {
     use audit::Error::{Damaged, OtherKey};
-    matches!(
-        error,
-        record::OpenError::Log {
-            error: Damaged { .. } | OtherKey(_),
-            ..
-        }
-    )
+    matches!(error, record::OpenError::Log { error: Damaged { .. } | OtherKey(_), .. })
 }
 
 fn of_clock(fault: &ClockFault) -> bool {

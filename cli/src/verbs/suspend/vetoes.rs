@@ -35,10 +35,7 @@ pub(super) async fn add(
                  look for a waiting policy version or unfreeze, and veto it",
                 printable(&fail.message)
             );
-            return reply
-                .line(&warning)
-                .field("waiting", Value::Null)
-                .exit(Exit::CheckFailed);
+            return reply.line(&warning).field("waiting", Value::Null).exit(Exit::CheckFailed);
         }
     };
     let signer =
@@ -53,12 +50,7 @@ pub(super) async fn add(
         };
         let (kind, what) = change.version.map_or_else(
             || ("unfreeze", "a waiting unfreeze".to_owned()),
-            |version| {
-                (
-                    "loosening",
-                    format!("policy version {version}, a waiting loosening"),
-                )
-            },
+            |version| ("loosening", format!("policy version {version}, a waiting loosening")),
         );
         let veto = commands(context, change.version, signer);
         reply = reply.exit(Exit::CheckFailed).line(&format!(
@@ -98,18 +90,8 @@ async fn waiting(context: &Context, client: &Client) -> Result<Vec<WaitingChange
 
 /// The governance records, which only an operator may read.
 async fn records(context: &Context) -> Option<Vec<Record>> {
-    let export = context
-        .connect("operator")
-        .await
-        .ok()?
-        .records()
-        .await
-        .ok()?;
-    export
-        .records
-        .iter()
-        .map(|record| Record::try_from(record).ok())
-        .collect()
+    let export = context.connect("operator").await.ok()?.records().await.ok()?;
+    export.records.iter().map(|record| Record::try_from(record).ok()).collect()
 }
 
 /// A new freeze vetoes an unfreeze. The policy in force, as the next version, is a tightening and replaces a waiting loosening.
@@ -137,17 +119,10 @@ fn commands(context: &Context, version: Option<u64>, signer: Option<&PersonArgs>
     );
     let common = &context.common;
     let cluster = (common.cluster != Path::new("cluster.toml")).then_some(&common.cluster);
-    let flags = [
-        ("cluster", cluster),
-        ("as", common.identity.as_ref()),
-        ("trust", common.trust.as_ref()),
-    ];
-    let flags = flags
-        .iter()
-        .filter_map(|(name, path)| Some(format!(" --{name} {}", shell_word((*path)?))));
+    let flags =
+        [("cluster", cluster), ("as", common.identity.as_ref()), ("trust", common.trust.as_ref())];
+    let flags =
+        flags.iter().filter_map(|(name, path)| Some(format!(" --{name} {}", shell_word((*path)?))));
     let flags: String = flags.collect();
-    lines
-        .iter()
-        .map(|line| format!("quorate {line}{flags}"))
-        .collect()
+    lines.iter().map(|line| format!("quorate {line}{flags}")).collect()
 }

@@ -61,10 +61,7 @@ fn check_query(said: &Said, query: &str) {
         for (label, values) in selected.filter(|(label, _)| !ADDED.contains(label)) {
             let known = said[name].get(label);
             let is_known = |value| known.is_some_and(|known| known.contains(value));
-            assert!(
-                values.split('|').all(is_known),
-                "{label} of {name}: {query}"
-            );
+            assert!(values.split('|').all(is_known), "{label} of {name}: {query}");
         }
     }
     let lists = [" by (", " on (", " ignoring (", "group_left ("].into_iter();
@@ -83,10 +80,8 @@ pub(super) fn check(moments: &[&Moment]) {
     }
     let dashboard: Value = serde_json::from_str(&read("ops/grafana/quorate.json")).expect("JSON");
     let panels = dashboard["panels"].as_array().expect("panels").iter();
-    let targets: Vec<_> = panels
-        .filter_map(|panel| panel["targets"].as_array())
-        .flatten()
-        .collect();
+    let targets: Vec<_> =
+        panels.filter_map(|panel| panel["targets"].as_array()).flatten().collect();
     assert!(targets.len() > 20, "queries were found");
     for target in targets {
         let [query, legend] =
@@ -107,16 +102,9 @@ pub(super) fn check(moments: &[&Moment]) {
         (name.to_owned(), labels.cloned().collect::<BTreeSet<_>>())
     };
     let written: BTreeSet<_> = rows.map(row).collect();
-    let real: BTreeSet<_> = said
-        .iter()
-        .filter(|(name, _)| *name != "up")
-        .map(family)
-        .collect();
+    let real: BTreeSet<_> = said.iter().filter(|(name, _)| *name != "up").map(family).collect();
     let apart: Vec<_> = written.symmetric_difference(&real).collect();
-    assert!(
-        apart.is_empty(),
-        "only on the page or only in scrapes: {apart:?}"
-    );
+    assert!(apart.is_empty(), "only on the page or only in scrapes: {apart:?}");
     let prose = page + &read("docs/runbooks/alerts.md");
     for name in words(&prose).filter(|word| word.starts_with("quorate_")) {
         assert!(real.iter().any(|(real, _)| real == name), "{name}");
@@ -125,10 +113,7 @@ pub(super) fn check(moments: &[&Moment]) {
 
 #[test]
 fn every_alert_has_its_runbook_and_a_test_in_which_it_fires() {
-    let (rules, runbook) = (
-        read("ops/prometheus/alerts.yml"),
-        read("docs/runbooks/alerts.md"),
-    );
+    let (rules, runbook) = (read("ops/prometheus/alerts.yml"), read("docs/runbooks/alerts.md"));
     let alerts: BTreeSet<&str> = between(&rules, "- alert: ", '\n').collect();
     assert!(alerts.len() > 20, "{alerts:?}");
     let sections: BTreeSet<&str> = between(&runbook, "\n### ", '\n').collect();
@@ -137,9 +122,6 @@ fn every_alert_has_its_runbook_and_a_test_in_which_it_fires() {
     assert_eq!(alerts, between(&tests, "alertname=\"", '"').collect());
     for rule in rules.split("- alert: ").skip(1) {
         let name = words(rule).next().expect("a name").to_lowercase();
-        assert!(
-            rule.contains(&format!("runbook: docs/runbooks/alerts.md#{name}\n")),
-            "{rule}"
-        );
+        assert!(rule.contains(&format!("runbook: docs/runbooks/alerts.md#{name}\n")), "{rule}");
     }
 }

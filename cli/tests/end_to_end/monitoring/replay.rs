@@ -13,11 +13,8 @@ use super::repository;
 
 const CLOCK: &str = "quorate_clock_timestamp_seconds";
 
-pub(super) const COSIGNING: [&str; 3] = [
-    "QuorateLogNotCosigned",
-    "QuorateLogNotShown",
-    "QuorateWitnessBehind",
-];
+pub(super) const COSIGNING: [&str; 3] =
+    ["QuorateLogNotCosigned", "QuorateLogNotShown", "QuorateWitnessBehind"];
 
 pub(super) const SINK: &str = "QuorateSinkBehind";
 
@@ -99,22 +96,13 @@ pub(super) fn promtool(arguments: &[&str], input: &str) {
     drop(stdin);
     let output = child.wait_with_output().expect("it ends");
     let said = [output.stdout, output.stderr].concat();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&said)
-    );
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&said));
 }
 
 /// Asserts that exactly these alerts fire at some time when one state follows the other. Those about cosigning and sinks are not looked at: a moment that is
 /// held still may lie between two of their rounds.
 pub(super) fn assert_alerts(before: &Moment, after: &Moment, alerts: &[&str]) {
-    replay(
-        before,
-        after,
-        alerts,
-        &format!("{}|{SINK}|QuorateLogCut", COSIGNING.join("|")),
-    );
+    replay(before, after, alerts, &format!("{}|{SINK}|QuorateLogCut", COSIGNING.join("|")));
 }
 
 /// The same with those too.

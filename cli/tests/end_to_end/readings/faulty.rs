@@ -50,10 +50,8 @@ pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
         while let Ok(Some(call)) = calls.message().await {
             let honest = engine.read(&call).expect("a reading");
             if let Some(spoilt) = spoil(honest, &identity) {
-                let answer = v1::ReadingAnswer {
-                    reading: Some(spoilt),
-                    all_coordinators_read: true,
-                };
+                let answer =
+                    v1::ReadingAnswer { reading: Some(spoilt), all_coordinators_read: true };
                 answers.send(answer).await.expect("the stream");
             }
         }
@@ -64,21 +62,10 @@ pub(crate) async fn start(cluster: &LocalCluster) -> JoinSet<()> {
 /// A connection with a node's certificate.
 pub(super) async fn dial(cluster: &LocalCluster, node: u16) -> Channel {
     let (tls, file) = (config(cluster, node).tls, &cluster.made().cluster);
-    let files = Files {
-        ca: tls.ca,
-        crl: tls.crl,
-        cert: tls.cert,
-        key: tls.key,
-    };
+    let files = Files { ca: tls.ca, crl: tls.crl, cert: tls.cert, key: tls.key };
     let to = &file.coordinator;
     let pins = to.pins.iter().copied().map(SpkiPin::from_bytes).collect();
-    let target = Target::new(
-        files,
-        file.cluster_id.clone(),
-        &to.addr,
-        &to.server_name,
-        pins,
-    );
+    let target = Target::new(files, file.cluster_id.clone(), &to.addr, &to.server_name, pins);
     connect(target).await.expect("a connection")
 }
 
@@ -127,11 +114,7 @@ fn identity(cluster: &LocalCluster, config: &Config) -> IdentityKey {
 }
 
 async fn link(engine: Engine, channel: Channel) {
-    let frame = |body| v1::NodeFrame {
-        version: 1,
-        call_id: 0,
-        body: Some(body),
-    };
+    let frame = |body| v1::NodeFrame { version: 1, call_id: 0, body: Some(body) };
     let (frames, outgoing) = mpsc::channel(8);
     let hello = Body::Hello(v1::Hello {
         cluster_id: engine.cluster().cluster_id.to_string(),

@@ -32,10 +32,8 @@ pub(crate) struct Approver {
 }
 
 fn approver(name: &str, key: CredentialKey, sign: Sign) -> Approver {
-    let person = SamplePerson {
-        id: name.to_owned(),
-        credentials: vec![(CREDENTIAL.to_owned(), key)],
-    };
+    let person =
+        SamplePerson { id: name.to_owned(), credentials: vec![(CREDENTIAL.to_owned(), key)] };
     Approver { person, sign }
 }
 
@@ -49,34 +47,21 @@ pub(super) fn all(dir: &Path) -> Vec<Approver> {
 /// Has `ssh-keygen` sign a file, and gives the file of the signature.
 pub(crate) fn ssh_sign(key: &Path, file: &Path) -> PathBuf {
     let mut command = Command::new("ssh-keygen");
-    command
-        .args(["-q", "-Y", "sign", "-n", "quorate", "-f"])
-        .args([key, file]);
-    assert!(
-        command
-            .stdin(Stdio::null())
-            .status()
-            .expect("it runs")
-            .success()
-    );
+    command.args(["-q", "-Y", "sign", "-n", "quorate", "-f"]).args([key, file]);
+    assert!(command.stdin(Stdio::null()).status().expect("it runs").success());
     file.with_added_extension("sig")
 }
 
 pub(crate) fn ssh(name: &str, kind: &str, key: &Path) -> Option<Approver> {
     let mut command = Command::new("ssh-keygen");
-    command
-        .args(["-q", "-t", kind, "-N", "", "-C", name, "-f"])
-        .arg(key);
+    command.args(["-q", "-t", kind, "-N", "", "-C", name, "-f"]).arg(key);
     let Ok(made) = command.stdin(Stdio::null()).status() else {
         crate::skip::report("ssh-keygen", "install the package openssh-client");
         return None;
     };
     assert!(made.success());
     let line = std::fs::read_to_string(key.with_extension("pub")).expect("the public key");
-    let (public, key) = (
-        CredentialKey::parse("ssh", line.trim()).expect("a key"),
-        key.to_owned(),
-    );
+    let (public, key) = (CredentialKey::parse("ssh", line.trim()).expect("a key"), key.to_owned());
     let sign = move |body: Vec<u8>| {
         let file = key.with_extension("body");
         std::fs::write(&file, &body).expect("written");
@@ -116,51 +101,30 @@ fn eddsa_passkey() -> Approver {
 
 /// Strings as SSH writes them.
 fn strings(all: &[&[u8]]) -> Vec<u8> {
-    let sized = |one: &&[u8]| {
-        [
-            &u32::try_from(one.len()).expect("short").to_be_bytes(),
-            *one,
-        ]
-        .concat()
-    };
+    let sized =
+        |one: &&[u8]| [&u32::try_from(one.len()).expect("short").to_be_bytes(), *one].concat();
     all.iter().flat_map(sized).collect()
 }
 
 /// What a token does by OpenSSH's PROTOCOL.u2f.
 fn security_key() -> Approver {
     let key = SigningKey::from_bytes(&[9; 32]);
-    let public = strings(&[
-        SECURITY_KEY.as_bytes(),
-        key.verifying_key().as_bytes(),
-        b"ssh:",
-    ]);
+    let public = strings(&[SECURITY_KEY.as_bytes(), key.verifying_key().as_bytes(), b"ssh:"]);
     let line = format!("{SECURITY_KEY} {}", STANDARD.encode(&public));
     let sign = move |body: Vec<u8>| {
         let (about, touched) = (strings(&[b"quorate", b"", b"sha512"]), [1, 0, 0, 0, 9]);
         let data = [&b"SSHSIG"[..], &about, &strings(&[&Sha512::digest(&body)])].concat();
         let signature =
             key.sign(&[&Sha256::digest("ssh:")[..], &touched, &Sha256::digest(data)].concat());
-        let inner = [
-            &strings(&[SECURITY_KEY.as_bytes(), &signature.to_bytes()])[..],
-            &touched,
-        ]
-        .concat();
-        let blob = [
-            &b"SSHSIG\0\0\0\x01"[..],
-            &strings(&[&public]),
-            &about,
-            &strings(&[&inner]),
-        ]
-        .concat();
+        let inner =
+            [&strings(&[SECURITY_KEY.as_bytes(), &signature.to_bytes()])[..], &touched].concat();
+        let blob =
+            [&b"SSHSIG\0\0\0\x01"[..], &strings(&[&public]), &about, &strings(&[&inner])].concat();
         let text = STANDARD.encode(blob);
         let rows =
             Vec::from_iter(text.as_bytes().chunks(70).map(String::from_utf8_lossy)).join("\n");
         let pem = format!("-----BEGIN SSH SIGNATURE-----\n{rows}\n-----END SSH SIGNATURE-----\n");
         SignedStatement::new(body, Signature::Ssh(pem)).expect("a statement")
     };
-    approver(
-        "heidi",
-        CredentialKey::parse("ssh", &line).expect("a key"),
-        Box::new(sign),
-    )
+    approver("heidi", CredentialKey::parse("ssh", &line).expect("a key"), Box::new(sign))
 }

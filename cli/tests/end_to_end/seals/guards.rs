@@ -17,18 +17,11 @@ use crate::durable::can_trace;
 const STRANGER: u32 = 54321;
 
 fn is_root() -> bool {
-    has(
-        rustix::process::geteuid().is_root(),
-        "root",
-        "run the tests as root",
-    )
+    has(rustix::process::geteuid().is_root(), "root", "run the tests as root")
 }
 
 fn add_token(rig: &Rig, seal: &str, key: &str) {
-    rig.configure(
-        1,
-        &format!("[seal.{seal}]\n{}", rig.token_keys(SOFTHSM, key)),
-    );
+    rig.configure(1, &format!("[seal.{seal}]\n{}", rig.token_keys(SOFTHSM, key)));
     rig.ok(&format!("node seal add {seal} {NODE}"));
 }
 
@@ -40,16 +33,10 @@ fn no_link_in_the_folder_of_a_store_is_written_through() {
     fs::create_dir(rig.path("c/state")).expect("a folder");
     fs::rename(rig.path("c/node-1/node.db"), rig.path("c/state/node.db")).expect("the store");
     rig.replace("c/node-1/node.toml", "\"node.db\"", "\"../state/node.db\"");
-    let (add, lock) = (
-        format!("node seal add spare {NODE}"),
-        rig.path("c/state/node.db.lock"),
-    );
+    let (add, lock) = (format!("node seal add spare {NODE}"), rig.path("c/state/node.db.lock"));
     symlink(rig.path("made"), &lock).expect("a link");
     let (code, answer) = rig.run(&add);
-    assert!(
-        code != 0 && answer.to_string().contains("node.db.lock"),
-        "{answer}"
-    );
+    assert!(code != 0 && answer.to_string().contains("node.db.lock"), "{answer}");
     assert!(!rig.path("made").exists());
     fs::remove_file(&lock).expect("the link");
 
@@ -59,12 +46,7 @@ fn no_link_in_the_folder_of_a_store_is_written_through() {
     let owner = is_root().then_some(STRANGER);
     chown(rig.path("c/state"), owner, None).expect("an owner");
     assert!(rig.ok(&add)["unrecorded"].is_string());
-    assert_eq!(
-        fs::read_dir(rig.path("elsewhere"))
-            .expect("a folder")
-            .count(),
-        0
-    );
+    assert_eq!(fs::read_dir(rig.path("elsewhere")).expect("a folder").count(), 0);
     let owner_of = |name: &str| rig.path(name).metadata().expect("it is there").uid();
     assert_eq!(owner_of("c/state/node.db.lock"), owner_of("c/state"));
 
@@ -88,11 +70,7 @@ fn no_link_in_the_folder_of_a_store_is_written_through() {
         };
         linked.expect("a link");
         assert_eq!(rig.cause("hsm"), "file");
-        rig.fails(
-            &format!("node seal test hsm --retry-pin {NODE}"),
-            3,
-            "is a link",
-        );
+        rig.fails(&format!("node seal test hsm --retry-pin {NODE}"), 3, "is a link");
         assert_eq!(rig.text("other"), "another's");
         assert_eq!(owner_of("other"), owner_of("hsm.pin"));
     }
@@ -105,10 +83,7 @@ fn a_device_that_another_user_names_is_not_opened() {
     }
     let (rig, _cluster, _dir) = Rig::new();
     rig.make_token(TOKEN);
-    rig.write(
-        "c/hsm.toml",
-        format!("[device]\n{}", rig.token_keys(SOFTHSM, "tls")),
-    );
+    rig.write("c/hsm.toml", format!("[device]\n{}", rig.token_keys(SOFTHSM, "tls")));
     rig.ok("device import coordinator/tls.key --device hsm.toml --out kept");
     fs::rename(rig.path("c/kept"), rig.path("c/coordinator/tls.key")).expect("its place");
     for file in ["c/hsm.toml", "c/coordinator/tls.key"] {
@@ -118,10 +93,7 @@ fn a_device_that_another_user_names_is_not_opened() {
         ("device test coordinator/tls.key", 3),
         ("device test coordinator/tls.key --retry-pin", 3),
         ("device keygen --device hsm.toml --out new.key", 3),
-        (
-            "coordinator run --stop-on-eof --config coordinator/coordinator.toml",
-            1,
-        ),
+        ("coordinator run --stop-on-eof --config coordinator/coordinator.toml", 1),
     ] {
         rig.fails(line, code, &format!("as that user: sudo -u '#{STRANGER}'"));
     }
@@ -137,20 +109,11 @@ fn a_secret_that_another_seal_needs_is_not_to_be_destroyed() {
     let remove = |name: &str, says: &str| {
         let mut command = Command::new(rig.path("quorate"));
         command.args(format!("node seal remove {name} --yes {NODE}").split(' '));
-        let output = command
-            .current_dir(rig.path("c"))
-            .output()
-            .expect("it runs");
-        assert!(
-            String::from_utf8_lossy(&output.stdout).contains(says),
-            "{output:?}"
-        );
+        let output = command.current_dir(rig.path("c")).output().expect("it runs");
+        assert!(String::from_utf8_lossy(&output.stdout).contains(says), "{output:?}");
     };
-    for (name, file) in [
-        ("twin", "../node-1/store.key"),
-        ("own", "own.key"),
-        ("gone", "store.key"),
-    ] {
+    for (name, file) in [("twin", "../node-1/store.key"), ("own", "own.key"), ("gone", "store.key")]
+    {
         rig.configure(1, &table(name, file));
         rig.ok(&format!("node seal add {name} {NODE}"));
     }
@@ -179,11 +142,7 @@ fn a_new_credential_is_not_taken_for_the_one_that_was_handed_over() {
         )
     };
     rig.configure(2, &(table("old") + &table("new")));
-    rig.fails(
-        "check-config node-2/node.toml",
-        11,
-        "both have the credential quorate-seal",
-    );
+    rig.fails("check-config node-2/node.toml", 11, "both have the credential quorate-seal");
     if !has_credentials() {
         return;
     }
@@ -217,10 +176,7 @@ fn a_token_does_not_answer_for_another_of_its_label() {
     let run = |says: &str| {
         rig.write("hsm.pin", "000000");
         let (_, answer) = rig.run(&format!("node seal test first {NODE}"));
-        assert!(
-            answer["seals"][0]["error"].to_string().contains(says),
-            "{answer}"
-        );
+        assert!(answer["seals"][0]["error"].to_string().contains(says), "{answer}");
         rig.write("hsm.pin", PIN);
     };
     rig.make_token(TOKEN);
@@ -241,18 +197,10 @@ fn the_verbs_forbid_core_files() {
         return;
     }
     let (rig, _cluster, _dir) = Rig::new();
-    for line in [
-        format!("node seal test {NODE}"),
-        "device test client/initiator.key".to_owned(),
-    ] {
+    for line in [format!("node seal test {NODE}"), "device test client/initiator.key".to_owned()] {
         let mut command = Command::new("strace");
-        command
-            .args(["-f", "-e", "trace=prctl"])
-            .arg(rig.path("quorate"));
-        let traced = command
-            .args(line.split(' '))
-            .current_dir(rig.path("c"))
-            .output();
+        command.args(["-f", "-e", "trace=prctl"]).arg(rig.path("quorate"));
+        let traced = command.args(line.split(' ')).current_dir(rig.path("c")).output();
         let calls = String::from_utf8_lossy(&traced.expect("strace").stderr).into_owned();
         assert!(calls.contains("PR_SET_DUMPABLE"), "{line}: {calls}");
     }

@@ -11,10 +11,7 @@ use crate::world::PAYEE;
 /// Writes `NAME.toml` for the token's key of that name.
 fn device(rig: &Rig, module: &str, name: &str) {
     let keys = rig.token_keys(module, name);
-    rig.write(
-        &format!("c/{name}.toml"),
-        format!("\u{feff}[device]\n{keys}").replace('\n', "\r\n"),
-    );
+    rig.write(&format!("c/{name}.toml"), format!("\u{feff}[device]\n{keys}").replace('\n', "\r\n"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -25,43 +22,21 @@ async fn keys_that_were_put_into_a_token_sign_from_there() {
     let (rig, cluster, dir) = Rig::new();
     rig.make_token(TOKEN);
     let mut imported = Vec::new();
-    for (name, file) in [
-        ("tls", "coordinator/tls.key"),
-        ("payer", "client/initiator.key"),
-    ] {
+    for (name, file) in [("tls", "coordinator/tls.key"), ("payer", "client/initiator.key")] {
         device(&rig, SOFTHSM, name);
         let import = format!("device import {file} --device {name}.toml --out kept");
         if name == "payer" {
-            rig.fails(
-                &import.replace("payer.toml", "tls.toml"),
-                7,
-                "another key has its label",
-            );
+            rig.fails(&import.replace("payer.toml", "tls.toml"), 7, "another key has its label");
         }
         imported.push(rig.ok(&import));
         fs::rename(rig.path("c/kept"), rig.path(&format!("c/{file}"))).expect("its place");
     }
-    assert!(
-        rig.text("c/cluster.toml")
-            .contains(imported[0]["pin"].as_str().expect("a pin"))
-    );
+    assert!(rig.text("c/cluster.toml").contains(imported[0]["pin"].as_str().expect("a pin")));
     if has_package(runs("pkcs11-tool"), "opensc") {
         let mut tool = rig.tool("pkcs11-tool");
-        tool.args([
-            "--module",
-            SOFTHSM,
-            "--pin",
-            PIN,
-            "--list-objects",
-            "--type",
-            "privkey",
-        ]);
+        tool.args(["--module", SOFTHSM, "--pin", PIN, "--list-objects", "--type", "privkey"]);
         let listed = String::from_utf8(tool.output().expect("it runs").stdout).expect("text");
-        assert_eq!(
-            listed.matches("Access:     sensitive\n").count(),
-            2,
-            "{listed}"
-        );
+        assert_eq!(listed.matches("Access:     sensitive\n").count(), 2, "{listed}");
     }
     rig.ok("check-config coordinator/coordinator.toml");
     rig.ok("cert rotate coordinator");
@@ -72,26 +47,17 @@ async fn keys_that_were_put_into_a_token_sign_from_there() {
     rig.write("c/payer.key", kept);
     rig.write("c/client/initiator.key", "33".repeat(32));
     let _world = Rig::world(cluster, dir).await;
-    let (to, hash) = (
-        bs58::encode(PAYEE).into_string(),
-        bs58::encode([5; 32]).into_string(),
-    );
+    let (to, hash) = (bs58::encode(PAYEE).into_string(), bs58::encode([5; 32]).into_string());
     let submit = |name: &str, lamports: u64| {
         format!(
             "request submit --wallet hot --to {to} --lamports {lamports} --blockhash {hash} --idempotency-key {name} --initiator backend --initiator-key payer.key"
         )
     };
-    assert_eq!(
-        rig.ok(&format!("{} --wait 60", submit("small", 1)))["state"],
-        "released"
-    );
+    assert_eq!(rig.ok(&format!("{} --wait 60", submit("small", 1)))["state"], "released");
     let (_, large) = rig.run(&submit("large", 2_000_000));
-    let id = large["request_id"]
-        .as_str()
-        .unwrap_or_else(|| panic!("{large}"));
-    let (_, cancelled) = rig.run(&format!(
-        "request cancel {id} --person backend --credential key --key payer.key"
-    ));
+    let id = large["request_id"].as_str().unwrap_or_else(|| panic!("{large}"));
+    let (_, cancelled) =
+        rig.run(&format!("request cancel {id} --person backend --credential key --key payer.key"));
     assert_eq!(cancelled["state"], "cancelled", "{cancelled}");
     rig.write("hsm.pin", "000000");
     rig.fails(&submit("unsigned", 1), 7, "refuses the PIN");
@@ -111,10 +77,7 @@ async fn a_coordinator_moves_to_a_key_that_was_made_in_a_token_and_outlives_its_
     let server = serve(&rig);
     device(&rig, SOFTHSM, "edwards");
     let made = rig.ok("device keygen --device edwards.toml --out edwards.key");
-    assert_eq!(
-        rig.ok("device keygen --device edwards.toml --out again.key")["pin"],
-        made["pin"]
-    );
+    assert_eq!(rig.ok("device keygen --device edwards.toml --out again.key")["pin"], made["pin"]);
     device(&rig, &module, "tls");
     let made =
         rig.ok("device keygen --device tls.toml --curve p256 --out coordinator/tls.next.key");
@@ -124,30 +87,17 @@ async fn a_coordinator_moves_to_a_key_that_was_made_in_a_token_and_outlives_its_
     let step = |step: &str| format!("cert rotate coordinator --new-key {step}");
     rig.ok(&step("prepare"));
     rig.ok(&step("activate"));
-    assert_eq!(
-        rig.ok(&step("finish"))["pins"],
-        serde_json::json!([made["pin"]])
-    );
+    assert_eq!(rig.ok(&step("finish"))["pins"], serde_json::json!([made["pin"]]));
     rig.fails(&step("prepare"), 3, "is in a device");
-    rig.fails(
-        "coordinator run --config coordinator/coordinator.toml",
-        1,
-        "is in no slot",
-    );
+    rig.fails("coordinator run --config coordinator/coordinator.toml", 1, "is in no slot");
 
     let server = serve(&rig);
-    cluster
-        .start()
-        .await
-        .expect("everybody shakes hands with the token");
+    cluster.start().await.expect("everybody shakes hands with the token");
     let client = cluster.client("client").await.expect("a client");
     client.cluster_info().await.expect("an answer");
     drop(server);
     assert_eq!(rig.run("key list").0, 6);
-    client
-        .cluster_info()
-        .await
-        .expect("a connection that is up stays up");
+    client.cluster_info().await.expect("a connection that is up stays up");
     let _server = serve(&rig);
     until("a handshake", || rig.run("key list").0 == 0);
 }

@@ -41,10 +41,7 @@ pub(super) fn runs(program: &str) -> bool {
 
 /// A module in the folder of this architecture.
 pub(super) fn module(name: &str, package: &str) -> Option<String> {
-    let path = format!(
-        "/usr/lib/{}-linux-gnu/pkcs11/{name}",
-        std::env::consts::ARCH
-    );
+    let path = format!("/usr/lib/{}-linux-gnu/pkcs11/{name}", std::env::consts::ARCH);
     has_package(Path::new(&path).exists(), package).then_some(path)
 }
 
@@ -95,11 +92,7 @@ impl Rig {
         );
         // Written by another process: a child that another thread is starting would hold it open, and it could not be run.
         let written = Command::new("sh")
-            .args([
-                "-c",
-                "printf %s \"$0\" >quorate && chmod 755 quorate",
-                &script,
-            ])
+            .args(["-c", "printf %s \"$0\" >quorate && chmod 755 quorate", &script])
             .current_dir(&folder)
             .status();
         assert!(written.expect("a shell").success());
@@ -142,9 +135,7 @@ impl Rig {
 
     /// Removes the seal that a node was made with, its table and its file.
     pub(super) fn do_without_key_file(&self, node: u16) {
-        self.ok(&format!(
-            "node seal remove unlock --yes --config node-{node}/node.toml"
-        ));
+        self.ok(&format!("node seal remove unlock --yes --config node-{node}/node.toml"));
         let table = "[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n";
         self.replace(&format!("c/node-{node}/node.toml"), table, "");
         fs::remove_file(self.path(&format!("c/node-{node}/store.key"))).expect("it was there");
@@ -161,10 +152,7 @@ impl Rig {
     pub(super) fn make_token(&self, label: &str) {
         fs::create_dir_all(self.path("tokens")).expect("a folder");
         let tokens = self.path("tokens");
-        self.write(
-            "softhsm2.conf",
-            format!("directories.tokendir = {}\n", tokens.display()),
-        );
+        self.write("softhsm2.conf", format!("directories.tokendir = {}\n", tokens.display()));
         self.write("hsm.pin", format!("{PIN}\n"));
         let mut tool = self.tool("softhsm2-util");
         tool.args(["--init-token", "--free", "--label", label]);
@@ -209,10 +197,7 @@ impl Rig {
     pub(super) fn fails(&self, line: &str, code: i32, says: &str) {
         let (found, answer) = self.run(line);
         let message = answer["error"]["message"].as_str().unwrap_or_default();
-        assert!(
-            found == code && message.contains(says),
-            "{line}: {found} {answer}"
-        );
+        assert!(found == code && message.contains(says), "{line}: {found} {answer}");
     }
 
     /// Event and seal of the entries about seals in the audit log of a node that has stopped.
@@ -222,11 +207,7 @@ impl Rig {
         let entries = log.entries(0).map(|record| record.expect("an entry").entry);
         let of_seals = entries.filter(|entry| entry.kind == audit::Kind::SEAL);
         of_seals
-            .map(|entry| {
-                ["event", "seal"]
-                    .map(|key| entry.text(key).unwrap_or_default())
-                    .join(" ")
-            })
+            .map(|entry| ["event", "seal"].map(|key| entry.text(key).unwrap_or_default()).join(" "))
             .collect()
     }
 

@@ -47,14 +47,8 @@ async fn a_node_without_a_key_file_pays_is_backed_up_and_comes_back() {
     }
     let (rig, cluster, dir) = Rig::new();
     rig.make_token(TOKEN);
-    let (hmac, gcm) = (
-        rig.token_keys(SOFTHSM, "one"),
-        rig.token_keys(SOFTHSM, "two"),
-    );
-    rig.configure(
-        1,
-        &format!("[seal.hmac]\n{hmac}[seal.gcm]\n{gcm}mechanism = \"aes-gcm\"\n"),
-    );
+    let (hmac, gcm) = (rig.token_keys(SOFTHSM, "one"), rig.token_keys(SOFTHSM, "two"));
+    rig.configure(1, &format!("[seal.hmac]\n{hmac}[seal.gcm]\n{gcm}mechanism = \"aes-gcm\"\n"));
     for seal in ["hmac", "gcm"] {
         rig.ok(&format!("node seal add {seal} {NODE}"));
     }
@@ -70,9 +64,7 @@ async fn a_node_without_a_key_file_pays_is_backed_up_and_comes_back() {
     rig.ok(&format!("node clock {NODE}"));
     let recovery = rig.ok("backup keygen --out recovery.key");
     let recipient = recovery["recovery_key"].as_str().expect("a key");
-    rig.ok(&format!(
-        "backup create {NODE} --recipient {recipient} --out backups"
-    ));
+    rig.ok(&format!("backup create {NODE} --recipient {recipient} --out backups"));
     world.cluster.crash_node(1).expect("it ran");
     world.cluster.lose_store(1).expect("it is lost");
     let restore = format!("backup restore backups {NODE} --recovery-key recovery.key");
@@ -80,20 +72,14 @@ async fn a_node_without_a_key_file_pays_is_backed_up_and_comes_back() {
     rig.fails(&restore, 3, "seal gcm");
     fs::rename(rig.path("away"), rig.path("hsm.pin")).expect("the PIN");
     rig.ok(&restore);
-    assert_eq!(
-        rig.ok(&format!("node seal test {NODE}"))["seals"][1]["opens"],
-        true
-    );
+    assert_eq!(rig.ok(&format!("node seal test {NODE}"))["seals"][1]["opens"], true);
 
     // The first seal that is tried is lost, and the node starts with the second.
     rig.replace("c/node-1/node.toml", "key = \"two\"", "key = \"gone\"");
     assert_eq!(rig.cause("gcm"), "no-key");
     world.cluster.start_node(1).expect("it starts");
     world.cluster.connected(2).await.expect("it is back");
-    assert!(
-        rig.text("c/node-1/log")
-            .contains(r#""message":"store unlocked","seal":"hmac""#)
-    );
+    assert!(rig.text("c/node-1/log").contains(r#""message":"store unlocked","seal":"hmac""#));
 }
 
 #[test]
@@ -120,10 +106,7 @@ fn a_wrong_pin_reaches_the_token_once() {
     }
     rig.fails(&format!("node clock {NODE}"), 7, "has refused the PIN");
     assert_eq!((rig.cause("hsm"), refusals()), ("wrong-pin".into(), 1));
-    assert_eq!(
-        (rig.cause("hsm --retry-pin"), refusals()),
-        ("wrong-pin".into(), 2)
-    );
+    assert_eq!((rig.cause("hsm --retry-pin"), refusals()), ("wrong-pin".into(), 2));
     assert_eq!((rig.cause("hsm"), refusals()), ("wrong-pin".into(), 2));
 
     // Where a refusal could not be noted, no PIN is shown.
@@ -162,11 +145,8 @@ async fn softhsm_is_killed_and_restarted_under_load() {
     rig.do_without_key_file(2);
     let mut world = Rig::world(cluster, dir).await;
     let (paid, is_over) = (AtomicU32::new(0), AtomicBool::new(false));
-    let said = |node: u16, what: &str| {
-        rig.text(&format!("c/node-{node}/log"))
-            .matches(what)
-            .count()
-    };
+    let said =
+        |node: u16, what: &str| rig.text(&format!("c/node-{node}/log")).matches(what).count();
     let goes_on = || {
         let before = paid.load(Ordering::Relaxed);
         until("payments", || paid.load(Ordering::Relaxed) > before + 2);
@@ -176,12 +156,7 @@ async fn softhsm_is_killed_and_restarted_under_load() {
         for _ in 0..2 {
             let count = |what| [1, 2, 3].map(|node| said(node, what));
             let grows = |what, before: [usize; 3]| {
-                until(what, || {
-                    count(what)
-                        .iter()
-                        .zip(before)
-                        .all(|(now, before)| *now > before)
-                });
+                until(what, || count(what).iter().zip(before).all(|(now, before)| *now > before));
             };
             let (lost, back) = (count("seal is lost"), count("seal is back"));
             drop(server);
@@ -228,21 +203,11 @@ async fn softhsm_is_killed_and_restarted_under_load() {
         stopped.is_err()
     });
     let message = stopped.expect_err("it has stopped").message;
-    assert!(
-        message.contains("exit status: 1") && message.contains("node-3"),
-        "{message}"
-    );
-    for what in [
-        r#""cause":"timeout""#,
-        "node stopped",
-        "as seal.stop_after says",
-    ] {
+    assert!(message.contains("exit status: 1") && message.contains("node-3"), "{message}");
+    for what in [r#""cause":"timeout""#, "node stopped", "as seal.stop_after says"] {
         assert_eq!(said(3, what), 1, "{what}");
     }
-    assert!(
-        !rig.path("c/node-3/node.db-wal").exists(),
-        "the store was closed"
-    );
+    assert!(!rig.path("c/node-3/node.db-wal").exists(), "the store was closed");
     let events = rig.events(3);
     let first = ["added hsm", "unlocked hsm", "lost hsm", "back hsm"];
     assert_eq!(events[..4], first, "{events:?}");

@@ -33,10 +33,7 @@ fn abi<T: SolType>(value: &T::RustType) -> Vec<u8> {
 /// The JSON.
 pub(super) fn json(data: &TypedData) -> alloy_signer::Result<Vec<u8>> {
     let value = data.coerce().map_err(alloy_signer::Error::other)?;
-    let data = TypedData {
-        message: plain(&value),
-        ..data.clone()
-    };
+    let data = TypedData { message: plain(&value), ..data.clone() };
     serde_json::to_vec(&data).map_err(alloy_signer::Error::other)
 }
 
@@ -56,9 +53,7 @@ fn plain(value: &DynSolValue) -> Value {
         DynSolValue::Array(items) | DynSolValue::FixedArray(items) | DynSolValue::Tuple(items) => {
             Value::Array(items.iter().map(plain).collect())
         }
-        DynSolValue::CustomStruct {
-            prop_names, tuple, ..
-        } => {
+        DynSolValue::CustomStruct { prop_names, tuple, .. } => {
             let fields = prop_names.iter().cloned().zip(tuple.iter().map(plain));
             Value::Object(fields.collect::<Map<_, _>>())
         }

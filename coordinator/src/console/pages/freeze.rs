@@ -52,15 +52,13 @@ pub(super) fn vetoes(visit: &Visit) -> Vec<Veto> {
         let signed =
             |one: &&v1::Suspended| change.is_signed_by(&one.person, &one.credential) == Some(true);
         let signers = suspended.iter().filter(signed);
-        let signers: Vec<String> = signers
-            .map(|one| format!("{}/{}", one.person, one.credential))
-            .collect();
+        let signers: Vec<String> =
+            signers.map(|one| format!("{}/{}", one.person, one.credential)).collect();
         let names = (!signers.is_empty()).then(|| t.list(&signers))?;
         let (warning, is_allowed) = match change.version {
-            Some(version) => (
-                t.fill("suspend.signed_loosening", &[&version, &names]),
-                may_withdraw(visit),
-            ),
+            Some(version) => {
+                (t.fill("suspend.signed_loosening", &[&version, &names]), may_withdraw(visit))
+            }
             None => (t.one("suspend.signed_unfreeze", names), may_freeze(visit)),
         };
         Some(Veto {
@@ -70,29 +68,18 @@ pub(super) fn vetoes(visit: &Visit) -> Vec<Veto> {
             is_allowed,
         })
     };
-    visit
-        .engine()
-        .waiting_changes()
-        .into_iter()
-        .filter_map(veto)
-        .collect()
+    visit.engine().waiting_changes().into_iter().filter_map(veto).collect()
 }
 
 /// Those that count, as `holder/credential`.
 fn credentials(document: &Document) -> Vec<String> {
-    let people = document.people().values().flat_map(|person| {
-        person
-            .credentials
-            .keys()
-            .map(|id| (person.id.as_str(), id.as_str()))
-    });
-    let machines = document
-        .machines()
-        .keys()
-        .map(|id| (id.as_str(), MACHINE_CREDENTIAL));
-    let counting = people
-        .chain(machines)
-        .filter(|(holder, id)| document.credential(holder, id).is_some());
+    let people = document
+        .people()
+        .values()
+        .flat_map(|person| person.credentials.keys().map(|id| (person.id.as_str(), id.as_str())));
+    let machines = document.machines().keys().map(|id| (id.as_str(), MACHINE_CREDENTIAL));
+    let counting =
+        people.chain(machines).filter(|(holder, id)| document.credential(holder, id).is_some());
     let defenders = document.active_defenders();
     counting
         .chain(defenders.map(|id| (id, MACHINE_CREDENTIAL)))

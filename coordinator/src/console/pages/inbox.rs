@@ -80,10 +80,8 @@ impl Item {
         payment: Option<&Payment>,
     ) -> Self {
         let (t, needs) = (visit.guest.t, record.status.needs.as_ref());
-        let summary = payment.map_or_else(
-            || Summary::unknown(t),
-            |it| Summary::of(t, visit.document(), labels, it),
-        );
+        let summary = payment
+            .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, visit.document(), labels, it));
         let note = payment.map_or("", |it| &it.note);
         let about = t.fill("inbox.from", &[&record.status.wallet, &record.initiator]);
         let state = match needs.map(|needs| needs.groups.as_slice()) {
@@ -94,11 +92,7 @@ impl Item {
             id: record.id.to_string(),
             path: format!("/console/requests/{}", record.id),
             title: summary.sentence(t),
-            about: if note.is_empty() {
-                about
-            } else {
-                format!("{about} · {note:.80}")
-            },
+            about: if note.is_empty() { about } else { format!("{about} · {note:.80}") },
             state,
             expires_ms: needs.map(|needs| needs.expires_ms).filter(|ms| *ms > 0),
         }
@@ -107,30 +101,18 @@ impl Item {
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, document, waiting) = (visit.guest.t, visit.document(), visit.engine().waiting());
-    let (mut mine, mut others): (Vec<_>, Vec<_>) = waiting
-        .iter()
-        .partition(|record| visit.is_asked(&record.status));
+    let (mut mine, mut others): (Vec<_>, Vec<_>) =
+        waiting.iter().partition(|record| visit.is_asked(&record.status));
     let more = mine.len() > MINE || others.len() > OTHERS;
-    let mut page = Page {
-        t,
-        count: mine.len(),
-        mine: Vec::new(),
-        others: Vec::new(),
-        more,
-    };
+    let mut page = Page { t, count: mine.len(), mine: Vec::new(), others: Vec::new(), more };
     for quorum in quorum::open(&visit).await? {
-        let list = if quorum.asks_me {
-            &mut page.mine
-        } else {
-            &mut page.others
-        };
+        let list = if quorum.asks_me { &mut page.mine } else { &mut page.others };
         list.push(Item::of_quorum(t, &quorum));
     }
     page.count = page.count.saturating_add(page.mine.len());
-    for (records, most, list) in [
-        (&mut mine, MINE, &mut page.mine),
-        (&mut others, OTHERS, &mut page.others),
-    ] {
+    for (records, most, list) in
+        [(&mut mine, MINE, &mut page.mine), (&mut others, OTHERS, &mut page.others)]
+    {
         // Oldest first: what arrives moves nothing under somebody's finger.
         records.sort_by_key(|record| record.status.created_ms);
         let mut found = Vec::new();
@@ -157,12 +139,7 @@ impl Visit {
         let (from_ms, until_ms) = (Some(status.created_ms), status.created_ms.checked_add(1));
         let found = self
             .calls
-            .search(Search {
-                from_ms,
-                until_ms,
-                limit: MAX_LIMIT,
-                ..Search::default()
-            })
+            .search(Search { from_ms, until_ms, limit: MAX_LIMIT, ..Search::default() })
             .await?;
         Ok(found.payments.into_iter().find(|payment| payment.id == id))
     }

@@ -31,34 +31,21 @@ fn node(t: Text, cluster: &v1::ClusterInfo, info: &v1::NodeInfo) -> Node {
     let (mut facts, mut remarks) = (Vec::new(), info.behind.clone());
     if let Some(status) = &info.status {
         facts.extend(status.policy.iter().map(|policy| {
-            Fact::new(
-                t.say("section.policy"),
-                t.one("nodes.version", policy.version),
-            )
+            Fact::new(t.say("section.policy"), t.one("nodes.version", policy.version))
         }));
         facts.extend([
             Fact::new(t.say("nodes.keys"), status.keys.len()),
             Fact::new(
                 t.say("nodes.certificate"),
-                t.one(
-                    "nodes.valid",
-                    t.count("value.days", status.certificate_days),
-                ),
+                t.one("nodes.valid", t.count("value.days", status.certificate_days)),
             ),
             Fact::new(t.say("nodes.software"), status.software.escape_debug()),
         ]);
         remarks.extend(
-            status
-                .clock
-                .iter()
-                .map(|clock| clock.fault.clone())
-                .filter(|fault| !fault.is_empty()),
+            status.clock.iter().map(|clock| clock.fault.clone()).filter(|fault| !fault.is_empty()),
         );
     }
-    facts.push(Fact::new(
-        t.say("nodes.identity"),
-        format!("{:.16}", hex::encode(&info.node_id)),
-    ));
+    facts.push(Fact::new(t.say("nodes.identity"), format!("{:.16}", hex::encode(&info.node_id))));
     let (tone, key) = match &info.status {
         _ if cluster.convicted.contains(&info.index) => (Tone::Bad, "nodes.convicted"),
         _ if !info.connected => (Tone::Bad, "nodes.away"),
@@ -69,12 +56,7 @@ fn node(t: Text, cluster: &v1::ClusterInfo, info: &v1::NodeInfo) -> Node {
         }
         _ => (Tone::Wait, "nodes.behind"),
     };
-    Node {
-        number: info.index,
-        state: tone.says(t.say(key)),
-        facts,
-        remarks,
-    }
+    Node { number: info.index, state: tone.says(t.say(key)), facts, remarks }
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
@@ -90,11 +72,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         t,
         threshold: cluster.threshold,
         health: tone.says(t.fill(key, &[&connected, &all])),
-        nodes: cluster
-            .nodes
-            .iter()
-            .map(|info| node(t, &cluster, info))
-            .collect(),
+        nodes: cluster.nodes.iter().map(|info| node(t, &cluster, info)).collect(),
     };
     visit.show("nodes", t.say("section.nodes"), &page).await
 }

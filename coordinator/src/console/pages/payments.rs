@@ -47,17 +47,9 @@ struct Page<'a> {
 
 /// The coins of all wallets, and the tokens that the policy names or lists a recipient for.
 fn assets(document: &Document) -> Vec<Fact> {
-    let mut all: BTreeSet<_> = document
-        .wallets()
-        .values()
-        .map(|wallet| (wallet.chain, Asset::Native))
-        .collect();
-    all.extend(
-        document
-            .assets()
-            .iter()
-            .map(|entry| (entry.chain, entry.asset)),
-    );
+    let mut all: BTreeSet<_> =
+        document.wallets().values().map(|wallet| (wallet.chain, Asset::Native)).collect();
+    all.extend(document.assets().iter().map(|entry| (entry.chain, entry.asset)));
     for entry in document.addresses() {
         all.extend(entry.assets.iter().map(|asset| (entry.chain, *asset)));
     }
@@ -80,19 +72,10 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
             .iter()
             .filter(|entry| entry.label.eq_ignore_ascii_case(filter.get("text")))
             .collect(),
-        retention: words::period(
-            t,
-            Period::from_ms(visit.engine().config.retention.requests_ms),
-        ),
+        retention: words::period(t, Period::from_ms(visit.engine().config.retention.requests_ms)),
         filter,
-        wallets: document
-            .wallets()
-            .keys()
-            .map(|id| Fact::new(id, id))
-            .collect(),
-        states: State::ALL
-            .map(|state| Fact::new(words::state(t, state).text, state))
-            .into(),
+        wallets: document.wallets().keys().map(|id| Fact::new(id, id)).collect(),
+        states: State::ALL.map(|state| Fact::new(words::state(t, state).text, state)).into(),
         assets: assets(document),
         labels: document
             .addresses()
@@ -105,10 +88,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         searched_to: None,
         next: None,
     };
-    let search = page
-        .filter
-        .search(document, ROWS)
-        .map_err(|fault| fault.problem(t));
+    let search = page.filter.search(document, ROWS).map_err(|fault| fault.problem(t));
     let found = async { visit.calls.search(search?).await.map_err(Problem::from) };
     let status = match found.await {
         Ok(found) => {
@@ -117,10 +97,8 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
                 let summary = Summary::of(t, document, &labels, &payment);
                 page.rows.push((payment, summary));
             }
-            page.searched_to = found
-                .next
-                .filter(|_| found.partial)
-                .map(|place| Time::at(place.created_ms));
+            page.searched_to =
+                found.next.filter(|_| found.partial).map(|place| Time::at(place.created_ms));
             page.next = found.next.map(|place| hex::encode(place.to_bytes()));
             StatusCode::OK
         }
@@ -131,7 +109,5 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         }
         Err(problem) => return Err(problem),
     };
-    visit
-        .show_as(status, "payments", t.say("section.payments"), &page)
-        .await
+    visit.show_as(status, "payments", t.say("section.payments"), &page).await
 }

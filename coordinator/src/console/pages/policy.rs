@@ -71,26 +71,18 @@ fn pending(visit: &Visit) -> Result<Option<Pending>, Problem> {
     }
     let info = visit.calls.policy(version)?;
     let changes = Changes::new(visit, &Document::parse(&info.document).map_err(internal)?);
-    Ok(Some(Pending {
-        version,
-        from: Time::until(info.effective_ms),
-        changes,
-    }))
+    Ok(Some(Pending { version, from: Time::until(info.effective_ms), changes }))
 }
 
 fn rules(t: Text, document: &Document) -> Vec<Rule> {
     let entries = describe(document);
     let rule = |rule: &document::Rule| {
-        let entry = entries
-            .iter()
-            .find(|entry| entry.part == "rule" && entry.name == rule.id.as_str())?;
+        let entry =
+            entries.iter().find(|entry| entry.part == "rule" && entry.name == rule.id.as_str())?;
         let wording = Wording::new(t, document, document, entry);
         let (mut facts, mut gist) = (Vec::new(), Vec::new());
         for field in &entry.fields {
-            let fact = Fact::new(
-                t.name("key", field.key),
-                wording.values(field.key, &field.after),
-            );
+            let fact = Fact::new(t.name("key", field.key), wording.values(field.key, &field.after));
             if GIST.contains(&field.key) {
                 gist.push(t.fill("value.named", &[&fact.name, &t.list(fact.value.lines())]));
             }
@@ -101,12 +93,7 @@ fn rules(t: Text, document: &Document) -> Vec<Rule> {
             Effect::Allow if rule.require.is_empty() => Tone::Good.says(t.say("effect.allow")),
             Effect::Allow => Tone::Wait.says(t.say("policy.needs_approval")),
         };
-        Some(Rule {
-            id: entry.name.clone(),
-            effect,
-            gist: gist.join(" · "),
-            facts,
-        })
+        Some(Rule { id: entry.name.clone(), effect, gist: gist.join(" · "), facts })
     };
     document.rules().iter().filter_map(rule).collect()
 }
@@ -114,13 +101,8 @@ fn rules(t: Text, document: &Document) -> Vec<Rule> {
 fn person(visit: &Visit, person: &document::Person) -> Person {
     let (t, document) = (visit.guest.t, visit.document());
     let credentials = person.credentials.iter().map(|(id, key)| {
-        let counts = document
-            .credential(person.id.as_str(), id.as_str())
-            .is_some();
-        format!(
-            "{id} ({})",
-            t.name("credential", if counts { key.kind() } else { "suspended" })
-        )
+        let counts = document.credential(person.id.as_str(), id.as_str()).is_some();
+        format!("{id} ({})", t.name("credential", if counts { key.kind() } else { "suspended" }))
     });
     Person {
         id: person.id.to_string(),
@@ -134,29 +116,19 @@ fn person(visit: &Visit, person: &document::Person) -> Person {
 /// With the records by which a document reinstates them.
 fn suspensions(visit: &Visit) -> Vec<Fact> {
     let all = visit.engine().suspended().into_iter();
-    all.map(|one| {
-        Fact::new(
-            format!("{}/{}", one.person, one.credential),
-            hex::encode(&one.record),
-        )
-    })
-    .collect()
+    all.map(|one| Fact::new(format!("{}/{}", one.person, one.credential), hex::encode(&one.record)))
+        .collect()
 }
 
 pub(super) fn may_withdraw(visit: &Visit) -> bool {
     let document = visit.document();
-    proposals::may_propose(visit)
-        && visit
-            .me
-            .is_admitted(document, &document.authority().tighten)
+    proposals::may_propose(visit) && visit.me.is_admitted(document, &document.authority().tighten)
 }
 
 fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
     let (t, document) = (visit.guest.t, visit.document());
     let (authority, info) = (document.authority(), visit.calls.policy(0)?);
-    let proposed = quorums
-        .iter()
-        .filter(|quorum| matches!(quorum.matter, Matter::Policy(_)));
+    let proposed = quorums.iter().filter(|quorum| matches!(quorum.matter, Matter::Policy(_)));
     Ok(Page {
         t,
         version: document.version(),
@@ -166,22 +138,12 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
         pending: pending(visit)?,
         items: proposed.map(|quorum| Item::of_quorum(t, quorum)).collect(),
         rules: rules(t, document),
-        people: document
-            .people()
-            .values()
-            .map(|one| person(visit, one))
-            .collect(),
+        people: document.people().values().map(|one| person(visit, one)).collect(),
         suspensions: suspensions(visit),
         authority: [
-            Fact::new(
-                t.say("policy.tighten"),
-                words::clause(t, &authority.tighten),
-            ),
+            Fact::new(t.say("policy.tighten"), words::clause(t, &authority.tighten)),
             Fact::new(t.say("policy.loosen"), words::clause(t, &authority.loosen)),
-            Fact::new(
-                t.say("frame.freeze"),
-                t.one("policy.anyone", t.list(&authority.freeze)),
-            ),
+            Fact::new(t.say("frame.freeze"), t.one("policy.anyone", t.list(&authority.freeze))),
             Fact::new(t.say("freeze.lift"), words::clause(t, &authority.unfreeze)),
         ],
         governs: proposals::may_propose(visit),
@@ -193,7 +155,5 @@ fn page(visit: &Visit, quorums: &[Quorum]) -> Result<Page, Problem> {
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (quorums, asking) = (quorum::open(&visit).await?, Arc::clone(&visit));
     let page = aside(move || page(&asking, &quorums)).await??;
-    visit
-        .show("policy", page.t.say("section.policy"), &page)
-        .await
+    visit.show("policy", page.t.say("section.policy"), &page).await
 }

@@ -33,24 +33,14 @@ struct Page<'a> {
 
 pub(super) fn author(t: Text, proposal: &Proposal) -> String {
     t.one(
-        if proposal.invitee.is_some() {
-            "proposal.invited"
-        } else {
-            "proposal.by"
-        },
+        if proposal.invitee.is_some() { "proposal.invited" } else { "proposal.by" },
         &proposal.author,
     )
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let found = quorum::find(&visit, visit.id()?).await?;
-    let Some(
-        quorum @ Quorum {
-            matter: Matter::Policy(proposal),
-            ..
-        },
-    ) = &found
-    else {
+    let Some(quorum @ Quorum { matter: Matter::Policy(proposal), .. }) = &found else {
         // It is complete, discarded or overtaken, and that page shows what holds now.
         return Ok(Redirect::to("/console/policy").into_response());
     };
@@ -71,7 +61,5 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         quorum,
         may_discard: proposals::may_discard(&visit, quorum),
     };
-    visit
-        .show("policy", &t.one("proposal.title", version), &page)
-        .await
+    visit.show("policy", &t.one("proposal.title", version), &page).await
 }

@@ -26,11 +26,8 @@ pub(super) struct Node {
 
 impl Reading {
     pub(super) fn new(t: Text, readings: &Readings) -> Self {
-        let (agreeing, all, differing) = (
-            readings.agreeing(),
-            readings.nodes().len(),
-            readings.differing(),
-        );
+        let (agreeing, all, differing) =
+            (readings.agreeing(), readings.nodes().len(), readings.differing());
         let tone = match differing.is_empty() {
             false => Tone::Bad,
             true if agreeing < all => Tone::Wait,
@@ -69,9 +66,7 @@ impl Reading {
     pub(super) fn headline(&self) -> Option<(&str, &str)> {
         let line = self.headlines.first()?;
         line.split_at_checked(
-            line.rfind(" (")
-                .filter(|_| line.ends_with(')'))
-                .unwrap_or(line.len()),
+            line.rfind(" (").filter(|_| line.ends_with(')')).unwrap_or(line.len()),
         )
     }
 }

@@ -65,11 +65,7 @@ struct Limit {
 }
 
 fn groups(record: &Record) -> impl Iterator<Item = &v1::GroupNeed> {
-    let needs = record
-        .status
-        .needs
-        .iter()
-        .filter(|_| record.state == State::Announced);
+    let needs = record.status.needs.iter().filter(|_| record.state == State::Announced);
     needs.flat_map(|needs| &needs.groups)
 }
 
@@ -101,17 +97,12 @@ fn why(t: Text, record: &Record) -> Vec<Fact> {
             return Some(Fact::new(t.say("request.gate"), detail));
         }
         let outdated = is(Code::ApprovalIgnored)
-            && !status
-                .approvals
-                .iter()
-                .any(|vote| is_missing(record, &vote.person));
+            && !status.approvals.iter().any(|vote| is_missing(record, &vote.person));
         (!is(Code::ApprovalsMissing) && !outdated)
             .then(|| Fact::new(t.name("reason", &reason.code), detail))
     });
-    let failure = status
-        .failure
-        .iter()
-        .map(|failure| Fact::new(t.say("request.failure"), &failure.message));
+    let failure =
+        status.failure.iter().map(|failure| Fact::new(t.say("request.failure"), &failure.message));
     missing.chain(reasons).chain(failure).collect()
 }
 
@@ -147,20 +138,14 @@ fn times(t: Text, record: &Record) -> Vec<(&'static str, Time)> {
     if record.state.is_final() {
         times.push((t.say("request.ended"), Time::at(status.updated_ms)));
     } else {
-        let (from_ms, until_ms) = status
-            .needs
-            .as_ref()
-            .map_or((0, 0), |needs| (needs.not_before_ms, needs.expires_ms));
+        let (from_ms, until_ms) =
+            status.needs.as_ref().map_or((0, 0), |needs| (needs.not_before_ms, needs.expires_ms));
         times.extend(
             (from_ms > now_ms).then(|| (t.say("request.not_before"), Time::until(from_ms))),
         );
         times.push((
             t.say("inbox.expires"),
-            Time::until(if until_ms > 0 {
-                until_ms
-            } else {
-                record.expires_ms
-            }),
+            Time::until(if until_ms > 0 { until_ms } else { record.expires_ms }),
         ));
     }
     times.extend(
@@ -187,16 +172,8 @@ fn facts(t: Text, payment: &Payment) -> Vec<Fact> {
 fn scopes(payment: &Payment, chain: Chain) -> BTreeMap<String, (Scope, Option<Asset>)> {
     let mut all = BTreeMap::new();
     let fee = (Asset::Native, None);
-    for (asset, to) in payment
-        .transfers
-        .iter()
-        .map(|one| (one.asset, Some(one.to)))
-        .chain([fee])
-    {
-        all.insert(
-            ScopeKey::Asset { chain, asset }.to_string(),
-            (Scope::Asset, Some(asset)),
-        );
+    for (asset, to) in payment.transfers.iter().map(|one| (one.asset, Some(one.to))).chain([fee]) {
+        all.insert(ScopeKey::Asset { chain, asset }.to_string(), (Scope::Asset, Some(asset)));
         for asset in [Some(asset), None] {
             all.extend(to.map(|to| {
                 (
@@ -205,10 +182,7 @@ fn scopes(payment: &Payment, chain: Chain) -> BTreeMap<String, (Scope, Option<As
                 )
             }));
             all.extend(payment.wallet.parse().map(|wallet| {
-                (
-                    ScopeKey::Wallet { wallet, asset }.to_string(),
-                    (Scope::Wallet, asset),
-                )
+                (ScopeKey::Wallet { wallet, asset }.to_string(), (Scope::Wallet, asset))
             }));
         }
     }
@@ -226,22 +200,14 @@ fn limits(
     };
     let scopes = scopes(payment, chain);
     let limit = |(metered, left): &(Metered, Amount)| {
-        let Metered {
-            meter,
-            asked,
-            limit,
-            ..
-        } = metered;
+        let Metered { meter, asked, limit, .. } = metered;
         let (scope, asset) = scopes.get(meter.scope())?;
         let said = |amount| match (meter.counted(), asset) {
             (Counted::Amounts, Some(asset)) => amount_in_words(document, chain, *asset, amount),
             _ => t.count("value.payments", amount),
         };
-        let percent = |left| {
-            (0..100)
-                .filter(|part| limit.scaled_floor(*part, 100) >= Some(left))
-                .count()
-        };
+        let percent =
+            |left| (0..100).filter(|part| limit.scaled_floor(*part, 100) >= Some(left)).count();
         let after = left.saturating_sub(*asked);
         Some(Limit {
             name: t.fill(
@@ -254,12 +220,8 @@ fn limits(
             ),
             percent_before: percent(*left),
             percent_after: percent(after),
-            facts: [
-                ("request.left", *left),
-                ("request.uses", *asked),
-                ("request.remains", after),
-            ]
-            .map(|(key, amount)| Fact::new(t.say(key), said(amount))),
+            facts: [("request.left", *left), ("request.uses", *asked), ("request.remains", after)]
+                .map(|(key, amount)| Fact::new(t.say(key), said(amount))),
         })
     };
     used.iter().filter_map(limit).collect()
@@ -277,16 +239,9 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let reading = match engine.readings(id).await {
         Ok(readings) => Reading::new(t, &readings),
         // It does not decode, or today's policy has its wallet or initiator no more.
-        Err(_) => Reading {
-            details: status.intent_lines.clone(),
-            ..Reading::default()
-        },
+        Err(_) => Reading { details: status.intent_lines.clone(), ..Reading::default() },
     };
-    let used = if waits {
-        engine.limits_used(&record).await?
-    } else {
-        Vec::new()
-    };
+    let used = if waits { engine.limits_used(&record).await? } else { Vec::new() };
     let payment = visit.payment(id, status).await?;
     let payment = payment.as_ref();
     let mut why = why(t, &record);
@@ -311,21 +266,13 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
             .filter(|it| it.approvals_from.is_some())
             .and_then(|it| versions::approvers(t, it)),
         transaction_hash: version.and_then(|it| it.transaction_hash.as_deref()),
-        versions: payment
-            .map(|it| versions::rows(t, document, it))
-            .unwrap_or_default(),
-        conflicts: payment
-            .map(|it| it.conflicts_with.as_slice())
-            .unwrap_or_default(),
+        versions: payment.map(|it| versions::rows(t, document, it)).unwrap_or_default(),
+        conflicts: payment.map(|it| it.conflicts_with.as_slice()).unwrap_or_default(),
         times: times(t, &record),
-        limits: payment
-            .map(|it| limits(t, document, it, &used))
-            .unwrap_or_default(),
+        limits: payment.map(|it| limits(t, document, it, &used)).unwrap_or_default(),
         may_approve: reading.allows_approval && is_asked,
         may_reject: waits,
         reading,
     };
-    visit
-        .show("payments", &page.summary.sentence(t), &page)
-        .await
+    visit.show("payments", &page.summary.sentence(t), &page).await
 }

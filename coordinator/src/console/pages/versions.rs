@@ -30,11 +30,7 @@ pub(super) fn rows(t: Text, document: &Document, payment: &Payment) -> Vec<Versi
     }
     let labels = Labels::new(document);
     let row = |(number, version): (u32, &Version)| {
-        let key = if version.id == payment.id {
-            "request.this_version"
-        } else {
-            "request.version"
-        };
+        let key = if version.id == payment.id { "request.this_version" } else { "request.version" };
         let summary =
             Summary::of_transfers(t, document, &labels, payment.chain, &version.transfers);
         VersionRow {

@@ -30,28 +30,14 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, document, asking) = (visit.guest.t, visit.document(), Arc::clone(&visit));
     let wallets = aside(move || asking.calls.wallets()).await??;
     let assets = |entry: &AddressEntry| {
-        t.list(
-            entry
-                .assets
-                .iter()
-                .map(|asset| words::asset(document, entry.chain, *asset)),
-        )
+        t.list(entry.assets.iter().map(|asset| words::asset(document, entry.chain, *asset)))
     };
-    let recipients = document
-        .addresses()
-        .iter()
-        .map(|entry| (entry, assets(entry)))
-        .collect();
+    let recipients = document.addresses().iter().map(|entry| (entry, assets(entry))).collect();
     visit
         .show(
             "wallets",
             t.say("wallets.title"),
-            &Page {
-                t,
-                wallets,
-                recipients,
-                now_ms: clock::now_ms(),
-            },
+            &Page { t, wallets, recipients, now_ms: clock::now_ms() },
         )
         .await
 }

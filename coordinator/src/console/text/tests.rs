@@ -11,14 +11,8 @@ use crate::state::State;
 /// Every key with the blanks of its sentence, without the sentences for single numbers.
 fn shape(file: &str) -> BTreeSet<(String, Vec<usize>)> {
     DeTable::parse(file).unwrap();
-    let blanks = |text: &str| {
-        (0..10)
-            .filter(|n| text.contains(&format!("{{{n}}}")))
-            .collect()
-    };
-    let all = read(file)
-        .into_iter()
-        .filter(|(key, _)| !key.ends_with(char::is_numeric));
+    let blanks = |text: &str| (0..10).filter(|n| text.contains(&format!("{{{n}}}"))).collect();
+    let all = read(file).into_iter().filter(|(key, _)| !key.ends_with(char::is_numeric));
     all.map(|(key, text)| (key, blanks(&text))).collect()
 }
 
@@ -35,12 +29,7 @@ fn every_language_says_everything() {
 #[test]
 fn every_sentence_that_is_asked_for_exists_and_none_is_idle() {
     let mut source = String::new();
-    for folder in [
-        "templates",
-        "src/console",
-        "src/console/assets",
-        "src/console/pages",
-    ] {
+    for folder in ["templates", "src/console", "src/console/assets", "src/console/pages"] {
         for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap() {
             source.extend(fs::read_to_string(entry.unwrap().path()));
         }
@@ -48,11 +37,8 @@ fn every_sentence_that_is_asked_for_exists_and_none_is_idle() {
     let english: BTreeSet<String> = shape(LANGUAGES[0].1).into_iter().map(|it| it.0).collect();
     let table = |key: &str| key.split_once('.').map(|it| it.0.to_owned());
     let tables: BTreeSet<_> = english.iter().map(|key| table(key)).collect();
-    let is_file = |text: &str| {
-        [".html", ".toml", ".csv", ".json"]
-            .iter()
-            .any(|end| text.ends_with(end))
-    };
+    let is_file =
+        |text: &str| [".html", ".toml", ".csv", ".json"].iter().any(|end| text.ends_with(end));
     let quoted = source
         .split('"')
         .filter(|text| tables.contains(&table(text)) && !is_file(text) && !text.ends_with('.'));
@@ -61,17 +47,11 @@ fn every_sentence_that_is_asked_for_exists_and_none_is_idle() {
     asked.extend(KEYS.iter().map(|(key, _)| format!("key.{key}")));
     asked.extend(State::ALL.map(|state| format!("state.{state}")));
     asked.extend(Kind::ALL.map(|kind| format!("kind.{kind}")));
-    assert_eq!(
-        Vec::from_iter(asked.difference(&english)),
-        [""; 0],
-        "missing"
-    );
+    assert_eq!(Vec::from_iter(asked.difference(&english)), [""; 0], "missing");
 
     let by_word =
         |table: String| table == "script" || source.contains(&format!("name(\"{table}\""));
-    let idle = english
-        .difference(&asked)
-        .filter(|key| !table(key).is_some_and(by_word));
+    let idle = english.difference(&asked).filter(|key| !table(key).is_some_and(by_word));
     assert_eq!(Vec::from_iter(idle), [""; 0], "idle");
 }
 
@@ -91,8 +71,5 @@ fn the_language_is_the_most_wanted_one_that_there_is() {
 
 #[test]
 fn a_value_fills_no_blank() {
-    assert_eq!(
-        Text(ENGLISH).fill("payment.to", &[&"{1}", &"{0}"]),
-        "{1} to {0}"
-    );
+    assert_eq!(Text(ENGLISH).fill("payment.to", &[&"{1}", &"{0}"]), "{1} to {0}");
 }

@@ -41,10 +41,7 @@ pub(super) struct Sources<'e> {
 
 impl<'e> Sources<'e> {
     pub(super) const fn new(engine: &'e Engine) -> Self {
-        Self {
-            engine,
-            requests: BTreeMap::new(),
-        }
+        Self { engine, requests: BTreeMap::new() }
     }
 
     pub(super) async fn entry(&mut self, row: &EventRow) -> Result<Entry, StoreError> {
@@ -106,17 +103,11 @@ impl<'e> Sources<'e> {
         let query = ConflictQuery::Stored(record.id);
         let conflicts = self.engine.conflicting(query).await?;
         let replaces = versions::replaced(&record.status, &conflicts);
-        let entry = entry.with(
-            "replaces",
-            (!replaces.is_empty()).then(|| hex::encode(replaces)),
-        );
+        let entry = entry.with("replaces", (!replaces.is_empty()).then(|| hex::encode(replaces)));
         let Some(warning) = versions::warning(&conflicts) else {
             return Ok(entry);
         };
-        let reasons = entry
-            .text("reason")
-            .into_iter()
-            .chain([warning.message.as_str()]);
+        let reasons = entry.text("reason").into_iter().chain([warning.message.as_str()]);
         let reason = reasons.collect::<Vec<_>>().join("; ");
         let other = conflicts.first().map(|other| other.id.to_string());
         Ok(entry.with("reason", reason).with("other_version", other))
@@ -138,13 +129,8 @@ impl<'e> Sources<'e> {
 }
 
 fn people(statements: &[Bytes]) -> Vec<String> {
-    let signed = statements
-        .iter()
-        .map(|bytes| SignedStatement::decode(bytes));
-    signed
-        .flatten()
-        .map(|one| one.person().to_owned())
-        .collect()
+    let signed = statements.iter().map(|bytes| SignedStatement::decode(bytes));
+    signed.flatten().map(|one| one.person().to_owned()).collect()
 }
 
 fn by(mut entry: Entry, people: Vec<String>) -> Entry {
@@ -154,9 +140,7 @@ fn by(mut entry: Entry, people: Vec<String>) -> Entry {
 
 fn about_request(entry: Entry, word: &str, record: &Record) -> Entry {
     let status = &record.status;
-    let entry = entry
-        .actor(record.initiator.as_str())
-        .with("wallet", status.wallet.as_str());
+    let entry = entry.actor(record.initiator.as_str()).with("wallet", status.wallet.as_str());
     match word {
         "submit" => {
             let signed = SignedIntent::decode(&status.signed_intent).ok();
@@ -172,10 +156,8 @@ fn about_request(entry: Entry, word: &str, record: &Record) -> Entry {
             let is_denied = record.state == crate::state::State::Denied;
             entry.with("reason", is_denied.then_some(reason))
         }
-        _ => signatures(entry, status).with(
-            "replaces",
-            (!status.replaces.is_empty()).then(|| hex::encode(&status.replaces)),
-        ),
+        _ => signatures(entry, status)
+            .with("replaces", (!status.replaces.is_empty()).then(|| hex::encode(&status.replaces))),
     }
 }
 
@@ -186,8 +168,5 @@ fn signatures(entry: Entry, status: &RequestStatus) -> Entry {
         .with("signature", hex::encode(&status.signature))
         .with("signatures", status.signatures.len())
         .with("signatures_sha256", hex::encode(all.finalize()))
-        .with(
-            "signed_tx_sha256",
-            hex::encode(Sha256::digest(&status.signed_tx)),
-        )
+        .with("signed_tx_sha256", hex::encode(Sha256::digest(&status.signed_tx)))
 }

@@ -222,10 +222,7 @@ impl Engine {
     }
 
     async fn round(&self, publish: bool) {
-        let look = WitnessCall {
-            publish,
-            ..WitnessCall::default()
-        };
+        let look = WitnessCall { publish, ..WitnessCall::default() };
         let calls = self.parties().map(|number| (number, look.clone()));
         let answers = self.ask_parties(calls.collect()).await;
         let mut present: Vec<u16> = answers
@@ -249,10 +246,8 @@ impl Engine {
         calls: Vec<(u16, WitnessCall)>,
         present: &mut Vec<u16>,
     ) -> BTreeMap<u16, WitnessAnswer> {
-        let calls: Vec<_> = calls
-            .into_iter()
-            .filter(|(number, _)| present.contains(number))
-            .collect();
+        let calls: Vec<_> =
+            calls.into_iter().filter(|(number, _)| present.contains(number)).collect();
         let asked: Vec<u16> = calls.iter().map(|(number, _)| *number).collect();
         let answers = self.ask_parties(calls).await;
         present.retain(|number| !asked.contains(number) || answers.contains_key(number));
@@ -266,10 +261,7 @@ impl Engine {
         for log in present.iter() {
             let (witnesses, held): (Vec<u16>, _) = rounds.due(*log, present).into_iter().unzip();
             if !witnesses.is_empty() {
-                let call = WitnessCall {
-                    held,
-                    ..WitnessCall::default()
-                };
+                let call = WitnessCall { held, ..WitnessCall::default() };
                 calls.push((*log, call));
                 due.insert(*log, witnesses);
             }

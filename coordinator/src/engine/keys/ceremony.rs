@@ -52,8 +52,7 @@ impl Ceremonies {
             None => false,
             Some(KeyStage::Running) => {
                 let ears = self.ears();
-                ears.get(request_id)
-                    .is_some_and(|ear| !ear.boots.is_empty())
+                ears.get(request_id).is_some_and(|ear| !ear.boots.is_empty())
             }
             Some(KeyStage::Certified | KeyStage::Active | KeyStage::Aborted) => true,
         }
@@ -76,10 +75,7 @@ impl Ceremonies {
         };
         let ear = self.ears().get(&request_id).map(|ear| ear.sender.clone());
         if ear.is_some_and(|ear| ear.try_send((index, progress)).is_err()) {
-            tracing::warn!(
-                node = index,
-                "a progress message of a key generation was dropped"
-            );
+            tracing::warn!(node = index, "a progress message of a key generation was dropped");
         }
     }
 
@@ -101,11 +97,9 @@ impl Ceremonies {
     /// The generations that have a session on this node which is not in this start of it.
     pub(super) fn lost(&self, index: u16, boot_id: Option<&[u8; 16]>) -> Vec<[u8; 32]> {
         let ears = self.ears();
-        let lost = ears.iter().filter(|(_, ear)| {
-            ear.boots
-                .get(&index)
-                .is_some_and(|boot| Some(boot) != boot_id)
-        });
+        let lost = ears
+            .iter()
+            .filter(|(_, ear)| ear.boots.get(&index).is_some_and(|boot| Some(boot) != boot_id));
         lost.map(|(request_id, _)| *request_id).collect()
     }
 }
@@ -122,13 +116,7 @@ pub(super) struct Ceremony {
 impl Ceremony {
     pub(super) fn new(row: KeyRow, out: mpsc::Sender<v1::DkgProgress>) -> Self {
         let parts = row.parts.clone();
-        Self {
-            row,
-            parts,
-            packages: BTreeMap::new(),
-            certified: None,
-            out,
-        }
+        Self { row, parts, packages: BTreeMap::new(), certified: None, out }
     }
 
     /// Tells whoever asked; somebody who does not listen is not waited for.

@@ -24,9 +24,7 @@ impl Engine {
     pub(crate) fn key_infos(&self) -> Vec<v1::KeyInfo> {
         let mut rows: Vec<KeyRow> = self.ceremonies.rows().values().cloned().collect();
         rows.sort_by(|left, right| {
-            left.created_ms
-                .cmp(&right.created_ms)
-                .then_with(|| left.name.cmp(&right.name))
+            left.created_ms.cmp(&right.created_ms).then_with(|| left.name.cmp(&right.name))
         });
         let keys = self.keys.all().into_iter();
         let keys: BTreeMap<[u8; 32], Arc<Key>> =
@@ -98,10 +96,7 @@ impl Engine {
             let index = key.package.index_of(&node);
             let slim = |found: &v1::KeyState| {
                 // What only certificates are made of would fill an answer about many keys.
-                Some(v1::KeyState {
-                    certificate_part: Bytes::new(),
-                    ..found.clone()
-                })
+                Some(v1::KeyState { certificate_part: Bytes::new(), ..found.clone() })
             };
             let state = link.as_ref().and_then(|link| link.of_key(&name, slim));
             (index.is_some() || state.is_some()).then(|| v1::KeyHolder {
@@ -123,9 +118,7 @@ impl Engine {
             (state.state == "active" && is_same).then_some(())
         };
         let links = self.links.all();
-        let active = links
-            .iter()
-            .filter(|link| link.of_key(&name, has).is_some());
+        let active = links.iter().filter(|link| link.of_key(&name, has).is_some());
         active.map(|link| u32::from(link.index())).collect()
     }
 }

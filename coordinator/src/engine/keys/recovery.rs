@@ -50,17 +50,13 @@ impl Engine {
         let heard = self.ceremonies.open(row.request_id, BTreeMap::new());
         // Nobody listens; ListKeys shows how it ends.
         let (out, _) = mpsc::channel(1);
-        self.tasks
-            .spawn(Arc::clone(self).run_ceremony(Ceremony::new(row, out), heard, None));
+        self.tasks.spawn(Arc::clone(self).run_ceremony(Ceremony::new(row, out), heard, None));
     }
 
     /// Ends the generations whose session on this node is gone: the node has not come back, or not as it was.
     pub(in crate::engine) fn end_lost_sessions(&self, index: u16) {
         let link = self.links.get(index);
-        for request_id in self
-            .ceremonies
-            .lost(index, link.as_ref().map(|link| link.boot_id()))
-        {
+        for request_id in self.ceremonies.lost(index, link.as_ref().map(|link| link.boot_id())) {
             let failure = refuse(
                 FailureCode::Unavailable,
                 "it left during the key generation",
@@ -106,15 +102,11 @@ impl Engine {
         };
         row.request_id = request_id;
         let claims = self.claims(&state.request_id);
-        let members: Vec<_> = claims
-            .iter()
-            .filter_map(|(index, _)| self.links.get(*index))
-            .collect();
+        let members: Vec<_> =
+            claims.iter().filter_map(|(index, _)| self.links.get(*index)).collect();
         // Each name that is claimed: under a made-up one the honest members would know nothing.
-        let names: BTreeSet<[u8; 32]> = claims
-            .iter()
-            .filter_map(|(_, claim)| claim.key_id.as_ref().try_into().ok())
-            .collect();
+        let names: BTreeSet<[u8; 32]> =
+            claims.iter().filter_map(|(_, claim)| claim.key_id.as_ref().try_into().ok()).collect();
         for name in &names {
             row.imported |= self.is_said_imported(name, &members, row.threshold).await;
         }
@@ -149,9 +141,7 @@ impl Engine {
         if !free {
             return;
         }
-        let resumed = self
-            .store
-            .step_key(request_id, KeyStep::Resume, clock::now_ms());
+        let resumed = self.store.step_key(request_id, KeyStep::Resume, clock::now_ms());
         match resumed.await {
             Ok(row) => {
                 tracing::warn!(

@@ -164,10 +164,7 @@ impl Engine {
     }
 
     fn ears(&self) -> std::sync::MutexGuard<'_, BTreeMap<KeyName, Ear>> {
-        self.orders
-            .ears
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.orders.ears.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
     /// Whether a node takes part in the attempt at this place, as in those of many other keys.
@@ -178,8 +175,7 @@ impl Engine {
         number: u16,
     ) -> bool {
         let ears = self.ears();
-        ears.get(name)
-            .is_some_and(|ear| ear.among_many && ear.is_for(place, number))
+        ears.get(name).is_some_and(|ear| ear.among_many && ear.is_for(place, number))
     }
 
     /// Takes in what a node says of a ceremony. A certificate counts whether or not anybody waits for it.
@@ -293,10 +289,7 @@ impl Engine {
             let message = format!("node {number}: {error}");
             refuse(FailureCode::Unavailable, message, "see its log")
         };
-        let link = self
-            .links
-            .get(number)
-            .ok_or_else(|| gone(&CallError::Gone))?;
+        let link = self.links.get(number).ok_or_else(|| gone(&CallError::Gone))?;
         let id = key.id();
         if !knows(&link, &id) {
             start.chain = Some(self.chain_of(key));
@@ -371,10 +364,7 @@ impl Engine {
                 stage.clone_into(&mut key.stage);
             }
             let nodes = key.nodes.iter_mut();
-            if let Some(node) = nodes
-                .into_iter()
-                .find(|node| node.node == u32::from(number))
-            {
+            if let Some(node) = nodes.into_iter().find(|node| node.node == u32::from(number)) {
                 stage.clone_into(&mut node.stage);
             }
         });
@@ -385,17 +375,12 @@ impl Engine {
             }
         }
         if !progress.evidence.is_empty() {
-            self.keep_evidence(Some(number), None, progress.evidence.clone())
-                .await;
+            self.keep_evidence(Some(number), None, progress.evidence.clone()).await;
         }
         if !progress.certificate.is_empty()
             && let Err(failure) = self.take_certificate(&progress.certificate).await
         {
-            tracing::warn!(
-                node = number,
-                reason = failure.message,
-                "a certificate was not taken"
-            );
+            tracing::warn!(node = number, reason = failure.message, "a certificate was not taken");
         }
         if progress.stage != "aborted" || running.parts.contains_key(&number) {
             return Ok(());
@@ -437,10 +422,7 @@ impl Engine {
             attempt: running.place.1.0,
             parts: running.parts.values().cloned().collect(),
         };
-        let links = running
-            .boots
-            .keys()
-            .filter_map(|number| self.links.get(*number));
+        let links = running.boots.keys().filter_map(|number| self.links.get(*number));
         for link in links {
             let (engine, activate) = (Arc::clone(self), activate.clone());
             self.tasks.spawn(async move {

@@ -29,10 +29,7 @@ impl Engine {
         names.extend(self.orders.exported_keys());
         for name in names {
             if let Some(key) = self.keys.get(&name).filter(|key| !key.ended) {
-                let ended = Key {
-                    ended: true,
-                    ..Key::clone(&key)
-                };
+                let ended = Key { ended: true, ..Key::clone(&key) };
                 self.keys.insert(Arc::new(ended));
             }
         }
@@ -83,9 +80,7 @@ impl Engine {
     /// The connected members of a key.
     fn holders(&self, name: &KeyName) -> Vec<Arc<Link>> {
         let key = self.keys.get(name);
-        let nodes = key
-            .map(|key| key.package.nodes().clone())
-            .unwrap_or_default();
+        let nodes = key.map(|key| key.package.nodes().clone()).unwrap_or_default();
         let links = nodes.values().filter_map(|node| self.links.by_node(node));
         links.collect()
     }
@@ -98,18 +93,13 @@ impl Engine {
         stop: CancellationToken,
     ) {
         let name = matter.key.key;
-        let needed = self
-            .keys
-            .get(&name)
-            .map_or(u16::MAX, |key| key.package.params().threshold());
+        let needed = self.keys.get(&name).map_or(u16::MAX, |key| key.package.params().threshold());
         loop {
             let Some(status) = self.orders.status(&id) else {
                 return;
             };
             let mut exported = status.exported;
-            let reasons = self
-                .gather(&id, &name, &status.statements, &mut exported)
-                .await;
+            let reasons = self.gather(&id, &name, &status.statements, &mut exported).await;
             self.end_keys();
             if exported.len() >= usize::from(needed) {
                 self.show_key(&id, &name, |key| {
@@ -164,9 +154,7 @@ impl Engine {
         let links = self.holders(name).into_iter();
         let asked = links.filter(|link| exported.iter().all(|one| one.index != index(link)));
         let calls = asked.map(|link| {
-            let export = v1::Export {
-                statements: statements.to_vec(),
-            };
+            let export = v1::Export { statements: statements.to_vec() };
             async move {
                 let call = link.call(coordinator_frame::Body::Export(export), NODE_TIMEOUT);
                 let answer = call.await;
@@ -199,10 +187,7 @@ impl Engine {
                 "order": hex::encode(id),
                 "given": exported.len(),
             });
-            let noted = self
-                .store
-                .note("alert", None, detail, clock::now_ms())
-                .await;
+            let noted = self.store.note("alert", None, detail, clock::now_ms()).await;
             if let Err(error) = noted {
                 tracing::error!(%error, "an alert was not stored");
             }

@@ -162,11 +162,7 @@ impl Engine {
         if has_ended(&known) {
             return known.stage == "done";
         }
-        let _pairs = if makes_pairs {
-            Some(self.orders.pairs.lock().await)
-        } else {
-            None
-        };
+        let _pairs = if makes_pairs { Some(self.orders.pairs.lock().await) } else { None };
         let Ok(slot) = self.orders.slots.acquire().await else {
             return false;
         };
@@ -206,11 +202,8 @@ impl Engine {
         let (first, last) = right.attempts(name).ok_or_else(unknown)?;
         // An attempt that a restart interrupted may still be running at the nodes; it is listened to again, and not begun again.
         let interrupted = !matches!(known.stage.as_str(), "" | "queued") && known.attempt > 0;
-        let mut attempt = if interrupted {
-            known.attempt
-        } else {
-            self.next_attempt(name, epoch).max(first)
-        };
+        let mut attempt =
+            if interrupted { known.attempt } else { self.next_attempt(name, epoch).max(first) };
         let mut pause = PAUSE;
         // Whether the last request that a node refused for its version had proofs of possession.
         let mut refused_with_proofs = None;
@@ -254,9 +247,7 @@ impl Engine {
                         one.failure = Some(failure);
                     });
                     self.store_order(id).await.map_err(from_store)?;
-                    attempt = self
-                        .next_attempt(name, epoch)
-                        .max(attempt.saturating_add(1));
+                    attempt = self.next_attempt(name, epoch).max(attempt.saturating_add(1));
                     tokio::select! {
                         () = tokio::time::sleep(pause) => {}
                         () = stop.cancelled() => {}

@@ -32,11 +32,7 @@ impl Due {
     fn new(every_ms: u64, since_ms: u64, now_ms: u64) -> Self {
         let due_ms = since_ms.saturating_add(every_ms);
         let grace_ms = (every_ms / 10).max(GRACE_MS);
-        Self {
-            every_ms,
-            due_ms,
-            overdue: now_ms > due_ms.saturating_add(grace_ms),
-        }
+        Self { every_ms, due_ms, overdue: now_ms > due_ms.saturating_add(grace_ms) }
     }
 }
 
@@ -64,11 +60,8 @@ impl Engine {
             };
             self.say_overdue(&key, due).await;
             let name = key.id();
-            let missing = key
-                .package
-                .nodes()
-                .values()
-                .any(|node| self.links.by_node(node).is_none());
+            let missing =
+                key.package.nodes().values().any(|node| self.links.by_node(node).is_none());
             let next = self.next_attempt(&name, key.package.epoch().0.saturating_add(1));
             if now_ms < due.due_ms
                 || busy.contains_key(&name)
@@ -99,11 +92,7 @@ impl Engine {
     async fn say_overdue(&self, key: &Key, due: Due) {
         let name = key.id();
         let is_news = {
-            let mut said = self
-                .orders
-                .overdue
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
+            let mut said = self.orders.overdue.lock().unwrap_or_else(PoisonError::into_inner);
             if due.overdue {
                 said.insert(name)
             } else {
@@ -121,11 +110,7 @@ impl Engine {
             "name": key.row.name,
             "due_ms": due.due_ms,
         });
-        if let Err(error) = self
-            .store
-            .note("alert", None, detail, clock::now_ms())
-            .await
-        {
+        if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
             tracing::error!(%error, "an alert was not stored");
         }
     }
@@ -152,10 +137,7 @@ impl Engine {
             request_id: Bytes::copy_from_slice(&id),
             kind: SCHEDULED.to_owned(),
             state: "running".to_owned(),
-            lines: vec![format!(
-                "refresh the shares of key {}, {reason}",
-                key.row.name
-            )],
+            lines: vec![format!("refresh the shares of key {}, {reason}", key.row.name)],
             keys: vec![queued],
             total: 1,
             created_ms: now_ms,

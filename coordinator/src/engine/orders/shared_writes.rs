@@ -40,21 +40,14 @@ mod tests {
 
     /// Five tasks count a value up and store it; one of the writes fails. What was written, and who was told that it is stored.
     async fn five(failing: usize) -> (Vec<u8>, Vec<bool>) {
-        let (writes, value, written) = (
-            SharedWrites::default(),
-            Cell::new(0),
-            RefCell::new(Vec::new()),
-        );
+        let (writes, value, written) =
+            (SharedWrites::default(), Cell::new(0), RefCell::new(Vec::new()));
         let tasks = (0..5).map(|_| async {
             value.set(u8::saturating_add(value.get(), 1));
             let write = async {
                 written.borrow_mut().push(value.get());
                 tokio::task::yield_now().await;
-                if written.borrow().len() == failing {
-                    Err(())
-                } else {
-                    Ok(())
-                }
+                if written.borrow().len() == failing { Err(()) } else { Ok(()) }
             };
             writes.run(write).await.is_ok()
         });
@@ -69,9 +62,6 @@ mod tests {
 
     #[tokio::test]
     async fn a_write_that_failed_serves_nobody() {
-        assert_eq!(
-            five(2).await,
-            (vec![1, 5, 5], vec![true, false, true, true, true])
-        );
+        assert_eq!(five(2).await, (vec![1, 5, 5], vec![true, false, true, true, true]));
     }
 }

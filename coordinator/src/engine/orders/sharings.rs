@@ -56,18 +56,12 @@ impl Engine {
         if last.is_some_and(|last| last.encode() == *bytes) {
             return Ok(());
         }
-        let known = Known::NOTHING
-            .roster(self.links.roster())
-            .package(&key.package);
+        let known = Known::NOTHING.roster(self.links.roster()).package(&key.package);
         let certificate = Certificate::decode_known(bytes, &known);
         let certificate = certificate.map_err(|error| not_held(&error))?;
         let sharing = certificate.sharing();
         let turn = {
-            let mut turns = self
-                .orders
-                .learning
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
+            let mut turns = self.orders.learning.lock().unwrap_or_else(PoisonError::into_inner);
             Arc::clone(turns.entry(name).or_default())
         };
         let _one_at_a_time = turn.lock().await;
@@ -112,17 +106,14 @@ impl Engine {
     /// due by it, also at a coordinator that has lost its store.
     fn held_since(&self, name: &KeyName, place: Option<(Epoch, Attempt)>) -> u64 {
         let links = self.links.all();
-        let holders = links
-            .iter()
-            .filter(|link| place.is_none() || stated(link, name) == place);
+        let holders = links.iter().filter(|link| place.is_none() || stated(link, name) == place);
         let said = holders.filter_map(|link| {
             link.of_key(name, |key| (key.since_ms != 0).then_some(key.since_ms))
         });
         let mut said: Vec<u64> = said.collect();
         said.sort_unstable();
         let now_ms = clock::now_ms();
-        said.get(said.len() / 2)
-            .map_or(now_ms, |said_ms| now_ms.min(*said_ms))
+        said.get(said.len() / 2).map_or(now_ms, |said_ms| now_ms.min(*said_ms))
     }
 
     /// Signs with a new sharing from now on, and spreads it.
@@ -158,8 +149,7 @@ impl Engine {
     /// Whether this has not been said since the start.
     fn is_new(&self, name: &KeyName, node: Option<u16>) -> bool {
         let said = self.orders.contradicted.lock();
-        said.unwrap_or_else(PoisonError::into_inner)
-            .insert((*name, node))
+        said.unwrap_or_else(PoisonError::into_inner).insert((*name, node))
     }
 
     /// Shows every node a certificate that contradicts the one in use; each judges it for itself, and stops the key.
@@ -215,11 +205,7 @@ impl Engine {
             "key": hex::encode(key.id()),
             "why": refusal.to_string(),
         });
-        if let Err(error) = self
-            .store
-            .note("alert", None, detail, clock::now_ms())
-            .await
-        {
+        if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
             tracing::error!(%error, "an alert was not stored");
         }
     }
@@ -237,10 +223,7 @@ impl Engine {
     /// Where a node is with a key, as far as it has said: by its acknowledgements and its status.
     fn place_of(&self, name: &KeyName, number: u16) -> Option<(Epoch, Attempt)> {
         let acks = self.orders.acks.lock();
-        let acked = acks
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&(*name, number))
-            .copied();
+        let acked = acks.unwrap_or_else(PoisonError::into_inner).get(&(*name, number)).copied();
         let told = self.links.get(number).and_then(|link| stated(&link, name));
         acked.max(told)
     }
@@ -248,11 +231,7 @@ impl Engine {
     pub(super) fn note_ack(&self, name: &KeyName, number: u16, sharing: Option<&v1::Sharing>) {
         let Some(sharing) = sharing else { return };
         let place = (Epoch(sharing.epoch), Attempt(sharing.attempt));
-        let mut acks = self
-            .orders
-            .acks
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut acks = self.orders.acks.lock().unwrap_or_else(PoisonError::into_inner);
         let known = acks.entry((*name, number)).or_insert(place);
         *known = place.max(*known);
         self.orders.acked(name).notify_waiters();
@@ -292,12 +271,8 @@ impl Engine {
             return true;
         }
         let entry = (name, link.index());
-        let free = self
-            .orders
-            .spreading
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(entry);
+        let free =
+            self.orders.spreading.lock().unwrap_or_else(PoisonError::into_inner).insert(entry);
         if !free {
             return true;
         }
@@ -324,11 +299,7 @@ impl Engine {
                 }
             }
         }
-        self.orders
-            .spreading
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&entry);
+        self.orders.spreading.lock().unwrap_or_else(PoisonError::into_inner).remove(&entry);
         known
     }
 
@@ -339,9 +310,7 @@ impl Engine {
             key_id: Bytes::copy_from_slice(&key.id()),
             base: key.row.package.clone(),
             base_parts: key.row.parts.values().cloned().collect(),
-            certificates: chain
-                .map(|certificate| certificate.encode().into())
-                .collect(),
+            certificates: chain.map(|certificate| certificate.encode().into()).collect(),
             name: key.row.name.clone(),
             key_request: Bytes::copy_from_slice(&key.row.request_id),
             imported: key.row.imported,
@@ -349,12 +318,8 @@ impl Engine {
     }
 
     async fn ask_chain(&self, link: &Link, name: &KeyName) -> Result<v1::Chain, Failure> {
-        let query = v1::ChainQuery {
-            key_id: Bytes::copy_from_slice(name),
-        };
-        let answer = link
-            .call(coordinator_frame::Body::ChainQuery(query), NODE_TIMEOUT)
-            .await;
+        let query = v1::ChainQuery { key_id: Bytes::copy_from_slice(name) };
+        let answer = link.call(coordinator_frame::Body::ChainQuery(query), NODE_TIMEOUT).await;
         match answer {
             Ok(node_frame::Body::Chain(chain)) => Ok(chain),
             Ok(_) => Err(malformed("an answer of the wrong kind".to_owned())),
@@ -370,10 +335,8 @@ impl Engine {
         members: &[Arc<Link>],
         threshold: u16,
     ) -> bool {
-        let mut answers: FuturesUnordered<_> = members
-            .iter()
-            .map(|link| self.ask_chain(link, name))
-            .collect();
+        let mut answers: FuturesUnordered<_> =
+            members.iter().map(|link| self.ask_chain(link, name)).collect();
         let mut denials = 0_u16;
         while denials < threshold
             && let Some(answer) = answers.next().await
@@ -445,11 +408,7 @@ impl Engine {
                 }
             }
         }
-        if self.keys.get(name).is_some() {
-            Ok(())
-        } else {
-            last
-        }
+        if self.keys.get(name).is_some() { Ok(()) } else { last }
     }
 
     /// Takes up a key from the certificate of its generation.
@@ -463,15 +422,7 @@ impl Engine {
         let cluster = self.links.roster();
         let members = base.nodes().iter().map(|(index, node)| {
             let member = cluster.get(node).copied();
-            member.map(|member| {
-                (
-                    cluster.index(node),
-                    Member {
-                        index: *index,
-                        ..member
-                    },
-                )
-            })
+            member.map(|member| (cluster.index(node), Member { index: *index, ..member }))
         });
         let members: Option<Vec<_>> = members.collect();
         let members =
@@ -518,10 +469,7 @@ impl Engine {
         if !self.ceremonies.has(&request_id) {
             self.store.add_key(row).await.map_err(from_store)?;
         }
-        let steps = [
-            KeyStep::Certify(parts.collect()),
-            KeyStep::Activate(chain.base.clone()),
-        ];
+        let steps = [KeyStep::Certify(parts.collect()), KeyStep::Activate(chain.base.clone())];
         for step in steps {
             let row = self.store.step_key(request_id, step, clock::now_ms());
             let row = row.await.map_err(from_store)?;

@@ -35,9 +35,7 @@ impl Archive {
         for (at_ms, line) in lines {
             let time = format_utc(at_ms);
             let day = time.split('T').next().unwrap_or_default();
-            let text = files
-                .entry(self.0.join(format!("{kind}-{day}.jsonl")))
-                .or_default();
+            let text = files.entry(self.0.join(format!("{kind}-{day}.jsonl"))).or_default();
             text.push_str(&line);
             text.push('\n');
         }
@@ -109,9 +107,7 @@ mod tests {
     const LATE: u64 = 1_798_156_799_999;
 
     fn lines(lines: &[(u64, &str)]) -> impl Iterator<Item = (u64, String)> {
-        let owned = lines
-            .iter()
-            .map(|(at_ms, line)| (*at_ms, (*line).to_owned()));
+        let owned = lines.iter().map(|(at_ms, line)| (*at_ms, (*line).to_owned()));
         owned.collect::<Vec<_>>().into_iter()
     }
 
@@ -125,10 +121,7 @@ mod tests {
         let day = folder.join("events-2026-12-24.jsonl");
         // As long as several blocks: the end of a line is looked for from behind.
         fs::write(&day, format!("one\n{}", "x".repeat(10_000))).unwrap();
-        archive
-            .add("events", lines(&[(LATE, "three")]))
-            .await
-            .unwrap();
+        archive.add("events", lines(&[(LATE, "three")])).await.unwrap();
         assert_eq!(fs::read_to_string(&day).unwrap(), "one\nthree\n");
         let next = folder.join("events-2026-12-25.jsonl");
         assert_eq!(fs::read_to_string(next).unwrap(), "two\n");

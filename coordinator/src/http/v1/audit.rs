@@ -59,27 +59,14 @@ struct AuditPage {
 
 async fn export(call: Call) -> Result<AuditPage, Problem> {
     let cursor = call.cursor(|bytes| {
-        bytes
-            .try_into()
-            .ok()
-            .map(u64::from_be_bytes)
-            .filter(|seq| *seq <= MAX_NUMBER)
+        bytes.try_into().ok().map(u64::from_be_bytes).filter(|seq| *seq <= MAX_NUMBER)
     })?;
     let after = cursor.max(call.number(&AFTER)?).unwrap_or(0);
-    let mut rows = call
-        .calls
-        .operator()?
-        .events(after, call.limit()?.saturating_add(1))
-        .await?;
+    let mut rows = call.calls.operator()?.events(after, call.limit()?.saturating_add(1)).await?;
     let length = call.page_length()?;
     let has_more = rows.len() > length;
     rows.truncate(length);
-    let next_cursor = rows
-        .last()
-        .filter(|_| has_more)
-        .map(|last| hex::encode(last.seq.to_be_bytes()));
-    Ok(AuditPage {
-        items: each(rows),
-        next_cursor,
-    })
+    let next_cursor =
+        rows.last().filter(|_| has_more).map(|last| hex::encode(last.seq.to_be_bytes()));
+    Ok(AuditPage { items: each(rows), next_cursor })
 }

@@ -18,18 +18,14 @@ const INDEX: Parameter = Parameter {
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/v1/cluster", cluster).named("getCluster", "Read the state of the cluster"),
-        Route::get("/v1/nodes", nodes)
-            .named("listNodes", "List the nodes")
-            .with(&[LIMIT, CURSOR]),
+        Route::get("/v1/nodes", nodes).named("listNodes", "List the nodes").with(&[LIMIT, CURSOR]),
         Route::post("/v1/nodes/{index}/drain", drain)
             .named("drainNode", "Stop or resume choosing a node")
             .with(&[INDEX])
             .for_operators(),
         Route::post("/v1/freeze", freeze).named("freeze", "Stop all signing; one person is enough"),
-        Route::post("/v1/unfreeze", unfreeze).named(
-            "unfreeze",
-            "Resume signing, with the statements of a quorum",
-        ),
+        Route::post("/v1/unfreeze", unfreeze)
+            .named("unfreeze", "Resume signing, with the statements of a quorum"),
         Route::post("/v1/suspend", suspend)
             .named("suspend", "Suspend a credential; one person is enough"),
     ]
@@ -211,29 +207,15 @@ async fn cluster(call: Call) -> Result<Cluster, Problem> {
 
 async fn nodes(call: Call) -> Result<NodePage, Problem> {
     let first = call.cursor(|bytes| bytes.try_into().ok().map(u32::from_be_bytes))?;
-    let mut nodes = call
-        .calls
-        .cluster()
-        .nodes
-        .into_iter()
-        .filter(|node| Some(node.index) >= first);
+    let mut nodes = call.calls.cluster().nodes.into_iter().filter(|node| Some(node.index) >= first);
     Ok(NodePage {
-        items: nodes
-            .by_ref()
-            .take(call.page_length()?)
-            .map(Node::from)
-            .collect(),
-        next_cursor: nodes
-            .next()
-            .map(|next| hex::encode(next.index.to_be_bytes())),
+        items: nodes.by_ref().take(call.page_length()?).map(Node::from).collect(),
+        next_cursor: nodes.next().map(|next| hex::encode(next.index.to_be_bytes())),
     })
 }
 
 async fn drain(call: Call, body: Drain) -> Result<Node, Problem> {
-    let (calls, index) = (
-        call.calls.operator()?,
-        call.number(&INDEX)?.unwrap_or_default(),
-    );
+    let (calls, index) = (call.calls.operator()?, call.number(&INDEX)?.unwrap_or_default());
     Ok(calls.drain_node(index, body.drained).await?.into())
 }
 
@@ -249,7 +231,5 @@ async fn unfreeze(call: Call, body: SignedStatements) -> Result<FreezeState, Pro
 
 async fn suspend(call: Call, body: SignedStatements) -> Result<Suspensions, Problem> {
     let all = call.calls.suspend(Hex::bytes(body.statements)).await;
-    Ok(Suspensions {
-        suspended: each(all.map_err(Problem::about("statements"))?),
-    })
+    Ok(Suspensions { suspended: each(all.map_err(Problem::about("statements"))?) })
 }

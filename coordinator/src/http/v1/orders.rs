@@ -18,10 +18,8 @@ pub(super) fn routes() -> Vec<Route> {
             "submitOrder",
             "Add statements to an order; with enough of them it is carried out",
         ),
-        Route::post("/v1/orders/explain", explain).named(
-            "explainOrder",
-            "Say what the statements would do, and keep nothing",
-        ),
+        Route::post("/v1/orders/explain", explain)
+            .named("explainOrder", "Say what the statements would do, and keep nothing"),
         Route::get("/v1/orders", list)
             .named("listOrders", "List the latest 1000 orders, newest first")
             .with(&[LIMIT, CURSOR]),
@@ -29,10 +27,7 @@ pub(super) fn routes() -> Vec<Route> {
             .named("getOrder", "Read an order, or wait for it")
             .with(&[ID, WAIT]),
         Route::post("/v1/orders/{id}/cancel", cancel)
-            .named(
-                "cancelOrder",
-                "Begin no further attempt, and end the one that runs",
-            )
+            .named("cancelOrder", "Begin no further attempt, and end the one that runs")
             .with(&[ID]),
     ];
     routes.map(Route::for_operators).into()
@@ -118,10 +113,7 @@ struct OrderPage {
 struct Empty {}
 
 async fn hand_in(call: Call, body: SignedStatements, dry_run: bool) -> Result<Order, Problem> {
-    let order = wire::KeyOrderRequest {
-        statements: Hex::bytes(body.statements),
-        dry_run,
-    };
+    let order = wire::KeyOrderRequest { statements: Hex::bytes(body.statements), dry_run };
     let status = call.calls.operator()?.submit_order(order).await;
     Ok(status.map_err(Problem::about("statements"))?.into())
 }
@@ -145,10 +137,7 @@ async fn list(call: Call) -> Result<OrderPage, Problem> {
     let mut orders = call.calls.operator()?.orders(true, 0);
     orders.retain(|order| first.is_none_or(|first| place(order)[..] <= first[..]));
     orders.sort_by_cached_key(|order| Reverse(place(order)));
-    let mut page = OrderPage {
-        items: Vec::new(),
-        next_cursor: None,
-    };
+    let mut page = OrderPage { items: Vec::new(), next_cursor: None };
     let mut room = LIST_BYTES / 2;
     for order in orders {
         if page.items.len() == length || room == 0 {

@@ -36,21 +36,14 @@ const ASSET: Parameter = Parameter {
     about: "As a policy writes it: `native`, `erc20:<contract>`, `spl:<mint>`.",
     form: Form::Pattern("^[!-~]+$"),
 };
-const LEAST: Parameter = Parameter {
-    name: "min_amount",
-    about: "At least so many base units.",
-    form: AMOUNT,
-};
-const MOST: Parameter = Parameter {
-    name: "max_amount",
-    about: "At most so many base units.",
-    form: AMOUNT,
-};
+const LEAST: Parameter =
+    Parameter { name: "min_amount", about: "At least so many base units.", form: AMOUNT };
+const MOST: Parameter =
+    Parameter { name: "max_amount", about: "At most so many base units.", form: AMOUNT };
 
 pub(super) fn routes() -> Vec<Route> {
-    let filters = &[
-        TEXT, STATE, WALLET, CHAIN, RECIPIENT, ASSET, LEAST, MOST, FROM, UNTIL, LIMIT, CURSOR,
-    ];
+    let filters =
+        &[TEXT, STATE, WALLET, CHAIN, RECIPIENT, ASSET, LEAST, MOST, FROM, UNTIL, LIMIT, CURSOR];
     vec![
         Route::get("/v1/payments", find)
             .named(
@@ -193,14 +186,8 @@ async fn find(call: Call) -> Result<PaymentPage, Problem> {
         limit: query.limit,
         group_versions: true,
     };
-    search
-        .check()
-        .map_err(|bad| Problem::malformed(bad.field, bad.to_string()))?;
-    let found = call
-        .calls
-        .search(search)
-        .await
-        .map_err(Problem::about("asset"))?;
+    search.check().map_err(|bad| Problem::malformed(bad.field, bad.to_string()))?;
+    let found = call.calls.search(search).await.map_err(Problem::about("asset"))?;
     Ok(PaymentPage {
         items: each(found.payments),
         next_cursor: found.next.map(|place| hex::encode(place.to_bytes())),

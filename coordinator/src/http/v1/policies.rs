@@ -25,10 +25,7 @@ pub(super) fn routes() -> Vec<Route> {
             .named("installPolicy", "Install a signed policy")
             .for_operators(),
         Route::post("/v1/policies/explain", explain)
-            .named(
-                "explainPolicy",
-                "Say what installing would do, and keep nothing",
-            )
+            .named("explainPolicy", "Say what installing would do, and keep nothing")
             .for_operators(),
     ]
 }
@@ -58,10 +55,7 @@ impl SignedPolicy {
                 Problem::malformed(&format!("signatures[{index}]"), error.to_string())
             })?;
         }
-        Ok(wire::InstallPolicy {
-            document: self.document.into(),
-            signatures,
-        })
+        Ok(wire::InstallPolicy { document: self.document.into(), signatures })
     }
 }
 

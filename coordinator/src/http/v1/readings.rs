@@ -58,10 +58,7 @@ impl From<&reading::NodeReading> for NodeReading {
 }
 
 async fn read(call: Call) -> Result<Readings, Problem> {
-    let readings = call
-        .calls
-        .readings(RequestId::from_bytes(call.id()?))
-        .await?;
+    let readings = call.calls.readings(RequestId::from_bytes(call.id()?)).await?;
     Ok(Readings {
         summary: readings.summary(),
         headlines: readings.lines().headlines().to_vec(),

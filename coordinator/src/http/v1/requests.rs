@@ -39,11 +39,8 @@ pub(super) const STATE: Parameter = Parameter {
     about: "Only those in this state.",
     form: Form::Shape(shape::<RequestState>),
 };
-pub(super) const WALLET: Parameter = Parameter {
-    name: "wallet",
-    about: "Only those of this wallet.",
-    form: NAME,
-};
+pub(super) const WALLET: Parameter =
+    Parameter { name: "wallet", about: "Only those of this wallet.", form: NAME };
 pub(super) const FROM: Parameter = Parameter {
     name: "from_ms",
     about: "Only those submitted then or later.",
@@ -61,10 +58,8 @@ pub(super) fn routes() -> Vec<Route> {
             "submitRequest",
             "Submit a signed intent; the same again gives the same request",
         ),
-        Route::post("/v1/requests/explain", explain).named(
-            "explainRequest",
-            "Say what would become of an intent, and keep nothing",
-        ),
+        Route::post("/v1/requests/explain", explain)
+            .named("explainRequest", "Say what would become of an intent, and keep nothing"),
         Route::get("/v1/requests", list)
             .named("listRequests", "List requests, newest first")
             .with(&[STATE, WALLET, FROM, UNTIL, LIMIT, CURSOR]),
@@ -75,10 +70,7 @@ pub(super) fn routes() -> Vec<Route> {
             .named("cancelRequest", "Take a request back, as its initiator")
             .with(&[ID]),
         Route::post("/v1/requests/{id}/approve", approve)
-            .named(
-                "approveRequest",
-                "Hand in an approval, a rejection or a late blockhash",
-            )
+            .named("approveRequest", "Hand in an approval, a rejection or a late blockhash")
             .with(&[ID]),
     ]
 }
@@ -143,10 +135,7 @@ impl Submission {
         };
         intent.check().map_err(|error| refused(&intent, error))?;
         if intent.expires_ms > MAX_NUMBER {
-            return Err(Problem::malformed(
-                "intent.expires_ms",
-                "times are Unix milliseconds",
-            ));
+            return Err(Problem::malformed("intent.expires_ms", "times are Unix milliseconds"));
         }
         let mut bytes = intent.encode();
         bytes.extend(hexadecimal::array::<64>("signature", &signature)?);
@@ -156,10 +145,9 @@ impl Submission {
 
 fn refused(intent: &intent::Intent, error: IntentError) -> Problem {
     let (field, detail) = match error {
-        IntentError::Codec(CodecError::TooLong { field, len, max }) => (
-            field,
-            format!("{field} has {len} bytes, at most {max} are allowed"),
-        ),
+        IntentError::Codec(CodecError::TooLong { field, len, max }) => {
+            (field, format!("{field} has {len} bytes, at most {max} are allowed"))
+        }
         IntentError::Codec(CodecError::Truncated { field }) => (field, format!("{field} is empty")),
         IntentError::Codec(CodecError::BadText { field }) => {
             let why = match (field, check_line(&intent.note)) {
@@ -203,10 +191,8 @@ async fn explain(call: Call, body: Submission) -> Result<Request, Problem> {
 
 async fn status(call: Call) -> Result<Request, Problem> {
     let id = RequestId::from_bytes(call.id()?);
-    let known = call
-        .text(&REVISION)
-        .map(|text| hexadecimal::array(REVISION.name, text))
-        .transpose()?;
+    let known =
+        call.text(&REVISION).map(|text| hexadecimal::array(REVISION.name, text)).transpose()?;
     let Some(wait_ms @ 1..) = call.number::<u64>(&WAIT)? else {
         return Ok(call.calls.status(id).await?.into());
     };
@@ -224,17 +210,12 @@ async fn status(call: Call) -> Result<Request, Problem> {
 pub(super) fn query(call: &Call) -> Result<Query, Problem> {
     let state = |word: &str| {
         State::parse(word).ok_or_else(|| {
-            format!(
-                "a state is one of: {}",
-                State::ALL.map(State::as_str).join(", ")
-            )
+            format!("a state is one of: {}", State::ALL.map(State::as_str).join(", "))
         })
     };
     let query = Query {
         state: call.parsed(&STATE, state)?,
-        wallet: call
-            .parsed(&WALLET, WalletId::parse)?
-            .map(|id| id.to_string()),
+        wallet: call.parsed(&WALLET, WalletId::parse)?.map(|id| id.to_string()),
         from_ms: call.number(&FROM)?.unwrap_or(0),
         until_ms: call.number(&UNTIL)?.unwrap_or(MAX_NUMBER),
         after: call.cursor(Place::from_bytes)?,

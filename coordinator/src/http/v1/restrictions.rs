@@ -9,10 +9,12 @@ use super::{
 };
 
 pub(super) fn routes() -> Vec<Route> {
-    vec![Route::post("/v1/restrictions", restrict).named(
-        "addRestriction",
-        "Add a deny, a limit, a delay or a block list beside the policy",
-    )]
+    vec![
+        Route::post("/v1/restrictions", restrict).named(
+            "addRestriction",
+            "Add a deny, a limit, a delay or a block list beside the policy",
+        ),
+    ]
 }
 
 /// A restriction that is in force.
@@ -27,8 +29,5 @@ struct Restricted {
 async fn restrict(call: Call, body: SignedPolicy) -> Result<Restricted, Problem> {
     let added = call.calls.restrict(body.checked()?).await;
     let added = added.map_err(Problem::about("document"))?;
-    Ok(Restricted {
-        record: Hex(added.record),
-        nodes: each(added.nodes),
-    })
+    Ok(Restricted { record: Hex(added.record), nodes: each(added.nodes) })
 }

@@ -83,10 +83,7 @@ pub(super) fn revision(status: &wire::RequestStatus) -> [u8; 8] {
         policy_hash: status.policy_hash.clone(),
         ..Default::default()
     };
-    Sha256::digest(changing.encode_to_vec())
-        .first_chunk()
-        .copied()
-        .unwrap_or_default()
+    Sha256::digest(changing.encode_to_vec()).first_chunk().copied().unwrap_or_default()
 }
 
 impl From<wire::RequestStatus> for Request {
@@ -95,10 +92,7 @@ impl From<wire::RequestStatus> for Request {
         if wire.signatures.is_empty() && !wire.signature.is_empty() {
             wire.signatures.push(wire.signature.clone());
         }
-        let state = wire
-            .state()
-            .as_str_name()
-            .trim_start_matches("REQUEST_STATE_");
+        let state = wire.state().as_str_name().trim_start_matches("REQUEST_STATE_");
         Self {
             state: RequestState(state.to_ascii_lowercase()),
             revision: hex::encode(revision(&wire)),
@@ -179,12 +173,7 @@ struct GroupNeed {
 
 impl From<wire::GroupNeed> for GroupNeed {
     fn from(wire: wire::GroupNeed) -> Self {
-        Self {
-            group: wire.group,
-            min: wire.min,
-            have: wire.have,
-            candidates: wire.candidates,
-        }
+        Self { group: wire.group, min: wire.min, have: wire.have, candidates: wire.candidates }
     }
 }
 

@@ -14,11 +14,8 @@ use super::{CURSOR, Call, Form, Hex, LIMIT, NAME, Parameter, Problem, Route, eac
 /// The last step of a path that is not hardened.
 const LAST_INDEX: u32 = (1 << 31) - 1;
 
-const WALLET: Parameter = Parameter {
-    name: "id",
-    about: "The wallet's id in the policy.",
-    form: NAME,
-};
+const WALLET: Parameter =
+    Parameter { name: "id", about: "The wallet's id in the policy.", form: NAME };
 const BRANCH: Parameter = Parameter {
     name: "branch",
     about: "Bitcoin only: the addresses below the wallet, 0 for receiving and 1 for change. Left out: the wallet's own.",
@@ -35,20 +32,12 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/v1/wallets", list)
             .named("listWallets", "List the wallets of the active policy")
             .with(&[LIMIT, CURSOR]),
-        Route::get("/v1/wallets/{id}", one)
-            .named("getWallet", "Read a wallet")
-            .with(&[WALLET]),
+        Route::get("/v1/wallets/{id}", one).named("getWallet", "Read a wallet").with(&[WALLET]),
         Route::get("/v1/wallets/{id}/addresses", addresses)
-            .named(
-                "listAddresses",
-                "List addresses that a wallet can spend from",
-            )
+            .named("listAddresses", "List addresses that a wallet can spend from")
             .with(&[WALLET, BRANCH, FIRST, LIMIT, CURSOR]),
         Route::get("/v1/allowlist", allowlist)
-            .named(
-                "listAllowlist",
-                "List the recipients that the active policy names",
-            )
+            .named("listAllowlist", "List the recipients that the active policy names")
             .with(&[LIMIT, CURSOR]),
     ]
 }
@@ -90,19 +79,17 @@ fn child(package: &PublicKeyPackage, path: &[u32]) -> Option<ChildKey> {
 
 impl From<wire::WalletInfo> for Wallet {
     fn from(wire: wire::WalletInfo) -> Self {
-        let key = PublicKeyPackage::decode(&wire.public_package)
-            .ok()
-            .and_then(|package| {
-                let own = child(&package, &wire.path)?;
-                Some(WalletKey {
-                    scheme: wire.scheme,
-                    public_key: Hex::of(&own.public_key),
-                    chain_code: Hex::of(&own.chain_code),
-                    root_public_key: Hex(wire.public_key),
-                    root_chain_code: Hex::of(package.chain_code()),
-                    public_package: Hex(wire.public_package),
-                })
-            });
+        let key = PublicKeyPackage::decode(&wire.public_package).ok().and_then(|package| {
+            let own = child(&package, &wire.path)?;
+            Some(WalletKey {
+                scheme: wire.scheme,
+                public_key: Hex::of(&own.public_key),
+                chain_code: Hex::of(&own.chain_code),
+                root_public_key: Hex(wire.public_key),
+                root_chain_code: Hex::of(package.chain_code()),
+                public_package: Hex(wire.public_package),
+            })
+        });
         Self {
             id: wire.id,
             chain: wire.chain,
@@ -174,25 +161,17 @@ struct RecipientPage {
 async fn list(call: Call) -> Result<WalletPage, Problem> {
     let first = call.cursor(|bytes| WalletId::parse(str::from_utf8(bytes).ok()?).ok())?;
     let length = call.page_length()?;
-    let mut wallets = call.calls.wallets_from(
-        first.as_ref().map_or("", WalletId::as_str),
-        length.saturating_add(1),
-    )?;
+    let mut wallets = call
+        .calls
+        .wallets_from(first.as_ref().map_or("", WalletId::as_str), length.saturating_add(1))?;
     let next_cursor = wallets.get(length).map(|next| hex::encode(&next.id));
     wallets.truncate(length);
-    Ok(WalletPage {
-        items: each(wallets),
-        next_cursor,
-    })
+    Ok(WalletPage { items: each(wallets), next_cursor })
 }
 
 fn find(call: &Call) -> Result<wire::WalletInfo, Problem> {
     let id = call.text(&WALLET).unwrap_or_default();
-    let found = call
-        .calls
-        .wallets_from(id, 1)?
-        .pop()
-        .filter(|wallet| wallet.id == id);
+    let found = call.calls.wallets_from(id, 1)?.pop().filter(|wallet| wallet.id == id);
     found.ok_or_else(|| {
         let failure = Failure::new(FailureCode::Unknown, "the active policy has no such wallet");
         Problem::from(failure.hint("list the wallets")).field(WALLET.name)
@@ -204,18 +183,11 @@ async fn one(call: Call) -> Result<Wallet, Problem> {
 }
 
 fn read_index(bytes: &[u8]) -> Option<u32> {
-    bytes
-        .try_into()
-        .ok()
-        .map(u32::from_be_bytes)
-        .filter(|index| *index <= LAST_INDEX)
+    bytes.try_into().ok().map(u32::from_be_bytes).filter(|index| *index <= LAST_INDEX)
 }
 
 async fn addresses(call: Call) -> Result<AddressPage, Problem> {
-    let first = call
-        .cursor(read_index)?
-        .or(call.number(&FIRST)?)
-        .unwrap_or(0);
+    let first = call.cursor(read_index)?.or(call.number(&FIRST)?).unwrap_or(0);
     let end = first.saturating_add(call.limit()?);
     let wallet = find(&call)?;
     let (paths, next): (Vec<Vec<u32>>, _) = match call.number(&BRANCH)? {
@@ -240,18 +212,13 @@ async fn addresses(call: Call) -> Result<AddressPage, Problem> {
         if let Some(key) = child(&package, &path)
             && let Ok(address) = address::of(&wallet.chain, &wallet.scheme, &key.public_key)
         {
-            items.push(Address {
-                path,
-                public_key: Hex::of(&key.public_key),
-                address,
-            });
+            items.push(Address { path, public_key: Hex::of(&key.public_key), address });
         }
         // A page takes tens of milliseconds, and signatures run on the same threads.
         tokio::task::yield_now().await;
     }
-    let next_cursor = next
-        .filter(|_| !items.is_empty())
-        .map(|index| hex::encode(index.to_be_bytes()));
+    let next_cursor =
+        next.filter(|_| !items.is_empty()).map(|index| hex::encode(index.to_be_bytes()));
     Ok(AddressPage { items, next_cursor })
 }
 
@@ -264,22 +231,14 @@ async fn allowlist(call: Call) -> Result<RecipientPage, Problem> {
     })?;
     let (of_policy, first) = place.unwrap_or((*hash, 0));
     if of_policy != *hash {
-        let failure = Failure::new(
-            FailureCode::Conflict,
-            "the policy has changed since the page before",
-        );
+        let failure =
+            Failure::new(FailureCode::Conflict, "the policy has changed since the page before");
         return Err(Problem::from(failure.hint("begin the list again")).field(CURSOR.name));
     }
-    let mut entries = (0_u32..)
-        .zip(policy.document().addresses())
-        .filter(|(index, _)| *index >= first);
-    let items = entries
-        .by_ref()
-        .take(call.page_length()?)
-        .map(|(_, entry)| entry.into())
-        .collect();
-    let next_cursor = entries
-        .next()
-        .map(|(index, _)| hex::encode([&hash[..], &index.to_be_bytes()].concat()));
+    let mut entries =
+        (0_u32..).zip(policy.document().addresses()).filter(|(index, _)| *index >= first);
+    let items = entries.by_ref().take(call.page_length()?).map(|(_, entry)| entry.into()).collect();
+    let next_cursor =
+        entries.next().map(|(index, _)| hex::encode([&hash[..], &index.to_be_bytes()].concat()));
     Ok(RecipientPage { items, next_cursor })
 }

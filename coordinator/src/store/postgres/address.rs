@@ -85,11 +85,7 @@ impl Address {
                 Some(_) => SslMode::Require,
                 None => SslMode::Disable,
             });
-        Ok(Self {
-            config,
-            tls: tls.map(Arc::new),
-            generation: Arc::default(),
-        })
+        Ok(Self { config, tls: tls.map(Arc::new), generation: Arc::default() })
     }
 
     /// The generation of a connection that is opened now. Older ones must be replaced.
@@ -105,9 +101,7 @@ impl Address {
 
     pub(super) fn connect(&self) -> Result<Client, StoreError> {
         let client = match &self.tls {
-            Some(tls) => self
-                .config
-                .connect(MakeRustlsConnect::new(ClientConfig::clone(tls))),
+            Some(tls) => self.config.connect(MakeRustlsConnect::new(ClientConfig::clone(tls))),
             None => self.config.connect(NoTls),
         };
         client.map_err(|error| super::connection::failed(&error))

@@ -66,9 +66,7 @@ pub(super) struct Server {
 fn open(address: &Address, number: i64) -> Result<Client, StoreError> {
     let mut client = address.connect()?;
     let session = format!("{SESSION}; SET quorate.number TO {number}");
-    client
-        .batch_execute(&session)
-        .map_err(|error| failed(&error))?;
+    client.batch_execute(&session).map_err(|error| failed(&error))?;
     Ok(client)
 }
 
@@ -86,10 +84,7 @@ impl Server {
             let done: i64 = done.map_or(Ok(0), |row| row.try_get(0))?;
             let done = usize::try_from(done).unwrap_or(usize::MAX);
             if done > MIGRATIONS.len() {
-                return Ok(Err(StoreError::Newer {
-                    found: done,
-                    known: MIGRATIONS.len(),
-                }));
+                return Ok(Err(StoreError::Newer { found: done, known: MIGRATIONS.len() }));
             }
             for (number, tables) in (1_i64..).zip(MIGRATIONS).skip(done) {
                 migration.batch_execute(tables)?;
@@ -241,8 +236,7 @@ impl Database for Server {
         let statement = self.statement(sql)?;
         let values = given(values);
         let ran = self.client.borrow_mut().execute(&statement, &values);
-        ran.map_err(|error| self.statement_failed(&error))
-            .map(count)
+        ran.map_err(|error| self.statement_failed(&error)).map(count)
     }
 
     fn rows(&self, sql: &str, values: &[Param<'_>]) -> Result<Vec<Row>, StoreError> {
@@ -269,23 +263,17 @@ fn count(changed: u64) -> usize {
 fn row(found: &postgres::Row) -> Result<Row, StoreError> {
     let values = found.columns().iter().enumerate().map(|(place, column)| {
         let value = match *column.type_() {
-            Type::INT8 => found
-                .try_get(place)
-                .map(|value: Option<i64>| value.map(Value::Number)),
+            Type::INT8 => found.try_get(place).map(|value: Option<i64>| value.map(Value::Number)),
             Type::INT4 => found
                 .try_get(place)
                 .map(|value: Option<i32>| value.map(|number| Value::Number(number.into()))),
-            Type::TEXT => found
-                .try_get(place)
-                .map(|value: Option<String>| value.map(Value::Text)),
-            Type::BYTEA => found
-                .try_get(place)
-                .map(|value: Option<Vec<u8>>| value.map(Value::Bytes)),
+            Type::TEXT => found.try_get(place).map(|value: Option<String>| value.map(Value::Text)),
+            Type::BYTEA => {
+                found.try_get(place).map(|value: Option<Vec<u8>>| value.map(Value::Bytes))
+            }
             _ => return Err(StoreError::Damaged("a column of an unknown kind")),
         };
-        value
-            .map(|value| value.unwrap_or(Value::Null))
-            .map_err(|error| failed(&error))
+        value.map(|value| value.unwrap_or(Value::Null)).map_err(|error| failed(&error))
     });
     Ok(Row::new(values.collect::<Result<_, _>>()?))
 }

@@ -63,11 +63,7 @@ impl Peers {
             .name("peers".into())
             .spawn(move || watcher.run(client))
             .map_err(|error| StoreError::Unavailable(error.to_string()))?;
-        Ok(Self {
-            news: tokio::sync::Mutex::new(news),
-            state,
-            thread: Mutex::new(Some(thread)),
-        })
+        Ok(Self { news: tokio::sync::Mutex::new(news), state, thread: Mutex::new(Some(thread)) })
     }
 
     /// The next thing that happened elsewhere.
@@ -87,11 +83,7 @@ impl Drop for Peers {
     fn drop(&mut self) {
         self.state.ended.store(true, Ordering::Relaxed);
         self.news.get_mut().close();
-        let thread = self
-            .thread
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
             tracing::error!("the thread that watches other coordinators ended badly");
         }
@@ -126,10 +118,7 @@ impl Watcher {
         let last = begin().map_err(|error| failed(&error))?;
         if !first && last < self.seen {
             for kind in ["policy", "key-active", "key-order", "node-drained", "alert"] {
-                self.unsaid.push_back(News::Step {
-                    kind: kind.to_owned(),
-                    request: None,
-                });
+                self.unsaid.push_back(News::Step { kind: kind.to_owned(), request: None });
             }
         }
         if first || last < self.seen {

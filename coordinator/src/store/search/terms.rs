@@ -23,10 +23,7 @@ pub(in crate::store) fn words(text: &str) -> BTreeSet<String> {
         }
     }
     let words = spaced.split(|letter: char| !letter.is_alphanumeric());
-    words
-        .filter(|word| !word.is_empty())
-        .map(str::to_owned)
-        .collect()
+    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
 /// It has a colon, so it is no word.

@@ -21,11 +21,7 @@ impl Sqlite {
             Connection::open_with_flags(from, flags).map_err(|error| failed(from, &error))?;
         store.busy_timeout(Duration::from_secs(5))?;
         let name = to.to_str().ok_or_else(|| failed(to, &"not UTF-8"))?;
-        store
-            .execute("VACUUM INTO ?", [name])
-            .map_err(|error| failed(to, &error))?;
-        File::open(to)
-            .and_then(|file| file.sync_all())
-            .map_err(|error| failed(to, &error))
+        store.execute("VACUUM INTO ?", [name]).map_err(|error| failed(to, &error))?;
+        File::open(to).and_then(|file| file.sync_all()).map_err(|error| failed(to, &error))
     }
 }

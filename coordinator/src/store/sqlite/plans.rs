@@ -26,26 +26,16 @@ fn no_list_reads_or_sorts_a_whole_table() {
     let folder = tempfile::tempdir().unwrap();
     let db = connect(&folder.path().join("c.db")).unwrap();
     let ways = [(false, false), (true, false), (false, true), (true, true)];
-    let mut statements: Vec<String> = ways
-        .map(|(wallet, state)| pages::statement(wallet, state))
-        .into();
+    let mut statements: Vec<String> =
+        ways.map(|(wallet, state)| pages::statement(wallet, state)).into();
     statements.extend(
-        [
-            lifecycle::ORDERS,
-            trail::ROWS,
-            archive::ENDED,
-            archive::FORGOTTEN,
-        ]
-        .map(str::to_owned),
+        [lifecycle::ORDERS, trail::ROWS, archive::ENDED, archive::FORGOTTEN].map(str::to_owned),
     );
     for sql in statements {
         let plan = plan(&db, &sql);
         assert!(!plan.is_empty(), "{sql}");
         assert!(plan.iter().all(|step| is_bounded(step)), "{sql}\n{plan:#?}");
     }
-    let whole = plan(
-        &db,
-        "SELECT id FROM request WHERE raw_hash = ? ORDER BY wallet",
-    );
+    let whole = plan(&db, "SELECT id FROM request WHERE raw_hash = ? ORDER BY wallet");
     assert!(!whole.iter().all(|step| is_bounded(step)), "{whole:?}");
 }

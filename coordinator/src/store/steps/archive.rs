@@ -68,13 +68,7 @@ pub(super) fn archive(
         archived = archived.saturating_add(1);
     }
     if archived > 0 {
-        trail::append(
-            db,
-            "archive",
-            None,
-            &json!({ "requests": archived }),
-            now_ms,
-        )?;
+        trail::append(db, "archive", None, &json!({ "requests": archived }), now_ms)?;
     }
     Ok(archived)
 }
@@ -114,12 +108,7 @@ pub(super) fn forget(
     let reached_ms = window_start(now_ms, Period::from_ms(MAX_PERIOD_MS));
     let rows = db.rows(
         FORGOTTEN,
-        params![
-            to_sql(before_ms)?,
-            to_sql(now_ms)?,
-            to_sql(reached_ms)?,
-            limit
-        ],
+        params![to_sql(before_ms)?, to_sql(now_ms)?, to_sql(reached_ms)?, limit],
     )?;
     let count = rows.len();
     for mut row in rows {

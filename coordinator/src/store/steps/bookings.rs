@@ -21,11 +21,7 @@ struct Entry {
 
 impl Entry {
     fn new(meter: &Meter, at_ms: u64, part: Part) -> Self {
-        Self {
-            at_ms: step_ms(meter, at_ms),
-            until_ms: until_ms(meter, at_ms),
-            part,
-        }
+        Self { at_ms: step_ms(meter, at_ms), until_ms: until_ms(meter, at_ms), part }
     }
 
     /// The larger part, at the later time.
@@ -231,10 +227,7 @@ pub(super) fn unbook(
         params![id.as_bytes()],
     )?;
     for mut row in rows {
-        let place = Place {
-            meter: row.take(0)?,
-            node: row.take(1)?,
-        };
+        let place = Place { meter: row.take(0)?, node: row.take(1)? };
         if nodes.is_some_and(|nodes| !nodes.contains(&place.node)) {
             continue;
         }
@@ -281,10 +274,7 @@ pub(super) fn learn(
         params![node, to_sql(full_before_ms)?],
     )?;
     for (meter, sums) in told {
-        let place = Place {
-            meter: meter.digest(),
-            node,
-        };
+        let place = Place { meter: meter.digest(), node };
         db.change(
             "DELETE FROM booked_sum WHERE meter = ? AND node = ?",
             params![place.meter, node],
@@ -357,15 +347,9 @@ impl View<'_> {
                 without(steps, own);
             }
         }
-        let keepers = self
-            .db
-            .rows("SELECT node, full_before_ms FROM keeper", params![])?;
-        let full_before = keepers
-            .into_iter()
-            .map(|mut row| Ok((row.take(0)?, row.count(1)?)));
-        let since = self
-            .db
-            .row("SELECT since_ms FROM meter WHERE name = ?", params![name])?;
+        let keepers = self.db.rows("SELECT node, full_before_ms FROM keeper", params![])?;
+        let full_before = keepers.into_iter().map(|mut row| Ok((row.take(0)?, row.count(1)?)));
+        let since = self.db.row("SELECT since_ms FROM meter WHERE name = ?", params![name])?;
         Ok(Booked {
             steps,
             full_before: full_before.collect::<Result<_, StoreError>>()?,
@@ -376,10 +360,7 @@ impl View<'_> {
 
 impl Books for View<'_> {
     fn booked(&self, meter: &Meter, version: Option<[u8; 32]>, since_ms: u64) -> Booked {
-        self.or_full(
-            self.read_booked(meter, version, since_ms),
-            Booked::default(),
-        )
+        self.or_full(self.read_booked(meter, version, since_ms), Booked::default())
     }
 
     fn spent(&self, meter: &Meter, since_ms: u64) -> Part {

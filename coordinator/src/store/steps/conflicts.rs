@@ -80,10 +80,7 @@ fn read(mut row: Row) -> Result<ConflictingRequest, StoreError> {
     let state = state.ok_or(StoreError::Damaged("a state is unknown"))?;
     Ok(ConflictingRequest {
         id: row.take(0)?,
-        place: Place {
-            created_ms: row.count(2)?,
-            number: row.count(3)?,
-        },
+        place: Place { created_ms: row.count(2)?, number: row.count(3)? },
         signature: SignatureStatus::of(state, row.take(4)?),
     })
 }

@@ -24,10 +24,7 @@ pub(super) fn record(
     uses: &[ConflictKey],
 ) -> Result<(), StoreError> {
     if let Some(nonce) = account_nonce(uses) {
-        db.change(
-            INSERT,
-            params![sender_digest(raw_hash, &nonce), id.as_bytes()],
-        )?;
+        db.change(INSERT, params![sender_digest(raw_hash, &nonce), id.as_bytes()])?;
         let unless_taken = format!("{INSERT} ON CONFLICT DO NOTHING");
         db.change(&unless_taken, params![raw_hash, id.as_bytes()])?;
     } else {

@@ -83,11 +83,7 @@ impl<'c> View<'c> {
         let (first_seq, amount, total) = (first.count(0)?, first.take(1)?, first.take(2)?);
         let before = minus(Amount::from_be_bytes(total), Amount::from_be_bytes(amount))?;
         let mut sum = minus(last.total, before)?;
-        let mut entries = last
-            .seq
-            .saturating_add(1)
-            .checked_sub(first_seq)
-            .ok_or(BACKWARDS)?;
+        let mut entries = last.seq.saturating_add(1).checked_sub(first_seq).ok_or(BACKWARDS)?;
         let own = self.db.rows(
             "SELECT amount FROM debit WHERE request = ? AND scope = ? AND at_ms >= ?",
             params![self.own.as_bytes(), scope, since],
@@ -155,22 +151,14 @@ pub(super) fn debit(
     debits: &[Debit],
     now_ms: u64,
 ) -> Result<(), StoreError> {
-    let there = exists(
-        db,
-        "SELECT 1 FROM debit WHERE request = ?",
-        params![id.as_bytes()],
-    )?;
+    let there = exists(db, "SELECT 1 FROM debit WHERE request = ?", params![id.as_bytes()])?;
     if there {
         return Ok(());
     }
     duplicates::record(db, id, raw_hash, uses)?;
     for (scope, amount) in per_scope(debits)? {
         let scope = scope.to_string();
-        let last = last_row(db, &scope)?.unwrap_or(Last {
-            seq: 0,
-            at_ms: 0,
-            total: Amount::ZERO,
-        });
+        let last = last_row(db, &scope)?.unwrap_or(Last { seq: 0, at_ms: 0, total: Amount::ZERO });
         let total = last.total.checked_add(amount).ok_or(TOO_LARGE)?;
         db.change(
             "INSERT INTO debit (scope, seq, at_ms, request, amount, total) VALUES (?, ?, ?, ?, ?, ?)",
@@ -189,16 +177,11 @@ pub(super) fn debit(
 
 /// Takes everything that a request was debited out again, as if it had never been: nobody can have signed it.
 pub(super) fn undo(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
-    let own = db.rows(
-        "SELECT scope, seq, amount FROM debit WHERE request = ?",
-        params![id.as_bytes()],
-    )?;
+    let own =
+        db.rows("SELECT scope, seq, amount FROM debit WHERE request = ?", params![id.as_bytes()])?;
     for mut row in own {
         let (scope, seq): (String, i64) = (row.take(0)?, row.take(1)?);
-        db.change(
-            "DELETE FROM debit WHERE scope = ? AND seq = ?",
-            params![scope, seq],
-        )?;
+        db.change("DELETE FROM debit WHERE scope = ? AND seq = ?", params![scope, seq])?;
         close_gap(db, &scope, seq, Amount::from_be_bytes(row.take(2)?))?;
     }
     for table in [
@@ -243,10 +226,7 @@ pub(super) fn hold(
     expires_ms: u64,
 ) -> Result<(), StoreError> {
     for name in conflicts {
-        db.change(
-            HOLD,
-            params![name, id.as_bytes(), to_sql(expires_ms)?, version],
-        )?;
+        db.change(HOLD, params![name, id.as_bytes(), to_sql(expires_ms)?, version])?;
     }
     Ok(())
 }
@@ -266,14 +246,12 @@ fn per_scope(debits: &[Debit]) -> Result<BTreeMap<ScopeKey, Amount>, StoreError>
 impl LedgerView for View<'_> {
     fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
         let full = (Amount::MAX, u64::MAX);
-        self.or_full(self.window(&scope.to_string(), since_ms), full)
-            .0
+        self.or_full(self.window(&scope.to_string(), since_ms), full).0
     }
 
     fn count(&self, scope: &ScopeKey, since_ms: u64) -> u64 {
         let full = (Amount::MAX, u64::MAX);
-        self.or_full(self.window(&scope.to_string(), since_ms), full)
-            .1
+        self.or_full(self.window(&scope.to_string(), since_ms), full).1
     }
 
     fn conflict(&self, raw_hash: &[u8; 32]) -> Option<[u8; 32]> {

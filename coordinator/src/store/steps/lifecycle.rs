@@ -57,10 +57,7 @@ pub(super) fn orders(db: &dyn Database, limit: u32) -> Result<Vec<KeyOrderRow>, 
 fn read_order(mut row: Row) -> Result<KeyOrderRow, StoreError> {
     let status = v1::OrderStatus::decode(row.take::<Bytes>(1)?)
         .map_err(|_| StoreError::Damaged("an order does not decode"))?;
-    Ok(KeyOrderRow {
-        request_id: row.take(0)?,
-        status,
-    })
+    Ok(KeyOrderRow { request_id: row.take(0)?, status })
 }
 
 pub(super) fn add_sharing(db: &dyn Database, row: &SharingRow) -> Result<(), StoreError> {
@@ -106,21 +103,14 @@ pub(super) fn set_drained(
     now_ms: u64,
 ) -> Result<(), StoreError> {
     let changed = if drained {
-        db.change(
-            "INSERT INTO drained (node) VALUES (?) ON CONFLICT DO NOTHING",
-            params![node],
-        )?
+        db.change("INSERT INTO drained (node) VALUES (?) ON CONFLICT DO NOTHING", params![node])?
     } else {
         db.change("DELETE FROM drained WHERE node = ?", params![node])?
     };
     if changed == 0 {
         return Ok(());
     }
-    let kind = if drained {
-        "node-drained"
-    } else {
-        "node-resumed"
-    };
+    let kind = if drained { "node-drained" } else { "node-resumed" };
     trail::append(db, kind, None, &json!({ "node": node }), now_ms)
 }
 

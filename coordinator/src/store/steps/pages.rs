@@ -54,10 +54,7 @@ fn walk(
     mut take: impl FnMut(Record, Place) -> Result<bool, StoreError>,
 ) -> Result<(), StoreError> {
     // Rows are numbered from 1: this is before every request of that moment.
-    let end = Place {
-        created_ms: query.until_ms,
-        number: 0,
-    };
+    let end = Place { created_ms: query.until_ms, number: 0 };
     let mut next = query.after.map_or(end, |after| after.min(end));
     let sql = statement(query.wallet.is_some(), query.state.is_some());
     let state = query.state.map(State::as_str);
@@ -72,10 +69,7 @@ fn walk(
         for mut row in rows {
             let number = row.count(12)?;
             let record = read_shown(db, row)?;
-            next = Place {
-                created_ms: record.status.created_ms,
-                number,
-            };
+            next = Place { created_ms: record.status.created_ms, number };
             if !take(record, next)? {
                 return Ok(());
             }
@@ -109,11 +103,7 @@ pub(super) fn page(db: &dyn Database, query: &Query) -> Result<Page, StoreError>
 }
 
 pub(super) fn list(db: &dyn Database, filter: &Filter) -> Result<Vec<Record>, StoreError> {
-    let query = Query {
-        state: filter.state,
-        wallet: filter.wallet.clone(),
-        ..Query::default()
-    };
+    let query = Query { state: filter.state, wallet: filter.wallet.clone(), ..Query::default() };
     let mut found = Vec::new();
     walk(db, &query, |mut record, _| {
         if found.len() >= count(filter.limit) {

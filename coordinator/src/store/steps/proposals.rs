@@ -4,14 +4,8 @@ use super::{Database, Row, StoreError, params, to_sql};
 use crate::store::proposals::{Consent, PER_AUTHOR, Proposal, Step};
 
 pub(super) fn step(db: &dyn Database, step: &Step, now_ms: u64) -> Result<(), StoreError> {
-    db.change(
-        "DELETE FROM proposal WHERE expires_ms <= ?",
-        params![to_sql(now_ms)?],
-    )?;
-    db.change(
-        "DELETE FROM consent WHERE expires_ms <= ?",
-        params![to_sql(now_ms)?],
-    )?;
+    db.change("DELETE FROM proposal WHERE expires_ms <= ?", params![to_sql(now_ms)?])?;
+    db.change("DELETE FROM consent WHERE expires_ms <= ?", params![to_sql(now_ms)?])?;
     match step {
         Step::Consent(it) => {
             db.change(
@@ -90,14 +84,8 @@ pub(super) fn open(
         params![to_sql(now_ms)?],
     )?;
     Ok((
-        proposals
-            .into_iter()
-            .map(proposal)
-            .collect::<Result<_, StoreError>>()?,
-        consents
-            .into_iter()
-            .map(consent)
-            .collect::<Result<_, StoreError>>()?,
+        proposals.into_iter().map(proposal).collect::<Result<_, StoreError>>()?,
+        consents.into_iter().map(consent).collect::<Result<_, StoreError>>()?,
     ))
 }
 

@@ -49,12 +49,7 @@ pub(super) fn submit(
             // No node has heard of it; the audit trail keeps that it was asked for.
             delete(db, existing)?;
         } else if existing == new.id {
-            return Ok(Decided {
-                record,
-                changed: false,
-                token: None,
-                plan: None,
-            });
+            return Ok(Decided { record, changed: false, token: None, plan: None });
         } else {
             return Err(StoreError::Conflict { existing });
         }
@@ -65,10 +60,7 @@ pub(super) fn submit(
             bound: new.live_bound,
         });
     }
-    let mut row = Row {
-        record: blank(new, now_ms),
-        raw_hash: new.transaction,
-    };
+    let mut row = Row { record: blank(new, now_ms), raw_hash: new.transaction };
     insert(db, &row)?;
     trail::append(
         db,
@@ -81,12 +73,7 @@ pub(super) fn submit(
     if changed {
         save(db, &mut row.record, now_ms)?;
     }
-    Ok(Decided {
-        record: row.record,
-        changed: true,
-        token,
-        plan,
-    })
+    Ok(Decided { record: row.record, changed: true, token, plan })
 }
 
 pub(super) fn decide(
@@ -99,9 +86,7 @@ pub(super) fn decide(
 ) -> Result<Decided, StoreError> {
     let mut row = load_row(db, id)?;
     if row.record.state != State::Announced {
-        return Err(StoreError::WrongState {
-            found: row.record.state,
-        });
+        return Err(StoreError::WrongState { found: row.record.state });
     }
     let added = match approval {
         Some(approval) => add_approval(db, &mut row.record, approval, now_ms)?,
@@ -112,20 +97,13 @@ pub(super) fn decide(
     if changed {
         save(db, &mut row.record, now_ms)?;
     }
-    Ok(Decided {
-        record: row.record,
-        changed,
-        token,
-        plan,
-    })
+    Ok(Decided { record: row.record, changed, token, plan })
 }
 
 pub(super) fn advance(db: &dyn Database, id: RequestId, step: Move) -> Result<Record, StoreError> {
     let mut record = load(db, id)?;
     let Some(next) = record.state.after(step.event) else {
-        return Err(StoreError::WrongState {
-            found: record.state,
-        });
+        return Err(StoreError::WrongState { found: record.state });
     };
     if matches!(record.state, State::Reserved | State::Signing) {
         turns::take(db, id)?;
@@ -162,10 +140,9 @@ fn note(detail: &mut Value, key: &str, value: Value) {
 
 /// Deletes a request, which frees its idempotency key. It must have no debits.
 pub(super) fn delete(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
-    for sql in [
-        "DELETE FROM request_conflict WHERE request = ?",
-        "DELETE FROM request WHERE id = ?",
-    ] {
+    for sql in
+        ["DELETE FROM request_conflict WHERE request = ?", "DELETE FROM request WHERE id = ?"]
+    {
         db.change(sql, params![id.as_bytes()])?;
     }
     Ok(())
@@ -180,13 +157,7 @@ fn ask(
     approvals: &[Bytes],
 ) -> Result<(Judgement, Findings), StoreError> {
     let view = View::new(db, id);
-    let judgement = judge(&Case {
-        now_ms,
-        first_seen_ms,
-        approvals,
-        ledger: &view,
-        books: &view,
-    });
+    let judgement = judge(&Case { now_ms, first_seen_ms, approvals, ledger: &view, books: &view });
     Ok((judgement, view.finish()?))
 }
 
@@ -258,13 +229,7 @@ fn settle(
     }
     match judgement.decision {
         Decision::Deny(reasons) => {
-            step(
-                db,
-                record,
-                Event::Deny,
-                &json!({ "reasons": codes(&reasons) }),
-                now_ms,
-            )?;
+            step(db, record, Event::Deny, &json!({ "reasons": codes(&reasons) }), now_ms)?;
             record.status.reasons = reasons;
             record.status.needs = None;
             Ok((true, None, None))
@@ -297,13 +262,7 @@ fn settle(
             ledger::hold(db, record.id, &conflicts, plan.version, record.expires_ms)?;
             bookings::book(db, record.id, &plan, now_ms)?;
             record.status.booked_until_ms = plan.until_ms(now_ms);
-            step(
-                db,
-                record,
-                Event::Reserve,
-                &json!({ "debits": debits.len() }),
-                now_ms,
-            )?;
+            step(db, record, Event::Reserve, &json!({ "debits": debits.len() }), now_ms)?;
             if reach == Reach::Sign {
                 step(db, record, Event::Sign, &json!({}), now_ms)?;
             }
@@ -458,11 +417,7 @@ fn add_approval(
     }
     db.change(
         "INSERT INTO approval (request, statement, info) VALUES (?, ?, ?)",
-        params![
-            record.id.as_bytes(),
-            approval.statement.as_ref(),
-            approval.info.encode_to_vec()
-        ],
+        params![record.id.as_bytes(), approval.statement.as_ref(), approval.info.encode_to_vec()],
     )?;
     record.approvals.push(approval.statement.clone());
     record.status.approvals.push(approval.info.clone());
@@ -501,10 +456,8 @@ pub(super) fn load(db: &dyn Database, id: RequestId) -> Result<Record, StoreErro
 }
 
 fn load_row(db: &dyn Database, id: RequestId) -> Result<Row, StoreError> {
-    let row = db.row(
-        &format!("SELECT {COLUMNS} FROM request WHERE id = ?"),
-        params![id.as_bytes()],
-    )?;
+    let row =
+        db.row(&format!("SELECT {COLUMNS} FROM request WHERE id = ?"), params![id.as_bytes()])?;
     read(db, row.ok_or(StoreError::NotFound)?)
 }
 
@@ -564,10 +517,8 @@ pub(super) fn receipts(
     db: &dyn Database,
     id: RequestId,
 ) -> Result<BTreeMap<u16, Bytes>, StoreError> {
-    let rows = db.rows(
-        "SELECT node, receipt FROM receipt WHERE request = ?",
-        params![id.as_bytes()],
-    )?;
+    let rows =
+        db.rows("SELECT node, receipt FROM receipt WHERE request = ?", params![id.as_bytes()])?;
     let receipt = |mut row: sql::Row| Ok((row.take(0)?, row.take(1)?));
     rows.into_iter().map(receipt).collect()
 }

@@ -43,19 +43,12 @@ pub(super) fn on_move(
 }
 
 pub(super) fn owed(db: &dyn Database, now_ms: u64) -> Result<Vec<RequestId>, StoreError> {
-    let rows = db.rows(
-        "SELECT request FROM owed WHERE until_ms > ?",
-        params![to_sql(now_ms)?],
-    )?;
+    let rows = db.rows("SELECT request FROM owed WHERE until_ms > ?", params![to_sql(now_ms)?])?;
     rows.into_iter().map(|mut row| row.take(0)).collect()
 }
 
 fn is_owed(db: &dyn Database, id: RequestId) -> Result<bool, StoreError> {
-    exists(
-        db,
-        "SELECT 1 FROM owed WHERE request = ?",
-        params![id.as_bytes()],
-    )
+    exists(db, "SELECT 1 FROM owed WHERE request = ?", params![id.as_bytes()])
 }
 
 /// There is nothing more to ask about a request.
@@ -74,16 +67,11 @@ pub(super) fn give_back(
         return Ok(true);
     }
     ledger::undo(db, id)?;
-    let mut free: Vec<u16> = kept
-        .iter()
-        .filter(|(_, until_ms)| **until_ms == 0)
-        .map(|(node, _)| *node)
-        .collect();
+    let mut free: Vec<u16> =
+        kept.iter().filter(|(_, until_ms)| **until_ms == 0).map(|(node, _)| *node).collect();
     free.push(crate::store::bookings::EVERYBODY);
     bookings::unbook(db, id, Some(&free))?;
-    let missing = bookings::nodes(db, id)?
-        .into_iter()
-        .any(|node| !kept.contains_key(&node));
+    let missing = bookings::nodes(db, id)?.into_iter().any(|node| !kept.contains_key(&node));
     let mut record = requests::load(db, id)?;
     if !missing {
         record.status.booked_until_ms = kept.values().copied().max().unwrap_or_default();

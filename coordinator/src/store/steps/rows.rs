@@ -49,11 +49,7 @@ pub(super) fn add_policy(
          ON CONFLICT (hash) DO UPDATE SET install = excluded.install, installed_ms = excluded.installed_ms"
     };
     let detail = json!({ "version": row.version, "hash": hex::encode(&row.hash) });
-    let install = StoredPolicy {
-        document: row.document,
-        signatures: row.signatures,
-        acceptance,
-    };
+    let install = StoredPolicy { document: row.document, signatures: row.signatures, acceptance };
     db.change(
         sql,
         params![
@@ -74,10 +70,7 @@ pub(super) fn node_sets(
     now_ms: u64,
 ) -> Result<Vec<(u64, BTreeSet<u16>)>, StoreError> {
     let mut sets: Vec<(u64, BTreeSet<u16>)> = Vec::new();
-    for mut row in db.rows(
-        "SELECT from_ms, nodes FROM node_set ORDER BY from_ms",
-        params![],
-    )? {
+    for mut row in db.rows("SELECT from_ms, nodes FROM node_set ORDER BY from_ms", params![])? {
         let nodes = list(&row.take::<String>(1)?)?;
         sets.push((row.count(0)?, nodes.into_iter().collect()));
     }
@@ -100,10 +93,8 @@ fn list(text: &str) -> Result<Vec<u16>, StoreError> {
 }
 
 pub(super) fn policies(db: &dyn Database) -> Result<Vec<(PolicyRow, Bytes)>, StoreError> {
-    let rows = db.rows(
-        "SELECT version, hash, install, installed_ms FROM policy ORDER BY seq",
-        params![],
-    )?;
+    let rows =
+        db.rows("SELECT version, hash, install, installed_ms FROM policy ORDER BY seq", params![])?;
     let policy = |mut row: Row| {
         let install = StoredPolicy::decode(row.take::<Bytes>(2)?).map_err(|_| UNREADABLE)?;
         let policy = PolicyRow {
@@ -120,28 +111,17 @@ pub(super) fn policies(db: &dyn Database) -> Result<Vec<(PolicyRow, Bytes)>, Sto
 
 pub(super) fn add_order(db: &dyn Database, row: OrderRow, kind: &str) -> Result<(), StoreError> {
     let count = row.statements.len();
-    let body = v1::Order {
-        statements: row.statements,
-    }
-    .encode_to_vec();
+    let body = v1::Order { statements: row.statements }.encode_to_vec();
     db.change(
         "INSERT INTO person_order (accepted_ms, body, state) VALUES (?, ?, ?)",
         params![to_sql(row.accepted_ms)?, body, row.state.as_ref()],
     )?;
-    trail::append(
-        db,
-        kind,
-        None,
-        &json!({ "statements": count }),
-        row.accepted_ms,
-    )
+    trail::append(db, kind, None, &json!({ "statements": count }), row.accepted_ms)
 }
 
 pub(super) fn orders(db: &dyn Database) -> Result<Vec<OrderRow>, StoreError> {
-    let rows = db.rows(
-        "SELECT accepted_ms, body, state FROM person_order ORDER BY seq",
-        params![],
-    )?;
+    let rows =
+        db.rows("SELECT accepted_ms, body, state FROM person_order ORDER BY seq", params![])?;
     let order = |mut row: Row| {
         let order = v1::Order::decode(row.take::<Bytes>(1)?).map_err(|_| UNREADABLE)?;
         Ok(OrderRow {
@@ -163,15 +143,10 @@ const fn stage_word(stage: KeyStage) -> &'static str {
 }
 
 fn stage_of(word: &str) -> Result<KeyStage, StoreError> {
-    [
-        KeyStage::Running,
-        KeyStage::Certified,
-        KeyStage::Active,
-        KeyStage::Aborted,
-    ]
-    .into_iter()
-    .find(|stage| stage_word(*stage) == word)
-    .ok_or(StoreError::Damaged("a key stage is unknown"))
+    [KeyStage::Running, KeyStage::Certified, KeyStage::Active, KeyStage::Aborted]
+        .into_iter()
+        .find(|stage| stage_word(*stage) == word)
+        .ok_or(StoreError::Damaged("a key stage is unknown"))
 }
 
 pub(super) fn add_key(db: &dyn Database, row: &KeyRow) -> Result<(), StoreError> {
@@ -229,17 +204,8 @@ pub(super) fn step_key(
         }
         KeyStep::Abort | KeyStep::Resume => {}
     }
-    trail::append(
-        db,
-        kind,
-        None,
-        &json!({ "generation": hex::encode(request_id) }),
-        now_ms,
-    )?;
-    let row = db.row(
-        &format!("{GENERATIONS} WHERE request_id = ?"),
-        params![request_id],
-    )?;
+    trail::append(db, kind, None, &json!({ "generation": hex::encode(request_id) }), now_ms)?;
+    let row = db.row(&format!("{GENERATIONS} WHERE request_id = ?"), params![request_id])?;
     key(db, row.ok_or(StoreError::NotFound)?)
 }
 
@@ -269,10 +235,7 @@ fn key(db: &dyn Database, mut row: Row) -> Result<KeyRow, StoreError> {
 }
 
 fn parts(db: &dyn Database, request_id: &[u8; 32]) -> Result<BTreeMap<u16, Bytes>, StoreError> {
-    let rows = db.rows(
-        "SELECT node, part FROM part WHERE request_id = ?",
-        params![request_id],
-    )?;
+    let rows = db.rows("SELECT node, part FROM part WHERE request_id = ?", params![request_id])?;
     let part = |mut row: Row| Ok((row.take(0)?, row.take(1)?));
     rows.into_iter().map(part).collect()
 }
@@ -297,10 +260,8 @@ pub(super) fn count_failure(
 }
 
 pub(super) fn failed_sets(db: &dyn Database) -> Result<Vec<FailedSet>, StoreError> {
-    let rows = db.rows(
-        "SELECT signers, failures, at_ms FROM failed_set ORDER BY signers",
-        params![],
-    )?;
+    let rows =
+        db.rows("SELECT signers, failures, at_ms FROM failed_set ORDER BY signers", params![])?;
     let set = |mut row: Row| {
         let signers: String = row.take(0)?;
         let signers = signers.split(',').map(str::parse).collect::<Result<_, _>>();

@@ -41,10 +41,7 @@ fn insist_on_indexes(db: &dyn Database) -> Result<(), StoreError> {
 
 /// Before every request of a moment: they are numbered from 1.
 const fn start_of(created_ms: u64) -> Place {
-    Place {
-        created_ms,
-        number: 0,
-    }
+    Place { created_ms, number: 0 }
 }
 
 pub(super) fn search(
@@ -85,11 +82,7 @@ pub(super) fn search(
             payments.push(groups.describe(&listed)?);
         }
     }
-    Ok(Found {
-        payments,
-        next,
-        partial,
-    })
+    Ok(Found { payments, next, partial })
 }
 
 /// Returns the request to list for one that matches a search: itself, its primary version, or none.
@@ -113,9 +106,7 @@ fn listed_as(
     }
     let period = search.from_ms.unwrap_or(0)..search.until_ms.unwrap_or(u64::MAX);
     if search.text.is_none()
-        || search
-            .state
-            .is_some_and(|state| state != primary.payment.state)
+        || search.state.is_some_and(|state| state != primary.payment.state)
         || !period.contains(&primary.place.created_ms)
     {
         return Ok(None);
@@ -138,14 +129,8 @@ fn matches_at(
     ways: &[Vec<Condition>],
     place: Place,
 ) -> Result<bool, StoreError> {
-    let before = Place {
-        number: place.number.saturating_add(1),
-        ..place
-    };
-    let span = Span {
-        from: place,
-        before,
-    };
+    let before = Place { number: place.number.saturating_add(1), ..place };
+    let span = Span { from: place, before };
     for way in ways {
         if let Some(leader) = way.iter().find(|condition| condition.is_ordered)
             && !leader.places(db, way, span, 1)?.is_empty()

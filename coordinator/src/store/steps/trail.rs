@@ -25,10 +25,7 @@ pub(super) fn append(
     detail: &serde_json::Value,
     now_ms: u64,
 ) -> Result<(), StoreError> {
-    let last = db.row(
-        "SELECT seq, hash FROM event ORDER BY seq DESC LIMIT 1",
-        params![],
-    )?;
+    let last = db.row("SELECT seq, hash FROM event ORDER BY seq DESC LIMIT 1", params![])?;
     let (last_seq, last_hash): (i64, [u8; 32]) = match last {
         Some(mut row) => (row.take(0)?, row.take(1)?),
         None => cut_at(db)?,
@@ -118,10 +115,7 @@ pub(super) fn cut(db: &dyn Database, last: &EventRow, now_ms: u64) -> Result<(),
     }
     db.change("DELETE FROM event WHERE seq <= ?", params![seq])?;
     db.run("DELETE FROM trail_cut")?;
-    db.change(
-        "INSERT INTO trail_cut (seq, hash) VALUES (?, ?)",
-        params![seq, last.hash],
-    )?;
+    db.change("INSERT INTO trail_cut (seq, hash) VALUES (?, ?)", params![seq, last.hash])?;
     let detail = serde_json::json!({ "until": last.seq, "hash": hex::encode(last.hash) });
     append(db, "trail-archive", None, &detail, now_ms)
 }

@@ -53,10 +53,7 @@ impl WriteMonitor {
         for _ in 0..steps {
             self.writes.failed();
         }
-        *self.state() = WriterState {
-            progress_at: None,
-            failed_at: Some(Instant::now()),
-        };
+        *self.state() = WriterState { progress_at: None, failed_at: Some(Instant::now()) };
     }
 
     /// Records that a probe was committed.

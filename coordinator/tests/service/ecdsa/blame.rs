@@ -30,9 +30,7 @@ fn say(evidence: Vec<u8>) -> NodeFrame {
     NodeFrame {
         version: 1,
         call_id: 0,
-        body: Some(Answer::Evidence(v1::Evidence {
-            evidence: evidence.into(),
-        })),
+        body: Some(Answer::Evidence(v1::Evidence { evidence: evidence.into() })),
     }
 }
 
@@ -60,12 +58,7 @@ async fn a35_whoever_spoils_a_signature_is_convicted_and_asked_no_more() {
     let nodes = connect(&cluster, &running, &peers, scripts).await;
     for number in 1..=6 {
         let status = pay(&cluster, &running, number).await;
-        assert_eq!(
-            status.state(),
-            RequestState::Released,
-            "{:?}",
-            status.failure
-        );
+        assert_eq!(status.state(), RequestState::Released, "{:?}", status.failure);
         assert_eq!(status.signers, [2, 3]);
     }
     assert_eq!(opened(&nodes)[0], 1, "one lie is enough");
@@ -79,10 +72,7 @@ async fn a35_whoever_spoils_a_signature_is_convicted_and_asked_no_more() {
     running.stop().await;
     let files = cluster.evidence_files();
     let (name, bytes) = files.first_key_value().expect("a file");
-    assert!(
-        name.starts_with("node-1-") && name.ends_with(".evidence"),
-        "{name}"
-    );
+    assert!(name.starts_with("node-1-") && name.ends_with(".evidence"), "{name}");
     assert_eq!((files.len(), bytes), (1, &proof));
     let rows = cluster.store().evidence().await.expect("reads");
     assert_eq!(rows.len(), 1);
@@ -110,10 +100,7 @@ async fn a_convict_is_asked_where_nobody_else_is_left() {
     drop(nodes.pop());
     wait_connected(&cluster, &running, 2).await;
     let status = pay(&cluster, &running, 1).await;
-    assert_eq!(
-        (status.state(), &status.signers[..]),
-        (RequestState::Released, &[1, 2][..])
-    );
+    assert_eq!((status.state(), &status.signers[..]), (RequestState::Released, &[1, 2][..]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -142,24 +129,14 @@ async fn evidence_from_a_node_is_judged_kept_once_and_shown_to_the_others() {
         nodes[0].say.send(say(vec![number; 8])).await.expect("open");
     }
     // Evidence is judged side by side. That takes less long than storing what the node says after it.
-    let alarm = v1::PairAlarm {
-        peer: 2,
-        ..Default::default()
-    };
-    let alarm = NodeFrame {
-        version: 1,
-        call_id: 0,
-        body: Some(Answer::PairAlarm(alarm)),
-    };
+    let alarm = v1::PairAlarm { peer: 2, ..Default::default() };
+    let alarm = NodeFrame { version: 1, call_id: 0, body: Some(Answer::PairAlarm(alarm)) };
     nodes[0].say.send(alarm).await.expect("open");
     wait_alarm(&cluster).await;
     let late = two_faced(committee, 3, 1);
     nodes[0].say.send(say(late)).await.expect("open");
     tokio::time::sleep(Duration::from_millis(300)).await;
-    assert!(
-        shown(&nodes[2]).is_empty(),
-        "nothing comes back to who brought it"
-    );
+    assert!(shown(&nodes[2]).is_empty(), "nothing comes back to who brought it");
     drop(nodes);
     running.stop().await;
     let rows = cluster.store().evidence().await.expect("reads");
@@ -169,10 +146,8 @@ async fn evidence_from_a_node_is_judged_kept_once_and_shown_to_the_others() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sets_that_failed_stay_stopped_over_a_restart_until_an_operator_forgives_them() {
-    let forgiving = QUICK.replace(
-        "[signing]\n",
-        "[signing]\nforgive_failures_before = \"2999-01-01T00:00:00Z\"\n",
-    );
+    let forgiving = QUICK
+        .replace("[signing]\n", "[signing]\nforgive_failures_before = \"2999-01-01T00:00:00Z\"\n");
     for (options, stopped) in [(QUICK, true), (forgiving.as_str(), false)] {
         let (cluster, running) = start_with(options, Cluster::ecdsa);
         cluster.install_policy(&running).await;

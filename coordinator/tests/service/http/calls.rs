@@ -67,43 +67,31 @@ async fn pay(served: &Served) {
     let signature = hex::decode(text(&paid["signatures"][0])).expect("hex");
     let signature = Signature::from_slice(&signature).expect("64 bytes");
     let key = VerifyingKey::from_bytes(&served.cluster.wallet_key()).expect("a key");
-    key.verify_strict(&intent.raw_tx, &signature)
-        .expect("verifies");
+    key.verify_strict(&intent.raw_tx, &signature).expect("verifies");
     let wallet = served.get(MACHINE, "/v1/wallets/h%6Ft").await.ok();
     assert_eq!(wallet["key"]["public_key"], hex::encode(key));
 
     let again = served.post(MACHINE, "/v1/requests", &body).await.ok();
     assert_eq!(again["signed_tx"], paid["signed_tx"]);
-    let query = v1::RequestQuery {
-        request_id: intent.digest().to_vec().into(),
-    };
+    let query = v1::RequestQuery { request_id: intent.digest().to_vec().into() };
     let mut grpc = served.cluster.client(&served.running).await;
     let same = grpc.get_request(query).await.expect("known").into_inner();
     assert_eq!(paid["signed_tx"], hex::encode(same.signed_tx));
 
     let other = submission(&served.cluster.intent(1, 2_000));
     let conflict = served.post(MACHINE, "/v1/requests", &other).await;
-    assert_eq!(
-        conflict.refused(409, "intent.idempotency_key")["request"],
-        paid["id"]
-    );
+    assert_eq!(conflict.refused(409, "intent.idempotency_key")["request"], paid["id"]);
 
     // A good token alone moves no money.
     let mut unsigned = submission(&served.cluster.intent(9, 1_000));
     unsigned["signature"] = body["signature"].clone();
-    served
-        .post(MACHINE, "/v1/requests", &unsigned)
-        .await
-        .refused(403, "");
+    served.post(MACHINE, "/v1/requests", &unsigned).await.refused(403, "");
 }
 
 async fn approve_and_cancel(served: &Served, policy: &PolicyHash) {
     let intent = served.cluster.intent(2, 5_000_000);
     let at = path(&intent);
-    let waits = served
-        .post(MACHINE, "/v1/requests", &submission(&intent))
-        .await
-        .ok();
+    let waits = served.post(MACHINE, "/v1/requests", &submission(&intent)).await.ok();
     assert_eq!(waits["needs"]["groups"][0]["candidates"], json!(["alice"]));
     let unchanged = served.get(MACHINE, &format!("{at}?wait_ms=1")).await.ok();
     assert_eq!(unchanged["state"], "announced");
@@ -112,9 +100,7 @@ async fn approve_and_cancel(served: &Served, policy: &PolicyHash) {
     let target = format!("{at}?wait_ms=25000");
     for_end.write(&call(MACHINE, "GET", &target, "", b"")).await;
     let target = format!("{target}&revision={}", text(&unchanged["revision"]));
-    for_change
-        .write(&call(MACHINE, "GET", &target, "", b""))
-        .await;
+    for_change.write(&call(MACHINE, "GET", &target, "", b"")).await;
 
     let lines: Vec<String> = serde_json::from_value(waits["lines"].clone()).expect("lines");
     let over = |lines| json!({ "statement": hex::encode(vote("alice", &intent, policy, Decision::Approve, lines)) });
@@ -124,33 +110,19 @@ async fn approve_and_cancel(served: &Served, policy: &PolicyHash) {
     served.post("alice", &target, &over(&lines)).await.ok();
     let changed = for_change.read().await.expect("an answer").ok();
     assert_ne!(changed["revision"], unchanged["revision"]);
-    assert_eq!(
-        for_end.read().await.expect("an answer").ok()["state"],
-        "released"
-    );
+    assert_eq!(for_end.read().await.expect("an answer").ok()["state"], "released");
 
     let intent = served.cluster.intent(3, 6_000_000);
-    served
-        .post(MACHINE, "/v1/requests", &submission(&intent))
-        .await
-        .ok();
+    served.post(MACHINE, "/v1/requests", &submission(&intent)).await.ok();
     let body = json!({ "statement": hex::encode(cancellation(MACHINE, intent.digest())) });
-    let cancelled = served
-        .post(MACHINE, &format!("{}/cancel", path(&intent)), &body)
-        .await;
+    let cancelled = served.post(MACHINE, &format!("{}/cancel", path(&intent)), &body).await;
     assert_eq!(cancelled.ok()["state"], "cancelled");
 }
 
 async fn list(served: &Served) {
     let names = |target| all(served, target, "idempotency_key");
-    assert_eq!(
-        names("/v1/requests?limit=1").await,
-        ["pay-3", "pay-2", "pay-1"]
-    );
-    assert_eq!(
-        names("/v1/requests?state=cancelled&wallet=hot").await,
-        ["pay-3"]
-    );
+    assert_eq!(names("/v1/requests?limit=1").await, ["pay-3", "pay-2", "pay-1"]);
+    assert_eq!(names("/v1/requests?state=cancelled&wallet=hot").await, ["pay-3"]);
     assert_eq!(
         names("/v1/payments?limit=1&asset=native&min_amount=1001").await,
         ["pay-3", "pay-2"]
@@ -170,9 +142,7 @@ async fn list(served: &Served) {
 }
 
 async fn operate(served: &Served) {
-    let drained = served
-        .post(OPERATOR, "/v1/nodes/3/drain", &json!({ "drained": true }))
-        .await;
+    let drained = served.post(OPERATOR, "/v1/nodes/3/drain", &json!({ "drained": true })).await;
     assert_eq!(drained.ok()["drained"], true);
 
     let active = served.get(MACHINE, "/v1/policies/active").await.ok();
@@ -180,10 +150,8 @@ async fn operate(served: &Served) {
     let document = text(&active["document"]).replace("version = 1", &version);
     // So that one signature leaves an order about keys waiting.
     let loosen = "loosen = { quorum = [";
-    let document = document.replace(
-        loosen,
-        &format!("{loosen}{{ group = \"treasury\", min = 1 }}, "),
-    );
+    let document =
+        document.replace(loosen, &format!("{loosen}{{ group = \"treasury\", min = 1 }}, "));
     let consent = sign(&Statement::Policy(PolicyConsent {
         common: common(OPERATOR),
         policy_id: "main".into(),
@@ -191,29 +159,16 @@ async fn operate(served: &Served) {
         policy: *PolicyHash::of(document.as_bytes()).as_bytes(),
     }));
     let body = json!({ "document": document, "signatures": [hex::encode(consent)] });
-    served
-        .post(MACHINE, "/v1/policies", &body)
-        .await
-        .refused(403, "");
-    served
-        .post(OPERATOR, "/v1/policies/explain", &body)
-        .await
-        .ok();
+    served.post(MACHINE, "/v1/policies", &body).await.refused(403, "");
+    served.post(OPERATOR, "/v1/policies/explain", &body).await.ok();
     served.get(MACHINE, "/v1/policies/2").await.refused(404, "");
     served.post(OPERATOR, "/v1/policies", &body).await.ok();
-    assert_eq!(
-        served.get(MACHINE, "/v1/policies/2").await.ok()["document"],
-        document
-    );
+    assert_eq!(served.get(MACHINE, "/v1/policies/2").await.ok()["document"], document);
 }
 
 async fn retire(served: &Served) {
-    let mut grpc = OperatorClient::new(
-        served
-            .cluster
-            .channel(Role::Operator, &served.running)
-            .await,
-    );
+    let mut grpc =
+        OperatorClient::new(served.cluster.channel(Role::Operator, &served.running).await);
     let keys = grpc.list_keys(v1::ListKeysQuery {}).await.expect("keys");
     let info = keys.into_inner().keys.remove(0);
     let sharing = info.sharing.expect("active");
@@ -225,69 +180,28 @@ async fn retire(served: &Served) {
         attempt: sharing.attempt,
         sharing: sharing.id[..].try_into().expect("32 bytes"),
     };
-    for (number, target) in [
-        (1, "/v1/orders"),
-        (2, "/v1/orders"),
-        (3, "/v1/orders/explain"),
-    ] {
-        let matter = Retirement {
-            request: [number; 32],
-            key: key.clone(),
-            reason: "old".into(),
-        };
-        let statement = sign(&Statement::Retire(Retire {
-            common: common(OPERATOR),
-            matter,
-        }));
+    for (number, target) in [(1, "/v1/orders"), (2, "/v1/orders"), (3, "/v1/orders/explain")] {
+        let matter = Retirement { request: [number; 32], key: key.clone(), reason: "old".into() };
+        let statement = sign(&Statement::Retire(Retire { common: common(OPERATOR), matter }));
         let body = json!({ "statements": [hex::encode(statement)] });
-        assert_eq!(
-            served.post(OPERATOR, target, &body).await.ok()["state"],
-            "waiting"
-        );
+        assert_eq!(served.post(OPERATOR, target, &body).await.ok()["state"], "waiting");
     }
     let at = format!("/v1/orders/{}", hex::encode([1; 32]));
     let mut poll = served.connect().await;
-    poll.write(&call(
-        OPERATOR,
-        "GET",
-        &format!("{at}?wait_ms=25000"),
-        "",
-        b"",
-    ))
-    .await;
-    served
-        .post(OPERATOR, &format!("{at}/cancel"), &json!({}))
-        .await
-        .ok();
-    assert_eq!(
-        poll.read().await.expect("an answer").ok()["state"],
-        "cancelled"
-    );
-    assert_eq!(
-        all(served, "/v1/orders?limit=1", "state").await,
-        ["waiting", "cancelled"]
-    );
+    poll.write(&call(OPERATOR, "GET", &format!("{at}?wait_ms=25000"), "", b"")).await;
+    served.post(OPERATOR, &format!("{at}/cancel"), &json!({})).await.ok();
+    assert_eq!(poll.read().await.expect("an answer").ok()["state"], "cancelled");
+    assert_eq!(all(served, "/v1/orders?limit=1", "state").await, ["waiting", "cancelled"]);
 }
 
 async fn order(served: &Served) {
     let of = |statement| json!({ "statements": [hex::encode(statement)] });
-    let unfreeze = of(sign(&Statement::Unfreeze(Unfreeze {
-        common: common(OPERATOR),
-    })));
-    served
-        .post(MACHINE, "/v1/unfreeze", &unfreeze)
-        .await
-        .refused(409, "");
+    let unfreeze = of(sign(&Statement::Unfreeze(Unfreeze { common: common(OPERATOR) })));
+    served.post(MACHINE, "/v1/unfreeze", &unfreeze).await.refused(409, "");
     let body = of(freeze(OPERATOR));
+    assert_eq!(served.post(MACHINE, "/v1/freeze", &body).await.ok()["frozen"], true);
     assert_eq!(
-        served.post(MACHINE, "/v1/freeze", &body).await.ok()["frozen"],
-        true
-    );
-    assert_eq!(
-        served
-            .post(MACHINE, "/v1/freeze", &body)
-            .await
-            .refused(409, "")["code"],
+        served.post(MACHINE, "/v1/freeze", &body).await.refused(409, "")["code"],
         "replayed"
     );
 
@@ -297,14 +211,8 @@ async fn order(served: &Served) {
         suspended: "key".into(),
     })));
     served.post(MACHINE, "/v1/suspend", &suspend).await.ok();
-    served
-        .get(MACHINE, "/v1/cluster")
-        .await
-        .refused(401, "Authorization");
-    assert_eq!(
-        served.get("alice", "/v1/cluster").await.ok()["suspended"][0]["person"],
-        MACHINE
-    );
+    served.get(MACHINE, "/v1/cluster").await.refused(401, "Authorization");
+    assert_eq!(served.get("alice", "/v1/cluster").await.ok()["suspended"][0]["person"], MACHINE);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -312,17 +220,8 @@ async fn long_polls_are_bounded_and_answered_at_shutdown() {
     let served = serve("tls = \"none\"\n[limits]\nwatchers = 1");
     served.cluster.install_policy(&served.running).await;
     let intent = served.cluster.intent(1, 5_000_000);
-    served
-        .post(MACHINE, "/v1/requests", &submission(&intent))
-        .await
-        .ok();
-    let poll = call(
-        MACHINE,
-        "GET",
-        &format!("{}?wait_ms=25000", path(&intent)),
-        "",
-        b"",
-    );
+    served.post(MACHINE, "/v1/requests", &submission(&intent)).await.ok();
+    let poll = call(MACHINE, "GET", &format!("{}?wait_ms=25000", path(&intent)), "", b"");
     let (mut one, mut other) = (served.connect().await, served.connect().await);
     one.write(&poll).await;
     other.write(&poll).await;
@@ -332,10 +231,7 @@ async fn long_polls_are_bounded_and_answered_at_shutdown() {
     };
     refused.expect("an answer").refused(429, "");
     served.running.stop().await;
-    assert_eq!(
-        waiting.read().await.expect("an answer").ok()["state"],
-        "announced"
-    );
+    assert_eq!(waiting.read().await.expect("an answer").ok()["state"], "announced");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -358,9 +254,7 @@ async fn calls_are_counted_for_each_key() {
 async fn the_description_is_the_one_in_the_docs_and_says_who_is_admitted() {
     let served = serve("tls = \"none\"");
     served.cluster.install_policy(&served.running).await;
-    let answer = served
-        .send(&anonymous("GET", "/v1/openapi.json", "", b""))
-        .await;
+    let answer = served.send(&anonymous("GET", "/v1/openapi.json", "", b"")).await;
     let document = answer.ok();
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/openapi.json");
     if std::env::var_os("QUORATE_GENERATE").is_some() {
@@ -371,11 +265,7 @@ async fn the_description_is_the_one_in_the_docs_and_says_who_is_admitted() {
         "run this test with QUORATE_GENERATE=1"
     );
     let required = document["components"]["schemas"]["Intent"]["required"].as_array();
-    assert!(
-        required
-            .expect("a list")
-            .contains(&json!("idempotency_key"))
-    );
+    assert!(required.expect("a list").contains(&json!("idempotency_key")));
 
     for (path, methods) in document["paths"].as_object().expect("paths") {
         for (method, operation) in methods.as_object().expect("methods") {

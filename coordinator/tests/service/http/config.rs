@@ -16,23 +16,15 @@ fn read(table: &str) -> Result<Http, String> {
         &format!("{FULL_EXAMPLE}[http]\n{}", table.replace("; ", "\n")),
         Path::new(""),
     );
-    config
-        .and_then(|config| config.http)
-        .ok_or_else(|| format!("{problems:?}"))
+    config.and_then(|config| config.http).ok_or_else(|| format!("{problems:?}"))
 }
 
 #[test]
 fn the_example_shows_the_defaults() {
     let (_, shown) = FULL_EXAMPLE.split_once("#[http]").expect("the table");
-    let shown: Vec<_> = shown
-        .lines()
-        .filter_map(|line| line.split('#').nth(1))
-        .collect();
+    let shown: Vec<_> = shown.lines().filter_map(|line| line.split('#').nth(1)).collect();
     let least = "listen = '0.0.0.0:8443'; tls = 'files'; origin = 'https://Pay.example.com:8443/'; cert = 'http.pem'; key = 'http.key'";
-    assert_eq!(
-        read(&shown.join("\n")).expect("good"),
-        read(least).expect("good")
-    );
+    assert_eq!(read(&shown.join("\n")).expect("good"), read(least).expect("good"));
     let local = read("listen = '[::1]:8080'; tls = 'none'").expect("good");
     assert_eq!(local.origin.as_str(), "http://localhost:8080");
 }
@@ -42,21 +34,12 @@ fn what_would_be_unprotected_or_do_nothing_is_refused() {
     for (table, said) in [
         ("", "http.tls is missing"),
         ("listen = '0.0.0.0:80'; tls = 'none'", "loopback"),
-        (
-            "tls = 'none'; origin = 'http://pay.test'",
-            "http.origin must",
-        ),
-        (
-            "tls = 'proxy'; origin = 'http://localhost'",
-            "http.origin must",
-        ),
+        ("tls = 'none'; origin = 'http://pay.test'", "http.origin must"),
+        ("tls = 'proxy'; origin = 'http://localhost'", "http.origin must"),
         ("origin = 'https://pay.test/path'", "http.origin must"),
         ("origin = 'https://me@pay.test'", "http.origin must"),
         ("tls = 'proxy'", "http.proxies must"),
-        (
-            "tls = 'proxy'; client_certificates = true",
-            "client_certificates needs",
-        ),
+        ("tls = 'proxy'; client_certificates = true", "client_certificates needs"),
         ("tls = 'files'", "http.key is missing"),
         ("cors_origins = ['*']", "is not an origin"),
         ("operators = 'erin'", "a list of strings"),
@@ -79,8 +62,5 @@ fn another_key_or_host_or_time_is_found_before_the_start() {
     assert!(check_certificate(&files, "localhost", now()).is_err());
     cluster.files(Role::Client);
     let error = Config::load(&cluster.folder().join("coordinator.toml")).expect_err("no pair");
-    assert!(
-        error.to_string().contains("http: own key does not belong"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("http: own key does not belong"), "{error}");
 }

@@ -44,10 +44,8 @@ async fn office(options: &str) -> Served {
         ("laptop", key("heidi")),
         ("spare", key("spare")),
     ] {
-        policy += &format!(
-            "[[person.credential]]\nid = \"{id}\"\n{}\n",
-            key.toml_pairs().join("\n")
-        );
+        policy +=
+            &format!("[[person.credential]]\nid = \"{id}\"\n{}\n", key.toml_pairs().join("\n"));
     }
     served.cluster.install(&served.running, policy, 1).await;
     served
@@ -57,10 +55,8 @@ async fn office(options: &str) -> Served {
 async fn sign_in(served: &Served, device: &SoftwareAuthenticator) -> Vec<u8> {
     let headers = format!("{JSON}Origin: {ORIGIN}\r\n");
     let mut connection = served.connect().await;
-    let mut proof = connection
-        .ask(&anonymous("POST", "/console/challenges", &headers, b"{}"))
-        .await
-        .ok();
+    let mut proof =
+        connection.ask(&anonymous("POST", "/console/challenges", &headers, b"{}")).await.ok();
     let ticket = proof["ticket"].as_str().expect("a ticket");
     let challenge = Sha256::digest(format!("quorate/console/v1/sign-in\n{ticket}"));
     let answer = device.assert(&challenge.into(), 0).expect("answers");
@@ -69,23 +65,11 @@ async fn sign_in(served: &Served, device: &SoftwareAuthenticator) -> Vec<u8> {
         "client_data_json": hex::encode(answer.client_data_json()), "signature": hex::encode(answer.signature()),
     });
     let begun = connection
-        .ask(&anonymous(
-            "POST",
-            "/console/sessions",
-            &headers,
-            proof.to_string().as_bytes(),
-        ))
+        .ask(&anonymous("POST", "/console/sessions", &headers, proof.to_string().as_bytes()))
         .await;
-    let cookie = begun
-        .header("set-cookie")
-        .and_then(|line| line.split(';').next())
-        .expect("a session");
-    anonymous(
-        "GET",
-        "/console/freeze",
-        &format!("Cookie: {cookie}\r\n"),
-        b"",
-    )
+    let cookie =
+        begun.header("set-cookie").and_then(|line| line.split(';').next()).expect("a session");
+    anonymous("GET", "/console/freeze", &format!("Cookie: {cookie}\r\n"), b"")
 }
 
 async fn used(served: &Served, ask: &[u8]) -> Connection {
@@ -110,10 +94,7 @@ async fn whoever_has_the_most_connections_loses_one() {
     let (page, visit) = (sign_in(&served, &phone()).await, from("192.0.2.1"));
     let (mut person, mut visitor) = (used(&served, &page).await, used(&served, &visit).await);
     let mut crowd = Vec::new();
-    for ask in [
-        anonymous("GET", "/", "", b""),
-        call(MACHINE, "GET", "/v1/cluster", "", b""),
-    ] {
+    for ask in [anonymous("GET", "/", "", b""), call(MACHINE, "GET", "/v1/cluster", "", b"")] {
         for _ in 0..16 {
             crowd.push(used(&served, &ask).await);
         }
@@ -176,13 +157,8 @@ async fn large_bodies_under_way_are_bounded_for_each_key() {
     let served = office("[limits]\ncall_timeout = '10m'").await;
     let body = vec![b' '; 2 << 20];
     let head = |name| {
-        let mut bytes = call(
-            name,
-            "POST",
-            "/v1/freeze",
-            &format!("{JSON}Expect: 100-continue\r\n"),
-            &body,
-        );
+        let mut bytes =
+            call(name, "POST", "/v1/freeze", &format!("{JSON}Expect: 100-continue\r\n"), &body);
         bytes.truncate(bytes.len() - body.len());
         bytes
     };
@@ -192,10 +168,7 @@ async fn large_bodies_under_way_are_bounded_for_each_key() {
     }
     served.send(&large).await.refused(429, "");
     assert_eq!(served.send(&head("alice")).await.status, 100);
-    served
-        .post(MACHINE, "/v1/freeze", &json!({}))
-        .await
-        .refused(400, "statements");
+    served.post(MACHINE, "/v1/freeze", &json!({})).await.refused(400, "statements");
     open[0].ask(&body).await.refused(400, "body");
     assert_eq!(served.send(&large).await.status, 100);
 }
@@ -203,10 +176,7 @@ async fn large_bodies_under_way_are_bounded_for_each_key() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn neither_a_neighbour_nor_a_stolen_key_or_session_uses_up_a_persons_calls() {
     let served = office("[limits]\nrequests_per_second = 1\nburst = 3").await;
-    let (stolen, own) = (
-        sign_in(&served, &phone()).await,
-        sign_in(&served, &phone()).await,
-    );
+    let (stolen, own) = (sign_in(&served, &phone()).await, sign_in(&served, &phone()).await);
     let mut proxy = served.connect().await;
     let foreign = |what| {
         anonymous(
@@ -217,33 +187,15 @@ async fn neither_a_neighbour_nor_a_stolen_key_or_session_uses_up_a_persons_calls
         )
     };
     for _ in 0..300 {
-        proxy
-            .ask(&foreign("image"))
-            .await
-            .refused(403, "Sec-Fetch-Site");
+        proxy.ask(&foreign("image")).await.refused(403, "Sec-Fetch-Site");
     }
     assert_eq!(proxy.ask(&foreign("document")).await.status, 303, "a link");
 
     exhaust(&mut proxy, &call("heidi", "GET", "/v1/cluster", "", b"")).await;
-    let cluster = Call {
-        cluster_id: "c-test",
-        method: "GET",
-        target: "/v1/cluster",
-    };
-    let token = Token::sign(
-        "heidi",
-        now_ms() + 100_000,
-        &cluster,
-        b"",
-        &person_key("spare"),
-    );
+    let cluster = Call { cluster_id: "c-test", method: "GET", target: "/v1/cluster" };
+    let token = Token::sign("heidi", now_ms() + 100_000, &cluster, b"", &person_key("spare"));
     proxy
-        .ask(&anonymous(
-            "GET",
-            cluster.target,
-            &format!("Authorization: Quorate {token}\r\n"),
-            b"",
-        ))
+        .ask(&anonymous("GET", cluster.target, &format!("Authorization: Quorate {token}\r\n"), b""))
         .await
         .ok();
 
@@ -265,10 +217,7 @@ async fn a_caller_that_hangs_up_frees_no_reader_before_its_query_has_ended() {
     let slow: Judge = Arc::new(move |_| {
         entered.send(()).expect("heard");
         held.wait();
-        Judgement {
-            decision: Decision::Deny(Vec::new()),
-            token: None,
-        }
+        Judgement { decision: Decision::Deny(Vec::new()), token: None }
     });
     for _ in 0..READERS {
         tokio::select! {

@@ -46,9 +46,7 @@ async fn handshake(
         }
     };
     let tcp = TcpStream::connect(served.address).await?;
-    TlsConnector::from(Arc::new(config))
-        .connect(name.try_into().expect("a name"), tcp)
-        .await
+    TlsConnector::from(Arc::new(config)).connect(name.try_into().expect("a name"), tcp).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,11 +57,7 @@ async fn certificates_admit_by_role_until_they_are_revoked_and_the_own_one_is_re
     let cluster = &served.cluster;
     cluster.install_policy(&served.running).await;
     let connect = async |role| {
-        Connection::over(
-            handshake(&served, "coordinator.test", role)
-                .await
-                .expect("connects"),
-        )
+        Connection::over(handshake(&served, "coordinator.test", role).await.expect("connects"))
     };
     let [wallets, audit] =
         ["/v1/wallets", "/v1/audit"].map(|target| anonymous("GET", target, "", b""));
@@ -74,16 +68,10 @@ async fn certificates_admit_by_role_until_they_are_revoked_and_the_own_one_is_re
         (Some(Role::Operator), [200, 200]),
     ] {
         let mut connection = connect(role).await;
-        let found = [
-            connection.ask(&wallets).await.status,
-            connection.ask(&audit).await.status,
-        ];
+        let found = [connection.ask(&wallets).await.status, connection.ask(&audit).await.status];
         assert_eq!(found, due, "{role:?}");
     }
-    let answer = connect(None)
-        .await
-        .ask(&call(MACHINE, "GET", "/v1/wallets", "", b""))
-        .await;
+    let answer = connect(None).await.ask(&call(MACHINE, "GET", "/v1/wallets", "", b"")).await;
     assert!(answer.status == 200 && answer.header("strict-transport-security").is_some());
 
     let mut open = connect(Some(Role::Client)).await;
@@ -91,9 +79,7 @@ async fn certificates_admit_by_role_until_they_are_revoked_and_the_own_one_is_re
     open.ask(&from_a_page).await.refused(401, "Authorization");
     let files = cluster.files(Role::Client);
     let serial = read_leaf(&files.cert, &cluster_id()).expect("reads").serial;
-    let list = cluster
-        .authority
-        .crl(&[serial], 2, Validity::days(now_ms() / 1_000, 30));
+    let list = cluster.authority.crl(&[serial], 2, Validity::days(now_ms() / 1_000, 30));
     std::fs::write(files.crl, list.expect("a list")).expect("writes");
     issue(
         &cluster.authority,
@@ -109,9 +95,7 @@ async fn certificates_admit_by_role_until_they_are_revoked_and_the_own_one_is_re
             sleep(PAUSE).await;
         }
     };
-    timeout(AT_LAST, followed)
-        .await
-        .expect("the new files are in use");
+    timeout(AT_LAST, followed).await.expect("the new files are in use");
     open.ask(&wallets).await.refused(401, "certificate");
     let mut fresh = connect(Some(Role::Client)).await;
     drop(fresh.0.write_all(&wallets).await);
@@ -167,19 +151,14 @@ async fn slow_clients_lose_their_connections() {
             sleep(PAUSE).await;
         }
     };
-    timeout(AT_LAST, async { tokio::join!(head, body, reader) })
-        .await
-        .expect("all are closed");
+    timeout(AT_LAST, async { tokio::join!(head, body, reader) }).await.expect("all are closed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_strangers_keep_nobody_out() {
     let served = serve("tls = \"none\"\nconnections = 4\nclient_timeout = \"10m\"");
     served.cluster.install_policy(&served.running).await;
-    let (mut known, ask) = (
-        served.connect().await,
-        call(MACHINE, "GET", "/v1/cluster", "", b""),
-    );
+    let (mut known, ask) = (served.connect().await, call(MACHINE, "GET", "/v1/cluster", "", b""));
     known.ask(&ask).await.ok();
     let mut strangers = Vec::new();
     for _ in 0..8 {
@@ -188,11 +167,6 @@ async fn idle_strangers_keep_nobody_out() {
     served.send(&ask).await.ok();
     known.ask(&ask).await.ok();
     for stranger in &mut strangers[..6] {
-        assert!(
-            timeout(AT_LAST, stranger.read())
-                .await
-                .expect("closed")
-                .is_none()
-        );
+        assert!(timeout(AT_LAST, stranger.read()).await.expect("closed").is_none());
     }
 }

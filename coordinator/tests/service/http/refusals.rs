@@ -22,19 +22,12 @@ async fn bad_input_is_refused_with_the_name_of_its_field() {
 async fn tokens(served: &Served) {
     let (good, soon) = (["c-test", MACHINE, "GET", SUBMIT], now_ms() + 100_000);
     let valid = token(good, soon, b"");
-    served
-        .send(&anonymous("GET", SUBMIT, &valid, b""))
-        .await
-        .ok();
+    served.send(&anonymous("GET", SUBMIT, &valid, b"")).await.ok();
     for header in [
         token(["c-other", MACHINE, "GET", SUBMIT], soon, b""),
         token(["c-test", "mallory", "GET", SUBMIT], soon, b""),
         token(["c-test", MACHINE, "POST", SUBMIT], soon, b""),
-        token(
-            ["c-test", MACHINE, "GET", "/v1/requests?limit=1"],
-            soon,
-            b"",
-        ),
+        token(["c-test", MACHINE, "GET", "/v1/requests?limit=1"], soon, b""),
         token(good, soon, b"{}"),
         token(good, now_ms() - 5_000, b""),
         token(good, soon + 600_000, b""),
@@ -68,20 +61,11 @@ async fn members(served: &Served) {
     ] {
         let mut body = good.clone();
         body["intent"][member] = value;
-        served
-            .post(MACHINE, SUBMIT, &body)
-            .await
-            .refused(400, &format!("intent.{member}"));
+        served.post(MACHINE, SUBMIT, &body).await.refused(400, &format!("intent.{member}"));
     }
     let mut body = good;
-    body["intent"]
-        .as_object_mut()
-        .expect("an object")
-        .remove("idempotency_key");
-    served
-        .post(MACHINE, SUBMIT, &body)
-        .await
-        .refused(400, "intent.idempotency_key");
+    body["intent"].as_object_mut().expect("an object").remove("idempotency_key");
+    served.post(MACHINE, SUBMIT, &body).await.refused(400, "intent.idempotency_key");
 }
 
 async fn bodies(served: &Served) {
@@ -93,23 +77,13 @@ async fn bodies(served: &Served) {
         (JSON, br#"{"statements":[]} x"#, 400, "body"),
         (JSON, b"\xff\xfe{\0}\0", 400, "body"),
         (JSON, b"\xef\xbb\xbf{}\r\n", 400, "statements"),
-        (
-            JSON,
-            br#"{"statements":[],"statements":[]}"#,
-            400,
-            "statements",
-        ),
+        (JSON, br#"{"statements":[],"statements":[]}"#, 400, "statements"),
         (JSON, br#"{"statements":["00"]}"#, 400, "statements"),
         (JSON, br#"{"statements":["00",7]}"#, 400, "statements[1]"),
         (JSON, br#"{"\u202e\u001b":1}"#, 400, r"\u{202e}\u{1b}"),
         (JSON, &large, 413, "body"),
         ("Content-Type: text/plain\r\n", b"{}", 415, "Content-Type"),
-        (
-            "Content-Type: application/json; charset=utf-16\r\n",
-            b"{}",
-            415,
-            "Content-Type",
-        ),
+        ("Content-Type: application/json; charset=utf-16\r\n", b"{}", 415, "Content-Type"),
         ("Content-Encoding: gzip\r\n", b"{}", 415, "Content-Encoding"),
     ];
     for (headers, body, status, field) in cases {
@@ -121,10 +95,7 @@ async fn bodies(served: &Served) {
     let head = String::from_utf8(call(MACHINE, "POST", SUBMIT, JSON, b"")).expect("text");
     let head = head.replace("Content-Length: 0", "Transfer-Encoding: chunked");
     let head = format!("{head}{:x}\r\n", large.len());
-    served
-        .send(&[head.as_bytes(), &large].concat())
-        .await
-        .refused(413, "body");
+    served.send(&[head.as_bytes(), &large].concat()).await.refused(413, "body");
 }
 
 async fn targets(served: &Served) {
@@ -159,40 +130,18 @@ async fn targets(served: &Served) {
 }
 
 async fn origins(served: &Served) {
-    served
-        .send(b"GET / HTTP/1.1\r\nHost: clone.test\r\n\r\n")
-        .await
-        .refused(421, "Host");
-    served
-        .send(b"GET / HTTP/1.1\r\n\r\n")
-        .await
-        .refused(400, "Host");
-    let (listed, allows) = (
-        "Origin: https://app.test\r\n",
-        "access-control-allow-origin",
-    );
+    served.send(b"GET / HTTP/1.1\r\nHost: clone.test\r\n\r\n").await.refused(421, "Host");
+    served.send(b"GET / HTTP/1.1\r\n\r\n").await.refused(400, "Host");
+    let (listed, allows) = ("Origin: https://app.test\r\n", "access-control-allow-origin");
     for (method, status) in [("OPTIONS", 204), ("GET", 401)] {
         let answer = served.send(&anonymous(method, SUBMIT, listed, b"")).await;
-        assert_eq!(
-            (answer.status, answer.header(allows)),
-            (status, Some("https://app.test"))
-        );
+        assert_eq!((answer.status, answer.header(allows)), (status, Some("https://app.test")));
         let answer = served
-            .send(&call(
-                MACHINE,
-                method,
-                SUBMIT,
-                "Origin: https://clone.test\r\n",
-                b"",
-            ))
+            .send(&call(MACHINE, method, SUBMIT, "Origin: https://clone.test\r\n", b""))
             .await;
         answer.refused(403, "Origin");
         assert_eq!(answer.header(allows), None);
     }
     let page = served.send(&anonymous("GET", "/", listed, b"")).await;
-    assert_eq!(
-        page.header(allows),
-        None,
-        "the console is for no other origin"
-    );
+    assert_eq!(page.header(allows), None, "the console is for no other origin");
 }

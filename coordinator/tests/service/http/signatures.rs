@@ -16,9 +16,7 @@ async fn guardians_and_approvers_read_requests_without_signatures() {
     let (cluster, running) = (&served.cluster, &served.running);
     let key = hex::encode(person_key(GUARDIAN).verifying_key());
     let guardian = format!("\n[[guardian]]\nid = \"{GUARDIAN}\"\nkey = \"{key}\"\n");
-    cluster
-        .install(running, cluster.policy() + &guardian, 1)
-        .await;
+    cluster.install(running, cluster.policy() + &guardian, 1).await;
     let _nodes = connect_all(cluster, running, [Script::Honest; 3]).await;
     let intent = cluster.intent(1, 1_000);
     let body = submission(&intent);
@@ -26,12 +24,7 @@ async fn guardians_and_approvers_read_requests_without_signatures() {
     let signature = paid["signatures"][0].as_str().expect("a signature");
     let path = format!("/v1/requests/{}", hex::encode(intent.digest()));
 
-    for (name, receives) in [
-        (MACHINE, true),
-        ("erin", true),
-        ("alice", false),
-        (GUARDIAN, false),
-    ] {
+    for (name, receives) in [(MACHINE, true), ("erin", true), ("alice", false), (GUARDIAN, false)] {
         for answer in [
             served.get(name, &path).await,
             served.get(name, &format!("{path}?wait_ms=1")).await,
@@ -48,28 +41,17 @@ async fn guardians_and_approvers_read_requests_without_signatures() {
         assert_eq!(hash.is_string(), receives, "{name}");
     }
 
-    let query = v1::RequestQuery {
-        request_id: intent.digest().to_vec().into(),
-    };
-    for (holder, receives) in [
-        (MACHINE, true),
-        ("backend", true),
-        ("alice", false),
-        (GUARDIAN, false),
-    ] {
+    let query = v1::RequestQuery { request_id: intent.digest().to_vec().into() };
+    for (holder, receives) in
+        [(MACHINE, true), ("backend", true), ("alice", false), (GUARDIAN, false)]
+    {
         let channel = cluster.channel_of(holder, running).await;
         let mut client = QuorateClient::new(channel.clone());
         let list = client.list_requests(v1::ListRequestsQuery::default()).await;
         let mut statuses = list.expect("a list").into_inner().requests;
         let mut watch = client.watch_request(query.clone()).await.expect("a stream");
         statuses.extend(watch.get_mut().message().await.expect("a status"));
-        statuses.push(
-            client
-                .get_request(query.clone())
-                .await
-                .expect("a status")
-                .into_inner(),
-        );
+        statuses.push(client.get_request(query.clone()).await.expect("a status").into_inner());
         let again = client.submit(cluster::submission(intent.clone())).await;
         statuses.push(again.expect("a status").into_inner());
         assert_eq!(statuses.len(), 4);

@@ -40,10 +40,7 @@ impl<G: Finish> Machine<G> {
         if !mem::replace(has_shown, true) {
             let header = originals::shown_header(&self.plan, session, round, self.party.me);
             let bytes = Envelope::seal(&self.party.identity, &header, &originals.encode());
-            self.outbox.push(Outbound {
-                to: Recipient::Everyone,
-                bytes,
-            });
+            self.outbox.push(Outbound { to: Recipient::Everyone, bytes });
         }
         Ok(())
     }
@@ -62,9 +59,7 @@ impl<G: Finish> Machine<G> {
         }
         self.next_deadline(now_ms);
         self.phase = Phase::Comparing(suspects.clone());
-        suspects
-            .into_iter()
-            .try_for_each(|node| self.compare(round, node))?;
+        suspects.into_iter().try_for_each(|node| self.compare(round, node))?;
         Ok(())
     }
 
@@ -89,29 +84,19 @@ impl<G: Finish> Machine<G> {
     /// A party may be ahead and show a round that is not complete here. Its echo is looked at when the round is.
     fn compare(&mut self, round: u8, node: NodeId) -> Result<(), Error> {
         let [first, second] = &self.shown;
-        let shown = if round == 1 {
-            first.get(&node)
-        } else {
-            second.get(&node)
-        };
+        let shown = if round == 1 { first.get(&node) } else { second.get(&node) };
         let Some(shown) = shown.map(|signed| &signed.envelope) else {
             return Ok(());
         };
         let originals = Originals::decode(&self.plan, shown.body()).ok();
-        if originals
-            .as_ref()
-            .is_some_and(|shown| shown.are_foreign(&self.plan))
-        {
+        if originals.as_ref().is_some_and(|shown| shown.are_foreign(&self.plan)) {
             return Ok(());
         }
         let opened = originals
             .as_ref()
             .and_then(|originals| originals.open(&self.plan, round))
             .unwrap_or_default();
-        if let Some(error) = opened
-            .iter()
-            .find_map(|theirs| self.contradicts(round, theirs))
-        {
+        if let Some(error) = opened.iter().find_map(|theirs| self.contradicts(round, theirs)) {
             self.show_originals(round)?;
             return Err(error);
         }
@@ -122,11 +107,7 @@ impl<G: Finish> Machine<G> {
             return Ok(());
         }
         let fault = Fault::EchoUnsupported {
-            message: self.plan.kind(if round == 1 {
-                Slot::Round1
-            } else {
-                Slot::Round2
-            }),
+            message: self.plan.kind(if round == 1 { Slot::Round1 } else { Slot::Round2 }),
         };
         let linked = shown.body().first_chunk() == Some(claim.header().session.as_bytes());
         Err(if linked {
@@ -138,11 +119,7 @@ impl<G: Finish> Machine<G> {
     }
 
     fn is_complete(&self, round: u8) -> bool {
-        if round == 1 {
-            self.first.is_complete()
-        } else {
-            self.second.is_complete()
-        }
+        if round == 1 { self.first.is_complete() } else { self.second.is_complete() }
     }
 
     /// The proof that the sender of `theirs` has signed something else for this node.
@@ -160,13 +137,9 @@ impl<G: Finish> Machine<G> {
     /// The message of `node` with the echo of `round`, and that echo.
     fn claim(&self, round: u8, node: &NodeId) -> Option<(&Envelope, [u8; 32])> {
         if round == 1 {
-            self.second
-                .get(node)
-                .map(|signed| (&signed.envelope, signed.message.echo))
+            self.second.get(node).map(|signed| (&signed.envelope, signed.message.echo))
         } else {
-            self.third
-                .get(node)
-                .map(|signed| (&signed.envelope, signed.message.echo))
+            self.third.get(node).map(|signed| (&signed.envelope, signed.message.echo))
         }
     }
 }

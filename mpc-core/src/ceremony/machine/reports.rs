@@ -117,12 +117,7 @@ impl<G: Finish> Machine<G> {
         channel: &NodeId,
         envelope: Envelope,
     ) -> Result<(), Error> {
-        let Header {
-            kind,
-            session,
-            from,
-            ..
-        } = *envelope.header();
+        let Header { kind, session, from, .. } = *envelope.header();
         if self.session.is_some_and(|own| own != session) {
             return Err(Rejection::WrongSession.into());
         }
@@ -131,10 +126,7 @@ impl<G: Finish> Machine<G> {
             return Err(Rejection::Unexpected { kind }.into());
         }
         let report = Report::decode(envelope.body()).map_err(Rejection::Malformed)?;
-        if report
-            .peer()
-            .is_some_and(|peer| peer == from || !has_pairs(&peer))
-        {
+        if report.peer().is_some_and(|peer| peer == from || !has_pairs(&peer)) {
             return Err(Rejection::Malformed(DecodeError::new("peer", Problem::Unknown)).into());
         }
         if from != *channel && !report.is_failure() {
@@ -179,8 +171,7 @@ impl<G: Finish> Machine<G> {
     /// Ends a session that has voted if a node has left without a vote. The stored share stays:
     /// that node may have sent its vote to others.
     pub(super) fn abort_on_failure_report(&self) -> Result<(), Error> {
-        self.failure_report()
-            .map_or(Ok(()), |(_, pair)| Err(reported(pair)))
+        self.failure_report().map_or(Ok(()), |(_, pair)| Err(reported(pair)))
     }
 
     /// The error at the deadline. A node that is known to be part of an incomplete setup, and not
@@ -204,9 +195,7 @@ impl<G: Finish> Machine<G> {
             }
             _ => None,
         };
-        pair_error
-            .filter(|_| missing.is_empty())
-            .unwrap_or(Error::TimedOut { missing })
+        pair_error.filter(|_| missing.is_empty()).unwrap_or(Error::TimedOut { missing })
     }
 
     /// The reports of this session from nodes that have not voted, by channel.
@@ -234,13 +223,7 @@ impl<G: Finish> Machine<G> {
         };
         (self.reports.last_sent, self.reports.sent) = (report, round);
         let to = Recipient::Everyone;
-        let header = Header {
-            kind: Kind::PairReport,
-            session,
-            round,
-            from: self.party.me,
-            to,
-        };
+        let header = Header { kind: Kind::PairReport, session, round, from: self.party.me, to };
         let bytes = Envelope::seal(&self.party.identity, &header, &report.encode());
         self.outbox.push(Outbound { to, bytes });
         Ok(())

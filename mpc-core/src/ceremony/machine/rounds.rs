@@ -47,11 +47,7 @@ impl<G: Finish> Machine<G> {
         self.session = Some(session);
         self.phase = Phase::Dealt(Box::new(dealt));
         self.start_pairing(session, echo)?;
-        if self
-            .pairing
-            .as_ref()
-            .is_some_and(|pairing| !pairing.is_done())
-        {
+        if self.pairing.as_ref().is_some_and(|pairing| !pairing.is_done()) {
             self.reports.start_timer(now_ms, self.party.timeout_ms);
         }
         self.next_deadline(now_ms);
@@ -96,11 +92,8 @@ impl<G: Finish> Machine<G> {
                     && (offer.offer.is_none() || is_near(offer.generation, reverse.generation))
             })
         };
-        let differing: Vec<(NodeId, NodeId)> = offered
-            .iter()
-            .filter(differ)
-            .map(|(pair, _)| *pair)
-            .collect();
+        let differing: Vec<(NodeId, NodeId)> =
+            offered.iter().filter(differ).map(|(pair, _)| *pair).collect();
         let own = differing.iter().find(|(node, _)| *node == me);
         if let Some((node, peer)) = own.or_else(|| differing.first()) {
             return Err(self.stale_pair(*node, *peer));
@@ -141,18 +134,11 @@ impl<G: Finish> Machine<G> {
 
     /// Signs and queues messages for single peers.
     pub(super) fn tell(&mut self, letters: Vec<Letter>) -> Result<(), Error> {
-        let session = self.session.ok_or(Error::Unreachable(
-            "a pair setup before the session has a name",
-        ))?;
+        let session =
+            self.session.ok_or(Error::Unreachable("a pair setup before the session has a name"))?;
         for Letter { to, slot, body } in letters {
             let (to, kind) = (Recipient::One(to), self.plan.kind(slot));
-            let header = Header {
-                kind,
-                session,
-                round: 2,
-                from: self.party.me,
-                to,
-            };
+            let header = Header { kind, session, round: 2, from: self.party.me, to };
             let bytes = Envelope::seal(&self.party.identity, &header, &body);
             self.outbox.push(Outbound { to, bytes });
         }
@@ -160,9 +146,8 @@ impl<G: Finish> Machine<G> {
     }
 
     pub(super) fn close_round2(&mut self, dealt: &Dealt<G>, now_ms: u64) -> Result<(), Error> {
-        let session = self
-            .session
-            .ok_or(Error::Unreachable("round 2 before the session has a name"))?;
+        let session =
+            self.session.ok_or(Error::Unreachable("round 2 before the session has a name"))?;
         let echo = self.echo(1)?;
         let differs = |(node, signed): (&NodeId, &Signed<round2::Reveal<G>>)| {
             (signed.message.echo != echo).then_some(*node)
@@ -172,10 +157,7 @@ impl<G: Finish> Machine<G> {
             self.start_comparing(1, suspects, now_ms)?;
             return Ok(());
         }
-        let (first, second) = (
-            self.first.complete(&self.plan)?,
-            self.second.complete(&self.plan)?,
-        );
+        let (first, second) = (self.first.complete(&self.plan)?, self.second.complete(&self.plan)?);
         for entry in second.iter().filter(|entry| entry.node != self.party.me) {
             let opened = first.of(&entry.node)?;
             let message = entry.message();
@@ -213,10 +195,7 @@ impl<G: Finish> Machine<G> {
         complaint: Box<Complaint>,
     ) -> Result<(), Error> {
         let accused = complaint.accused;
-        let message = certificate::Vote {
-            echo,
-            verdict: Verdict::Complaint(complaint),
-        };
+        let message = certificate::Vote { echo, verdict: Verdict::Complaint(complaint) };
         let own = self.broadcast(session, 3, &message.encode(&self.plan))?;
         let evidence = judge::round3_evidence(&self.plan, &self.first, Some(&self.second), &own);
         Err(Abort::proven(accused, Fault::InvalidShare, evidence).into())
@@ -229,14 +208,9 @@ impl<G: Finish> Machine<G> {
         mut summed: SummedShare<G>,
         now_ms: u64,
     ) -> Result<Milestone, Error> {
-        let session = self
-            .session
-            .ok_or(Error::Unreachable("round 3 before the session has a name"))?;
-        let pairs = self
-            .pairing
-            .as_ref()
-            .map(Pairing::names)
-            .unwrap_or_default();
+        let session =
+            self.session.ok_or(Error::Unreachable("round 3 before the session has a name"))?;
+        let pairs = self.pairing.as_ref().map(Pairing::names).unwrap_or_default();
         let (transcript, messages) = (summed.sharing.transcript, summed.sharing.messages);
         let (seat, possession) = (self.party.seat, summed.possession.take());
         let (package, share) = summed.finish(&self.plan, seat.receiver)?;
@@ -247,18 +221,10 @@ impl<G: Finish> Machine<G> {
         };
         let message = certificate::Vote {
             echo,
-            verdict: Verdict::Certificate(Box::new(Certificate {
-                possession,
-                ..certificate
-            })),
+            verdict: Verdict::Certificate(Box::new(Certificate { possession, ..certificate })),
         };
         let own = self.broadcast(session, 3, &message.encode(&self.plan))?;
-        let candidate = Box::new(Candidate {
-            package,
-            share,
-            transcript,
-            messages,
-        });
+        let candidate = Box::new(Candidate { package, share, transcript, messages });
         self.third.insert(own, |_| Ok(message));
         self.phase = Phase::Signed(candidate);
         self.next_deadline(now_ms);
@@ -293,16 +259,11 @@ impl<G: Finish> Machine<G> {
         &self,
         agreed: (&[u8; 32], &PublicPoints<G>),
     ) -> Result<Option<BTreeSet<NodeId>>, Error> {
-        let session = self
-            .session
-            .ok_or(Error::Unreachable("round 3 before the session has a name"))?;
+        let session =
+            self.session.ok_or(Error::Unreachable("round 3 before the session has a name"))?;
         let echo = self.echo(2)?;
         let mut suspects = BTreeSet::new();
-        for (node, signed) in self
-            .third
-            .iter()
-            .filter(|(node, _)| !self.accepted.contains(node))
-        {
+        for (node, signed) in self.third.iter().filter(|(node, _)| !self.accepted.contains(node)) {
             if signed.message.echo != echo {
                 suspects.insert(*node);
                 continue;
@@ -315,10 +276,8 @@ impl<G: Finish> Machine<G> {
                     checked.err().map(|fault| (*node, fault))
                 }
                 Verdict::Complaint(complaint) => {
-                    let (first, second) = (
-                        self.first.complete(&self.plan)?,
-                        self.second.complete(&self.plan)?,
-                    );
+                    let (first, second) =
+                        (self.first.complete(&self.plan)?, self.second.complete(&self.plan)?);
                     Some(complaint.judge(&self.plan, session, *node, &first, &second)?)
                 }
             };
@@ -349,12 +308,10 @@ impl<G: Finish> Machine<G> {
 
     /// The certificates that have come, each with its message.
     fn certificates(&self) -> impl Iterator<Item = (&Envelope, &Certificate)> {
-        self.third
-            .iter()
-            .filter_map(|(_, signed)| match &signed.message.verdict {
-                Verdict::Certificate(certificate) => Some((&signed.envelope, &**certificate)),
-                Verdict::Complaint(_) => None,
-            })
+        self.third.iter().filter_map(|(_, signed)| match &signed.message.verdict {
+            Verdict::Certificate(certificate) => Some((&signed.envelope, &**certificate)),
+            Verdict::Complaint(_) => None,
+        })
     }
 
     pub(super) fn check_round3(
@@ -382,11 +339,7 @@ impl<G: Finish> Machine<G> {
         let certified = Certified {
             candidate: *candidate,
             parts: parts.collect(),
-            pairs: self
-                .pairing
-                .take()
-                .map(Pairing::into_records)
-                .unwrap_or_default(),
+            pairs: self.pairing.take().map(Pairing::into_records).unwrap_or_default(),
         };
         self.phase = Phase::Finished;
         Ok(Some(Milestone::Certified(Box::new(certified))))

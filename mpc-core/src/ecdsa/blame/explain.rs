@@ -90,9 +90,7 @@ impl Case {
         factor: &SecretScalar,
         hedge: &SecretBytes<32>,
     ) -> Result<Factor, Error> {
-        let bases = self
-            .bases(about)
-            .ok_or(Error::Unreachable("a signer without points"))?;
+        let bases = self.bases(about).ok_or(Error::Unreachable("a signer without points"))?;
         let images = bases.map(|base| base * factor.expose_secret());
         let fields: [&[u8]; 1] = [self.session.as_bytes()];
         let statement = Statement { bases, images };

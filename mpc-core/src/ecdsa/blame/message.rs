@@ -60,9 +60,7 @@ impl Explanation {
         let mut out = Writer::default();
         out.bytes(&self.echo).bytes(&self.facts);
         self.own.write(&mut out);
-        self.peers
-            .values()
-            .for_each(|factor| factor.write(&mut out));
+        self.peers.values().for_each(|factor| factor.write(&mut out));
         out.finish()
     }
 
@@ -79,11 +77,6 @@ impl Explanation {
             factors.insert(peer, Factor::read(["B", "Ek", "Ex"], &mut reader)?);
         }
         reader.finish("body")?;
-        Ok(Self {
-            echo,
-            facts,
-            own,
-            peers: factors,
-        })
+        Ok(Self { echo, facts, own, peers: factors })
     }
 }

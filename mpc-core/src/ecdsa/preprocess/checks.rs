@@ -45,11 +45,8 @@ impl Preprocessing {
             _ => Multiply::decode(envelope.body()).map(|_| ()),
         };
         readable.map_err(|error| accusation::malformed(&self.run(), &envelope, error))?;
-        let slots = if place.kind == Kind::EcdsaExtend {
-            &mut self.extends
-        } else {
-            &mut self.multiplies
-        };
+        let slots =
+            if place.kind == Kind::EcdsaExtend { &mut self.extends } else { &mut self.multiplies };
         keep_first(slots, envelope)
     }
 
@@ -59,9 +56,7 @@ impl Preprocessing {
             if held.envelope.body() == envelope.body() {
                 return Ok(());
             }
-            let fault = Fault::Equivocated {
-                message: Kind::EcdsaCommit,
-            };
+            let fault = Fault::Equivocated { message: Kind::EcdsaCommit };
             let evidence = Evidence::equivocation(&held.envelope, &envelope);
             return Err(Abort::proven(from, fault, evidence).into());
         }
@@ -82,19 +77,13 @@ pub(super) fn check_setup(setup: &Setup, identity: &IdentityKey) -> Result<(), M
     if !setup.signers.contains(&setup.me) {
         return Err(Misuse::NotAMember);
     }
-    if setup
-        .signers
-        .iter()
-        .any(|node| setup.roster.get(node).is_none())
-    {
+    if setup.signers.iter().any(|node| setup.roster.get(node).is_none()) {
         return Err(Misuse::InvalidSigners("a signer is not in the roster"));
     }
     let fits = |(node, pair): (&NodeId, &Arc<PairRecord>)| pair.peer() == *node;
     let complete = peers(&setup.signers, &setup.me).eq(setup.pairs.keys().copied());
     if !complete || !setup.pairs.iter().all(fits) {
-        return Err(Misuse::InvalidSigners(
-            "there is not one pair setup for every other signer",
-        ));
+        return Err(Misuse::InvalidSigners("there is not one pair setup for every other signer"));
     }
     Ok(())
 }
@@ -126,10 +115,7 @@ pub fn recheck(
     commit: &[u8],
     extend: &[u8],
 ) -> Result<(), Error> {
-    let (commit, extend) = (
-        Envelope::open(roster, commit)?,
-        Envelope::open(roster, extend)?,
-    );
+    let (commit, extend) = (Envelope::open(roster, commit)?, Envelope::open(roster, extend)?);
     let (first, second) = (commit.header(), extend.header());
     let session = first.session;
     let peer = pair.peer();
@@ -147,11 +133,7 @@ pub fn recheck(
     if message.pair != pair.name() {
         return Ok(());
     }
-    let direction = Direction {
-        receiver: peer,
-        sender: *me,
-        pair: pair.name(),
-    };
+    let direction = Direction { receiver: peer, sender: *me, pair: pair.name() };
     let nonce = extension::Nonce::new(&session, &commit.nonce, &direction);
     extension::send(pair.sender_seeds(), &nonce, &direction, &message.extension)
         .map(|_| ())

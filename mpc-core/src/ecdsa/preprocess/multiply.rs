@@ -25,9 +25,7 @@ impl Preprocessing {
     ) -> Result<(), Error> {
         let (Some(envelope), Some(commit)) = (self.extends.get(&peer), self.commits.get(&peer))
         else {
-            return Err(Error::Unreachable(
-                "an extension is answered before it is there",
-            ));
+            return Err(Error::Unreachable("an extension is answered before it is there"));
         };
         let run = || Run::new(&self.signers, Some(self.pool));
         let message = Extend::decode(has_zero_shares(&self.signers), envelope.body())
@@ -35,10 +33,8 @@ impl Preprocessing {
         let Phase::Running(own) = &mut self.phase else {
             return Err(Error::Unreachable("a run goes on after its end"));
         };
-        let drawn = own
-            .peers
-            .get_mut(&peer)
-            .ok_or(Error::Unreachable("a signer without a pair setup"))?;
+        let drawn =
+            own.peers.get_mut(&peer).ok_or(Error::Unreachable("a signer without a pair setup"))?;
         if message.pair != drawn.pair.name() {
             return Err(Abort::unattributed(Fault::StalePair { peer }).into());
         }
@@ -59,29 +55,15 @@ impl Preprocessing {
             }
             _ => None,
         };
-        let direction = Direction {
-            receiver: peer,
-            sender: self.me,
-            pair: drawn.pair.name(),
-        };
+        let direction = Direction { receiver: peer, sender: self.me, pair: drawn.pair.name() };
         let nonce = extension::Nonce::new(&self.first_name, &commit.message.nonce, &direction);
-        let sender = extension::send(
-            drawn.pair.sender_seeds(),
-            &nonce,
-            &direction,
-            &message.extension,
-        )
-        .map_err(|_| Abort::local(peer, Fault::ExtensionCheck))?;
+        let sender =
+            extension::send(drawn.pair.sender_seeds(), &nonce, &direction, &message.extension)
+                .map_err(|_| Abort::local(peer, Fault::ExtensionCheck))?;
         let context = vole::Context::new(&name, &direction, &sender.message_hash());
-        let factors = drawn
-            .factors
-            .take()
-            .ok_or(Error::Unreachable("factors are used twice"))?;
+        let factors = drawn.factors.take().ok_or(Error::Unreachable("factors are used twice"))?;
         let (sent, multiplication) = vole::send(sender, &context, factors);
-        let body = Multiply {
-            echo: self.echo,
-            multiplication,
-        };
+        let body = Multiply { echo: self.echo, multiplication };
         let to = Recipient::One(peer);
         let place = header(Kind::EcdsaMultiply, name, self.me, to);
         let envelope = Envelope::sealed_with(&self.identity, place, Multiply::BYTES, |out| {
@@ -90,11 +72,7 @@ impl Preprocessing {
         let bytes = envelope.into_bytes();
         send.push(Outbound { to, bytes });
         let sent_points = Point::encode_pair(&[sent.t_k.mul_base(), sent.t_x.mul_base()]);
-        let extended = Extended {
-            sent,
-            sent_points,
-            zero,
-        };
+        let extended = Extended { sent, sent_points, zero };
         self.extended.insert(peer, extended);
         Ok(())
     }
@@ -104,20 +82,18 @@ impl Preprocessing {
         let mut messages = BTreeMap::new();
         for (peer, envelope) in &self.multiplies {
             if envelope.header().session != name {
-                return Err(Abort::unattributed(Fault::ViewsDiffer {
-                    message: Kind::EcdsaCommit,
-                })
-                .into());
+                return Err(
+                    Abort::unattributed(Fault::ViewsDiffer { message: Kind::EcdsaCommit }).into()
+                );
             }
             let message = Multiply::decode(envelope.body())
                 .map_err(|error| accusation::malformed(&self.run(), envelope, error))?;
             messages.insert(*peer, message);
         }
         if messages.values().any(|message| message.echo != self.echo) {
-            return Err(Abort::unattributed(Fault::ViewsDiffer {
-                message: Kind::EcdsaCommit,
-            })
-            .into());
+            return Err(
+                Abort::unattributed(Fault::ViewsDiffer { message: Kind::EcdsaCommit }).into()
+            );
         }
         let Phase::Running(own) = core::mem::replace(&mut self.phase, Phase::Finished) else {
             return Err(Error::Unreachable("a run goes on after its end"));
@@ -125,18 +101,12 @@ impl Preprocessing {
         let mut shared = BTreeMap::new();
         let mut own = *own;
         for (peer, drawn) in core::mem::take(&mut own.peers) {
-            let (Some(message), Some(receiver), Some(extended)) = (
-                messages.get(&peer),
-                drawn.receiver,
-                self.extended.remove(&peer),
-            ) else {
+            let (Some(message), Some(receiver), Some(extended)) =
+                (messages.get(&peer), drawn.receiver, self.extended.remove(&peer))
+            else {
                 return Err(Error::Unreachable("a multiplication without its messages"));
             };
-            let direction = Direction {
-                receiver: self.me,
-                sender: peer,
-                pair: drawn.pair.name(),
-            };
+            let direction = Direction { receiver: self.me, sender: peer, pair: drawn.pair.name() };
             let context = vole::Context::new(&name, &direction, &receiver.message_hash());
             let received =
                 vole::receive(receiver, &context, &message.multiplication).map_err(|error| {

@@ -62,14 +62,11 @@ pub(super) fn mask(
     factor: &SecretScalar,
     shared: &Shared,
 ) -> Masked {
-    let extra = shared.zero.as_ref().map(|zero| Extra {
-        mask: hide(factor, &shared.received.beta),
-        zero: zero.point,
-    });
-    Masked {
-        extra,
-        ..hide_products(nonce, key, &shared.sent, shared.sent_points)
-    }
+    let extra = shared
+        .zero
+        .as_ref()
+        .map(|zero| Extra { mask: hide(factor, &shared.received.beta), zero: zero.point });
+    Masked { extra, ..hide_products(nonce, key, &shared.sent, shared.sent_points) }
 }
 
 impl Opened {

@@ -44,10 +44,7 @@ impl Opened {
                 return Err(Abort::unattributed(Fault::RequestMismatch { node: *node }).into());
             }
         }
-        if openings
-            .values()
-            .any(|held| held.message.echo != entry.echo)
-        {
+        if openings.values().any(|held| held.message.echo != entry.echo) {
             let message = Kind::EcdsaCommit;
             return Err(Abort::unattributed(Fault::ViewsDiffer { message }).into());
         }
@@ -96,19 +93,11 @@ impl Opened {
                 masks += self.decode(held, mine)?;
             }
         }
-        let seed = Seed {
-            openings: openings_echo(self.session, openings),
-            secret: &entry.nonce,
-        };
+        let seed = Seed { openings: openings_echo(self.session, openings), secret: &entry.nonce };
         products::check(&equations, &seed)?;
         let (encoded, r) = signature_nonce(&nonces.into_values().sum())?;
         let [nonces, keys] = products.map(|product| SecretScalar::keep(*product));
-        Ok(Verified {
-            nonce: encoded,
-            r,
-            products: [nonces, keys],
-            masks,
-        })
+        Ok(Verified { nonce: encoded, r, products: [nonces, keys], masks })
     }
 
     /// Decodes a part of a signed opening; a failure is the sender's, provably.
@@ -124,10 +113,8 @@ impl Opened {
     /// What was committed to in preprocessing: the nonce, and for three or more signers every zero share.
     fn check_commitments(&self, node: &NodeId, held: &Signed<Opening>) -> Result<(), Error> {
         let entry = &self.entry;
-        let commit = entry
-            .commits
-            .get(node)
-            .ok_or(Error::Unreachable("a signer without commitments"))?;
+        let commit =
+            entry.commits.get(node).ok_or(Error::Unreachable("a signer without commitments"))?;
         if opens(&entry.first_name, node, &commit.message, &held.message) {
             return Ok(());
         }
@@ -153,19 +140,15 @@ impl Opened {
                 .map(|(peer, (lambda, share))| (peer, (share, lambda)))
                 .collect());
         }
-        let weighted = shares
-            .into_iter()
-            .map(|(peer, share)| (peer, Point::multi_mul_vartime(&[share])));
+        let weighted =
+            shares.into_iter().map(|(peer, share)| (peer, Point::multi_mul_vartime(&[share])));
         let points = key_points(weighted.collect(), openings)
             .map_err(|(held, error)| accusation::malformed(&entry.run(), held, error))?;
         // This signer's own point is the identity exactly if its part of the key is zero.
         if points.values().any(Point::is_identity) || self.key.expose_secret().is_zero() {
             return Err(Abort::unattributed(Fault::IdentityResult).into());
         }
-        Ok(points
-            .into_iter()
-            .map(|(peer, point)| (peer, (point, Scalar::one())))
-            .collect())
+        Ok(points.into_iter().map(|(peer, point)| (peer, (point, Scalar::one()))).collect())
     }
 
     /// `ck_ij` and `cx_ij`, and what must hold for them if the peer multiplied what it is committed to: its nonce and its public key
@@ -198,10 +181,7 @@ impl Opened {
             })
         };
         let received = &shared.received;
-        let (gk, gx) = (
-            (&masked.nonce, &masked.nonce_point),
-            (&masked.key, &masked.key_point),
-        );
+        let (gk, gx) = ((&masked.nonce, &masked.nonce_point), (&masked.key, &masked.key_point));
         Ok([
             equation(["gk", "Gk"], gk, &received.r_k, nonce)?,
             equation(["gx", "Gx"], gx, &received.r_x, key)?,

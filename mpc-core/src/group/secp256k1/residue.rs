@@ -20,21 +20,12 @@ const WORDS: usize = 4;
 const COMPLEMENT: [u64; 2] = [0x402D_A173_2FC9_BEBF, 0x4551_2319_50B7_5FC4];
 
 /// The order.
-const ORDER: [u64; WORDS] = [
-    0xBFD2_5E8C_D036_4141,
-    0xBAAE_DCE6_AF48_A03B,
-    0xFFFF_FFFF_FFFF_FFFE,
-    0xFFFF_FFFF_FFFF_FFFF,
-];
+const ORDER: [u64; WORDS] =
+    [0xBFD2_5E8C_D036_4141, 0xBAAE_DCE6_AF48_A03B, 0xFFFF_FFFF_FFFF_FFFE, 0xFFFF_FFFF_FFFF_FFFF];
 
 /// Twice the order.
-const TWICE_ORDER: [u64; WORDS + 1] = [
-    0x7FA4_BD19_A06C_8282,
-    0x755D_B9CD_5E91_4077,
-    0xFFFF_FFFF_FFFF_FFFD,
-    0xFFFF_FFFF_FFFF_FFFF,
-    1,
-];
+const TWICE_ORDER: [u64; WORDS + 1] =
+    [0x7FA4_BD19_A06C_8282, 0x755D_B9CD_5E91_4077, 0xFFFF_FFFF_FFFF_FFFD, 0xFFFF_FFFF_FFFF_FFFF, 1];
 
 /// An integer below 2^256 that stands for its class modulo the order of secp256k1. What is computed here is the same whichever
 /// member of the class is used; only [`Residue::encode`] of a reduced one is a canonical scalar.
@@ -136,9 +127,7 @@ impl LazySum {
     /// Nothing added yet.
     #[must_use]
     pub const fn new() -> Self {
-        Self {
-            words: [0; 2 * WORDS + 1],
-        }
+        Self { words: [0; 2 * WORDS + 1] }
     }
 
     /// Adds one residue.
@@ -211,9 +200,7 @@ fn fold<const IN: usize, const OUT: usize>(value: &[u64; IN]) -> [u64; OUT] {
         let (top, over) = top.overflowing_add(high);
         let mut carry = false;
         for (word, term) in
-            sum[position..]
-                .iter_mut()
-                .zip([low, middle, top, u64::from(over), 0, 0, 0, 0])
+            sum[position..].iter_mut().zip([low, middle, top, u64::from(over), 0, 0, 0, 0])
         {
             (*word, carry) = word.carrying_add(term, carry);
         }

@@ -76,11 +76,7 @@ mod tests {
         for (number, column) in bytes.chunks(112).enumerate() {
             for (r, row) in rows.iter().enumerate() {
                 let bit = (column[r / 8] >> (r % 8)) & 1;
-                assert_eq!(
-                    u128::from(bit),
-                    (row >> number) & 1,
-                    "row {r}, column {number}"
-                );
+                assert_eq!(u128::from(bit), (row >> number) & 1, "row {r}, column {number}");
             }
         }
     }

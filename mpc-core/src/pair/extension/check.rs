@@ -24,9 +24,7 @@ pub(super) struct Matrix(Vec<u8>);
 impl Matrix {
     /// The matrix of a message, from the hash of its corrections: no column can be chosen after the matrix is known.
     pub(super) fn new(corrections_hash: &[u8; 32]) -> Self {
-        let seed = transcript::hash(Tag::OTX_X)
-            .field(corrections_hash)
-            .digest();
+        let seed = transcript::hash(Tag::OTX_X).field(corrections_hash).digest();
         let digests = Counted::new(&seed).take(DIGESTS);
         let mut bytes = Vec::with_capacity(CHECK_ROWS * ROWS / 8);
         digests.for_each(|digest| bytes.extend_from_slice(&digest.encode()));
@@ -106,12 +104,7 @@ mod tests {
         let matrix = Matrix::new(&[5; 32]);
         assert_eq!(matrix.0.len(), 12_288);
         let words = crate::testing::bytes(2, 16 * 896);
-        let rows: Vec<u128> = words
-            .as_chunks()
-            .0
-            .iter()
-            .map(|c| u128::from_le_bytes(*c))
-            .collect();
+        let rows: Vec<u128> = words.as_chunks().0.iter().map(|c| u128::from_le_bytes(*c)).collect();
         let mut bits = [0; COLUMN_BYTES];
         bits.copy_from_slice(&words[..COLUMN_BYTES]);
         let (combined, combined_bits) = (matrix.combine_rows(&rows), matrix.combine_bits(&bits));
@@ -123,11 +116,7 @@ mod tests {
                 sum ^= bit(r);
             }
             assert_eq!(combined[e], row, "combination {e}");
-            assert_eq!(
-                (combined_bits[e / 8] >> (e % 8)) & 1,
-                sum,
-                "combination {e}"
-            );
+            assert_eq!((combined_bits[e / 8] >> (e % 8)) & 1, sum, "combination {e}");
         }
     }
 }

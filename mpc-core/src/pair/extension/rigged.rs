@@ -29,11 +29,7 @@ fn cheat(seeds: &ReceiverSeeds, nonce: &Nonce, places: &[(usize, usize)]) -> Ext
     for (column, row) in places {
         corrections[column * COLUMN_BYTES + row / 8] ^= 1 << (row % 8);
     }
-    let mut message = Extension {
-        corrections,
-        choices: [0; CHECK_ROWS / 8],
-        rows: [0; 32],
-    };
+    let mut message = Extension { corrections, choices: [0; CHECK_ROWS / 8], rows: [0; 32] };
     let hash = message.corrections_hash(nonce, &direction());
     let matrix = Matrix::new(&hash);
     message.choices = matrix.combine_bits(&choices);
@@ -52,11 +48,7 @@ fn a17_another_choice_in_one_column_passes_exactly_if_that_bit_of_delta_is_clear
         let row = (column * 7) % (ROWS + CHECK_ROWS);
         let message = cheat(&ours, &nonce, &[(column, row)]);
         let outcome = send(&theirs, &nonce, &direction(), &message).map(drop);
-        let expected = if (delta >> column) & 1 == 1 {
-            Err(CheckFailed)
-        } else {
-            Ok(())
-        };
+        let expected = if (delta >> column) & 1 == 1 { Err(CheckFailed) } else { Ok(()) };
         assert_eq!(outcome, expected, "column {column}, row {row}");
     }
 }
@@ -69,30 +61,15 @@ fn a17_guessing_c_bits_passes_with_probability_two_to_the_minus_c() {
     let (mut passed, attempts) = (0, 256);
     for attempt in 0..attempts {
         // Three columns each time, all different triples.
-        let columns = [
-            attempt % 128,
-            (attempt * 5 + 41) % 128,
-            (attempt * 11 + 97) % 128,
-        ];
+        let columns = [attempt % 128, (attempt * 5 + 41) % 128, (attempt * 11 + 97) % 128];
         let places: Vec<_> = columns.iter().map(|column| (*column, 3)).collect();
-        let clear = places
-            .iter()
-            .fold(0_u128, |mask, (column, _)| mask ^ (1 << column))
-            & delta
-            == 0;
-        let outcome = send(
-            &theirs,
-            &nonce,
-            &direction(),
-            &cheat(&ours, &nonce, &places),
-        );
+        let clear =
+            places.iter().fold(0_u128, |mask, (column, _)| mask ^ (1 << column)) & delta == 0;
+        let outcome = send(&theirs, &nonce, &direction(), &cheat(&ours, &nonce, &places));
         assert_eq!(outcome.is_ok(), clear, "columns {columns:?}");
         passed += usize::from(clear);
     }
-    assert!(
-        (12..=56).contains(&passed),
-        "about one in eight of {attempts}, got {passed}"
-    );
+    assert!((12..=56).contains(&passed), "about one in eight of {attempts}, got {passed}");
 }
 
 #[test]
@@ -117,9 +94,6 @@ fn a20_two_deviations_do_not_cancel() {
     let set: Vec<usize> = (0..COLUMNS).filter(|l| (delta >> l) & 1 == 1).collect();
     for pair in set.windows(2) {
         let message = cheat(&ours, &nonce, &[(pair[0], 9), (pair[1], 9)]);
-        assert_eq!(
-            send(&theirs, &nonce, &direction(), &message).map(drop),
-            Err(CheckFailed)
-        );
+        assert_eq!(send(&theirs, &nonce, &direction(), &message).map(drop), Err(CheckFailed));
     }
 }

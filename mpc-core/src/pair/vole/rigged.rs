@@ -101,19 +101,12 @@ fn a27_one_inconsistent_row_is_found_exactly_if_its_choice_was_guessed_wrong() {
         // A wrong factor shows where it is used: with choice 1. The factors in the message are the honest ones, so a guess of 1
         // is a row of which the sender says that it was used.
         let right = choices(&receiver)[row] == guess;
-        let expected = if right {
-            Ok(())
-        } else {
-            Err(VoleError::CheckFailed)
-        };
+        let expected = if right { Ok(()) } else { Err(VoleError::CheckFailed) };
         let outcome = outcome(receiver, &context, &message);
         assert_eq!(outcome, expected, "row {row}, guess {guess}");
         found += usize::from(!right);
     }
-    assert!(
-        (27..=69).contains(&found),
-        "about half of {tried}, got {found}"
-    );
+    assert!((27..=69).contains(&found), "about half of {tried}, got {found}");
 }
 
 #[test]

@@ -140,9 +140,7 @@ fn compress_with<S: Simd, const DONE: usize>(
 ) -> [[u32; LANES]; 8] {
     let splat = |word: u32| u32x16::splat(simd, word);
     let mut state = begin::<DONE>(start, words).map(splat);
-    let mut schedule = words
-        .each_ref()
-        .map(|lanes| u32x16::from_slice(simd, lanes));
+    let mut schedule = words.each_ref().map(|lanes| u32x16::from_slice(simd, lanes));
     for (sixteen, constants) in ROUNDS.iter().enumerate() {
         for (number, constant) in constants.iter().enumerate() {
             if sixteen > 0 {
@@ -213,10 +211,7 @@ mod tests {
     #[test]
     fn every_kind_of_vector_agrees_with_the_library() {
         let level = Level::new();
-        let kinds = [
-            level.as_avx512().map(Vectors::Avx512),
-            level.as_avx2().map(Vectors::Avx2),
-        ];
+        let kinds = [level.as_avx512().map(Vectors::Avx512), level.as_avx2().map(Vectors::Avx2)];
         let bytes = crate::testing::bytes(3, LANES * 64);
         let mut blocks: Vec<[u8; 64]> = bytes.as_chunks().0.to_vec();
         for vectors in kinds.into_iter().flatten() {

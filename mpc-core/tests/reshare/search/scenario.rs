@@ -162,14 +162,9 @@ impl Factory {
                     || (parent.epoch().0 > 0 && parent.attempt().0.is_multiple_of(2))
             }
         };
-        let request = self
-            .world
-            .request_over(parent, &dealers, (&members, 2), attempt);
+        let request = self.world.request_over(parent, &dealers, (&members, 2), attempt);
         let (certificate, shares) = self.world.certify(&request);
-        let reshared = Rc::new(Reshared {
-            certificate,
-            shares,
-        });
+        let reshared = Rc::new(Reshared { certificate, shares });
         self.reshared.insert(key, Rc::clone(&reshared));
         reshared
     }
@@ -185,16 +180,12 @@ impl Factory {
         let mut steps: Vec<Step> = genuine.collect();
         let base = self.world.base.clone();
         for (parent, attempt) in [(None, 9), (Some(ATTEMPTS), 9), (Some(0), 8), (None, 0)] {
-            let package = parent.map_or_else(
-                || base.clone(),
-                |at| steps[at].certificate.verify(&base).unwrap(),
-            );
+            let package = parent
+                .map_or_else(|| base.clone(), |at| steps[at].certificate.verify(&base).unwrap());
             let forge = || {
                 let holders = package.nodes().values().map(|node| self.world.number(node));
                 let hostile: Vec<u16> = holders.filter(|number| *number != HONEST).collect();
-                let request = self
-                    .world
-                    .plain_request(&package, &hostile, (&hostile, 2), attempt);
+                let request = self.world.plain_request(&package, &hostile, (&hostile, 2), attempt);
                 Certificate::decode(&forge_with_identity_keys(&self.world, &request)).unwrap()
             };
             let forged = self.forged.entry((Sharing::of(&package), attempt));

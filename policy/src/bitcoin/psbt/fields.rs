@@ -68,9 +68,7 @@ impl<'b> Fields<'b> {
 
 fn bytes<'b>(rest: &mut &'b [u8]) -> Result<&'b [u8], Refusal> {
     let len = compact(rest)?;
-    let (bytes, after) = rest
-        .split_at_checked(len)
-        .ok_or(Refusal::Malformed("a length"))?;
+    let (bytes, after) = rest.split_at_checked(len).ok_or(Refusal::Malformed("a length"))?;
     *rest = after;
     Ok(bytes)
 }

@@ -39,7 +39,5 @@ pub(super) fn determine(fallback: u32, inputs: &[Earliest]) -> Result<u32, Refus
     };
     latest(|one| one.height)
         .or_else(|| latest(|one| one.time))
-        .ok_or(Refusal::Malformed(
-            "one input asks for a lock time by height, another by time",
-        ))
+        .ok_or(Refusal::Malformed("one input asks for a lock time by height, another by time"))
 }

@@ -15,21 +15,11 @@ pub fn slim(raw: &[u8]) -> Result<Vec<u8>, Refusal> {
     let parsed = Psbt::parse(raw)?;
     let mut rest = raw.get(MAGIC.len()..).unwrap_or_default();
     let mut slim = MAGIC.to_vec();
-    write(
-        &mut slim,
-        &Fields::read(&mut rest)?,
-        &[0, 2, 3, 4, 5, 0xfb],
-        None,
-    );
+    write(&mut slim, &Fields::read(&mut rest)?, &[0, 2, 3, 4, 5, 0xfb], None);
     for input in &parsed.inputs {
         let kinds = [1, 3, 0x06, 0x0e, 0x0f, 0x10, 0x11, 0x12, 0x16, 0x17];
         let previous = input.previous.as_ref().map(without_witnesses);
-        write(
-            &mut slim,
-            &Fields::read(&mut rest)?,
-            &kinds,
-            previous.as_deref(),
-        );
+        write(&mut slim, &Fields::read(&mut rest)?, &kinds, previous.as_deref());
     }
     for _ in &parsed.outputs {
         write(&mut slim, &Fields::read(&mut rest)?, &[2, 3, 4, 5, 7], None);

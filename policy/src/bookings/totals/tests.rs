@@ -24,17 +24,11 @@ fn meter(days: u64) -> Meter {
 
 /// A share of `amount`, and another part on the meter of one day if there is one.
 fn booking(at_ms: u64, amount: u64, part: Option<u64>) -> Booking {
-    let share = Share {
-        amounts: units(amount),
-        requests: units(1),
-    };
+    let share = Share { amounts: units(amount), requests: units(1) };
     Booking {
         at_ms,
         shares: BTreeMap::from([(SCOPE.to_owned(), share)]),
-        parts: part
-            .map(|part| (meter(1), units(part)))
-            .into_iter()
-            .collect(),
+        parts: part.map(|part| (meter(1), units(part))).into_iter().collect(),
     }
 }
 

@@ -153,19 +153,12 @@ const CREDENTIAL: Part<CredentialKey> = Part {
     },
     put: |document, name, entry| {
         if let Some((person, id)) = name.split_once('/')
-            && let Some(person) = document
-                .people
-                .values_mut()
-                .find(|one| one.id.as_str() == person)
+            && let Some(person) = document.people.values_mut().find(|one| one.id.as_str() == person)
         {
             put_by_id(&mut person.credentials, CredentialId::parse(id), entry);
         }
     },
-    keys: &[Key {
-        name: "key",
-        read: |key| texts(key.toml_pairs()),
-        swap,
-    }],
+    keys: &[Key { name: "key", read: |key| texts(key.toml_pairs()), swap }],
 };
 
 const MACHINE: Part<Machine> = Part {
@@ -263,9 +256,7 @@ const RULE: Part<Rule> = Part {
 };
 
 fn by_id<K: ToString, T: Clone>(all: &BTreeMap<K, T>) -> BTreeMap<String, T> {
-    all.iter()
-        .map(|(id, entry)| (id.to_string(), entry.clone()))
-        .collect()
+    all.iter().map(|(id, entry)| (id.to_string(), entry.clone())).collect()
 }
 
 fn put_by_id<K: Ord, T, E>(all: &mut BTreeMap<K, T>, id: Result<K, E>, entry: Option<T>) {
@@ -276,9 +267,7 @@ fn put_by_id<K: Ord, T, E>(all: &mut BTreeMap<K, T>, id: Result<K, E>, entry: Op
 }
 
 fn by_name<T: Clone>(all: &[T], name_of: fn(&T) -> String) -> BTreeMap<String, T> {
-    all.iter()
-        .map(|entry| (name_of(entry), entry.clone()))
-        .collect()
+    all.iter().map(|entry| (name_of(entry), entry.clone())).collect()
 }
 
 fn put_by_name<T>(all: &mut Vec<T>, name_of: fn(&T) -> String, name: &str, entry: Option<T>) {

@@ -39,10 +39,7 @@ pub const KEYS: &[(&str, &str)] = &[
     ("freeze.any_of", "groups that may freeze"),
     ("unfreeze.quorum", "signers who end a freeze"),
     ("unfreeze.delay", "wait before a freeze ends"),
-    (
-        "reshare.quorum",
-        "signers of a reshare (if none, those of a loosening)",
-    ),
+    ("reshare.quorum", "signers of a reshare (if none, those of a loosening)"),
     ("export.quorum", "signers who may export a key"),
     ("nodes", "nodes that keep the limits"),
     ("names", "life of an idempotency key"),
@@ -60,10 +57,7 @@ pub const KEYS: &[(&str, &str)] = &[
     ("path", "derivation path"),
     ("kinds", "kinds of transfer"),
     ("max_fee", "highest fee"),
-    (
-        "max_replacement_fee",
-        "highest fee of a replacement without new approvals",
-    ),
+    ("max_replacement_fee", "highest fee of a replacement without new approvals"),
     ("refresh_every", "time between refreshes"),
     ("name", "name"),
     ("decimals", "decimals"),
@@ -97,11 +91,7 @@ fn list(values: &[Value]) -> String {
     if values.is_empty() {
         return "none".to_owned();
     }
-    values
-        .iter()
-        .map(Value::to_string)
-        .collect::<Vec<_>>()
-        .join(", ")
+    values.iter().map(Value::to_string).collect::<Vec<_>>().join(", ")
 }
 
 impl Action {
@@ -192,20 +182,10 @@ impl fmt::Display for Value {
 }
 
 fn write_limit(limit: &Limit, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let Limit {
-        scope,
-        window,
-        asset,
-        max,
-        count,
-    } = limit;
+    let Limit { scope, window, asset, max, count } = limit;
     let count = count.map(|count| format!("{count} transactions"));
     let max = max.map(|max| Value::Amount(max).to_string());
-    write!(
-        f,
-        "at most {}",
-        Vec::from_iter(count.into_iter().chain(max)).join(" and ")
-    )?;
+    write!(f, "at most {}", Vec::from_iter(count.into_iter().chain(max)).join(" and "))?;
     match asset {
         Some(Asset::Native) => f.write_str(" of the native coin")?,
         Some(token) => write!(f, " of {token}")?,

@@ -40,11 +40,7 @@ impl InForce {
             let addresses = one.block_list().into_iter();
             addresses.flat_map(move |list| list.addresses.iter().map(move |it| (*it, index)))
         });
-        Self {
-            listed: listed.collect(),
-            all,
-            owners: Mutex::default(),
-        }
+        Self { listed: listed.collect(), all, owners: Mutex::default() }
     }
 
     pub(crate) fn records(&self) -> impl Iterator<Item = RecordId> {

@@ -7,9 +7,8 @@ use crate::document::{AddressEntry, Document, Match};
 
 pub(super) fn compare_addresses(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     let entries = old.addresses().iter();
-    let by_label: BTreeMap<(Chain, &str), &AddressEntry> = entries
-        .map(|entry| ((entry.chain, entry.label.as_str()), entry))
-        .collect();
+    let by_label: BTreeMap<(Chain, &str), &AddressEntry> =
+        entries.map(|entry| ((entry.chain, entry.label.as_str()), entry)).collect();
     for entry in new.addresses() {
         let before = by_label.get(&(entry.chain, entry.label.as_str()));
         let tighter = before.is_some_and(|before| {
@@ -32,9 +31,8 @@ pub(super) struct Losses(BTreeSet<(Chain, Asset)>);
 impl Losses {
     pub(super) fn between(old: &Document, new: &Document) -> Self {
         let entries = new.addresses().iter();
-        let by_address: BTreeMap<_, _> = entries
-            .map(|entry| ((entry.chain, entry.to), entry))
-            .collect();
+        let by_address: BTreeMap<_, _> =
+            entries.map(|entry| ((entry.chain, entry.to), entry)).collect();
         let lost = old.addresses().iter().flat_map(|before| {
             let after = by_address.get(&(before.chain, before.to));
             let after = after.filter(|after| after.usable_after_ms <= before.usable_after_ms);

@@ -13,10 +13,7 @@ pub(super) fn compare_defence(old: &Document, new: &Document, loosened: &mut Vec
     if let Some(before) = old.gate()
         && !new.gate().is_some_and(|after| is_kept(before, after, new))
     {
-        loosened.push(format!(
-            "risk gate {} is gone, another, or holds less back",
-            before.id()
-        ));
+        loosened.push(format!("risk gate {} is gone, another, or holds less back", before.id()));
     }
 }
 

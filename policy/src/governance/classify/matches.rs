@@ -74,10 +74,7 @@ pub(super) struct Selection<'m> {
 
 impl<'m> Selection<'m> {
     pub(super) const fn new(matches: &'m Match) -> Self {
-        Self {
-            matches,
-            names_keyless_account: OnceCell::new(),
-        }
+        Self { matches, names_keyless_account: OnceCell::new() }
     }
 
     fn solana_addresses(&self) -> impl Iterator<Item = &Address> {

@@ -14,19 +14,13 @@ pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<S
     for (deny, _) in &old_rules.deny {
         let is_kept = |reach: Match| has_container(&new_rules.deny, deny, &reach);
         if !reach(&deny.matches, new).is_none_or(is_kept) {
-            loosened.push(format!(
-                "what rule {} denied is not denied as widely any more",
-                deny.id
-            ));
+            loosened.push(format!("what rule {} denied is not denied as widely any more", deny.id));
         }
     }
     // A longer allow-list is a loosening by itself, reported for its entries and not for each rule that uses the list.
     for (allow, _) in &new_rules.allow {
         if !has_container(&old_rules.allow, allow, &allow.matches) {
-            loosened.push(format!(
-                "rule {} allows what no single rule allowed before",
-                allow.id
-            ));
+            loosened.push(format!("rule {} allows what no single rule allowed before", allow.id));
         }
     }
     let mut is_unproven = false;
@@ -42,11 +36,7 @@ pub(super) fn compare_rules(old: &Document, new: &Document, loosened: &mut Vec<S
             is_unproven = true;
             dropped = new_rules.dropped_conditions(allow, &reach, false);
         }
-        loosened.extend(
-            dropped
-                .into_iter()
-                .map(|what| format!("rule {}: {what}", allow.id)),
-        );
+        loosened.extend(dropped.into_iter().map(|what| format!("rule {}: {what}", allow.id)));
     }
     if is_unproven && loosened.is_empty() {
         loosened.push(
@@ -130,34 +120,16 @@ fn unasked(old: &Rule, covering: &[&Rule]) -> Vec<String> {
     let mut missing = Vec::new();
     for limit in &old.limits {
         let kept = |part: &Limit| {
-            covering
-                .iter()
-                .flat_map(|rule| &rule.limits)
-                .any(|new| implies(new, part))
+            covering.iter().flat_map(|rule| &rule.limits).any(|new| implies(new, part))
         };
-        let parts = [
-            Limit {
-                count: None,
-                ..limit.clone()
-            },
-            Limit {
-                max: None,
-                ..limit.clone()
-            },
-        ];
-        if parts
-            .iter()
-            .any(|part| (part.max.is_some() || part.count.is_some()) && !kept(part))
-        {
+        let parts = [Limit { count: None, ..limit.clone() }, Limit { max: None, ..limit.clone() }];
+        if parts.iter().any(|part| (part.max.is_some() || part.count.is_some()) && !kept(part)) {
             missing.push(format!("a {} limit is wider or gone", limit.scope.as_str()));
         }
     }
     for one in &old.require {
         let new = covering.iter().flat_map(|rule| &rule.require);
-        if !new
-            .into_iter()
-            .any(|new| new.group == one.group && new.min >= one.min)
-        {
+        if !new.into_iter().any(|new| new.group == one.group && new.min >= one.min) {
             missing.push(format!("fewer approvals of group {} are asked", one.group));
         }
     }
@@ -165,9 +137,7 @@ fn unasked(old: &Rule, covering: &[&Rule]) -> Vec<String> {
         missing.push("the delay is shorter or gone".to_owned());
     }
     if let Some(expires) = old.expires
-        && !covering
-            .iter()
-            .any(|rule| rule.expires.is_some_and(|new| new <= expires))
+        && !covering.iter().any(|rule| rule.expires.is_some_and(|new| new <= expires))
     {
         missing.push("the expiry is later or gone".to_owned());
     }
@@ -184,11 +154,7 @@ fn implies(new: &Limit, old: &Limit) -> bool {
         }
         _ => false,
     };
-    let max = old
-        .max
-        .is_none_or(|old| new.max.is_some_and(|new| new <= old));
-    let count = old
-        .count
-        .is_none_or(|old| new.count.is_some_and(|new| new <= old));
+    let max = old.max.is_none_or(|old| new.max.is_some_and(|new| new <= old));
+    let count = old.count.is_none_or(|old| new.count.is_some_and(|new| new <= old));
     new.scope == old.scope && new.asset == old.asset && windows && max && count
 }

@@ -113,10 +113,7 @@ impl<'de> Visitor<'de> for Reader {
                 return number(digits.parse().ok());
             }
             if all.contains_key(&name) {
-                return Err(A::Error::custom(format_args!(
-                    "{} is there twice",
-                    shown(&name)
-                )));
+                return Err(A::Error::custom(format_args!("{} is there twice", shown(&name))));
             }
             all.insert(name, value);
         }

@@ -22,9 +22,8 @@ const DOMAIN_FIELDS: [(&str, &str); 5] = [
 /// The longest name of a type or field.
 const MAX_NAME: usize = 128;
 /// What Solidity's own types begin with, or are called. Libraries do not agree on what they are without their size.
-const RESERVED: [&str; 10] = [
-    "address", "bool", "byte", "bytes", "fixed", "function", "int", "string", "ufixed", "uint",
-];
+const RESERVED: [&str; 10] =
+    ["address", "bool", "byte", "bytes", "fixed", "function", "int", "string", "ufixed", "uint"];
 
 /// The type of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,18 +122,14 @@ impl Type {
 impl Types {
     /// Reads the types that a message of the type `primary` is made of. Those that nothing uses are not looked at further.
     pub(super) fn read(types: &Json, domain: &Json, primary: &str) -> Result<Self, Refusal> {
-        let types = types
-            .object()
-            .ok_or_else(|| Refusal::Json("types must be an object".to_owned()))?;
+        let types =
+            types.object().ok_or_else(|| Refusal::Json("types must be an object".to_owned()))?;
         if types.len() > MAX_TYPES {
             return Err(Refusal::TooMuch);
         }
         let mut structs = BTreeMap::new();
         for (name, members) in types {
-            let wrong = |why| Refusal::Type {
-                name: shown(name),
-                why,
-            };
+            let wrong = |why| Refusal::Type { name: shown(name), why };
             if Type::parse(name) != Some(Type::Struct(name.clone())) {
                 return Err(wrong(
                     "has a name that Solidity or another library reads as something else",
@@ -151,10 +146,7 @@ impl Types {
                 "and its type in types.EIP712Domain do not have the same fields, in the order of EIP-712",
             ));
         }
-        let mut read = Self {
-            structs,
-            hashes: BTreeMap::new(),
-        };
+        let mut read = Self { structs, hashes: BTreeMap::new() };
         for root in [DOMAIN, primary] {
             let names: Vec<String> = read.needed(root)?.into_iter().map(str::to_owned).collect();
             for name in names {
@@ -179,10 +171,10 @@ impl Types {
         let mut needed = BTreeSet::new();
         let mut open = vec![name];
         while let Some(name) = open.pop() {
-            let members = self.structs.get(name).ok_or_else(|| Refusal::Type {
-                name: shown(name),
-                why: "is none of the types",
-            })?;
+            let members = self
+                .structs
+                .get(name)
+                .ok_or_else(|| Refusal::Type { name: shown(name), why: "is none of the types" })?;
             if needed.insert(name) {
                 open.extend(members.iter().filter_map(|member| member.kind.named()));
             }
@@ -197,9 +189,8 @@ impl Types {
         let mut text = String::new();
         for name in iter::once(name).chain(others) {
             let members = self.members(name).unwrap_or_default().iter();
-            let members: Vec<String> = members
-                .map(|member| format!("{} {}", member.written, member.name))
-                .collect();
+            let members: Vec<String> =
+                members.map(|member| format!("{} {}", member.written, member.name)).collect();
             text.push_str(&format!("{name}({})", members.join(",")));
         }
         Ok(text)
@@ -226,9 +217,7 @@ fn read_members(members: &Json) -> Option<Vec<Member>> {
 /// The fields that a domain has.
 fn domain_members(domain: &Json) -> Result<Vec<Member>, Refusal> {
     let domain = domain.object().ok_or(Refusal::Domain("is no object"))?;
-    let there = DOMAIN_FIELDS
-        .into_iter()
-        .filter(|(name, _)| domain.contains_key(*name));
+    let there = DOMAIN_FIELDS.into_iter().filter(|(name, _)| domain.contains_key(*name));
     let members = there.filter_map(|(name, written)| {
         Some(Member {
             name: name.to_owned(),
@@ -250,10 +239,7 @@ mod tests {
             ("int256", Type::Int(256)),
             ("bytes1", Type::FixedBytes(1)),
             ("Order", Type::Struct("Order".to_owned())),
-            (
-                "Exchange:Withdraw",
-                Type::Struct("Exchange:Withdraw".to_owned()),
-            ),
+            ("Exchange:Withdraw", Type::Struct("Exchange:Withdraw".to_owned())),
             (
                 "address[][2]",
                 Type::List(Box::new(Type::List(Box::new(Type::Address), None)), Some(2)),

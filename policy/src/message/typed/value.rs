@@ -48,10 +48,7 @@ impl Value {
             return Err(Refusal::TooMuch);
         }
         let below = depth.saturating_add(1);
-        let wrong = |needed: &str| Refusal::Field {
-            at: shown(at),
-            needed: needed.to_owned(),
-        };
+        let wrong = |needed: &str| Refusal::Field { at: shown(at), needed: needed.to_owned() };
         match kind {
             Type::Address => address(json).map(Self::Address).ok_or_else(|| {
                 wrong("an address: 0x and 40 digits in one case or in that of EIP-55")
@@ -60,9 +57,9 @@ impl Value {
                 Json::Bool(value) => Ok(Self::Bool(*value)),
                 _ => Err(wrong("true or false, without quotes")),
             },
-            Type::Bytes => bytes(json)
-                .map(Self::Bytes)
-                .ok_or_else(|| wrong("0x and hexadecimal digits")),
+            Type::Bytes => {
+                bytes(json).map(Self::Bytes).ok_or_else(|| wrong("0x and hexadecimal digits"))
+            }
             Type::FixedBytes(len) => bytes(json)
                 .filter(|bytes| bytes.len() == *len)
                 .map(Self::FixedBytes)
@@ -108,10 +105,7 @@ impl Value {
                     Ok((member.name.clone(), value))
                 };
                 let members: Result<_, _> = members.iter().map(read).collect();
-                Ok(Self::Struct(Struct {
-                    type_hash,
-                    members: members?,
-                }))
+                Ok(Self::Struct(Struct { type_hash, members: members? }))
             }
             Type::Text => json
                 .text()
@@ -128,9 +122,7 @@ impl Value {
             Self::Bytes(bytes) => keccak256(bytes).0,
             Self::FixedBytes(bytes) => {
                 let mut word = [0; 32];
-                word.iter_mut()
-                    .zip(bytes)
-                    .for_each(|(to, from)| *to = *from);
+                word.iter_mut().zip(bytes).for_each(|(to, from)| *to = *from);
                 word
             }
             Self::List(items) => {
@@ -153,10 +145,7 @@ impl Value {
     }
 
     pub(super) const fn is_bytes(&self) -> bool {
-        matches!(
-            self,
-            Self::Address(_) | Self::Bytes(_) | Self::FixedBytes(_)
-        )
+        matches!(self, Self::Address(_) | Self::Bytes(_) | Self::FixedBytes(_))
     }
 
     /// How many values there are that have no others in them.
@@ -212,9 +201,7 @@ impl Struct {
     /// The value of a field.
     pub(crate) fn get(&self, name: &str) -> Option<&Value> {
         let mut members = self.members.iter();
-        members
-            .find(|(known, _)| known == name)
-            .map(|(_, value)| value)
+        members.find(|(known, _)| known == name).map(|(_, value)| value)
     }
 
     /// The value of a field that is a number.

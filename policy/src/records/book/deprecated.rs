@@ -45,9 +45,7 @@ impl Book {
     ) -> Learnt {
         let is_attested = |id: &RecordId| {
             let count = |said: &&BTreeMap<u16, Testimony>| {
-                said.values()
-                    .filter(|one| one.entries.contains_key(id))
-                    .count()
+                said.values().filter(|one| one.entries.contains_key(id)).count()
             };
             testimonies.iter().map(count).any(|count| count >= needed)
         };
@@ -72,10 +70,7 @@ impl Book {
         let left_out = after.left_out().filter(|(id, _)| new.contains_key(id));
         let left_out = left_out.map(|(id, error)| (*id, error.clone())).collect();
         new.retain(|id, _| after.follows(id));
-        Learnt {
-            new: new.into_values().collect(),
-            left_out,
-        }
+        Learnt { new: new.into_values().collect(), left_out }
     }
 
     fn take_as_attested(&mut self, records: impl IntoIterator<Item = (Record, Moment)>) {
@@ -85,18 +80,10 @@ impl Book {
         }
         // A record that was left out may rest on a new one.
         let left_out = self.entries.values().filter(|entry| entry.outcome.is_err());
-        let mut due: Vec<_> = left_out
-            .map(|entry| (Arc::clone(&entry.record), entry.at))
-            .collect();
-        due.extend(
-            records
-                .into_iter()
-                .map(|(record, at)| (Arc::new(record), at)),
-        );
+        let mut due: Vec<_> = left_out.map(|entry| (Arc::clone(&entry.record), entry.at)).collect();
+        due.extend(records.into_iter().map(|(record, at)| (Arc::new(record), at)));
         due.sort_by_cached_key(|(record, at)| {
-            let document = record
-                .version()
-                .and_then(|it| Document::parse(&it.document).ok());
+            let document = record.version().and_then(|it| Document::parse(&it.document).ok());
             (document.map_or(u64::MAX, |it| it.version()), *at)
         });
         for (record, at) in due {

@@ -191,21 +191,16 @@ impl Book {
 }
 
 pub(super) const fn version_effect(base: Option<RecordId>, next: &Installed) -> Effect {
-    Effect::Version {
-        base,
-        change: next.change(),
-        effective_ms: next.effective_ms(),
-    }
+    Effect::Version { base, change: next.change(), effective_ms: next.effective_ms() }
 }
 
 /// The key that a suspension names under a policy.
 pub(super) fn suspended_key(document: &Document, suspend: &Suspend) -> Result<String, RecordError> {
     let key = document.suspendable(&suspend.holder, &suspend.suspended);
-    key.map(|key| key.material())
-        .ok_or_else(|| RecordError::UnknownCredential {
-            holder: suspend.holder.clone(),
-            credential: suspend.suspended.clone(),
-        })
+    key.map(|key| key.material()).ok_or_else(|| RecordError::UnknownCredential {
+        holder: suspend.holder.clone(),
+        credential: suspend.suspended.clone(),
+    })
 }
 
 /// The evaluation of one record.
@@ -222,11 +217,7 @@ struct Evaluation<'a> {
 
 impl Evaluation<'_> {
     const fn accepted(&self, effect: Effect) -> Acceptance {
-        Acceptance {
-            at: self.at,
-            decided: self.now,
-            effect,
-        }
+        Acceptance { at: self.at, decided: self.now, effect }
     }
 
     const fn is_first_hand(&self) -> bool {
@@ -239,11 +230,7 @@ impl Evaluation<'_> {
         let reached_ms = chain.reached(&self.now);
         let (current, waiting) = (chain.in_force(reached_ms), chain.pending(reached_ms));
         // This covers a vetoed version, which must not come back.
-        if let Some(known) = chain
-            .versions()
-            .iter()
-            .rfind(|it| id_of(&it.hash) == self.id)
-        {
+        if let Some(known) = chain.versions().iter().rfind(|it| id_of(&it.hash) == self.id) {
             let version = known.version;
             return Err(GovernanceError::AlreadyInstalled { version }.into());
         }
@@ -273,14 +260,7 @@ impl Evaluation<'_> {
         };
         let current = current.map(|current| self.policy(current));
         let (current, cluster) = (current.as_deref(), &self.book.cluster);
-        install_after(
-            current,
-            cluster,
-            signed,
-            succession,
-            self.when,
-            self.at.wall_ms,
-        )
+        install_after(current, cluster, signed, succession, self.when, self.at.wall_ms)
     }
 
     fn policy(&self, installed: &Arc<Installed>) -> Arc<Installed> {
@@ -390,9 +370,7 @@ impl Evaluation<'_> {
     /// was valid, and not one that has replaced it since.
     fn target(&self, document: &Document, suspend: &Suspend) -> Result<String, RecordError> {
         let last_ms = self.record.last_ms();
-        let then = self
-            .policy_at(last_ms)
-            .filter(|_| last_ms < self.at.wall_ms);
+        let then = self.policy_at(last_ms).filter(|_| last_ms < self.at.wall_ms);
         let then = then.map(|id| self.book.chain.installed(&id)).transpose()?;
         let key = then.and_then(|then| suspended_key(then.document(), suspend).ok());
         key.map_or_else(|| suspended_key(document, suspend), Ok)

@@ -42,9 +42,7 @@ impl Book {
     /// Fills an empty book.
     pub(super) fn replay_legacy(&mut self, rows: impl IntoIterator<Item = (Record, Moment)>) {
         let mut untried = BTreeSet::new();
-        let rows = rows
-            .into_iter()
-            .map(|(record, at)| (record.id(), record, at));
+        let rows = rows.into_iter().map(|(record, at)| (record.id(), record, at));
         let mut due: Vec<_> = rows
             .filter(|(id, ..)| untried.insert(*id))
             .map(|(id, record, at)| (id, parent(&record), Arc::new(record), at))
@@ -62,15 +60,7 @@ impl Book {
                 untried.remove(id);
                 let outcome = self.legacy_effect(id, record, *at).and_then(|effect| {
                     let (at, decided) = (*at, *at);
-                    self.apply(
-                        *id,
-                        record,
-                        Acceptance {
-                            at,
-                            decided,
-                            effect,
-                        },
-                    )
+                    self.apply(*id, record, Acceptance { at, decided, effect })
                 });
                 let refused = |error| self.leave_out(*id, Arc::clone(record), *at, error);
                 outcome.map_err(refused).is_err()
@@ -97,16 +87,9 @@ impl Book {
         let document = policy.map(|it| it.document()).ok_or(RecordError::NoPolicy);
         if let Some(signed) = record.restriction() {
             let under = |policy: &Arc<Installed>| {
-                signer(
-                    self.with_suspensions(policy, None).document(),
-                    id,
-                    signed,
-                    when,
-                )
+                signer(self.with_suspensions(policy, None).document(), id, signed, when)
             };
-            let (policy, newest) = policy
-                .zip(self.chain.newest())
-                .ok_or(RecordError::NoPolicy)?;
+            let (policy, newest) = policy.zip(self.chain.newest()).ok_or(RecordError::NoPolicy)?;
             let guardian = under(policy).or_else(|error| under(newest).or(Err(error)))?;
             return Ok(Effect::Restriction { guardian });
         }

@@ -95,30 +95,18 @@ impl Book {
         };
         let attestations = Attestations::new(attestations, threshold, role, now);
         let mut records = self.unsettled(&now);
-        let shown = shown
-            .into_iter()
-            .map(|record| (record.id(), Arc::new(record)));
+        let shown = shown.into_iter().map(|record| (record.id(), Arc::new(record)));
         records.extend(shown.filter(|(id, _)| !self.follows(id)));
         let mut visible: BTreeMap<_, _> = self.entries.keys().map(|id| (*id, None)).collect();
-        visible.extend(
-            self.versions()
-                .iter()
-                .map(|it| (id_of(&it.hash), Some(it.version))),
-        );
+        visible.extend(self.versions().iter().map(|it| (id_of(&it.hash), Some(it.version))));
         let mut candidates = Vec::new();
         for (id, record) in records {
             // Nothing is parsed that no node vouches for.
             if role == Role::Operator || attestations.earliest(&id).is_some() {
-                let document = record
-                    .version()
-                    .and_then(|it| Document::parse(&it.document).ok());
+                let document = record.version().and_then(|it| Document::parse(&it.document).ok());
                 let version = document.map(|it| (it.version(), it.prev_hash().map(id_of)));
                 visible.insert(id, version.map(|(number, _)| number));
-                candidates.push(Candidate {
-                    id,
-                    record,
-                    version,
-                });
+                candidates.push(Candidate { id, record, version });
             }
         }
         let replicator = Replicator {
@@ -143,9 +131,7 @@ impl Book {
         let in_force = self.in_force(now).map_or(0, |it| it.document().version());
         let vetoed = self.vetoed();
         let recent = self.versions().iter().filter(|it| it.version >= in_force);
-        let vetoed = recent
-            .map(|it| id_of(&it.hash))
-            .filter(|id| vetoed.contains(id));
+        let vetoed = recent.map(|it| id_of(&it.hash)).filter(|id| vetoed.contains(id));
         let mut ids: BTreeSet<RecordId> = self.waiting(now);
         ids.extend(vetoed.chain(self.left_out().map(|(id, _)| *id)));
         ids.extend(self.freezes.lasting().map(|freeze| freeze.record));
@@ -195,11 +181,7 @@ impl Replicator<'_> {
             // anybody had the quorum that is shown now, so their time counts for nothing.
             let is_fork =
                 own.is_some() && candidate.version.is_some_and(|(_, parent)| parent != own);
-            let basis = if is_fork {
-                Basis::Unconfirmed
-            } else {
-                Basis::Attested(at)
-            };
+            let basis = if is_fork { Basis::Unconfirmed } else { Basis::Attested(at) };
             return book.evaluate(*id, record, basis, self.now);
         }
         let basis = Basis::Mirrored(at);
@@ -249,41 +231,27 @@ impl Replicator<'_> {
             at.wall_ms.saturating_add(wait_ms)
         };
         let effect = match before.effect {
-            Effect::Freeze { .. } if book.freezes.lifts_date(at.wall_ms) => Effect::Freeze {
-                dated_ms: at.wall_ms,
-            },
+            Effect::Freeze { .. } if book.freezes.lifts_date(at.wall_ms) => {
+                Effect::Freeze { dated_ms: at.wall_ms }
+            }
             _ if !book.waiting(&now).contains(&candidate.id) => return,
-            Effect::Unfreeze {
-                before_ms,
-                resumes_ms,
-            } if earlier(resumes_ms) <= now.wall_ms => Effect::Unfreeze {
-                before_ms,
-                resumes_ms: earlier(resumes_ms),
-            },
-            Effect::Version {
-                base,
-                change,
-                effective_ms,
-            } if candidate.version.is_some_and(|(_, parent)| parent == base) => {
+            Effect::Unfreeze { before_ms, resumes_ms } if earlier(resumes_ms) <= now.wall_ms => {
+                Effect::Unfreeze { before_ms, resumes_ms: earlier(resumes_ms) }
+            }
+            Effect::Version { base, change, effective_ms }
+                if candidate.version.is_some_and(|(_, parent)| parent == base) =>
+            {
                 let floor_ms = book.pending(&now).map(|it| it.document().not_before_ms());
                 let floor_ms = floor_ms.max(book.in_force(&now).map(|it| it.effective_ms()));
                 let effective_ms = earlier(effective_ms).max(floor_ms.unwrap_or_default());
                 if effective_ms > now.wall_ms {
                     return;
                 }
-                Effect::Version {
-                    base,
-                    change,
-                    effective_ms,
-                }
+                Effect::Version { base, change, effective_ms }
             }
             _ => return,
         };
-        let acceptance = Acceptance {
-            at,
-            decided: now,
-            effect,
-        };
+        let acceptance = Acceptance { at, decided: now, effect };
         if self.confirmed_time(candidate, &acceptance) == Some(at) {
             self.conclude(candidate, Ok(acceptance));
         }

@@ -24,13 +24,7 @@ pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
 
 fn initialize(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     let (staker, withdrawer, until, epoch, custodian) = context.read(rest, |data| {
-        Ok((
-            address(data)?,
-            address(data)?,
-            number(data)?,
-            number(data)?,
-            address(data)?,
-        ))
+        Ok((address(data)?, address(data)?, number(data)?, number(data)?, address(data)?))
     })?;
     let ([account] | [account, RENT]) = context.accounts.as_slice() else {
         return Err(context.bad_accounts("stake account, rent"));
@@ -44,10 +38,7 @@ fn initialize(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     if (until, epoch) != (0, 0) {
         return Err(context.bad_data());
     }
-    Ok(Action::Initialize {
-        account: *account,
-        purpose: Purpose::Stake,
-    })
+    Ok(Action::Initialize { account: *account, purpose: Purpose::Stake })
 }
 
 fn delegate(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
@@ -60,10 +51,7 @@ fn delegate(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
         ));
     };
     context.check_authority(*authority)?;
-    Ok(Action::Delegate {
-        stake: *stake,
-        vote: *vote,
-    })
+    Ok(Action::Delegate { stake: *stake, vote: *vote })
 }
 
 fn deactivate(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
@@ -85,10 +73,5 @@ fn withdraw(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
         );
     };
     context.check_authority(*authority)?;
-    Ok(Action::Withdraw {
-        account: *stake,
-        purpose: Purpose::Stake,
-        to: *to,
-        lamports,
-    })
+    Ok(Action::Withdraw { account: *stake, purpose: Purpose::Stake, to: *to, lamports })
 }

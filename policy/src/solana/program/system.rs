@@ -32,10 +32,7 @@ fn check_source(context: &Context<'_>, from: Address) -> Result<(), Refusal> {
     if from == *context.wallet {
         Ok(())
     } else {
-        Err(Refusal::NotFromWallet {
-            instruction: context.instruction,
-            from,
-        })
+        Err(Refusal::NotFromWallet { instruction: context.instruction, from })
     }
 }
 
@@ -62,23 +59,15 @@ fn purpose(context: &Context<'_>, space: u64, owner: Address) -> Result<Purpose,
     Purpose::ALL
         .into_iter()
         .find(|it| it.space() == space && it.program().address() == owner)
-        .ok_or(Refusal::NewAccount {
-            instruction: context.instruction,
-        })
+        .ok_or(Refusal::NewAccount { instruction: context.instruction })
 }
 
 fn create(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
-    let (lamports, space, owner) = context.read(rest, |data| {
-        Ok((number(data)?, number(data)?, address(data)?))
-    })?;
+    let (lamports, space, owner) =
+        context.read(rest, |data| Ok((number(data)?, number(data)?, address(data)?)))?;
     let [from, account] = context.accounts("source, new account")?;
     check_source(context, from)?;
-    Ok(Action::Create {
-        account,
-        purpose: purpose(context, space, owner)?,
-        lamports,
-        signs: true,
-    })
+    Ok(Action::Create { account, purpose: purpose(context, space, owner)?, lamports, signs: true })
 }
 
 fn create_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
@@ -86,11 +75,7 @@ fn create_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusa
         let base = address(data)?;
         let len = usize::try_from(number(data)?).unwrap_or(usize::MAX);
         if len > MAX_SEED {
-            return Err(CodecError::TooLong {
-                field: "seed",
-                len,
-                max: MAX_SEED,
-            });
+            return Err(CodecError::TooLong { field: "seed", len, max: MAX_SEED });
         }
         let seed = data.take("seed", len)?;
         Ok((base, seed, number(data)?, number(data)?, address(data)?))
@@ -109,20 +94,13 @@ fn create_with_seed(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusa
     {
         return Err(context.bad_data());
     }
-    Ok(Action::Create {
-        account,
-        purpose,
-        lamports,
-        signs: false,
-    })
+    Ok(Action::Create { account, purpose, lamports, signs: false })
 }
 
 fn advance_nonce(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal> {
     // Anywhere else the chain does not take it for the transaction's own nonce.
     if context.instruction != 0 {
-        return Err(Refusal::DurableNonce {
-            instruction: context.instruction,
-        });
+        return Err(Refusal::DurableNonce { instruction: context.instruction });
     }
     context.read(rest, |_| Ok(()))?;
     match context.accounts.as_slice() {
@@ -139,10 +117,7 @@ fn initialize_nonce(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusa
     match context.accounts.as_slice() {
         [account, RECENT_BLOCKHASHES, RENT] => {
             context.check_authority(authority)?;
-            Ok(Action::Initialize {
-                account: *account,
-                purpose: Purpose::Nonce,
-            })
+            Ok(Action::Initialize { account: *account, purpose: Purpose::Nonce })
         }
         _ => Err(context.bad_accounts("nonce account, recent blockhashes, rent")),
     }
@@ -153,12 +128,7 @@ fn withdraw_nonce(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refusal>
     match context.accounts.as_slice() {
         [account, to, RECENT_BLOCKHASHES, RENT, authority] => {
             context.check_authority(*authority)?;
-            Ok(Action::Withdraw {
-                account: *account,
-                purpose: Purpose::Nonce,
-                to: *to,
-                lamports,
-            })
+            Ok(Action::Withdraw { account: *account, purpose: Purpose::Nonce, to: *to, lamports })
         }
         _ => {
             Err(context

@@ -21,9 +21,7 @@ pub(super) fn interpret(context: &Context<'_>) -> Result<Action, Refusal> {
     let ([code], rest) = context.code()?;
     match code {
         TRANSFER_CHECKED => transfer(context, rest, None),
-        TRANSFER => Err(Refusal::UncheckedTokenTransfer {
-            instruction: context.instruction,
-        }),
+        TRANSFER => Err(Refusal::UncheckedTokenTransfer { instruction: context.instruction }),
         TRANSFER_FEE if is_2022 => transfer_with_fee(context, rest),
         code => Err(context.unknown(u32::from(code))),
     }
@@ -44,14 +42,11 @@ fn transfer_with_fee(context: &Context<'_>, rest: &[u8]) -> Result<Action, Refus
 /// The mint may keep a part of the amount for itself; more than the amount never leaves the wallet. A mint with a transfer hook
 /// needs more accounts than these four, so that no other program is ever called.
 fn transfer(context: &Context<'_>, rest: &[u8], withheld: Option<u64>) -> Result<Action, Refusal> {
-    let (amount, [decimals]) = context.read(rest, |data| {
-        Ok((number(data)?, data.array::<1>("decimals")?))
-    })?;
+    let (amount, [decimals]) =
+        context.read(rest, |data| Ok((number(data)?, data.array::<1>("decimals")?)))?;
     let is_2022 = context.program == Program::Token2022;
     if is_2022 && context.accounts.len() > 4 {
-        return Err(Refusal::Token2022 {
-            instruction: context.instruction,
-        });
+        return Err(Refusal::Token2022 { instruction: context.instruction });
     }
     let [from, mint, to, authority] = context.accounts("source, mint, destination, authority")?;
     let Some(mint) = mint.solana().copied() else {
@@ -68,11 +63,7 @@ fn transfer(context: &Context<'_>, rest: &[u8], withheld: Option<u64>) -> Result
             instruction: context.instruction,
             selector: None,
         },
-        token: Some(Token {
-            decimals,
-            is_2022,
-            withheld,
-        }),
+        token: Some(Token { decimals, is_2022, withheld }),
     })
 }
 

@@ -58,9 +58,7 @@ impl Terms {
             .filter(|name| self.has_grace || *name != "grace")
             .map(|name| support::person(name, "\"security\"", &["laptop"]))
             .collect();
-        let reinstate = self
-            .reinstates
-            .map(|id| format!("reinstate = [\"{id}\"]\n"));
+        let reinstate = self.reinstates.map(|id| format!("reinstate = [\"{id}\"]\n"));
         let parent = self.parent.map(|id| PolicyHash::from_bytes(*id.as_bytes()));
         let parts = [
             &reinstate.unwrap_or_default(),
@@ -140,13 +138,8 @@ impl Item {
     }
 
     pub(super) fn first() -> Self {
-        let terms = Terms {
-            version: 1,
-            parent: None,
-            max_fee: 5_000,
-            has_grace: true,
-            reinstates: None,
-        };
+        let terms =
+            Terms { version: 1, parent: None, max_fee: 5_000, has_grace: true, reinstates: None };
         Self::version(terms, &["erin", "frank"], FOUNDED_MS)
     }
 
@@ -184,9 +177,7 @@ impl Item {
     }
 
     pub(super) fn freeze(by: &'static [&'static str], issued_ms: u64) -> Self {
-        Self::order(Action::Freeze, by, |name| {
-            support::freeze(name, credential(name), issued_ms)
-        })
+        Self::order(Action::Freeze, by, |name| support::freeze(name, credential(name), issued_ms))
     }
 
     pub(super) fn back_dated_freeze(by: &'static [&'static str]) -> Self {
@@ -203,9 +194,7 @@ impl Item {
     }
 
     pub(super) fn unfreeze_by_date(by: &'static [&'static str], issued_ms: u64) -> Self {
-        Self::order(Action::UnfreezeByDate, by, |name| {
-            support::unfreeze(name, issued_ms)
-        })
+        Self::order(Action::UnfreezeByDate, by, |name| support::unfreeze(name, issued_ms))
     }
 
     pub(super) fn suspend(holder: &'static str, by: &'static [&'static str]) -> Self {

@@ -173,12 +173,7 @@ impl<'a> Search<'a> {
     }
 
     fn node(&mut self, replica: Replica) -> Node {
-        Node {
-            replica: self.intern(replica),
-            barred: 0,
-            vetoed: 0,
-            lost: None,
-        }
+        Node { replica: self.intern(replica), barred: 0, vetoed: 0, lost: None }
     }
 
     fn intern(&mut self, replica: Replica) -> u16 {
@@ -228,10 +223,7 @@ impl<'a> Search<'a> {
 
     fn expand(&mut self, state: &State) {
         let tick = state.tick;
-        let views = state
-            .nodes
-            .iter()
-            .map(|it| self.view(it.replica, tick, None));
+        let views = state.nodes.iter().map(|it| self.view(it.replica, tick, None));
         let views: Vec<Rc<View>> = views.collect();
         for (node, before) in state.nodes.iter().zip(&views) {
             let after = self.view(node.replica, tick + 1, Some(Step::Tick));
@@ -263,19 +255,14 @@ impl<'a> Search<'a> {
         let (replica, tick) = (state.nodes[at].replica, state.tick);
         let peers = (0..views.len()).filter(|peer| *peer != at);
         let lost = peers.clone().filter_map(|peer| state.nodes[peer].lost);
-        let lost: Vec<Rc<View>> = lost
-            .map(|(store, tick)| self.view(store, tick, None))
-            .collect();
+        let lost: Vec<Rc<View>> = lost.map(|(store, tick)| self.view(store, tick, None)).collect();
         // The response to all that honest peers attest, for each record that one of them attests.
         let mut exchanged = Vec::new();
         for item in 0..self.scenario.items.len() {
             let honest = peers.clone().filter_map(|peer| views[peer].attested[item]);
             let honest: Vec<u64> = honest.collect();
-            let mut deliveries = vec![
-                Delivery::Coordinator,
-                Delivery::Host,
-                Delivery::Attested(0, None),
-            ];
+            let mut deliveries =
+                vec![Delivery::Coordinator, Delivery::Host, Delivery::Attested(0, None)];
             if self.scenario.items[item].is_recovery {
                 deliveries.push(Delivery::DespiteSuspension);
             }

@@ -111,9 +111,7 @@ pub(super) fn of_acceptance(
     item: usize,
     delivery: Delivery,
 ) -> Result<(), Violation> {
-    let Item {
-        action, signers, ..
-    } = items[item];
+    let Item { action, signers, .. } = items[item];
     if let Action::Suspend(holder) = action {
         let is_allowed = signers != [MACHINE] || holder == MACHINE;
         require(is_allowed, Violation::MachineSuspends)?;

@@ -53,11 +53,7 @@ pub(super) struct Replica {
 
 impl Replica {
     pub(super) fn empty(mutation: Option<Mutation>) -> Self {
-        Self {
-            book: Book::new(cluster()),
-            rows: Vec::new(),
-            mutation,
-        }
+        Self { book: Book::new(cluster()), rows: Vec::new(), mutation }
     }
 
     pub(super) fn founded(first: &Item, mutation: Option<Mutation>) -> Self {
@@ -76,11 +72,7 @@ impl Replica {
 
     pub(super) fn attestation(&self, now: Moment) -> BTreeMap<RecordId, u64> {
         if self.breaks(Mutation::WaitFromSignersDate) {
-            return self
-                .book
-                .records()
-                .map(|(id, _, at)| (*id, at.wall_ms))
-                .collect();
+            return self.book.records().map(|(id, _, at)| (*id, at.wall_ms)).collect();
         }
         self.book.attestation(&now)
     }
@@ -91,11 +83,7 @@ impl Replica {
             let (_, acceptance) = self.book.accepted(id).unwrap();
             [id.as_bytes().to_vec(), acceptance.encode()].concat()
         });
-        let order = self
-            .book
-            .versions()
-            .iter()
-            .flat_map(|it| *it.hash.as_bytes());
+        let order = self.book.versions().iter().flat_map(|it| *it.hash.as_bytes());
         decisions.chain(order).collect()
     }
 
@@ -105,16 +93,9 @@ impl Replica {
         rows.sort_by_key(|(record, ..)| matches!(record, Record::Order(_)));
         let rows = rows.into_iter().map(|(record, at, decision)| {
             let decision = Acceptance::decode(&decision).unwrap();
-            (
-                record,
-                at,
-                decision.filter(|_| !self.breaks(Mutation::EvaluateAgain)),
-            )
+            (record, at, decision.filter(|_| !self.breaks(Mutation::EvaluateAgain)))
         });
-        Self {
-            book: Book::restore(cluster(), rows),
-            ..self.clone()
-        }
+        Self { book: Book::restore(cluster(), rows), ..self.clone() }
     }
 
     /// The node after a delivery, if it stores anything, and whether it alerts about the record.
@@ -161,19 +142,9 @@ impl Replica {
             if let Action::Version(terms) = item.action {
                 entries.extend(terms.parent.map(|parent| (parent, u64::MAX)));
             }
-            Testimony {
-                node,
-                said_ms: now.wall_ms,
-                entries,
-                signature: [0; 64],
-            }
+            Testimony { node, said_ms: now.wall_ms, entries, signature: [0; 64] }
         };
-        let said: Vec<Testimony> = other
-            .into_iter()
-            .chain([one])
-            .zip(1..)
-            .map(attest)
-            .collect();
+        let said: Vec<Testimony> = other.into_iter().chain([one]).zip(1..).map(attest).collect();
         let role = match self.mutation {
             Some(Mutation::SuspensionsIgnored) => Role::Coordinator,
             _ => Role::Node,
@@ -183,10 +154,7 @@ impl Replica {
         let alerts = result.disagreements.iter().any(|it| it.record == item.id)
             && !self.breaks(Mutation::NoAlert);
         let is_changed = !result.accepted.is_empty();
-        (
-            is_changed.then(|| self.stored(result.book, &result.accepted)),
-            alerts,
-        )
+        (is_changed.then(|| self.stored(result.book, &result.accepted)), alerts)
     }
 
     fn stored(&self, book: Book, accepted: &[RecordId]) -> Self {
@@ -195,10 +163,6 @@ impl Replica {
             let (record, acceptance) = book.accepted(id).unwrap();
             (record.clone(), acceptance.at(), acceptance.encode())
         }));
-        Self {
-            book,
-            rows,
-            mutation: self.mutation,
-        }
+        Self { book, rows, mutation: self.mutation }
     }
 }

@@ -113,10 +113,8 @@ fn read(file: FileKind, path: &Path) -> Result<Vec<u8>, ConfigError> {
     }
     let room = usize::try_from(size.saturating_add(1)).map_err(|_| ConfigError::TooLarge(file))?;
     let mut bytes = Vec::with_capacity(room);
-    let length = handle
-        .take(MAX_FILE.saturating_add(1))
-        .read_to_end(&mut bytes)
-        .map_err(unreadable)?;
+    let length =
+        handle.take(MAX_FILE.saturating_add(1)).read_to_end(&mut bytes).map_err(unreadable)?;
     match u64::try_from(length) {
         Ok(length) if length <= MAX_FILE => Ok(bytes),
         _ => Err(ConfigError::TooLarge(file)),
@@ -127,11 +125,7 @@ fn read(file: FileKind, path: &Path) -> Result<Vec<u8>, ConfigError> {
 fn check_mode(metadata: &std::fs::Metadata) -> Result<(), ConfigError> {
     use std::os::unix::fs::PermissionsExt as _;
     let mode = metadata.permissions().mode() & 0o777;
-    if mode & 0o037 == 0 {
-        Ok(())
-    } else {
-        Err(ConfigError::KeyExposed { mode })
-    }
+    if mode & 0o037 == 0 { Ok(()) } else { Err(ConfigError::KeyExposed { mode }) }
 }
 
 #[cfg(not(unix))]
@@ -146,9 +140,5 @@ pub(crate) fn certificates(
     let all = CertificateDer::pem_slice_iter(pem)
         .collect::<Result<Vec<_>, _>>()
         .map_err(|_| ConfigError::Malformed(file))?;
-    if all.is_empty() {
-        Err(ConfigError::Empty(file))
-    } else {
-        Ok(all)
-    }
+    if all.is_empty() { Err(ConfigError::Empty(file)) } else { Ok(all) }
 }

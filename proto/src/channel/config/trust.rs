@@ -82,17 +82,11 @@ impl Trust {
         }
         let mut roots = RootCertStore::empty();
         for authority in &authorities {
-            roots
-                .add(authority.clone())
-                .map_err(|_| ConfigError::Malformed(FileKind::Ca))?;
+            roots.add(authority.clone()).map_err(|_| ConfigError::Malformed(FileKind::Ca))?;
         }
         let trust = Self {
             roots: Arc::new(roots),
-            next_update: newest
-                .values()
-                .map(|list| list.next_update)
-                .min()
-                .unwrap_or_default(),
+            next_update: newest.values().map(|list| list.next_update).min().unwrap_or_default(),
             lists: newest.into_values().collect(),
         };
         // Whether rustls takes the lists is found out before they are in use.
@@ -130,11 +124,7 @@ impl Trust {
                 .filter(same)
                 .any(|list| older(&list.number, &current.number) || list.contradicts(current))
         });
-        if rolled_back {
-            Err(ConfigError::CrlRolledBack)
-        } else {
-            Ok(())
-        }
+        if rolled_back { Err(ConfigError::CrlRolledBack) } else { Ok(()) }
     }
 
     /// The verifier of those who connect to us.
@@ -152,11 +142,7 @@ impl Trust {
             .clear_root_hint_subjects()
             .build()
             .map_err(|e| ConfigError::Refused(e.to_string()))?;
-        Ok(Arc::new(MemberVerifier {
-            inner,
-            cluster: cluster.clone(),
-            roles: roles.to_vec(),
-        }))
+        Ok(Arc::new(MemberVerifier { inner, cluster: cluster.clone(), roles: roles.to_vec() }))
     }
 
     /// The verifier of the coordinator we connect to: authority, revocation, server name, role and pinned key.
@@ -169,11 +155,7 @@ impl Trust {
         pins: &[SpkiPin],
     ) -> Result<Arc<dyn ServerCertVerifier>, ConfigError> {
         let inner = self.web_pki()?;
-        Ok(Arc::new(CoordinatorVerifier {
-            inner,
-            cluster: cluster.clone(),
-            pins: pins.to_vec(),
-        }))
+        Ok(Arc::new(CoordinatorVerifier { inner, cluster: cluster.clone(), pins: pins.to_vec() }))
     }
 }
 
@@ -219,13 +201,7 @@ fn checked_list(
     let issuer = SpkiPin::of_spki(signer.public_key().raw);
     let number = list.crl_number().ok_or(MALFORMED)?.to_bytes_be();
     let content = Sha256::digest(list.tbs_cert_list.as_ref()).into();
-    Ok(CheckedList {
-        content,
-        der,
-        issuer,
-        number,
-        next_update,
-    })
+    Ok(CheckedList { content, der, issuer, number, next_update })
 }
 
 /// Compares list numbers: big-endian, without leading zeros.

@@ -103,9 +103,7 @@ impl ServerCertVerifier for CoordinatorVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let verified = self
-            .inner
-            .verify_server_cert(leaf, intermediates, name, ocsp, now)?;
+        let verified = self.inner.verify_server_cert(leaf, intermediates, name, ocsp, now)?;
         let found = Leaf::read(leaf, &self.cluster).map_err(refusal)?;
         if found.role.kind() != RoleKind::Coordinator {
             return Err(refusal(IdentityError::Role { found: found.role }));

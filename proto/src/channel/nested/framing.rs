@@ -70,11 +70,7 @@ impl Partial {
             };
             let size = usize::try_from(u32::from_be_bytes(*prefix)).unwrap_or(usize::MAX);
             if size > MAX_MESSAGE {
-                return Err(TunnelError::TooLarge {
-                    what: "message",
-                    size,
-                    most: MAX_MESSAGE,
-                });
+                return Err(TunnelError::TooLarge { what: "message", size, most: MAX_MESSAGE });
             }
             let missing = size.saturating_sub(self.body.0.len());
             self.body.append(up_to(missing, &mut rest), size);

@@ -50,10 +50,7 @@ pub(super) struct Pinned {
 
 impl Pinned {
     pub(super) fn new(peer: &[u8; 32]) -> Self {
-        Self {
-            spki: key::spki(peer),
-            algorithms: provider().signature_verification_algorithms,
-        }
+        Self { spki: key::spki(peer), algorithms: provider().signature_verification_algorithms }
     }
 
     fn check(
@@ -96,8 +93,7 @@ impl ServerCertVerifier for Pinned {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        self.check(leaf, rest)
-            .map(|()| ServerCertVerified::assertion())
+        self.check(leaf, rest).map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -138,8 +134,7 @@ impl ClientCertVerifier for Pinned {
         rest: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        self.check(leaf, rest)
-            .map(|()| ClientCertVerified::assertion())
+        self.check(leaf, rest).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

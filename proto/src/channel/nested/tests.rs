@@ -86,13 +86,7 @@ fn what_is_sent_before_the_handshake_ends_arrives_after_it_and_in_order() {
     let answer = acceptor.feed(&first).unwrap();
     let finish = dialler.feed(&answer.send).unwrap();
     let got = acceptor.feed(&finish.send).unwrap();
-    assert_eq!(
-        got.messages
-            .iter()
-            .map(|m| m.as_slice())
-            .collect::<Vec<_>>(),
-        [b"one", b"two"]
-    );
+    assert_eq!(got.messages.iter().map(|m| m.as_slice()).collect::<Vec<_>>(), [b"one", b"two"]);
     assert_eq!(only(&dialler.feed(&got.send).unwrap()), b"back");
 }
 
@@ -114,11 +108,7 @@ fn what_waits_for_the_handshake_is_bounded() {
 fn a_message_above_the_limit_is_refused_and_harms_nothing() {
     let (mut dialler, mut acceptor, _) = established();
     let most = MAX_MESSAGE;
-    let error = TunnelError::TooLarge {
-        what: "message",
-        size: most + 1,
-        most,
-    };
+    let error = TunnelError::TooLarge { what: "message", size: most + 1, most };
     assert_eq!(dialler.send(&vec![0; most + 1]), Err(error));
     let bytes = dialler.send(b"fine").unwrap();
     assert_eq!(only(&acceptor.feed(&bytes).unwrap()), b"fine");
@@ -132,28 +122,17 @@ fn a75_a_length_of_two_to_the_31_ends_the_session_before_any_memory_is_taken() {
     assert_eq!(one_more.unwrap(), 1);
     let bytes = dialler.drain().unwrap();
     let failed = acceptor.feed(&bytes).unwrap_err();
-    let expected = TunnelError::TooLarge {
-        what: "message",
-        size: 1 << 31,
-        most: MAX_MESSAGE,
-    };
+    let expected = TunnelError::TooLarge { what: "message", size: 1 << 31, most: MAX_MESSAGE };
     assert_eq!(failed.error, expected);
     assert!(acceptor.partial.capacity() < 64);
-    assert_eq!(
-        acceptor.feed(b"more").unwrap_err().error,
-        TunnelError::Ended
-    );
+    assert_eq!(acceptor.feed(b"more").unwrap_err().error, TunnelError::Ended);
 }
 
 #[test]
 fn a75_a_promised_message_takes_only_the_memory_of_what_has_come() {
     let (mut dialler, mut acceptor, _) = established();
     let length = u32::try_from(MAX_MESSAGE).unwrap();
-    dialler
-        .tls
-        .writer()
-        .write_all(&length.to_be_bytes())
-        .unwrap();
+    dialler.tls.writer().write_all(&length.to_be_bytes()).unwrap();
     dialler.tls.writer().write_all(&[0; 1000]).unwrap();
     let bytes = dialler.drain().unwrap();
     assert!(acceptor.feed(&bytes).unwrap().messages.is_empty());
@@ -165,14 +144,7 @@ fn a75_a_chunk_above_the_limit_is_refused_and_harms_nothing() {
     let (mut dialler, mut acceptor, _) = established();
     let size = MAX_CHUNK + 1;
     let failed = acceptor.feed(&vec![0; size]).unwrap_err();
-    assert_eq!(
-        failed.error,
-        TunnelError::TooLarge {
-            what: "chunk",
-            size,
-            most: MAX_CHUNK
-        }
-    );
+    assert_eq!(failed.error, TunnelError::TooLarge { what: "chunk", size, most: MAX_CHUNK });
     let bytes = dialler.send(b"fine").unwrap();
     assert_eq!(only(&acceptor.feed(&bytes).unwrap()), b"fine");
 }
@@ -208,10 +180,7 @@ fn a71_a_peer_with_another_key_is_refused_by_either_side() {
 fn a71_a_copied_certificate_is_no_use_without_its_key() {
     let (a, b, stranger) = (identity(1), identity(2), identity(3));
     let key = rustls::sign::CertifiedKey::new(a.key.cert.clone(), stranger.key.key.clone());
-    let forged = TunnelIdentity {
-        key: Arc::new(key),
-        public: *a.public(),
-    };
+    let forged = TunnelIdentity { key: Arc::new(key), public: *a.public() };
     let (mut dialler, first) = Tunnel::dial(&forged, b.public()).unwrap();
     let mut acceptor = Tunnel::accept(&b, a.public()).unwrap();
     let answer = acceptor.feed(&first).unwrap();
@@ -226,18 +195,12 @@ fn a71_more_than_one_certificate_is_refused() {
     let (a, b) = (identity(1), identity(2));
     let chain = [a.key.cert.clone(), b.key.cert.clone()].concat();
     let key = rustls::sign::CertifiedKey::new(chain, a.key.key.clone());
-    let padded = TunnelIdentity {
-        key: Arc::new(key),
-        public: *a.public(),
-    };
+    let padded = TunnelIdentity { key: Arc::new(key), public: *a.public() };
     let (mut dialler, first) = Tunnel::dial(&padded, b.public()).unwrap();
     let mut acceptor = Tunnel::accept(&b, a.public()).unwrap();
     let answer = acceptor.feed(&first).unwrap();
     let finish = dialler.feed(&answer.send).unwrap();
-    assert_eq!(
-        acceptor.feed(&finish.send).unwrap_err().error,
-        TunnelError::WrongPeer
-    );
+    assert_eq!(acceptor.feed(&finish.send).unwrap_err().error, TunnelError::WrongPeer);
 }
 
 #[test]
@@ -245,14 +208,8 @@ fn two_diallers_end_with_an_error_and_two_acceptors_stay_silent() {
     let (a, b) = (identity(1), identity(2));
     let (mut left, from_left) = Tunnel::dial(&a, b.public()).unwrap();
     let (mut right, from_right) = Tunnel::dial(&b, a.public()).unwrap();
-    assert!(matches!(
-        left.feed(&from_right).unwrap_err().error,
-        TunnelError::Tls(_)
-    ));
-    assert!(matches!(
-        right.feed(&from_left).unwrap_err().error,
-        TunnelError::Tls(_)
-    ));
+    assert!(matches!(left.feed(&from_right).unwrap_err().error, TunnelError::Tls(_)));
+    assert!(matches!(right.feed(&from_left).unwrap_err().error, TunnelError::Tls(_)));
     let mut waiting = Tunnel::accept(&a, b.public()).unwrap();
     assert!(waiting.send(b"m").unwrap().is_empty() && !waiting.is_established());
 }
@@ -264,10 +221,7 @@ fn a71_a_first_flight_reflected_to_its_sender_gets_nowhere() {
     // The relay plays both sides of node 1 against each other.
     let mut acceptor = Tunnel::accept(&a, b.public()).unwrap();
     let answer = acceptor.feed(&first).unwrap();
-    assert_eq!(
-        dialler.feed(&answer.send).unwrap_err().error,
-        TunnelError::WrongPeer
-    );
+    assert_eq!(dialler.feed(&answer.send).unwrap_err().error, TunnelError::WrongPeer);
     assert!(!acceptor.is_established());
 }
 
@@ -278,11 +232,8 @@ fn another_protocol_name_is_refused() {
         let mut config = Arc::unwrap_or_clone(client_config(&a, b.public()).unwrap());
         config.alpn_protocols = offered;
         let name = ServerName::try_from("peer").unwrap();
-        let mut dialler = Tunnel::new(
-            ClientConnection::new(Arc::new(config), name)
-                .unwrap()
-                .into(),
-        );
+        let mut dialler =
+            Tunnel::new(ClientConnection::new(Arc::new(config), name).unwrap().into());
         let mut acceptor = Tunnel::accept(&b, a.public()).unwrap();
         let first = dialler.drain().unwrap();
         let end = acceptor.feed(&first).and_then(|answer| {
@@ -317,10 +268,7 @@ fn a77_changing_any_byte_of_a_record_ends_the_session_without_plaintext() {
                 assert!(acceptor.feed(&next).is_err());
             }
             (_, Err(failed)) => {
-                assert!(
-                    matches!(failed.error, TunnelError::Tls(_)),
-                    "{position} {failed:?}"
-                );
+                assert!(matches!(failed.error, TunnelError::Tls(_)), "{position} {failed:?}");
                 assert_eq!(acceptor.feed(&bytes).unwrap_err().error, TunnelError::Ended);
             }
             (_, Ok(fed)) => panic!("position {position} was accepted: {fed:?}"),
@@ -336,11 +284,7 @@ fn tampered_handshake(which: usize, position: usize) -> bool {
         if number == which {
             flight[position] ^= 1;
         }
-        let receiver = if number % 2 == 0 {
-            &mut acceptor
-        } else {
-            &mut dialler
-        };
+        let receiver = if number % 2 == 0 { &mut acceptor } else { &mut dialler };
         match receiver.feed(&flight) {
             Ok(fed) if fed.messages.is_empty() => flight = fed.send,
             Ok(_) => return true,
@@ -363,10 +307,7 @@ fn a77_changing_the_handshake_never_leads_to_a_session() {
             let header = [3, 4].map(|offset| record.start + offset);
             let body = (record.start + 5..record.end).step_by(step);
             for position in header.into_iter().chain(body).chain([record.end - 1]) {
-                assert!(
-                    !tampered_handshake(which, position),
-                    "flight {which} position {position}"
-                );
+                assert!(!tampered_handshake(which, position), "flight {which} position {position}");
                 tried += 1;
             }
         }
@@ -381,14 +322,7 @@ fn a77_a_repeated_dropped_or_reordered_record_ends_the_session() {
     let flights = |dialler: &mut Tunnel| -> Vec<Vec<u8>> {
         (0..3).map(|n| dialler.send(&[n; 40]).unwrap()).collect()
     };
-    for order in [
-        &[0, 0][..],
-        &[1],
-        &[0, 2],
-        &[1, 0, 2],
-        &[0, 1, 0],
-        &[2, 1, 0],
-    ] {
+    for order in [&[0, 0][..], &[1], &[0, 2], &[1, 0, 2], &[0, 1, 0], &[2, 1, 0]] {
         let (mut dialler, mut acceptor, _) = established();
         let sent = flights(&mut dialler);
         let mut got = Vec::new();
@@ -404,10 +338,7 @@ fn a77_a_repeated_dropped_or_reordered_record_ends_the_session() {
         }
         assert!(matches!(end, Some(TunnelError::Tls(_))), "{order:?}");
         // Only an unbroken beginning was handed out.
-        assert!(
-            got.iter().zip(0..).all(|(m, n)| m.as_slice() == [n; 40]),
-            "{order:?}"
-        );
+        assert!(got.iter().zip(0..).all(|(m, n)| m.as_slice() == [n; 40]), "{order:?}");
     }
 }
 
@@ -415,11 +346,7 @@ fn a77_a_repeated_dropped_or_reordered_record_ends_the_session() {
 fn a76_records_of_another_session_or_direction_do_not_open() {
     let (mut dialler, mut acceptor, _) = established();
     let (mut other, _, _) = established();
-    assert!(
-        acceptor
-            .feed(&other.send(b"from another session").unwrap())
-            .is_err()
-    );
+    assert!(acceptor.feed(&other.send(b"from another session").unwrap()).is_err());
     let (_, mut acceptor_two, relayed) = established();
     assert!(acceptor_two.feed(&relayed.to_acceptor).is_err());
     let own = dialler.send(b"reflected").unwrap();
@@ -434,11 +361,7 @@ fn a77_no_key_and_nonce_repeat_in_ten_thousand_messages_each_way() {
     client.enable_secret_extraction = true;
     server.enable_secret_extraction = true;
     let name = ServerName::try_from("peer").unwrap();
-    let mut dialler = Tunnel::new(
-        ClientConnection::new(Arc::new(client), name)
-            .unwrap()
-            .into(),
-    );
+    let mut dialler = Tunnel::new(ClientConnection::new(Arc::new(client), name).unwrap().into());
     let mut acceptor = Tunnel::new(ServerConnection::new(Arc::new(server)).unwrap().into());
     let mut flight = dialler.drain().unwrap();
     for _ in 0..2 {
@@ -497,12 +420,8 @@ fn the_relay_sees_neither_messages_nor_who_talks() {
     }
     for seen in [&relayed.to_acceptor, &relayed.to_dialler] {
         assert!(seen.len() > 20 * message.len());
-        for secret in [
-            &message[4..12],
-            identity(1).public(),
-            identity(2).public(),
-            b"quorate node",
-        ] {
+        for secret in [&message[4..12], identity(1).public(), identity(2).public(), b"quorate node"]
+        {
             assert!(!seen.windows(secret.len()).any(|window| window == secret));
         }
     }
@@ -527,27 +446,19 @@ fn an_end_inside_a_message_is_told_apart_from_a_close() {
     dialler.tls.writer().write_all(&[0, 0, 0, 9, 1, 2]).unwrap();
     let mut bytes = dialler.drain().unwrap();
     bytes.extend(dialler.close());
-    assert_eq!(
-        acceptor.feed(&bytes).unwrap_err().error,
-        TunnelError::Truncated
-    );
+    assert_eq!(acceptor.feed(&bytes).unwrap_err().error, TunnelError::Truncated);
 }
 
 #[test]
 fn a_close_that_the_relay_makes_up_closes_nothing() {
     let alert = [21, 3, 3, 0, 2, 1, 0];
     let (_, mut acceptor, _) = established();
-    assert!(matches!(
-        acceptor.feed(&alert).unwrap_err().error,
-        TunnelError::Tls(_)
-    ));
+    assert!(matches!(acceptor.feed(&alert).unwrap_err().error, TunnelError::Tls(_)));
     // Before any key is agreed on it is passed over: it closes nothing.
     let (mut dialler, mut acceptor, first) = pair();
     assert!(!dialler.feed(&alert).unwrap().closed && !dialler.is_ended());
     let answer = acceptor.feed(&first).unwrap();
-    acceptor
-        .feed(&dialler.feed(&answer.send).unwrap().send)
-        .unwrap();
+    acceptor.feed(&dialler.feed(&answer.send).unwrap().send).unwrap();
     assert!(acceptor.is_established() && dialler.is_established());
 }
 
@@ -555,31 +466,19 @@ fn a_close_that_the_relay_makes_up_closes_nothing() {
 fn only_tls_13_and_the_hybrid_key_exchange_are_spoken() {
     let (dialler, acceptor, _) = established();
     for tunnel in [dialler, acceptor] {
-        assert_eq!(
-            tunnel.tls.protocol_version(),
-            Some(rustls::ProtocolVersion::TLSv1_3)
-        );
+        assert_eq!(tunnel.tls.protocol_version(), Some(rustls::ProtocolVersion::TLSv1_3));
         let group = tunnel.tls.negotiated_key_exchange_group().unwrap().name();
         assert_eq!(group, rustls::NamedGroup::X25519MLKEM768);
-        assert_eq!(
-            tunnel.tls.handshake_kind(),
-            Some(rustls::HandshakeKind::Full)
-        );
+        assert_eq!(tunnel.tls.handshake_kind(), Some(rustls::HandshakeKind::Full));
     }
 }
 
 #[test]
 fn nothing_secret_is_in_debug_output() {
     let (mut dialler, mut acceptor, _) = established();
-    let fed = acceptor
-        .feed(&dialler.send(b"\x2a\x2a\x2a\x2a").unwrap())
-        .unwrap();
+    let fed = acceptor.feed(&dialler.send(b"\x2a\x2a\x2a\x2a").unwrap()).unwrap();
     let seed = format!("{:?}", [1_u8; 4]).replace(['[', ']'], "");
-    for text in [
-        format!("{fed:?}"),
-        format!("{dialler:?}"),
-        format!("{:?}", identity(1)),
-    ] {
+    for text in [format!("{fed:?}"), format!("{dialler:?}"), format!("{:?}", identity(1))] {
         assert!(!text.contains("42, 42") && !text.contains(&seed), "{text}");
     }
 }
@@ -602,13 +501,7 @@ fn low_order_points() -> Vec<[u8; 32]> {
         "5f9c95bca3508c24b1d0b1559c83ef5b04445cc4581c8e86d8224eddd09f1157",
     ];
     let order_8 = order_8.map(|text| text.parse::<super::super::identity::SpkiPin>().unwrap());
-    let mut points = vec![
-        small(0),
-        small(1),
-        p_minus_19(0xec),
-        p_minus_19(0xed),
-        p_minus_19(0xee),
-    ];
+    let mut points = vec![small(0), small(1), p_minus_19(0xec), p_minus_19(0xed), p_minus_19(0xee)];
     points.extend(order_8.iter().map(|point| *point.as_bytes()));
     for index in 0..points.len() {
         let mut point = points[index];
@@ -625,19 +518,13 @@ fn a78_low_order_keys_are_refused_by_the_key_exchange() {
     let points = low_order_points();
     assert_eq!(points.len(), 14);
     for point in points {
-        assert!(
-            start(kx_group::X25519).complete(&point).is_err(),
-            "{point:02x?}"
-        );
+        assert!(start(kx_group::X25519).complete(&point).is_err(), "{point:02x?}");
         // The classical half of the hybrid comes last (draft-ietf-tls-ecdhe-mlkem section 4).
         let honest = start(kx_group::X25519MLKEM768);
         let mut share = honest.pub_key().to_vec();
         let at = share.len() - 32;
         share[at..].copy_from_slice(&point);
-        assert!(
-            kx_group::X25519MLKEM768.start_and_complete(&share).is_err(),
-            "{point:02x?}"
-        );
+        assert!(kx_group::X25519MLKEM768.start_and_complete(&share).is_err(), "{point:02x?}");
     }
     // The same calls accept an honest key.
     let honest = start(kx_group::X25519);
@@ -663,11 +550,8 @@ fn a78_a_handshake_with_a_zero_key_share_is_refused_by_both_sides() {
         let mut config = Arc::unwrap_or_clone(client_config(&a, b.public()).unwrap());
         classical(&mut config);
         let name = ServerName::try_from("peer").unwrap();
-        let mut dialler = Tunnel::new(
-            ClientConnection::new(Arc::new(config), name)
-                .unwrap()
-                .into(),
-        );
+        let mut dialler =
+            Tunnel::new(ClientConnection::new(Arc::new(config), name).unwrap().into());
         let first = dialler.drain().unwrap();
         (dialler, Tunnel::accept(&b, a.public()).unwrap(), first)
     };
@@ -680,16 +564,10 @@ fn a78_a_handshake_with_a_zero_key_share_is_refused_by_both_sides() {
         flight
     };
     let (_, mut acceptor, first) = start();
-    assert!(matches!(
-        acceptor.feed(&zeroed(&first)).unwrap_err().error,
-        TunnelError::Tls(_)
-    ));
+    assert!(matches!(acceptor.feed(&zeroed(&first)).unwrap_err().error, TunnelError::Tls(_)));
     let (mut dialler, mut acceptor, first) = start();
     let answer = acceptor.feed(&first).unwrap().send;
-    assert!(matches!(
-        dialler.feed(&zeroed(&answer)).unwrap_err().error,
-        TunnelError::Tls(_)
-    ));
+    assert!(matches!(dialler.feed(&zeroed(&answer)).unwrap_err().error, TunnelError::Tls(_)));
     // Unchanged, the same flights lead to a session.
     let (mut dialler, mut acceptor, first) = start();
     let answer = acceptor.feed(&first).unwrap().send;

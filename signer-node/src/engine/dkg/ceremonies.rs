@@ -62,8 +62,7 @@ pub(crate) struct Ceremonies {
 
 impl Ceremonies {
     pub(in crate::engine) fn restore(&mut self, uncertified: Uncertified) {
-        self.uncertified
-            .insert(uncertified.order.request, uncertified);
+        self.uncertified.insert(uncertified.order.request, uncertified);
     }
 
     /// Forgets a share that waited for its certificate; what its order said of where the key comes from is kept.
@@ -90,15 +89,11 @@ impl Ceremonies {
     /// The reshares of a key that are under way.
     pub(in crate::engine) fn reshares_of(&self, key: &[u8; 32]) -> Vec<Place> {
         let reshares = self.running.values().filter_map(|one| one.slot.reshare);
-        reshares
-            .filter(|(other, _)| other == key)
-            .map(|(_, place)| place)
-            .collect()
+        reshares.filter(|(other, _)| other == key).map(|(_, place)| place).collect()
     }
 
     pub(in crate::engine) fn stop_reshare(&mut self, key: &[u8; 32], place: Place) {
-        self.running
-            .retain(|_, one| one.slot.reshare != Some((*key, place)));
+        self.running.retain(|_, one| one.slot.reshare != Some((*key, place)));
     }
 
     /// Whether a session is running that makes setups between nodes.
@@ -108,11 +103,7 @@ impl Ceremonies {
 
     /// Whether as many key generations, or as many reshares, are running as there may be.
     pub(super) fn is_full(&self, reshares: bool, limits: &Limits) -> bool {
-        let most = if reshares {
-            limits.reshare_sessions
-        } else {
-            limits.dkg_sessions
-        };
+        let most = if reshares { limits.reshare_sessions } else { limits.dkg_sessions };
         let running = self.running.values();
         let alike = running.filter(|one| one.slot.reshare.is_some() == reshares);
         u64::try_from(alike.count()).unwrap_or(u64::MAX) >= most
@@ -125,10 +116,8 @@ impl Ceremonies {
 
     /// Ends every reshare of a key that cannot lead anywhere any more.
     pub(in crate::engine) fn stop_reshares_through(&mut self, key: &[u8; 32], place: Place) {
-        let is_over = |slot: &Slot| {
-            slot.reshare
-                .is_some_and(|(other, at)| other == *key && at <= place)
-        };
+        let is_over =
+            |slot: &Slot| slot.reshare.is_some_and(|(other, at)| other == *key && at <= place);
         self.running.retain(|_, one| !is_over(&one.slot));
     }
 

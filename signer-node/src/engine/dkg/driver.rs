@@ -45,9 +45,9 @@ impl Work for Order {
                 let parts: Vec<Vec<u8>> = certificate.parts().values().cloned().collect();
                 engine.finish(&self.request, &parts).await.map(|_| ())
             }
-            _ => Err(Refusal::internal(
-                "a key generation asked for a write this node does not know",
-            )),
+            _ => {
+                Err(Refusal::internal("a key generation asked for a write this node does not know"))
+            }
         }
     }
 
@@ -69,9 +69,7 @@ impl Work for Order {
         }
         let state = engine.state();
         let mut held = state.sharings.values();
-        let active = held
-            .find(|held| held.request == self.request)
-            .map(Engine::active_progress);
+        let active = held.find(|held| held.request == self.request).map(Engine::active_progress);
         drop(state);
         if let Some(active) = active {
             engine.send(&node_frame::Body::DkgProgress(active));
@@ -95,28 +93,14 @@ impl Engine {
     async fn store_pending(&self, order: &Order, bytes: &[u8]) -> Result<(), Refusal> {
         let label = order.pending_label();
         let sealed = self.0.vault.seal(&label, bytes).map_err(StoreError::from)?;
-        let pending = self
-            .0
-            .vault
-            .open_pending(&label, &sealed)
-            .map_err(StoreError::from)?;
+        let pending = self.0.vault.open_pending(&label, &sealed).map_err(StoreError::from)?;
         let part = pending.own_part().to_vec();
-        let uncertified = Uncertified {
-            order: order.clone(),
-            part,
-            sealed: sealed.clone(),
-        };
+        let uncertified = Uncertified { order: order.clone(), part, sealed: sealed.clone() };
         let pairs = pairs::prepared(&order.request, order.attempt, pending.pairs());
         let row = Record::Stored(uncertified.clone());
-        let append = Change::Append {
-            table: Table::Ceremonies,
-            key: row.key(),
-            body: row.encode(),
-        };
-        let seal = Change::Seal {
-            label,
-            record: sealed,
-        };
+        let append =
+            Change::Append { table: Table::Ceremonies, key: row.key(), body: row.encode() };
+        let seal = Change::Seal { label, record: sealed };
         let mut changes = vec![seal, append];
         changes.extend(pairs.iter().map(pairs::append));
         self.commit_now(changes).await?;
@@ -155,41 +139,21 @@ impl Engine {
 
     /// Stores a certified share and takes it into use.
     async fn activate(&self, order: &Order, made: DkgOutput) -> Result<DkgProgress, Refusal> {
-        let DkgOutput {
-            share,
-            certificate,
-            pairs,
-        } = made;
+        let DkgOutput { share, certificate, pairs } = made;
         let _one_at_a_time = self.0.activation.lock().await;
-        let (key_id, place) = (
-            *share.public().key_id().as_bytes(),
-            place_of(share.public()),
-        );
+        let (key_id, place) = (*share.public().key_id().as_bytes(), place_of(share.public()));
         let vault = &self.0.vault;
         let label = share_label(key_id, place);
         let sealed = vault.seal_share(&label, &share).map_err(StoreError::from)?;
         let parts: Vec<Vec<u8>> = certificate.parts().values().cloned().collect();
-        let part = certificate
-            .parts()
-            .get(&self.0.who.node)
-            .cloned()
-            .unwrap_or_default();
+        let part = certificate.parts().get(&self.0.who.node).cloned().unwrap_or_default();
         let at_ms = self.state().clock.mark().wall_ms;
         let lineage = Lineage::new(share.public().clone(), true);
         let (lineage_seal, lineage_digest) =
             seal_lineage(vault, &lineage).map_err(StoreError::from)?;
-        let held = Held::new(
-            order.name.clone(),
-            order.request,
-            (part, parts),
-            lineage,
-            at_ms,
-        );
+        let held = Held::new(order.name.clone(), order.request, (part, parts), lineage, at_ms);
         let answer = Self::active_progress(&held);
-        let certified = Certified {
-            order: order.clone(),
-            key_id,
-        };
+        let certified = Certified { order: order.clone(), key_id };
         let row = Record::Active(certified, sealed_digest(&sealed));
         let active = sharings::Record::Active {
             key: key_id,
@@ -200,21 +164,12 @@ impl Engine {
         };
         let (mut changes, pairs) = self.activate_pairs(pairs)?;
         changes.extend([
-            Change::Seal {
-                label,
-                record: sealed,
-            },
-            Change::Append {
-                table: Table::Ceremonies,
-                key: row.key(),
-                body: row.encode(),
-            },
+            Change::Seal { label, record: sealed },
+            Change::Append { table: Table::Ceremonies, key: row.key(), body: row.encode() },
             lineage_seal,
             held.known(lineage_digest),
             sharings::append(&active),
-            Change::Erase {
-                label: order.pending_label(),
-            },
+            Change::Erase { label: order.pending_label() },
         ]);
         match self.commit_now(changes).await {
             Ok(()) => {

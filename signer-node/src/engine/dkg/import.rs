@@ -51,10 +51,7 @@ impl Engine {
         let running = state.ceremonies.running.get(&request);
         match running.map(|running| (running.slot.dealer, running.slot.attempt)) {
             Some((Some(dealer), attempt)) if attempt == call.attempt => {
-                let inbound = Inbound {
-                    from: dealer,
-                    bytes: envelope,
-                };
+                let inbound = Inbound { from: dealer, bytes: envelope };
                 if let Some(running) = running
                     && running.inbox.try_send(inbound).is_err()
                 {

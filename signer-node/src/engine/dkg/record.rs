@@ -40,11 +40,9 @@ pub(crate) fn sealed_digest(sealed: &[u8]) -> [u8; 32] {
 impl Record {
     pub(crate) fn key(&self) -> Vec<u8> {
         match self {
-            Self::Stored(stored) => Writer::new()
-                .u8(1)
-                .fixed(&stored.order.request)
-                .u32(stored.order.attempt)
-                .finish(),
+            Self::Stored(stored) => {
+                Writer::new().u8(1).fixed(&stored.order.request).u32(stored.order.attempt).finish()
+            }
             Self::Active(active, _) => Writer::new().u8(2).fixed(&active.key_id).finish(),
         }
     }
@@ -70,14 +68,7 @@ impl Record {
         let (record, digest) = match kind {
             1 => {
                 let part = reader.bytes()?.to_vec();
-                (
-                    Self::Stored(Uncertified {
-                        order,
-                        part,
-                        sealed: Vec::new(),
-                    }),
-                    reader.array()?,
-                )
+                (Self::Stored(Uncertified { order, part, sealed: Vec::new() }), reader.array()?)
             }
             2 => {
                 let key_id = reader.array()?;
@@ -98,13 +89,7 @@ fn write_order(writer: Writer, order: &Order) -> Writer {
         .u32(order.attempt)
         .bytes(order.purpose.as_str().as_bytes())
         .u16(order.threshold)
-        .list(
-            &order
-                .nodes
-                .iter()
-                .map(|node| node.to_be_bytes())
-                .collect::<Vec<_>>(),
-        )
+        .list(&order.nodes.iter().map(|node| node.to_be_bytes()).collect::<Vec<_>>())
         .u8(u8::from(order.imported))
 }
 
@@ -122,11 +107,7 @@ fn read_order(reader: &mut Reader<'_>) -> Result<Order, Malformed> {
         attempt,
         purpose,
         threshold,
-        nodes: reader
-            .list()?
-            .into_iter()
-            .map(node)
-            .collect::<Result<_, Malformed>>()?,
+        nodes: reader.list()?.into_iter().map(node).collect::<Result<_, Malformed>>()?,
         imported: match reader.u8()? {
             0 => false,
             1 => true,

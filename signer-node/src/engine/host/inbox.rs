@@ -86,9 +86,7 @@ pub(in crate::engine) fn open_folder(
 ) -> io::Result<File> {
     let refused = |why: &str| {
         let path = path.display();
-        io::Error::other(format!(
-            "{path} {why}; find out who put it there, and move it away"
-        ))
+        io::Error::other(format!("{path} {why}; find out who put it there, and move it away"))
     };
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let home = store.parent().filter(|home| !home.as_os_str().is_empty());
@@ -174,12 +172,8 @@ pub(in crate::engine) fn answer(path: &Path, lines: &[String]) {
 pub(in crate::engine) fn read(path: &Path) -> Result<Vec<u8>, String> {
     check_secret_file(path)?;
     let mut options = File::options();
-    let file = options
-        .read(true)
-        .custom_flags(keystore::NO_FOLLOW)
-        .open(path);
-    file.and_then(read_bounded)
-        .map_err(|error| error.to_string())
+    let file = options.read(true).custom_flags(keystore::NO_FOLLOW).open(path);
+    file.and_then(read_bounded).map_err(|error| error.to_string())
 }
 
 fn read_bounded(file: File) -> io::Result<Vec<u8>> {

@@ -120,12 +120,8 @@ impl Engine {
         };
         // Uses that follow the first closely must not overtake it.
         let is_open = !asking.answering.is_subset(&answered.borrow());
-        let awaited = is_open.then(|| {
-            (
-                answered.clone(),
-                Awaited::IfTheyAnswer(asking.answering.clone()),
-            )
-        });
+        let awaited =
+            is_open.then(|| (answered.clone(), Awaited::IfTheyAnswer(asking.answering.clone())));
         Ok(Asked(awaited, asking.patience))
     }
 
@@ -136,9 +132,7 @@ impl Engine {
         about: &[&[u8]],
     ) -> Result<Asked, Refusal> {
         let is_needed = state.image.asking.needs_peers();
-        let note = is_needed
-            .then(|| self.make_note(state, about))
-            .transpose()?;
+        let note = is_needed.then(|| self.make_note(state, about)).transpose()?;
         let asking = &mut state.image.asking;
         let awaited = note.map(|note| (asking.watch(note), Awaited::AnyOf(asking.confirmations)));
         Ok(Asked(awaited, asking.patience))
@@ -171,9 +165,7 @@ impl Engine {
             Awaited::IfTheyAnswer(_) => {
                 let asking = &mut self.state().image.asking;
                 asking.answering.retain(|peer| heard.contains(peer));
-                asking
-                    .after_pause
-                    .take_if(|last| last.same_channel(&answered));
+                asking.after_pause.take_if(|last| last.same_channel(&answered));
                 Ok(())
             }
         }
@@ -201,8 +193,7 @@ impl Engine {
     /// Makes a note and sends it in every session.
     fn make_note(&self, state: &mut State, about: &[&[u8]]) -> Result<Note, Refusal> {
         let mut note = Note::default();
-        self.coins(state, &[&[b"note".as_slice()], about].concat())?
-            .fill_bytes(&mut note);
+        self.coins(state, &[&[b"note".as_slice()], about].concat())?.fill_bytes(&mut note);
         state.image.notes.made(note);
         for peer in self.0.who.roster.nodes() {
             self.tell_note(state, &peer, note);
@@ -212,10 +203,7 @@ impl Engine {
 
     fn tell_note(&self, state: &State, peer: &NodeId, note: Note) {
         // Builds that say their versions drop in silence what they do not know.
-        if self
-            .peer_version(peer)
-            .is_some_and(|version| version > GREETING)
-        {
+        if self.peer_version(peer).is_some_and(|version| version > GREETING) {
             let losses = state.image.losses;
             self.tell_node(peer, &Said::Keep { note, losses }.encode());
         }

@@ -29,10 +29,7 @@ impl Coins {
             .chain_update(fresh.as_slice())
             .chain_update(identity.dangerous_to_seed().as_slice())
             .chain_update(Writer::new().bytes(circumstances).list(about).finish());
-        Ok(Self {
-            seed: SecretBytes::take(&mut hash.finalize().into()),
-            block: 0,
-        })
+        Ok(Self { seed: SecretBytes::take(&mut hash.finalize().into()), block: 0 })
     }
 }
 

@@ -67,11 +67,7 @@ fn read_counter(device: &File) -> io::Result<u64> {
     let mut page = [0; VMCLOCK_BYTES];
     device.read_exact_at(&mut page, 0)?;
     let field = |at: usize| Some(u64::from_le_bytes(*page.get(at..)?.first_chunk()?));
-    match (
-        page.starts_with(b"VCLK"),
-        field(FLAGS_AT),
-        field(COUNTER_AT),
-    ) {
+    match (page.starts_with(b"VCLK"), field(FLAGS_AT), field(COUNTER_AT)) {
         (true, Some(flags), Some(counter)) if flags & HAS_COUNTER != 0 => Ok(counter),
         _ => Err(ErrorKind::Unsupported.into()),
     }

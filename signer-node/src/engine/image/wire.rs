@@ -44,11 +44,9 @@ impl Said {
         let out = Writer::new().u8(NOTES);
         let out = match self {
             Self::Keep { note, losses } => out.u8(KEEP).fixed(note).u64(*losses),
-            Self::Kept(page) => out
-                .u8(KEPT)
-                .fixed(&page.boot)
-                .u64(page.count)
-                .fixed(page.last.as_flattened()),
+            Self::Kept(page) => {
+                out.u8(KEPT).fixed(&page.boot).u64(page.count).fixed(page.last.as_flattened())
+            }
         };
         out.finish()
     }
@@ -56,10 +54,7 @@ impl Said {
     pub(in crate::engine) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new("note", bytes);
         let said = match reader.array()? {
-            [NOTES, KEEP] => Self::Keep {
-                note: reader.array()?,
-                losses: reader.u64()?,
-            },
+            [NOTES, KEEP] => Self::Keep { note: reader.array()?, losses: reader.u64()? },
             [NOTES, KEPT] => {
                 let (boot, count) = (reader.array()?, reader.u64()?);
                 let last = (0..count).take(PAGE).map(|_| reader.array());

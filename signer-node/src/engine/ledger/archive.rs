@@ -35,22 +35,14 @@ pub(crate) struct Archive {
 }
 
 fn bad(error: Malformed) -> StoreError {
-    StoreError::Damaged {
-        table: Table::Totals.name(),
-        row: 0,
-        what: error.to_string(),
-    }
+    StoreError::Damaged { table: Table::Totals.name(), row: 0, what: error.to_string() }
 }
 
 impl Archive {
     pub(super) fn of(store: Store) -> Result<Self, StoreError> {
         let shares = store.lookup(Table::Totals, SHARES)?;
         let shares = shares.map_or(Ok(0), |bytes| totals::decode_count(&bytes));
-        Ok(Self {
-            shares: shares.map_err(bad)?,
-            store: Some(store),
-            ..Self::default()
-        })
+        Ok(Self { shares: shares.map_err(bad)?, store: Some(store), ..Self::default() })
     }
 
     fn kept(&self) -> MutexGuard<'_, Records> {
@@ -68,10 +60,8 @@ impl Archive {
             Some(store) => store.lookup(Table::Totals, scope.as_bytes())?,
             None => None,
         };
-        let found = stored.map_or_else(
-            || Ok(Totals::default()),
-            |bytes| totals::decode(scope, &bytes),
-        );
+        let found =
+            stored.map_or_else(|| Ok(Totals::default()), |bytes| totals::decode(scope, &bytes));
         found.map(Arc::new).map_err(bad)
     }
 
@@ -124,9 +114,7 @@ impl Archive {
             }
         }
         let forget_ms = now_ms.saturating_sub(LONGEST_MS);
-        changed
-            .values_mut()
-            .for_each(|totals| totals.age(now_ms, forget_ms));
+        changed.values_mut().for_each(|totals| totals.age(now_ms, forget_ms));
         Ok(changed)
     }
 

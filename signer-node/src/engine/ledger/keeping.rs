@@ -66,10 +66,7 @@ impl Keeping<'_> {
 
     /// What others have booked of what a request asks, as far as they are believed: of each the largest part that it has vouched for.
     fn told(&self, asked: &Metered, vouchers: &[Voucher]) -> Part {
-        let (meter, most) = (
-            asked.meter.digest(),
-            most_believed(asked.asked, self.highest),
-        );
+        let (meter, most) = (asked.meter.digest(), most_believed(asked.asked, self.highest));
         let mut told: BTreeMap<&[u8; 32], Part> = BTreeMap::new();
         for voucher in vouchers {
             let part = told.entry(&voucher.node_id).or_default();
@@ -139,11 +136,7 @@ impl Keeping<'_> {
         let (used, versions) = bookings.used_beside(&asked.meter, &self.intent, version, since_ms);
         let used = used.saturating_add(self.ledger.archive.used(&asked.meter, since_ms));
         let limit = Part::of(asked.limit, self.keepers.most(since_ms, now_ms));
-        if part.max(versions).fits(used, limit) {
-            Ok(())
-        } else {
-            Err(limit.saturating_sub(used))
-        }
+        if part.max(versions).fits(used, limit) { Ok(()) } else { Err(limit.saturating_sub(used)) }
     }
 }
 

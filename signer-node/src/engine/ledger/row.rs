@@ -20,10 +20,7 @@ const WHOLE_KEY: usize = 64;
 
 /// A row of the ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "nearly all rows are bookings, and none is kept"
-)]
+#[expect(clippy::large_enum_variant, reason = "nearly all rows are bookings, and none is kept")]
 pub(crate) enum Row {
     /// Something was booked for a request.
     Booked(Entry),
@@ -105,11 +102,7 @@ impl Row {
 
     /// The change that writes it.
     pub(crate) fn append(&self) -> Change {
-        Change::Append {
-            table: Table::Ledger,
-            key: self.key(),
-            body: self.encode(),
-        }
+        Change::Append { table: Table::Ledger, key: self.key(), body: self.encode() }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -128,14 +121,8 @@ impl Row {
         let mut reader = Reader::new("ledger row", bytes);
         let row = match reader.u8()? {
             1 => Self::Booked(Entry::read(&mut reader)?),
-            2 => Self::Waived {
-                intent: reader.array()?,
-                expires_ms: reader.u64()?,
-            },
-            3 => Self::GivenBack {
-                intent: reader.array()?,
-                number: reader.u32()?,
-            },
+            2 => Self::Waived { intent: reader.array()?, expires_ms: reader.u64()? },
+            3 => Self::GivenBack { intent: reader.array()?, number: reader.u32()? },
             _ => return Err(BAD),
         };
         reader.finish()?;
@@ -182,11 +169,7 @@ impl Entry {
             0 => Booking::default(),
             threshold => Booking::of_signer(self.at_ms, &self.debits, threshold),
         };
-        Booking {
-            at_ms: self.at_ms,
-            parts: self.parts.clone(),
-            ..shares
-        }
+        Booking { at_ms: self.at_ms, parts: self.parts.clone(), ..shares }
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -249,13 +232,7 @@ impl Vouched {
         let listed = names(&mut reader)?;
         reader.finish()?;
         let ascending = listed.is_sorted_by(|one, next| one < next);
-        ascending
-            .then(|| Self {
-                key,
-                place,
-                members: listed.into_iter().collect(),
-            })
-            .ok_or(BAD)
+        ascending.then(|| Self { key, place, members: listed.into_iter().collect() }).ok_or(BAD)
     }
 }
 
@@ -278,9 +255,7 @@ impl Whole {
 
 fn names(reader: &mut Reader<'_>) -> Result<Vec<[u8; 32]>, Malformed> {
     let listed = reader.list()?.into_iter();
-    listed
-        .map(|name| name.try_into().map_err(|_| BAD))
-        .collect()
+    listed.map(|name| name.try_into().map_err(|_| BAD)).collect()
 }
 
 fn debits(reader: &mut Reader<'_>) -> Result<Vec<Debit>, Malformed> {
@@ -318,10 +293,7 @@ fn decode_part(bytes: &[u8]) -> Result<(Meter, Part), Malformed> {
 }
 
 fn encode_debit(debit: &Debit) -> Vec<u8> {
-    let to = debit
-        .destination
-        .map(|to| to.to_string())
-        .unwrap_or_default();
+    let to = debit.destination.map(|to| to.to_string()).unwrap_or_default();
     Writer::new()
         .bytes(debit.wallet.as_str().as_bytes())
         .bytes(debit.chain.to_string().as_bytes())
@@ -336,19 +308,10 @@ fn decode_debit(bytes: &[u8]) -> Result<Debit, Malformed> {
     let wallet = WalletId::parse(&reader.text()?).map_err(|_| BAD)?;
     let chain = Chain::parse(&reader.text()?).map_err(|_| BAD)?;
     let to = reader.text()?;
-    let destination = if to.is_empty() {
-        None
-    } else {
-        Some(Address::parse(&to).map_err(|_| BAD)?)
-    };
+    let destination =
+        if to.is_empty() { None } else { Some(Address::parse(&to).map_err(|_| BAD)?) };
     let asset = Asset::parse(&reader.text()?).map_err(|_| BAD)?;
     let amount = policy::amount::Amount::from_be_bytes(reader.array()?);
     reader.finish()?;
-    Ok(Debit {
-        wallet,
-        chain,
-        destination,
-        asset,
-        amount,
-    })
+    Ok(Debit { wallet, chain, destination, asset, amount })
 }

@@ -31,10 +31,8 @@ fn debit(amount: u64) -> Debit {
 }
 
 fn metered(asked: u64, limit: u64) -> Metered {
-    let scope = ScopeKey::Wallet {
-        wallet: WalletId::parse("hot").unwrap(),
-        asset: Some(Asset::Native),
-    };
+    let scope =
+        ScopeKey::Wallet { wallet: WalletId::parse("hot").unwrap(), asset: Some(Asset::Native) };
     Metered {
         meter: Meter::new(&scope, Period::from_ms(DAY_MS), Counted::Amounts),
         name: "1d limit".to_owned(),
@@ -135,14 +133,8 @@ fn every_row_has_one_encoding() {
         Row::Booked(signed(1, 2, 3, 4)),
         Row::Booked(vouched(1, 3, 4)),
         Row::Booked(both),
-        Row::Waived {
-            intent: [1; 32],
-            expires_ms: 5,
-        },
-        Row::GivenBack {
-            intent: [1; 32],
-            number: 6,
-        },
+        Row::Waived { intent: [1; 32], expires_ms: 5 },
+        Row::GivenBack { intent: [1; 32], number: 6 },
     ];
     let mut keys = BTreeSet::new();
     for row in rows {
@@ -183,9 +175,7 @@ fn a_row_of_an_earlier_build_counts_as_the_share_of_one_signer() {
     ledger.record(&row);
     assert!(ledger.released(&[1; 32], &[2; 32]));
     let steps = ledger.steps(&metered(0, 0).meter, START_MS);
-    let all = steps
-        .iter()
-        .fold(Part::ZERO, |all, (_, part)| all.saturating_add(*part));
+    let all = steps.iter().fold(Part::ZERO, |all, (_, part)| all.saturating_add(*part));
     assert_eq!(all, units(30));
 }
 
@@ -194,10 +184,7 @@ fn a89_a_second_share_of_one_intent_moves_its_booking_and_nothing_is_given_back(
     let (mut ledger, keepers) = (Ledger::default(), three());
     ledger.record(&Row::Booked(signed(1, 1, START_MS, 40)));
     ledger.record(&Row::Booked(signed(1, 2, START_MS + DAY_MS / 2, 40)));
-    let later = now(
-        START_MS + DAY_MS + DAY_MS / 4,
-        START_MS + DAY_MS + DAY_MS / 4,
-    );
+    let later = now(START_MS + DAY_MS + DAY_MS / 4, START_MS + DAY_MS + DAY_MS / 4);
     // 20 of this node's 30 are booked, and count from the second share on.
     let other = keeping(&ledger, &keepers, 2, later, &[]);
     assert!(fits(&other, 20, 90) && !fits(&other, 21, 90));
@@ -215,10 +202,7 @@ fn signing_again_with_more_signers_books_no_less_on_limits_to_come() {
     assert_eq!(ledger.lasting_threshold(&[1; 32], 3), 3);
     ledger.record(&Row::Booked(signed(1, 1, START_MS, 60)));
     let threshold = ledger.lasting_threshold(&[1; 32], 3);
-    ledger.record(&Row::Booked(Entry {
-        threshold,
-        ..signed(1, 2, START_MS, 60)
-    }));
+    ledger.record(&Row::Booked(Entry { threshold, ..signed(1, 2, START_MS, 60) }));
     assert_eq!(ledger.part(&[1; 32], &metered(0, 0).meter), units(30));
     // A node that has left the committee since goes on counting what it signed.
     assert_eq!(ledger.lasting_threshold(&[1; 32], 0), 2);
@@ -232,19 +216,10 @@ fn a_voucher_is_believed_for_its_part_and_not_more() {
         |vouchers: &[Voucher]| keeping(&ledger, &keepers, 1, at, vouchers).part(&metered(90, 90));
     assert_eq!(part(&[]), units(45));
     assert_eq!(part(&[voucher(2, units(30))]), units(45));
-    assert_eq!(
-        part(&[voucher(2, units(30)), voucher(3, units(30))]),
-        units(30)
-    );
+    assert_eq!(part(&[voucher(2, units(30)), voucher(3, units(30))]), units(30));
     // One node counts once, and for half of the request at most.
-    assert_eq!(
-        part(&[voucher(2, units(30)), voucher(2, units(30))]),
-        units(45)
-    );
-    assert_eq!(
-        part(&[voucher(2, units(90)), voucher(3, units(30))]),
-        units(15)
-    );
+    assert_eq!(part(&[voucher(2, units(30)), voucher(2, units(30))]), units(45));
+    assert_eq!(part(&[voucher(2, units(90)), voucher(3, units(30))]), units(15));
     let both = [voucher(2, units(30)), voucher(3, units(30))];
     assert!(!fits(&keeping(&ledger, &keepers, 1, at, &[]), 90, 90));
     assert!(fits(&keeping(&ledger, &keepers, 1, at, &both), 90, 90));
@@ -270,15 +245,8 @@ fn what_was_only_vouched_for_can_be_given_back() {
     ledger.record(&Row::Booked(vouched(1, START_MS, 30)));
     assert!(matches!(ledger.standing(&[1; 32]), Standing::Vouched(_)));
     assert!(!fits(&keeping(&ledger, &keepers, 2, at, &[]), 1, 90));
-    assert!(
-        keeping(&ledger, &keepers, 2, at, &[])
-            .conflict(&[1; 32])
-            .is_some()
-    );
-    ledger.record(&Row::GivenBack {
-        intent: [1; 32],
-        number: 1,
-    });
+    assert!(keeping(&ledger, &keepers, 2, at, &[]).conflict(&[1; 32]).is_some());
+    ledger.record(&Row::GivenBack { intent: [1; 32], number: 1 });
     assert_eq!(ledger.standing(&[1; 32]), Standing::Nothing);
     let other = keeping(&ledger, &keepers, 2, at, &[]);
     assert!(fits(&other, 60, 90) && other.conflict(&[1; 32]).is_none());
@@ -297,15 +265,9 @@ fn no_row_has_the_name_of_one_before_also_after_something_was_given_back() {
     let mut names = BTreeSet::new();
     for _ in 0..3 {
         let number = ledger.next_number(&[1; 32]);
-        let booked = Row::Booked(Entry {
-            number,
-            ..vouched(1, START_MS, 30)
-        });
+        let booked = Row::Booked(Entry { number, ..vouched(1, START_MS, 30) });
         ledger.record(&booked);
-        let given_back = Row::GivenBack {
-            intent: [1; 32],
-            number: ledger.next_number(&[1; 32]),
-        };
+        let given_back = Row::GivenBack { intent: [1; 32], number: ledger.next_number(&[1; 32]) };
         ledger.record(&given_back);
         assert!(names.insert(booked.key()) && names.insert(given_back.key()));
     }
@@ -358,11 +320,7 @@ fn who_is_new_or_has_lost_its_ledger_has_no_room_for_a_window() {
     keepers.change(after, BTreeSet::from([2, 3]));
     keepers.change(after + 1, BTreeSet::from([1, 2, 3]));
     assert!(!one_more(&ledger, &keepers, after + DAY_MS));
-    assert!(one_more(
-        &ledger,
-        &keepers,
-        after + 1 + DAY_MS + DAY_MS / 60
-    ));
+    assert!(one_more(&ledger, &keepers, after + 1 + DAY_MS + DAY_MS / 60));
 }
 
 #[test]
@@ -374,10 +332,7 @@ fn what_is_too_large_to_be_counted_counts_as_spent_without_end() {
     let other = keeping(&ledger, &keepers, 2, at, &[]);
     let mut endless = metered(1, 0);
     endless.limit = Amount::MAX;
-    assert!(matches!(
-        other.weigh(&endless, &[]),
-        Some(Weighed::Exceeds { .. })
-    ));
+    assert!(matches!(other.weigh(&endless, &[]), Some(Weighed::Exceeds { .. })));
 }
 
 #[test]
@@ -388,11 +343,8 @@ fn equal_bytes_are_duplicates_only_for_the_same_sender() {
         account: Address::Ethereum([sender; 20]),
         nonce: 0,
     };
-    let rows = [
-        (1, 7, vec![nonce(1).digest()]),
-        (2, 7, vec![nonce(2).digest()]),
-        (3, 8, Vec::new()),
-    ];
+    let rows =
+        [(1, 7, vec![nonce(1).digest()]), (2, 7, vec![nonce(2).digest()]), (3, 8, Vec::new())];
     for (intent, raw, conflicts) in rows {
         ledger.record(&Row::Booked(Entry {
             raw: [raw; 32],

@@ -55,20 +55,13 @@ pub(super) fn encode(totals: &Totals) -> Vec<u8> {
         })
         .collect();
     let [amounts, requests] = &totals.unnamed;
-    Writer::new()
-        .bytes(&encode_steps(amounts))
-        .bytes(&encode_steps(requests))
-        .list(&named)
-        .finish()
+    Writer::new().bytes(&encode_steps(amounts)).bytes(&encode_steps(requests)).list(&named).finish()
 }
 
 pub(super) fn decode(scope: &str, bytes: &[u8]) -> Result<Totals, Malformed> {
     let mut reader = Reader::new(WHAT, bytes);
     let mut totals = Totals {
-        unnamed: [
-            decode_steps(reader.bytes()?)?,
-            decode_steps(reader.bytes()?)?,
-        ],
+        unnamed: [decode_steps(reader.bytes()?)?, decode_steps(reader.bytes()?)?],
         ..Totals::default()
     };
     for bytes in reader.list()? {
@@ -82,10 +75,7 @@ pub(super) fn decode(scope: &str, bytes: &[u8]) -> Result<Totals, Malformed> {
         let meter = Meter::named(scope, window, counted).ok_or(BAD)?;
         let steps = decode_steps(reader.bytes()?)?;
         reader.finish()?;
-        let ascending = totals
-            .named
-            .last_key_value()
-            .is_none_or(|(last, _)| *last < meter);
+        let ascending = totals.named.last_key_value().is_none_or(|(last, _)| *last < meter);
         if !ascending {
             return Err(BAD);
         }
@@ -126,10 +116,7 @@ mod tests {
             Part::from_be_bytes(bytes)
         };
         let totals = Totals {
-            unnamed: [
-                Steps::from([(5, part(7)), (9, Part::ENDLESS)]),
-                Steps::default(),
-            ],
+            unnamed: [Steps::from([(5, part(7)), (9, Part::ENDLESS)]), Steps::default()],
             named: [
                 (meter(60_000), Steps::from([(5, part(1))])),
                 (meter(61_000), Steps::default()),

@@ -24,20 +24,9 @@ pub(crate) struct Poison {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Record {
     /// A setup was stored together with a share that has no certificate yet.
-    Prepared {
-        peer: NodeId,
-        generation: u32,
-        name: [u8; 32],
-        request: [u8; 32],
-        attempt: u32,
-    },
+    Prepared { peer: NodeId, generation: u32, name: [u8; 32], request: [u8; 32], attempt: u32 },
     /// The certificate is there. The digest ties the row to the sealed record that was written with it.
-    Active {
-        peer: NodeId,
-        generation: u32,
-        name: [u8; 32],
-        sealed: [u8; 32],
-    },
+    Active { peer: NodeId, generation: u32, name: [u8; 32], sealed: [u8; 32] },
     /// The peer holds another setup than this node, perhaps after one of the two was restored: another one is needed.
     Rekeying { peer: NodeId, generation: u32 },
     /// A check failed.
@@ -52,48 +41,25 @@ pub(crate) const fn label(peer: &NodeId, generation: u32) -> Label {
 impl Record {
     pub(crate) fn key(&self) -> Vec<u8> {
         match self {
-            Self::Prepared {
-                peer,
-                generation,
-                request,
-                attempt,
-                ..
-            } => place(1, peer, *generation)
-                .fixed(request)
-                .u32(*attempt)
-                .finish(),
-            Self::Active {
-                peer, generation, ..
-            } => place(2, peer, *generation).finish(),
+            Self::Prepared { peer, generation, request, attempt, .. } => {
+                place(1, peer, *generation).fixed(request).u32(*attempt).finish()
+            }
+            Self::Active { peer, generation, .. } => place(2, peer, *generation).finish(),
             Self::Rekeying { peer, generation } => place(3, peer, *generation).finish(),
-            Self::Poisoned(poison) => place(4, &poison.peer, poison.generation)
-                .fixed(&poison.session)
-                .finish(),
+            Self::Poisoned(poison) => {
+                place(4, &poison.peer, poison.generation).fixed(&poison.session).finish()
+            }
         }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         match self {
-            Self::Prepared {
-                peer,
-                generation,
-                name,
-                request,
-                attempt,
-            } => place(1, peer, *generation)
-                .fixed(name)
-                .fixed(request)
-                .u32(*attempt)
-                .finish(),
-            Self::Active {
-                peer,
-                generation,
-                name,
-                sealed,
-            } => place(2, peer, *generation)
-                .fixed(name)
-                .fixed(sealed)
-                .finish(),
+            Self::Prepared { peer, generation, name, request, attempt } => {
+                place(1, peer, *generation).fixed(name).fixed(request).u32(*attempt).finish()
+            }
+            Self::Active { peer, generation, name, sealed } => {
+                place(2, peer, *generation).fixed(name).fixed(sealed).finish()
+            }
             Self::Rekeying { peer, generation } => place(3, peer, *generation).finish(),
             Self::Poisoned(poison) => place(4, &poison.peer, poison.generation)
                 .fixed(&poison.session)
@@ -115,12 +81,7 @@ impl Record {
                 request: reader.array()?,
                 attempt: reader.u32()?,
             },
-            2 => Self::Active {
-                peer,
-                generation,
-                name: reader.array()?,
-                sealed: reader.array()?,
-            },
+            2 => Self::Active { peer, generation, name: reader.array()?, sealed: reader.array()? },
             3 => Self::Rekeying { peer, generation },
             4 => Self::Poisoned(Poison {
                 peer,
@@ -138,10 +99,7 @@ impl Record {
 }
 
 fn place(kind: u8, peer: &NodeId, generation: u32) -> Writer {
-    Writer::new()
-        .u8(kind)
-        .fixed(peer.as_bytes())
-        .u32(generation)
+    Writer::new().u8(kind).fixed(peer.as_bytes()).u32(generation)
 }
 
 #[cfg(test)]
@@ -152,23 +110,9 @@ mod tests {
     fn every_row_has_one_encoding_and_a_key_of_its_own() {
         let peer = NodeId::from_bytes([1; 32]);
         let rows = [
-            Record::Prepared {
-                peer,
-                generation: 2,
-                name: [3; 32],
-                request: [4; 32],
-                attempt: 5,
-            },
-            Record::Active {
-                peer,
-                generation: 2,
-                name: [3; 32],
-                sealed: [6; 32],
-            },
-            Record::Rekeying {
-                peer,
-                generation: 2,
-            },
+            Record::Prepared { peer, generation: 2, name: [3; 32], request: [4; 32], attempt: 5 },
+            Record::Active { peer, generation: 2, name: [3; 32], sealed: [6; 32] },
+            Record::Rekeying { peer, generation: 2 },
             Record::Poisoned(Poison {
                 peer,
                 generation: 2,

@@ -64,10 +64,7 @@ impl Engine {
                 return;
             }
         }
-        let names = records
-            .iter()
-            .map(|(peer, record)| (*peer, record.name()))
-            .collect();
+        let names = records.iter().map(|(peer, record)| (*peer, record.name())).collect();
         let (sender, inbox) = mpsc::channel(INBOX);
         {
             let mut pools = self.pools();
@@ -79,17 +76,9 @@ impl Engine {
             pools.early = rest;
             let mine: std::collections::VecDeque<(NodeId, RunMessage)> = mine;
             for (from, message) in mine {
-                let _ = sender.try_send(Inbound {
-                    from,
-                    bytes: message.envelope,
-                });
+                let _ = sender.try_send(Inbound { from, bytes: message.envelope });
             }
-            let run = Run {
-                signers: signers.clone(),
-                own,
-                inbox: sender,
-                said: Vec::new(),
-            };
+            let run = Run { signers: signers.clone(), own, inbox: sender, said: Vec::new() };
             pools.runs.insert(pool, run);
         }
         let setup = Setup {
@@ -104,10 +93,7 @@ impl Engine {
             if let Err(end) = engine.preprocess(setup, pool, names, inbox).await {
                 tracing::warn!(reason = %end, "a run of preprocessing ended without an entry");
             }
-            engine
-                .pools()
-                .runs
-                .retain(|name, run| *name != pool || !run.inbox.is_closed());
+            engine.pools().runs.retain(|name, run| *name != pool || !run.inbox.is_closed());
             engine.announce_pools();
         });
     }
@@ -141,11 +127,8 @@ impl Engine {
             heard: Sha256::new(),
         };
         let outcome = self.converse(&mut task, step).await;
-        let erase: Vec<Change> = task
-            .checks
-            .iter()
-            .map(|label| Change::Erase { label: *label })
-            .collect();
+        let erase: Vec<Change> =
+            task.checks.iter().map(|label| Change::Erase { label: *label }).collect();
         let name = *task.session.first_name().as_bytes();
         match outcome {
             Ok(entry) => {
@@ -222,10 +205,7 @@ impl Engine {
         let (mut coins, asked) = {
             let mut state = self.state();
             self.read_clocks(&mut state)?;
-            (
-                self.coins(&mut state, &about)?,
-                self.ask_if_needed(&mut state, &about)?,
-            )
+            (self.coins(&mut state, &about)?, self.ask_if_needed(&mut state, &about)?)
         };
         task.session.redraw(&mut coins);
         self.confirmed(asked).await?;
@@ -256,9 +236,7 @@ impl Engine {
         task.heard.update(envelope.digest());
         match envelope.header().kind {
             Message::EcdsaCommit => {
-                task.commits
-                    .entry(input.from)
-                    .or_insert_with(|| input.bytes.clone());
+                task.commits.entry(input.from).or_insert_with(|| input.bytes.clone());
                 Ok(true)
             }
             Message::EcdsaExtend => {
@@ -324,17 +302,10 @@ impl Engine {
             let Recipient::One(to) = outbound.to else {
                 continue;
             };
-            let message = RunMessage {
-                pool: task.pool,
-                signers,
-                envelope: outbound.bytes.clone(),
-            };
+            let message = RunMessage { pool: task.pool, signers, envelope: outbound.bytes.clone() };
             {
                 let mut pools = self.pools();
-                let run = pools
-                    .runs
-                    .get_mut(&task.pool)
-                    .filter(|_| !task.inbox.is_closed());
+                let run = pools.runs.get_mut(&task.pool).filter(|_| !task.inbox.is_closed());
                 let run = run.ok_or(End::PairsChanged)?;
                 run.said.push(outbound);
             }

@@ -16,9 +16,7 @@ pub(super) fn leads(who: &Who, signers: &BTreeSet<NodeId>) -> bool {
 
 pub(super) fn leader(who: &Who, signers: &BTreeSet<NodeId>) -> Option<NodeId> {
     let mut by_index = who.roster.by_index();
-    by_index
-        .find(|(_, node)| signers.contains(node))
-        .map(|(_, node)| node)
+    by_index.find(|(_, node)| signers.contains(node)).map(|(_, node)| node)
 }
 
 /// The nodes of a key and how many of them sign.
@@ -27,11 +25,7 @@ pub(super) type Committee = (BTreeSet<NodeId>, usize);
 /// Every set of signers of a committee with this node; none if there are too many.
 pub(super) fn sets(who: &Who, (committee, size): &Committee) -> Vec<BTreeSet<NodeId>> {
     let size = *size;
-    let others: Vec<NodeId> = committee
-        .iter()
-        .copied()
-        .filter(|node| *node != who.node)
-        .collect();
+    let others: Vec<NodeId> = committee.iter().copied().filter(|node| *node != who.node).collect();
     let mut found = vec![BTreeSet::from([who.node])];
     for (position, node) in others.iter().enumerate() {
         let left = others.len().saturating_sub(position);
@@ -54,11 +48,7 @@ pub(super) fn sets(who: &Who, (committee, size): &Committee) -> Vec<BTreeSet<Nod
         found = grown;
     }
     found.retain(|set| set.len() == size);
-    if found.len() > MAX_SETS {
-        Vec::new()
-    } else {
-        found
-    }
+    if found.len() > MAX_SETS { Vec::new() } else { found }
 }
 
 /// The committees of the active ECDSA keys.
@@ -74,7 +64,5 @@ pub(super) fn committees(state: &State) -> BTreeSet<Committee> {
 
 /// Whether a set of nodes signs for one of the committees.
 pub(super) fn is_quorum(committees: &BTreeSet<Committee>, signers: &BTreeSet<NodeId>) -> bool {
-    committees
-        .iter()
-        .any(|(nodes, size)| signers.len() == *size && signers.is_subset(nodes))
+    committees.iter().any(|(nodes, size)| signers.len() == *size && signers.is_subset(nodes))
 }

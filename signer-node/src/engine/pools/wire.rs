@@ -27,12 +27,7 @@ pub(crate) struct RunMessage {
 
 impl RunMessage {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        Writer::new()
-            .u8(RUN)
-            .fixed(&self.pool)
-            .u32(self.signers)
-            .bytes(&self.envelope)
-            .finish()
+        Writer::new().u8(RUN).fixed(&self.pool).u32(self.signers).bytes(&self.envelope).finish()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
@@ -63,12 +58,7 @@ pub(crate) struct Greeting {
 
 impl Greeting {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        Writer::new()
-            .u8(BOOT)
-            .fixed(&self.boot)
-            .fixed(&self.name)
-            .u32(self.last)
-            .finish()
+        Writer::new().u8(BOOT).fixed(&self.boot).fixed(&self.name).u32(self.last).finish()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
@@ -76,11 +66,7 @@ impl Greeting {
         if reader.u8()? != BOOT {
             return Err(Malformed("greeting"));
         }
-        let greeting = Self {
-            boot: reader.array()?,
-            name: reader.array()?,
-            last: reader.u32()?,
-        };
+        let greeting = Self { boot: reader.array()?, name: reader.array()?, last: reader.u32()? };
         reader.finish()?;
         Ok(greeting)
     }
@@ -90,9 +76,7 @@ impl Greeting {
 pub(crate) fn mask(roster: &Roster, signers: &BTreeSet<NodeId>) -> u32 {
     let bits = signers.iter().filter_map(|node| roster.index(node));
     bits.fold(0, |mask, index| {
-        mask | 1_u32
-            .checked_shl(u32::from(index.get()).saturating_sub(1))
-            .unwrap_or(0)
+        mask | 1_u32.checked_shl(u32::from(index.get()).saturating_sub(1)).unwrap_or(0)
     })
 }
 
@@ -115,18 +99,10 @@ mod tests {
 
     #[test]
     fn messages_have_one_encoding_and_their_lengths_are_checked() {
-        let message = RunMessage {
-            pool: [7; 32],
-            signers: 5,
-            envelope: vec![1, 2, 3],
-        };
+        let message = RunMessage { pool: [7; 32], signers: 5, envelope: vec![1, 2, 3] };
         let bytes = message.encode();
         assert_eq!(RunMessage::decode(&bytes).as_ref(), Ok(&message));
-        let greeting = Greeting {
-            boot: [9; 16],
-            name: [8; 32],
-            last: 7,
-        };
+        let greeting = Greeting { boot: [9; 16], name: [8; 32], last: 7 };
         let boot = greeting.encode();
         assert_eq!(Greeting::decode(&boot), Ok(greeting));
         for end in 0..bytes.len() {

@@ -38,9 +38,9 @@ impl Engine {
                     .with("version", document.map(|document| document.version()))
                     .with("people", people(&signed.signatures))
             }
-            Record::Order(statements) => self
-                .order_entry(record.kind(), statements)
-                .with("record", record.id().to_string()),
+            Record::Order(statements) => {
+                self.order_entry(record.kind(), statements).with("record", record.id().to_string())
+            }
         };
         let is_override = source == Source::FirstHand(Origin::HostDespiteSuspension);
         let entry = entry

@@ -125,9 +125,10 @@ impl Engine {
         grounds: Grounds,
     ) -> Entry {
         let outline = approved.outline();
-        let lines = outline.lines.iter().fold(Sha256::new(), |hash, line| {
-            hash.chain_update(line).chain_update("\n")
-        });
+        let lines = outline
+            .lines
+            .iter()
+            .fold(Sha256::new(), |hash, line| hash.chain_update(line).chain_update("\n"));
         self.request_entry(kind, event, approved.signed_intent())
             .with("epoch", grounds.epoch)
             .with("policy", approved.policy().to_string())
@@ -142,7 +143,5 @@ impl Engine {
 
 fn in_clear(entry: Entry, approved: &Approved) -> Entry {
     let debits: Vec<Value> = approved.debits().iter().map(debit).collect();
-    entry
-        .with("lines", approved.outline().lines.clone())
-        .with("debits", debits)
+    entry.with("lines", approved.outline().lines.clone()).with("debits", debits)
 }

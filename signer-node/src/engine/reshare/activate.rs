@@ -159,10 +159,7 @@ impl Engine {
             }
             Judged::Move(change) => *change,
         };
-        let makes_pairs = change
-            .gained
-            .as_ref()
-            .is_some_and(|(_, pairs)| !pairs.is_empty());
+        let makes_pairs = change.gained.as_ref().is_some_and(|(_, pairs)| !pairs.is_empty());
         // Setups of one pair become active one after the other, and only the first activation after a restore may note that it is the first.
         let goes_alone = makes_pairs || Self::unsettled(&self.state());
         if !goes_alone {
@@ -210,12 +207,7 @@ impl Engine {
             Learned::Noted => return Ok(Judged::Noted(Box::new(lineage))),
             Learned::Known | Learned::Behind => return Ok(Judged::Nothing),
         };
-        let Activation {
-            now,
-            erase,
-            member,
-            share_lost,
-        } = activation;
+        let Activation { now, erase, member, share_lost } = activation;
         let gained = if member && !share_lost {
             let sealed = sealed.ok_or_else(|| {
                 Refusal::internal("the prepared share of that sharing is missing")
@@ -233,13 +225,7 @@ impl Engine {
         } else {
             None
         };
-        Ok(Judged::Move(Box::new(Move {
-            lineage,
-            now,
-            erase,
-            lost: share_lost,
-            gained,
-        })))
+        Ok(Judged::Move(Box::new(Move { lineage, now, erase, lost: share_lost, gained })))
     }
 
     /// Raises an alert if the refused certificate continues the key's history and so was signed by holders of the key, present or former.
@@ -268,9 +254,7 @@ impl Engine {
             if let Some(held) = state.sharings.get_mut(key) {
                 held.stop(Stop::Conflict);
             }
-            state
-                .ceremonies
-                .stop_reshares_through(key, (u32::MAX, u32::MAX));
+            state.ceremonies.stop_reshares_through(key, (u32::MAX, u32::MAX));
         }
         self.pools().forget_key(key);
         let record = Record::Conflict {
@@ -307,20 +291,13 @@ impl Engine {
         certificate: &Certificate,
         lineage: Lineage,
     ) -> Result<ReshareProgress, Refusal> {
-        let is_stored = self
-            .state()
-            .sharings
-            .get(key)
-            .is_some_and(|held| held.lineage == lineage);
+        let is_stored = self.state().sharings.get(key).is_some_and(|held| held.lineage == lineage);
         if is_stored {
             return self.answer_active(key);
         }
         let (seal, digest) = seal_lineage(&self.0.vault, &lineage).map_err(StoreError::from)?;
-        let row = Record::Noted {
-            key: *key,
-            place: place(&certificate.sharing()),
-            lineage: digest,
-        };
+        let row =
+            Record::Noted { key: *key, place: place(&certificate.sharing()), lineage: digest };
         self.commit_now(vec![seal, sharings::append(&row)]).await?;
         if let Some(held) = self.state().sharings.get_mut(key) {
             held.lineage = lineage;
@@ -335,13 +312,7 @@ impl Engine {
         change: Move,
         made_by: Option<&Approved>,
     ) -> Result<ReshareProgress, Refusal> {
-        let Move {
-            lineage,
-            now,
-            erase,
-            lost,
-            gained,
-        } = change;
+        let Move { lineage, now, erase, lost, gained } = change;
         let at = place(&now);
         let vault = &self.0.vault;
         let mut changes = Vec::new();
@@ -349,9 +320,7 @@ impl Engine {
         let (mut share, mut setups) = (None, Vec::new());
         if let Some((gained, pairs)) = gained {
             let label = share_label(*key, at);
-            let record = vault
-                .seal_share(&label, &gained)
-                .map_err(StoreError::from)?;
+            let record = vault.seal_share(&label, &gained).map_err(StoreError::from)?;
             sealed = sealed_digest(&record);
             changes.push(Change::Seal { label, record });
             let (rows, wanted) = self.activate_pairs(pairs)?;
@@ -367,13 +336,7 @@ impl Engine {
         let (seal, digest) = seal_lineage(vault, &lineage).map_err(StoreError::from)?;
         let at_ms = self.state().clock.mark().wall_ms;
         changes.push(seal);
-        let active = Record::Active {
-            key: *key,
-            place: at,
-            at_ms,
-            sealed,
-            lineage: digest,
-        };
+        let active = Record::Active { key: *key, place: at, at_ms, sealed, lineage: digest };
         changes.push(self.recurring_row(key, &active)?);
         let settles = {
             let mut state = self.state();
@@ -401,12 +364,7 @@ impl Engine {
         }
         for kept in &retained {
             tracing::error!(key = %hex::encode(key), sharing = %kept, active = %now, "alert: share retained, because the active sharing does not descend from it; follow docs/runbooks/key-fork.md");
-            self.note_key(
-                Kind::EVIDENCE,
-                "share-retained",
-                &key[..],
-                Some(place(kept)),
-            );
+            self.note_key(Kind::EVIDENCE, "share-retained", &key[..], Some(place(kept)));
         }
         if lost {
             tracing::error!(key = %hex::encode(key), "alert: the share of the active sharing is lost; this node signs no more with that key until it is refreshed");
@@ -426,9 +384,7 @@ impl Engine {
             .filter(|prepared| {
                 *prepared <= at && retained.iter().all(|kept| place(kept) != *prepared)
             })
-            .map(|place| Change::Erase {
-                label: prepared_label(*key, place),
-            })
+            .map(|place| Change::Erase { label: prepared_label(*key, place) })
             .collect()
     }
 

@@ -48,9 +48,7 @@ impl Work for Approved {
                 let learnt = engine.learn(&self.key, certificate, Some(self));
                 learnt.await.map(|_| ())
             }
-            _ => Err(Refusal::internal(
-                "a reshare asked for a write this node does not know",
-            )),
+            _ => Err(Refusal::internal("a reshare asked for a write this node does not know")),
         }
     }
 
@@ -80,10 +78,7 @@ impl Work for Approved {
                     return ended;
                 };
                 session.note_sent(&vote.bytes);
-                ReshareProgress {
-                    part: vote.bytes.into(),
-                    ..progress(self, "round3")
-                }
+                ReshareProgress { part: vote.bytes.into(), ..progress(self, "round3") }
             }
             // Of many keys nobody follows each round.
             None if self.together => return ended,
@@ -119,9 +114,7 @@ impl Engine {
     ) -> Result<(), Refusal> {
         let (key, place) = (approved.key, approved.place);
         let label = prepared_label(key, place);
-        let known = Known::NOTHING
-            .roster(&self.0.who.roster)
-            .package(approved.request.active());
+        let known = Known::NOTHING.roster(&self.0.who.roster).package(approved.request.active());
         let known = candidate.into_iter().fold(known, Known::package);
         let opened =
             Prepared::dangerous_from_bytes_known(bytes, &known).map_err(Refusal::internal)?;
@@ -158,10 +151,7 @@ impl Engine {
             sealed: sealed_digest(&sealed),
             lineage: digest,
         }));
-        changes.push(Change::Seal {
-            label,
-            record: sealed,
-        });
+        changes.push(Change::Seal { label, record: sealed });
         changes.extend(rows.iter().map(pairs::append));
         self.pass(approved, Gate::Commit, Vec::new()).await;
         self.commit_now(changes).await?;
@@ -194,9 +184,7 @@ impl Engine {
         let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
         held.in_use()?;
         let mut lineage = held.lineage.clone();
-        lineage
-            .prepare(sharing, &approved.request, &self.0.who.node, holds)
-            .map_err(denied)?;
+        lineage.prepare(sharing, &approved.request, &self.0.who.node, holds).map_err(denied)?;
         let pairs = self.pairs();
         let peers = approved.request.roster().nodes();
         if let Some(poison) = pairs.newly_poisoned(peers, &approved.strikes) {

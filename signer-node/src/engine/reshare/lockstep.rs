@@ -58,13 +58,8 @@ pub(in crate::engine) struct Lockstep(BTreeMap<[u8; 32], Member>);
 
 impl Lockstep {
     fn enter(&mut self, name: [u8; 32], participants: BTreeSet<NodeId>) {
-        let member = Member {
-            participants,
-            reached: None,
-            late: false,
-            sealing: false,
-            waiting: None,
-        };
+        let member =
+            Member { participants, reached: None, late: false, sealing: false, waiting: None };
         self.0.insert(name, member);
     }
 
@@ -139,13 +134,8 @@ impl Engine {
         send: Vec<Outbound>,
     ) -> Vec<Outbound> {
         let (passed, mut sent) = oneshot::channel();
-        let waiting = Waiting {
-            name: approved.digest,
-            attempt: approved.place.1,
-            gate,
-            send,
-            passed,
-        };
+        let waiting =
+            Waiting { name: approved.digest, attempt: approved.place.1, gate, send, passed };
         let open = self.state().ceremonies.lockstep.arrive(waiting);
         self.let_through(open);
         let patience = Duration::from_millis(approved.timeout_ms / PATIENCE_PARTS);
@@ -167,10 +157,7 @@ impl Engine {
             return;
         }
         let all = open.iter_mut().flat_map(|one| &mut one.send);
-        sign_drafts(
-            &self.0.who.identity,
-            all.map(|outbound| &mut outbound.bytes),
-        );
+        sign_drafts(&self.0.who.identity, all.map(|outbound| &mut outbound.bytes));
         self.say_all(open.iter().flat_map(|one| {
             let send = one.send.iter();
             send.map(|outbound| (&one.name, one.attempt, outbound))

@@ -136,10 +136,8 @@ impl Engine {
         let params = request.params();
         let threshold = params.threshold();
         if threshold < cluster.threshold {
-            let message = format!(
-                "threshold {threshold} is below the cluster's {}",
-                cluster.threshold
-            );
+            let message =
+                format!("threshold {threshold} is below the cluster's {}", cluster.threshold);
             return Err(Refusal::new(
                 FailureCode::NotAuthorised,
                 message,

@@ -45,8 +45,7 @@ impl Told {
     /// Follows a row that makes a sharing active; `sealed` is all zeros if this node has no share of it.
     fn activate(&mut self, place: Place, sealed: [u8; 32], at_ms: u64) {
         // A prepared share at or below the place may be retained. The lineage decides that in `settle`.
-        self.prepared
-            .retain(|other, (stored, _)| *other > place || stored.holds);
+        self.prepared.retain(|other, (stored, _)| *other > place || stored.holds);
         self.since_ms = at_ms;
         if sealed != [0; 32] {
             self.prepared.remove(&place);
@@ -57,11 +56,7 @@ impl Told {
 }
 
 fn damaged(row: u64, what: impl Into<String>) -> StoreError {
-    StoreError::Damaged {
-        table: Table::Sharings.name(),
-        row,
-        what: what.into(),
-    }
+    StoreError::Damaged { table: Table::Sharings.name(), row, what: what.into() }
 }
 
 /// The keys as the log and the sealed records have them.
@@ -94,10 +89,7 @@ pub(crate) fn origin(contents: &Contents) -> Result<Option<Origin>, StoreError> 
             .map_err(|error: Malformed| damaged(row.number, error.to_string()))?;
         match record {
             Record::Restored { at_ms, .. } => {
-                let known = origin.get_or_insert(Origin {
-                    restored_ms: at_ms,
-                    settled: None,
-                });
+                let known = origin.get_or_insert(Origin { restored_ms: at_ms, settled: None });
                 known.restored_ms = known.restored_ms.max(at_ms);
             }
             Record::Blind { before_ms } => {
@@ -131,15 +123,7 @@ fn follow(
 ) -> Result<(), StoreError> {
     let unknown = || damaged(row.number, "a row about a key that no row makes known");
     match record {
-        Record::Known {
-            key,
-            name,
-            request,
-            part,
-            parts,
-            at_ms,
-            lineage,
-        } => {
+        Record::Known { key, name, request, part, parts, at_ms, lineage } => {
             let fresh = Told {
                 name,
                 request,
@@ -158,46 +142,19 @@ fn follow(
             };
             told.insert(key, fresh);
         }
-        Record::Prepared {
-            key,
-            place,
-            sharing,
-            request,
-            holds,
-            part,
-            sealed,
-            lineage,
-        } => {
+        Record::Prepared { key, place, sharing, request, holds, part, sealed, lineage } => {
             let told = told.get_mut(&key).ok_or_else(unknown)?;
-            let stored = Stored {
-                sharing,
-                request,
-                holds,
-                part,
-                package: None,
-                sealed: Vec::new(),
-            };
+            let stored =
+                Stored { sharing, request, holds, part, package: None, sealed: Vec::new() };
             told.prepared.insert(place, (stored, sealed));
             (told.lineage, told.row) = (lineage, row.number);
         }
-        Record::Active {
-            key,
-            place,
-            at_ms,
-            sealed,
-            lineage,
-        } => {
+        Record::Active { key, place, at_ms, sealed, lineage } => {
             let told = told.get_mut(&key).ok_or_else(unknown)?;
             told.activate(place, sealed, at_ms);
             (told.lineage, told.row) = (lineage, row.number);
         }
-        Record::Resumed {
-            key,
-            place,
-            at_ms,
-            sealed,
-            lineage,
-        } => {
+        Record::Resumed { key, place, at_ms, sealed, lineage } => {
             let told = told.get_mut(&key).ok_or_else(unknown)?;
             told.activate(place, sealed, at_ms);
             told.has_conflict = false;
@@ -267,11 +224,8 @@ fn settle(
     };
     let mut prepared = BTreeMap::new();
     for (place, (mut stored, digest)) in told.prepared {
-        let is_erased = stored.holds
-            && !lineage
-                .held()
-                .iter()
-                .any(|held| place_in_order(held) == place);
+        let is_erased =
+            stored.holds && !lineage.held().iter().any(|held| place_in_order(held) == place);
         if place <= place_of(public) || is_erased {
             continue;
         }
@@ -280,19 +234,11 @@ fn settle(
         prepared.insert(place, stored);
     }
     let held = Held {
-        stopped: told
-            .stopped
-            .max(told.has_conflict.then_some(Stop::Conflict)),
+        stopped: told.stopped.max(told.has_conflict.then_some(Stop::Conflict)),
         unconfirmed: told.unconfirmed == Some(place_of(public)),
         prepared,
         resumptions: told.resumptions,
-        ..Held::new(
-            told.name,
-            told.request,
-            (told.part, told.parts),
-            lineage,
-            told.since_ms,
-        )
+        ..Held::new(told.name, told.request, (told.part, told.parts), lineage, told.since_ms)
     };
     Ok((held, share))
 }

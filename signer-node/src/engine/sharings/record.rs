@@ -60,29 +60,13 @@ pub(crate) enum Record {
         lineage: [u8; 32],
     },
     /// The lineage changed and the active sharing did not: a certificate beside the chain was learnt, or a retained share was erased.
-    Noted {
-        key: [u8; 32],
-        place: Place,
-        lineage: [u8; 32],
-    },
+    Noted { key: [u8; 32], place: Place, lineage: [u8; 32] },
     /// People ordered that the key signs no more.
-    Retired {
-        key: [u8; 32],
-        at_ms: u64,
-        statements: Vec<Vec<u8>>,
-    },
+    Retired { key: [u8; 32], at_ms: u64, statements: Vec<Vec<u8>> },
     /// The key came out of a backup: it signs once peers have confirmed its sharing.
-    Restored {
-        key: [u8; 32],
-        place: Place,
-        at_ms: u64,
-    },
+    Restored { key: [u8; 32], place: Place, at_ms: u64 },
     /// Peers confirmed, against the challenge of one start, that nothing higher is known.
-    Confirmed {
-        key: [u8; 32],
-        challenge: [u8; 32],
-        at_ms: u64,
-    },
+    Confirmed { key: [u8; 32], challenge: [u8; 32], at_ms: u64 },
     /// This node gives its share to the recipient that people's order names; from here on it signs with the key no more.
     Exported {
         key: [u8; 32],
@@ -93,25 +77,12 @@ pub(crate) enum Record {
     },
     /// Another sharing was shown to be certified for the place of one known here; both certificates are kept. The one of the key's
     /// generation is empty.
-    Conflict {
-        key: [u8; 32],
-        at_ms: u64,
-        one: Vec<u8>,
-        other: Vec<u8>,
-    },
+    Conflict { key: [u8; 32], at_ms: u64, one: Vec<u8>, other: Vec<u8> },
     /// Written by earlier builds: from this sharing on this node is a member of another committee than before, or of one with another
     /// threshold, and had to be told what was spent before this moment, witnessed milliseconds.
-    Joined {
-        key: [u8; 32],
-        place: Place,
-        before_ms: u64,
-    },
+    Joined { key: [u8; 32], place: Place, before_ms: u64 },
     /// Written by earlier builds: what this node counts of what the members before it had let through, in its witnessed milliseconds.
-    Inherited {
-        key: [u8; 32],
-        place: Place,
-        totals: Vec<u8>,
-    },
+    Inherited { key: [u8; 32], place: Place, totals: Vec<u8> },
     /// The store came out of a backup, and what was spent before this moment, witnessed milliseconds, is not known here.
     Blind { before_ms: u64 },
     /// From this moment on, witnessed milliseconds, the cluster file names these nodes, by number.
@@ -130,11 +101,7 @@ impl Record {
             Self::Prepared { key, place, .. } => at(2, key, *place).finish(),
             Self::Active { key, place, .. } => at(3, key, *place).finish(),
             // A certificate that was dropped from beside the chain can be noted again.
-            Self::Noted {
-                key,
-                place,
-                lineage,
-            } => at(7, key, *place).fixed(lineage).finish(),
+            Self::Noted { key, place, lineage } => at(7, key, *place).fixed(lineage).finish(),
             Self::Resumed { key, place, .. } => at(16, key, *place).finish(),
             Self::Blind { .. } => Writer::new().u8(8).finish(),
             Self::Nodes { from_ms, .. } => Writer::new().u8(13).u64(*from_ms).finish(),
@@ -156,15 +123,7 @@ impl Record {
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         match self {
-            Self::Known {
-                key,
-                name,
-                request,
-                part,
-                parts,
-                at_ms,
-                lineage,
-            } => Writer::new()
+            Self::Known { key, name, request, part, parts, at_ms, lineage } => Writer::new()
                 .u8(1)
                 .fixed(key)
                 .bytes(name.as_bytes())
@@ -173,87 +132,42 @@ impl Record {
                 .list(parts)
                 .u64(*at_ms)
                 .fixed(lineage),
-            Self::Prepared {
-                key,
-                place,
-                sharing,
-                request,
-                holds,
-                part,
-                sealed,
-                lineage,
-            } => at(2, key, *place)
-                .fixed(sharing)
-                .fixed(request)
-                .u8(u8::from(*holds))
-                .bytes(part)
-                .fixed(sealed)
-                .fixed(lineage),
-            Self::Active {
-                key,
-                place,
-                at_ms,
-                sealed,
-                lineage,
-            } => at(3, key, *place).u64(*at_ms).fixed(sealed).fixed(lineage),
-            Self::Noted {
-                key,
-                place,
-                lineage,
-            } => at(7, key, *place).fixed(lineage),
-            Self::Retired {
-                key,
-                at_ms,
-                statements,
-            } => Writer::new().u8(4).fixed(key).u64(*at_ms).list(statements),
-            Self::Exported {
-                key,
-                request,
-                at_ms,
-                statements,
-            } => Writer::new()
-                .u8(9)
-                .fixed(key)
-                .fixed(request)
-                .u64(*at_ms)
-                .list(statements),
-            Self::Conflict {
-                key,
-                at_ms,
-                one,
-                other,
-            } => Writer::new()
-                .u8(10)
-                .fixed(key)
-                .u64(*at_ms)
-                .bytes(one)
-                .bytes(other),
-            Self::Joined {
-                key,
-                place,
-                before_ms,
-            } => at(11, key, *place).u64(*before_ms),
+            Self::Prepared { key, place, sharing, request, holds, part, sealed, lineage } => {
+                at(2, key, *place)
+                    .fixed(sharing)
+                    .fixed(request)
+                    .u8(u8::from(*holds))
+                    .bytes(part)
+                    .fixed(sealed)
+                    .fixed(lineage)
+            }
+            Self::Active { key, place, at_ms, sealed, lineage } => {
+                at(3, key, *place).u64(*at_ms).fixed(sealed).fixed(lineage)
+            }
+            Self::Noted { key, place, lineage } => at(7, key, *place).fixed(lineage),
+            Self::Retired { key, at_ms, statements } => {
+                Writer::new().u8(4).fixed(key).u64(*at_ms).list(statements)
+            }
+            Self::Exported { key, request, at_ms, statements } => {
+                Writer::new().u8(9).fixed(key).fixed(request).u64(*at_ms).list(statements)
+            }
+            Self::Conflict { key, at_ms, one, other } => {
+                Writer::new().u8(10).fixed(key).u64(*at_ms).bytes(one).bytes(other)
+            }
+            Self::Joined { key, place, before_ms } => at(11, key, *place).u64(*before_ms),
             Self::Inherited { key, place, totals } => at(12, key, *place).bytes(totals),
             Self::Restored { key, place, at_ms } => at(5, key, *place).u64(*at_ms),
-            Self::Confirmed {
-                key,
-                challenge,
-                at_ms,
-            } => Writer::new().u8(6).fixed(key).fixed(challenge).u64(*at_ms),
-            Self::Resumed {
-                key,
-                place,
-                at_ms,
-                sealed,
-                lineage,
-            } => at(16, key, *place).u64(*at_ms).fixed(sealed).fixed(lineage),
+            Self::Confirmed { key, challenge, at_ms } => {
+                Writer::new().u8(6).fixed(key).fixed(challenge).u64(*at_ms)
+            }
+            Self::Resumed { key, place, at_ms, sealed, lineage } => {
+                at(16, key, *place).u64(*at_ms).fixed(sealed).fixed(lineage)
+            }
             Self::Blind { before_ms } => Writer::new().u8(8).fixed(&[0; 32]).u64(*before_ms),
             Self::Late { before_ms } => Writer::new().u8(14).fixed(&[0; 32]).u64(*before_ms),
-            Self::Nodes { from_ms, nodes } => Writer::new()
-                .u8(13)
-                .fixed(&[0; 32])
-                .u64(*from_ms)
-                .list(&numbers(nodes)),
+            Self::Nodes { from_ms, nodes } => {
+                Writer::new().u8(13).fixed(&[0; 32]).u64(*from_ms).list(&numbers(nodes))
+            }
             Self::Lost { nodes } => Writer::new().u8(15).fixed(&[0; 32]).list(&numbers(nodes)),
         }
         .finish()
@@ -294,24 +208,10 @@ impl Record {
                 sealed: reader.array()?,
                 lineage: reader.array()?,
             },
-            4 => Self::Retired {
-                key,
-                at_ms: reader.u64()?,
-                statements: list(&mut reader)?,
-            },
-            5 => Self::Restored {
-                key,
-                place: place(&mut reader)?,
-                at_ms: reader.u64()?,
-            },
-            6 => Self::Confirmed {
-                key,
-                challenge: reader.array()?,
-                at_ms: reader.u64()?,
-            },
-            8 if key == [0; 32] => Self::Blind {
-                before_ms: reader.u64()?,
-            },
+            4 => Self::Retired { key, at_ms: reader.u64()?, statements: list(&mut reader)? },
+            5 => Self::Restored { key, place: place(&mut reader)?, at_ms: reader.u64()? },
+            6 => Self::Confirmed { key, challenge: reader.array()?, at_ms: reader.u64()? },
+            8 if key == [0; 32] => Self::Blind { before_ms: reader.u64()? },
             9 => Self::Exported {
                 key,
                 request: reader.array()?,
@@ -324,31 +224,18 @@ impl Record {
                 one: reader.bytes()?.to_vec(),
                 other: reader.bytes()?.to_vec(),
             },
-            11 => Self::Joined {
-                key,
-                place: place(&mut reader)?,
-                before_ms: reader.u64()?,
-            },
+            11 => Self::Joined { key, place: place(&mut reader)?, before_ms: reader.u64()? },
             12 => Self::Inherited {
                 key,
                 place: place(&mut reader)?,
                 totals: reader.bytes()?.to_vec(),
             },
-            7 => Self::Noted {
-                key,
-                place: place(&mut reader)?,
-                lineage: reader.array()?,
-            },
-            13 if key == [0; 32] => Self::Nodes {
-                from_ms: reader.u64()?,
-                nodes: read_numbers(&mut reader)?,
-            },
-            15 if key == [0; 32] => Self::Lost {
-                nodes: read_numbers(&mut reader)?,
-            },
-            14 if key == [0; 32] => Self::Late {
-                before_ms: reader.u64()?,
-            },
+            7 => Self::Noted { key, place: place(&mut reader)?, lineage: reader.array()? },
+            13 if key == [0; 32] => {
+                Self::Nodes { from_ms: reader.u64()?, nodes: read_numbers(&mut reader)? }
+            }
+            15 if key == [0; 32] => Self::Lost { nodes: read_numbers(&mut reader)? },
+            14 if key == [0; 32] => Self::Late { before_ms: reader.u64()? },
             16 => Self::Resumed {
                 key,
                 place: place(&mut reader)?,
@@ -412,69 +299,20 @@ mod tests {
                 sealed: [6; 32],
                 lineage: [7; 32],
             },
-            Record::Active {
-                key,
-                place,
-                at_ms: 9,
-                sealed: [0; 32],
-                lineage: [8; 32],
-            },
-            Record::Resumed {
-                key,
-                place,
-                at_ms: 9,
-                sealed: [1; 32],
-                lineage: [8; 32],
-            },
-            Record::Noted {
-                key,
-                place,
-                lineage: [8; 32],
-            },
-            Record::Retired {
-                key,
-                at_ms: 9,
-                statements: vec![vec![4]],
-            },
-            Record::Restored {
-                key,
-                place,
-                at_ms: 9,
-            },
-            Record::Confirmed {
-                key,
-                challenge: [9; 32],
-                at_ms: 9,
-            },
+            Record::Active { key, place, at_ms: 9, sealed: [0; 32], lineage: [8; 32] },
+            Record::Resumed { key, place, at_ms: 9, sealed: [1; 32], lineage: [8; 32] },
+            Record::Noted { key, place, lineage: [8; 32] },
+            Record::Retired { key, at_ms: 9, statements: vec![vec![4]] },
+            Record::Restored { key, place, at_ms: 9 },
+            Record::Confirmed { key, challenge: [9; 32], at_ms: 9 },
             Record::Blind { before_ms: 8 },
             Record::Late { before_ms: 8 },
-            Record::Nodes {
-                from_ms: 8,
-                nodes: vec![1, 2],
-            },
+            Record::Nodes { from_ms: 8, nodes: vec![1, 2] },
             Record::Lost { nodes: vec![3] },
-            Record::Exported {
-                key,
-                request: [3; 32],
-                at_ms: 9,
-                statements: vec![vec![4]],
-            },
-            Record::Joined {
-                key,
-                place,
-                before_ms: 8,
-            },
-            Record::Inherited {
-                key,
-                place,
-                totals: vec![1],
-            },
-            Record::Conflict {
-                key,
-                at_ms: 9,
-                one: Vec::new(),
-                other: vec![1, 2],
-            },
+            Record::Exported { key, request: [3; 32], at_ms: 9, statements: vec![vec![4]] },
+            Record::Joined { key, place, before_ms: 8 },
+            Record::Inherited { key, place, totals: vec![1] },
+            Record::Conflict { key, at_ms: 9, one: Vec::new(), other: vec![1, 2] },
         ];
         let mut keys = std::collections::BTreeSet::new();
         for record in all {

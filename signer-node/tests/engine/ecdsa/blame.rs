@@ -51,9 +51,7 @@ impl Cluster {
     fn evidence_files(&self, node: usize) -> Vec<Vec<u8>> {
         let entries = std::fs::read_dir(self.home(node).join("evidence"));
         let entries = entries.into_iter().flatten();
-        entries
-            .map(|entry| std::fs::read(entry.unwrap().path()).unwrap())
-            .collect()
+        entries.map(|entry| std::fs::read(entry.unwrap().path()).unwrap()).collect()
     }
 }
 
@@ -75,9 +73,7 @@ async fn a35_a_spoilt_signature_is_explained_once_by_whoever_did_its_part() {
     let signed = cluster.withdrawal(0, FINNEY);
     let [first, second] = cluster.rounds(&quorum, &signed, &policy, &entries[0]).await;
     for expected in [FailureCode::Denied, FailureCode::Stale] {
-        let refused = cluster
-            .explain_entry(0, &entries[0], [&first, &second])
-            .await;
+        let refused = cluster.explain_entry(0, &entries[0], [&first, &second]).await;
         assert_eq!(code(refused), expected);
     }
 
@@ -88,36 +84,16 @@ async fn a35_a_spoilt_signature_is_explained_once_by_whoever_did_its_part() {
     let request = cluster.ecdsa_request(&quorum, &signed);
     let name = SessionId::from_bytes(entries[1].clone().try_into().unwrap());
     let failed = combine(&cluster.roster, &request, &name, &first, &second);
-    let Err(Error::Aborted(abort)) = failed else {
-        panic!("it must not verify")
-    };
-    assert_eq!(
-        (abort.fault, abort.culprits.len()),
-        (Fault::InvalidSignature, 0)
-    );
-    let explanation = cluster
-        .explain_entry(0, &entries[1], [&first, &second])
-        .await
-        .unwrap();
+    let Err(Error::Aborted(abort)) = failed else { panic!("it must not verify") };
+    assert_eq!((abort.fault, abort.culprits.len()), (Fault::InvalidSignature, 0));
+    let explanation = cluster.explain_entry(0, &entries[1], [&first, &second]).await.unwrap();
     // Once.
-    let again = cluster
-        .explain_entry(0, &entries[1], [&first, &second])
-        .await;
+    let again = cluster.explain_entry(0, &entries[1], [&first, &second]).await;
     assert_eq!(code(again), FailureCode::Stale);
     // What the second node has not signed with this state it does not explain.
-    let refused = cluster
-        .explain_entry(1, &entries[1], [&first, &second])
-        .await;
+    let refused = cluster.explain_entry(1, &entries[1], [&first, &second]).await;
     assert_eq!(code(refused), FailureCode::Denied);
-    let verdict = blame(
-        &cluster.roster,
-        &request,
-        &name,
-        &first,
-        &second,
-        &[explanation],
-    )
-    .unwrap();
+    let verdict = blame(&cluster.roster, &request, &name, &first, &second, &[explanation]).unwrap();
     assert_eq!(verdict.guilty, []);
     assert_eq!(verdict.unexplained, [cluster.id(1)].into());
 }
@@ -153,9 +129,7 @@ async fn what_could_be_explained_is_gone_with_time_with_a_restart_and_with_the_p
                 assert_eq!(code(failure), FailureCode::SecurityAbort);
             }
         }
-        let refused = cluster
-            .explain_entry(0, &entries[0], [&first, &second])
-            .await;
+        let refused = cluster.explain_entry(0, &entries[0], [&first, &second]).await;
         assert_eq!(code(refused), FailureCode::Stale, "{end}");
     }
 }
@@ -180,13 +154,8 @@ async fn evidence_is_judged_and_kept_in_a_file() {
     first[1] = Envelope::seal(&cluster.identity(1), opened.header(), &body);
     let failure = cluster.finish_entry(0, &entries[0], &first).await;
     let failure = failure.expect_err("another opening");
-    assert_eq!(
-        (failure.code(), failure.culprits),
-        (FailureCode::Aborted, vec![2])
-    );
-    let [proof] = &cluster.evidence_files(0)[..] else {
-        panic!("one file")
-    };
+    assert_eq!((failure.code(), failure.culprits), (FailureCode::Aborted, vec![2]));
+    let [proof] = &cluster.evidence_files(0)[..] else { panic!("one file") };
     let judged = evidence::verify(&cluster.roster, proof).unwrap();
     assert_eq!(judged, (cluster.id(1), Fault::CommitmentMismatch));
     assert_eq!(cluster.pair(0, 2).status, "active");
@@ -194,11 +163,7 @@ async fn evidence_is_judged_and_kept_in_a_file() {
     assert_eq!(cluster.until(told).await, (0, proof.clone()));
 
     // The others judge for themselves what they are shown.
-    let show = |evidence: Vec<u8>| {
-        Call::Evidence(v1::Evidence {
-            evidence: evidence.into(),
-        })
-    };
+    let show = |evidence: Vec<u8>| Call::Evidence(v1::Evidence { evidence: evidence.into() });
     let frame = |body| v1::CoordinatorFrame {
         version: signer_node::engine::FRAME_VERSION,
         call_id: 0,
@@ -216,12 +181,7 @@ async fn evidence_is_judged_and_kept_in_a_file() {
         Envelope::open(&cluster.roster, &bytes).unwrap()
     };
     let twice = Evidence::equivocation(&sign(b"one"), &sign(b"one")).encode();
-    for nothing in [
-        Vec::new(),
-        vec![1; 70],
-        twice,
-        proof[..proof.len() - 1].to_vec(),
-    ] {
+    for nothing in [Vec::new(), vec![1; 70], twice, proof[..proof.len() - 1].to_vec()] {
         assert_eq!(cluster.send(2, frame(show(nothing))).await, None);
     }
     assert!(cluster.evidence_files(2).is_empty());

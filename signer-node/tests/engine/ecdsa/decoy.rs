@@ -33,9 +33,7 @@ fn first_round(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Ve
     };
     let rng = &mut mpc_core::testing::rng(1);
     let (run, step) = Preprocessing::start(setup, Arc::clone(identity), rng, 0, 1).unwrap();
-    let Ready::AfterWrite(write, held) = step.split() else {
-        panic!("a write is due")
-    };
+    let Ready::AfterWrite(write, held) = step.split() else { panic!("a write is due") };
     let mut sent = held.release(write.stored()).unwrap().send;
     sent.retain(|said| said.to == Recipient::One(cluster.id(VICTIM)));
     let [commit, extend] =
@@ -43,10 +41,7 @@ fn first_round(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Ve
     let mut guess = extend.body().to_vec();
     // Behind the name of the setup: the first bit of each column.
     (0..128).for_each(|column| guess[32 + column * 112] ^= 1);
-    let (session, to) = (
-        SessionId::from_bytes([9; 32]),
-        Recipient::One(cluster.id(2)),
-    );
+    let (session, to) = (SessionId::from_bytes([9; 32]), Recipient::One(cluster.id(2)));
     let (first, second) = (*commit.header(), *extend.header());
     let says = [
         (Header { session, ..first }, commit.body()),
@@ -58,14 +53,7 @@ fn first_round(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Ve
     let says = says.map(|(place, body)| {
         let envelope = Envelope::seal(identity, &place, body);
         let length = u32::try_from(envelope.len()).unwrap().to_be_bytes();
-        [
-            &[2][..],
-            &POOL,
-            &0b111_u32.to_be_bytes(),
-            &length,
-            &envelope,
-        ]
-        .concat()
+        [&[2][..], &POOL, &0b111_u32.to_be_bytes(), &length, &envelope].concat()
     });
     (run.first_name(), says.into())
 }
@@ -91,11 +79,7 @@ async fn say(cluster: &Cluster, identity: &IdentityKey, messages: &[Vec<u8>]) {
             data: data.to_vec().into(),
             reset: data.is_empty(),
         }));
-        let frame = v1::CoordinatorFrame {
-            version: FRAME_VERSION,
-            call_id: 0,
-            body,
-        };
+        let frame = v1::CoordinatorFrame { version: FRAME_VERSION, call_id: 0, body };
         cluster.send(VICTIM, frame).await;
     };
     let mut hear = async |seq| loop {
@@ -111,20 +95,11 @@ async fn say(cluster: &Cluster, identity: &IdentityKey, messages: &[Vec<u8>]) {
     } else {
         post(&[0; 16], 0, &[]).await;
         let (mut tunnel, hello) = (Tunnel::accept(&own, &theirs).unwrap(), hear(0).await);
-        post(
-            &hello.connection,
-            0,
-            &tunnel.feed(&hello.data).unwrap().send,
-        )
-        .await;
+        post(&hello.connection, 0, &tunnel.feed(&hello.data).unwrap().send).await;
         (tunnel, hear(1).await)
     };
     let mut bytes = tunnel.feed(&last.data).unwrap().send;
-    bytes.extend(
-        messages
-            .iter()
-            .flat_map(|message| tunnel.send(message).unwrap()),
-    );
+    bytes.extend(messages.iter().flat_map(|message| tunnel.send(message).unwrap()));
     for (seq, data) in (1..).zip(bytes.chunks(proto::limits::TUNNEL_DATA)) {
         post(&last.connection, seq, data).await;
     }
@@ -134,15 +109,9 @@ async fn say(cluster: &Cluster, identity: &IdentityKey, messages: &[Vec<u8>]) {
 #[tokio::test]
 async fn a17_no_decoy_takes_the_record_of_a_check_that_a_crash_interrupts() {
     let mut cluster = Cluster::new().await;
-    let order = v1::StartDkg {
-        threshold: 3,
-        ..Cluster::order("eth", "ecdsa")
-    };
+    let order = v1::StartDkg { threshold: 3, ..Cluster::order("eth", "ecdsa") };
     for node in 0..3 {
-        cluster
-            .call(node, Call::StartDkg(order.clone()))
-            .await
-            .unwrap();
+        cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
     }
     cluster.finish(&order).await;
     cluster.filled(&[0, 1, 2], 2).await;
@@ -152,9 +121,7 @@ async fn a17_no_decoy_takes_the_record_of_a_check_that_a_crash_interrupts() {
     say(&cluster, &identity, &messages).await;
 
     let label = Label::new(Kind::Check, *session.as_bytes(), 1, 0);
-    cluster
-        .until(|| cluster.steal(VICTIM).0.sealed(&label).map(|_| ()))
-        .await;
+    cluster.until(|| cluster.steal(VICTIM).0.sealed(&label).map(|_| ())).await;
     assert_eq!(cluster.pair(VICTIM, 1).status, "active", "not checked yet");
     cluster.restart(VICTIM).await;
     cluster.engine(VICTIM).tick().await.unwrap();

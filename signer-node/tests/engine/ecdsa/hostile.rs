@@ -41,9 +41,7 @@ impl Cluster {
 
     pub(crate) fn backup(&self, node: usize, to: &std::path::Path) {
         let source = rusqlite::Connection::open(self.home(node).join("node.db")).unwrap();
-        source
-            .execute("VACUUM INTO ?1", [to.to_str().unwrap()])
-            .unwrap();
+        source.execute("VACUUM INTO ?1", [to.to_str().unwrap()]).unwrap();
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o600);
         std::fs::set_permissions(to, mode).unwrap();
     }
@@ -60,21 +58,15 @@ impl Cluster {
     pub(crate) fn identity(&self, node: usize) -> Arc<IdentityKey> {
         let (contents, vault) = self.steal(node);
         let label = Label::new(Kind::Identity, [0; 32], 0, 0);
-        let seed = vault
-            .open(&label, contents.sealed(&label).unwrap())
-            .unwrap();
-        Arc::new(IdentityKey::from_seed(Zeroizing::new(
-            seed.as_slice().try_into().unwrap(),
-        )))
+        let seed = vault.open(&label, contents.sealed(&label).unwrap()).unwrap();
+        Arc::new(IdentityKey::from_seed(Zeroizing::new(seed.as_slice().try_into().unwrap())))
     }
 
     /// The bytes of a node's half of its setup with a peer.
     pub(super) fn pair_bytes(&self, node: usize, peer: usize) -> Zeroizing<Vec<u8>> {
         let (contents, vault) = self.steal(node);
         let label = Label::new(Kind::Pair, *self.id(peer).as_bytes(), 1, 0);
-        vault
-            .open(&label, contents.sealed(&label).unwrap())
-            .unwrap()
+        vault.open(&label, contents.sealed(&label).unwrap()).unwrap()
     }
 
     /// Asks for another key with pair setups.
@@ -110,18 +102,9 @@ async fn a26_a_failed_check_poisons_the_pair_for_ever_and_kills_everything_that_
         }
         opened.push(first);
     }
-    let bad = vec![
-        opened[0][0].clone(),
-        spoil(&cluster, &opened[0][1], &hostile),
-    ];
-    let failure = cluster
-        .finish_entry(0, &entries[0], &bad)
-        .await
-        .expect_err("a failed check");
-    assert_eq!(
-        (failure.code(), failure.culprits),
-        (FailureCode::SecurityAbort, vec![2])
-    );
+    let bad = vec![opened[0][0].clone(), spoil(&cluster, &opened[0][1], &hostile)];
+    let failure = cluster.finish_entry(0, &entries[0], &bad).await.expect_err("a failed check");
+    assert_eq!((failure.code(), failure.culprits), (FailureCode::SecurityAbort, vec![2]));
     // The other signature with that peer is dead, although its messages are right.
     let other = cluster.finish_entry(0, &entries[1], &opened[1]).await;
     assert_eq!(code(other), FailureCode::Stale);
@@ -135,10 +118,7 @@ async fn a26_a_failed_check_poisons_the_pair_for_ever_and_kills_everything_that_
         assert!(pair.why.contains("product"), "{}", pair.why);
         assert_eq!(cluster.pair(0, 3).status, "active");
         // A18: nothing tries again by itself, not even with a new setup.
-        assert_eq!(
-            code(cluster.ask_key(0, "again").await),
-            FailureCode::SecurityAbort
-        );
+        assert_eq!(code(cluster.ask_key(0, "again").await), FailureCode::SecurityAbort);
         tokio::time::sleep(Duration::from_millis(300)).await;
         let pools = cluster.engine(0).status().pools;
         let dead = pools.iter().find(|pool| pool.signers == [1, 2]);
@@ -149,10 +129,7 @@ async fn a26_a_failed_check_poisons_the_pair_for_ever_and_kills_everything_that_
     let entry = cluster.filled(&[0, 2], 1).await.remove(0);
     let signed = cluster.withdrawal(9, FINNEY);
     let approval = cluster.approve_ecdsa(&signed, &policy);
-    cluster
-        .withdraw_with(&[0, 2], &signed, &approval, &entry)
-        .await
-        .unwrap();
+    cluster.withdraw_with(&[0, 2], &signed, &approval, &entry).await.unwrap();
 }
 
 #[tokio::test]
@@ -204,11 +181,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
     // The write-ahead log may have room for a little more.
     for salt in 100..=250 {
         assert!(salt < 250, "the disk never fills");
-        if cluster
-            .announce(0, &cluster.withdrawal(salt, FINNEY))
-            .await
-            .is_err()
-        {
+        if cluster.announce(0, &cluster.withdrawal(salt, FINNEY)).await.is_err() {
             break;
         }
     }
@@ -219,17 +192,11 @@ async fn a_full_disk_stops_the_pair() -> bool {
         unmount();
         return false;
     }
-    assert_eq!(
-        (failure.code(), failure.culprits.len()),
-        (FailureCode::Internal, 0)
-    );
+    assert_eq!((failure.code(), failure.culprits.len()), (FailureCode::Internal, 0));
     let pair = cluster.pair(0, 2);
     assert_eq!((pair.status.as_str(), pair.strikes), ("stopped", 0));
     assert_eq!((pair.why.as_str(), pair.at_ms), ("", 0));
-    assert_eq!(
-        code(cluster.ask_key(0, "again").await),
-        FailureCode::Internal
-    );
+    assert_eq!(code(cluster.ask_key(0, "again").await), FailureCode::Internal);
     assert!(cluster.alarms.lock().unwrap().is_empty());
     // It stops before there is room again, and more than once: it has not forgotten.
     cluster.stop(0).await;
@@ -239,10 +206,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
         cluster.start(0).await.unwrap();
         let pair = cluster.pair(0, 2);
         assert_eq!((pair.status.as_str(), pair.strikes), ("stopped", 0));
-        assert_eq!(
-            code(cluster.ask_key(0, "again").await),
-            FailureCode::Internal
-        );
+        assert_eq!(code(cluster.ask_key(0, "again").await), FailureCode::Internal);
         cluster.stop(0).await;
     }
     cluster.start(0).await.unwrap();
@@ -254,10 +218,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
     for _ in 0..2 {
         let pair = cluster.pair(0, 2);
         assert_eq!((pair.status.as_str(), pair.strikes), ("poisoned", 1));
-        assert_eq!(
-            code(cluster.ask_key(0, "again").await),
-            FailureCode::SecurityAbort
-        );
+        assert_eq!(code(cluster.ask_key(0, "again").await), FailureCode::SecurityAbort);
         cluster.restart(0).await;
     }
     drop(cluster);
@@ -288,14 +249,9 @@ async fn a17_a_crash_in_the_middle_of_a_check_is_no_way_around_the_ban() {
         };
         let rng = &mut rand_core::UnwrapErr(getrandom::SysRng);
         let (session, step) = Preprocessing::start(setup, hostile, rng, 0, 1_000).unwrap();
-        let Ready::AfterWrite(write, held) = step.split() else {
-            panic!("a write is due")
-        };
+        let Ready::AfterWrite(write, held) = step.split() else { panic!("a write is due") };
         let sent = held.release(write.stored()).unwrap().send;
-        assert!(
-            sent.iter()
-                .all(|said| said.to == Recipient::One(cluster.id(0)))
-        );
+        assert!(sent.iter().all(|said| said.to == Recipient::One(cluster.id(0))));
         // What the victim had on disk when it died.
         let list = |item: &[u8]| {
             let length = u32::try_from(item.len()).unwrap().to_be_bytes();
@@ -308,9 +264,7 @@ async fn a17_a_crash_in_the_middle_of_a_check_is_no_way_around_the_ban() {
             2_u32.to_be_bytes().to_vec(),
         ]
         .concat();
-        signers
-            .iter()
-            .for_each(|node| check.extend(list(node.as_bytes())));
+        signers.iter().for_each(|node| check.extend(list(node.as_bytes())));
         sent.iter().for_each(|said| check.extend(list(&said.bytes)));
         cluster.stop(0).await;
         let secret = Secret::read(&Unlock::KeyFile(cluster.home(0).join("store.key"))).unwrap();
@@ -386,27 +340,17 @@ async fn a19_no_relay_can_make_honest_nodes_ban_each_other() {
             break;
         }
         for set in [[1, 2], [1, 3], [2, 3]] {
-            let call = v1::FillPool {
-                signers: set.to_vec(),
-                count: 4,
-            };
+            let call = v1::FillPool { signers: set.to_vec(), count: 4 };
             let leader = usize::try_from(set[0] - 1).unwrap();
             cluster.call(leader, Call::FillPool(call)).await.unwrap();
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    assert!(
-        count.load(Ordering::SeqCst) > 46,
-        "the relay had its chances"
-    );
+    assert!(count.load(Ordering::SeqCst) > 46, "the relay had its chances");
     *cluster.relay.lock().unwrap() = Box::new(|piece| vec![piece]);
     for node in 0..3 {
         let pairs = cluster.engine(node).status().pairs;
-        assert!(
-            pairs
-                .iter()
-                .all(|pair| pair.status == "active" && pair.strikes == 0)
-        );
+        assert!(pairs.iter().all(|pair| pair.status == "active" && pair.strikes == 0));
     }
     assert!(cluster.alarms.lock().unwrap().is_empty());
 }
@@ -422,40 +366,22 @@ async fn a29_an_entry_is_opened_once_whatever_happens_then() {
     let first = cluster.open_entry(0, &call).await.unwrap();
     let second = cluster.open_entry(1, &call).await.unwrap();
     // The same again, and another request with the same entry.
-    assert_eq!(
-        code(cluster.open_entry(0, &call).await),
-        FailureCode::Replayed
-    );
+    assert_eq!(code(cluster.open_entry(0, &call).await), FailureCode::Replayed);
     let other = cluster.withdrawal(1, FINNEY);
     let approval_of_other = cluster.approve_ecdsa(&other, &policy);
     let other = cluster.open_call(&quorum, &other, &approval_of_other, &entries[0]);
-    assert_eq!(
-        code(cluster.open_entry(0, &other).await),
-        FailureCode::Replayed
-    );
+    assert_eq!(code(cluster.open_entry(0, &other).await), FailureCode::Replayed);
     assert_eq!(cluster.engine(0).status().ledger_entries, 1);
     let round1 = [first, second];
     // The second round is answered once as well.
     cluster.finish_entry(1, &entries[0], &round1).await.unwrap();
-    assert_eq!(
-        code(cluster.finish_entry(1, &entries[0], &round1).await),
-        FailureCode::Stale
-    );
+    assert_eq!(code(cluster.finish_entry(1, &entries[0], &round1).await), FailureCode::Stale);
     // A crash between the rounds: the entry is spent, the debit stands.
     cluster.restart(0).await;
-    assert_eq!(
-        code(cluster.finish_entry(0, &entries[0], &round1).await),
-        FailureCode::Stale
-    );
-    assert_eq!(
-        code(cluster.open_entry(0, &call).await),
-        FailureCode::Replayed
-    );
+    assert_eq!(code(cluster.finish_entry(0, &entries[0], &round1).await), FailureCode::Stale);
+    assert_eq!(code(cluster.open_entry(0, &call).await), FailureCode::Replayed);
     let unused = cluster.open_call(&quorum, &signed, &approval, &entries[1]);
-    assert_eq!(
-        code(cluster.open_entry(0, &unused).await),
-        FailureCode::Stale
-    );
+    assert_eq!(code(cluster.open_entry(0, &unused).await), FailureCode::Stale);
     assert_eq!(cluster.engine(0).status().ledger_entries, 1);
 }
 
@@ -486,9 +412,7 @@ async fn a86_an_order_to_stop_that_arrives_while_an_entry_is_burned_keeps_the_op
         cluster.open_entry(0, &late),
         async {
             pause(100).await;
-            cluster
-                .call(0, Call::Order(cluster.freeze("alice", 1)))
-                .await
+            cluster.call(0, Call::Order(cluster.freeze("alice", 1))).await
         },
         async {
             cluster.until_frozen(0).await;
@@ -497,10 +421,7 @@ async fn a86_an_order_to_stop_that_arrives_while_an_entry_is_burned_keeps_the_op
     );
     assert!(order.is_ok());
     assert_eq!(code(opened), FailureCode::Frozen);
-    assert_eq!(
-        code(cluster.finish_entry(0, &entries[0], &round1).await),
-        FailureCode::Frozen
-    );
+    assert_eq!(code(cluster.finish_entry(0, &entries[0], &round1).await), FailureCode::Frozen);
 }
 
 #[tokio::test]
@@ -516,22 +437,9 @@ async fn a41_signers_that_are_shown_different_requests_accuse_nobody() {
         round1.push(cluster.open_entry(node, &call).await.unwrap());
     }
     for node in quorum {
-        let failure = cluster
-            .finish_entry(node, &entry, &round1)
-            .await
-            .unwrap_err();
-        assert_eq!(
-            (failure.code(), failure.culprits),
-            (FailureCode::Aborted, vec![])
-        );
-        assert!(
-            cluster
-                .engine(node)
-                .status()
-                .pairs
-                .iter()
-                .all(|pair| pair.status == "active")
-        );
+        let failure = cluster.finish_entry(node, &entry, &round1).await.unwrap_err();
+        assert_eq!((failure.code(), failure.culprits), (FailureCode::Aborted, vec![]));
+        assert!(cluster.engine(node).status().pairs.iter().all(|pair| pair.status == "active"));
     }
 }
 
@@ -553,64 +461,27 @@ async fn a33_an_entry_is_spent_on_nothing_that_the_policy_has_not_approved() {
     let cases = [
         (with(&|call| call.approvals.clear()), FailureCode::NotYet),
         (with(&|call| call.task = 1), FailureCode::Malformed),
-        (
-            with(&|call| (call.epoch, call.sharing) = (1, None)),
-            FailureCode::NeedCertificate,
-        ),
-        (
-            with(&|call| call.signers = vec![1, 3]),
-            FailureCode::Malformed,
-        ),
-        (
-            with(&|call| call.signers = vec![2, 1]),
-            FailureCode::Malformed,
-        ),
-        (
-            with(&|call| call.signers = vec![2, 3]),
-            FailureCode::Malformed,
-        ),
-        (
-            with(&|call| call.signers = vec![1, 2, 3]),
-            FailureCode::Malformed,
-        ),
-        (
-            with(&|call| call.signers = vec![1, 99]),
-            FailureCode::Malformed,
-        ),
-        (
-            with(&|call| call.entry = vec![0; 32].into()),
-            FailureCode::Stale,
-        ),
-        (
-            with(&|call| call.entry = vec![0; 31].into()),
-            FailureCode::Malformed,
-        ),
+        (with(&|call| (call.epoch, call.sharing) = (1, None)), FailureCode::NeedCertificate),
+        (with(&|call| call.signers = vec![1, 3]), FailureCode::Malformed),
+        (with(&|call| call.signers = vec![2, 1]), FailureCode::Malformed),
+        (with(&|call| call.signers = vec![2, 3]), FailureCode::Malformed),
+        (with(&|call| call.signers = vec![1, 2, 3]), FailureCode::Malformed),
+        (with(&|call| call.signers = vec![1, 99]), FailureCode::Malformed),
+        (with(&|call| call.entry = vec![0; 32].into()), FailureCode::Stale),
+        (with(&|call| call.entry = vec![0; 31].into()), FailureCode::Malformed),
         // Above this node's part of the limit.
-        (
-            cluster.open_call(&quorum, &large, &approval_of_large, &entry),
-            FailureCode::Limit,
-        ),
+        (cluster.open_call(&quorum, &large, &approval_of_large, &entry), FailureCode::Limit),
     ];
     for (call, expected) in cases {
-        assert_eq!(
-            code(cluster.open_entry(0, &call).await),
-            expected,
-            "{call:?}"
-        );
+        assert_eq!(code(cluster.open_entry(0, &call).await), expected, "{call:?}");
     }
     assert_eq!(cluster.engine(0).status().ledger_entries, 0);
     // Stopped between the rounds: no second half.
     let first = cluster.open_entry(0, &good).await.unwrap();
     let second = cluster.open_entry(1, &good).await.unwrap();
-    cluster
-        .call(0, Call::Order(cluster.freeze("alice", 8)))
-        .await
-        .unwrap();
+    cluster.call(0, Call::Order(cluster.freeze("alice", 8))).await.unwrap();
     let round1 = [first, second];
-    assert_eq!(
-        code(cluster.finish_entry(0, &entry, &round1).await),
-        FailureCode::Frozen
-    );
+    assert_eq!(code(cluster.finish_entry(0, &entry, &round1).await), FailureCode::Frozen);
     cluster.finish_entry(1, &entry, &round1).await.unwrap();
 }
 
@@ -638,9 +509,7 @@ async fn a30_an_old_backup_leads_to_new_setups_and_not_to_a_ban() {
     assert_eq!(cluster.pair(1, 3).status, "active");
     let aborted = |count: usize| {
         let progress = cluster.progress.lock().unwrap();
-        let stages = progress
-            .iter()
-            .filter(|(_, update)| update.stage == "aborted");
+        let stages = progress.iter().filter(|(_, update)| update.stage == "aborted");
         (stages.count() >= count).then_some(())
     };
     cluster.until(|| aborted(1)).await;
@@ -650,10 +519,7 @@ async fn a30_an_old_backup_leads_to_new_setups_and_not_to_a_ban() {
     cluster.generate("later", "ecdsa").await;
     for (node, peer, generation) in [(0, 2, 2), (0, 3, 2), (1, 1, 2), (1, 3, 1), (2, 1, 2)] {
         let pair = cluster.pair(node, peer);
-        assert_eq!(
-            (pair.status.as_str(), pair.generation),
-            ("active", generation)
-        );
+        assert_eq!((pair.status.as_str(), pair.generation), ("active", generation));
         assert_eq!(pair.strikes, 0);
     }
     cluster.filled(&[0, 1], 1).await;

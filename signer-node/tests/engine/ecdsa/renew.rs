@@ -22,10 +22,7 @@ impl Cluster {
         first[1] = spoil(self, &first[1], &self.identity(1));
         let failure = self.finish_entry(0, &entry, &first).await;
         let failure = failure.expect_err("a failed check");
-        assert_eq!(
-            (failure.code(), failure.culprits),
-            (FailureCode::SecurityAbort, vec![2])
-        );
+        assert_eq!((failure.code(), failure.culprits), (FailureCode::SecurityAbort, vec![2]));
     }
 
     /// The same order, by somebody else.
@@ -54,33 +51,18 @@ async fn a18_a_failed_pair_works_again_when_people_order_it_after_the_failure_an
     for _ in 0..2 {
         cluster.is_poisoned(1);
         // Whoever signed this had not seen what would fail.
-        assert_eq!(
-            code(cluster.begin(0, &early).await),
-            FailureCode::SecurityAbort
-        );
-        let kept = Wish {
-            fresh: false,
-            ..all.clone()
-        };
+        assert_eq!(code(cluster.begin(0, &early).await), FailureCode::SecurityAbort);
+        let kept = Wish { fresh: false, ..all.clone() };
         let (call, _) = cluster.draft("eth", &kept);
-        assert_eq!(
-            code(cluster.begin(0, &call).await),
-            FailureCode::SecurityAbort
-        );
+        assert_eq!(code(cluster.begin(0, &call).await), FailureCode::SecurityAbort);
         // Nor can the coordinator have it, or a person whom the policy does not name for it.
         let (mut call, _) = cluster.draft("eth", &all);
         call.statements = vec![cluster.as_signed_by("alice", &call.statements[0])];
         for _ in 0..2 {
-            assert_eq!(
-                code(cluster.begin(0, &call).await),
-                FailureCode::NotAuthorised
-            );
+            assert_eq!(code(cluster.begin(0, &call).await), FailureCode::NotAuthorised);
             call.statements.clear();
         }
-        assert_eq!(
-            code(cluster.ask_key(0, "again").await),
-            FailureCode::SecurityAbort
-        );
+        assert_eq!(code(cluster.ask_key(0, "again").await), FailureCode::SecurityAbort);
         cluster.restart(0).await;
     }
     cluster.advance(60_000);
@@ -88,13 +70,8 @@ async fn a18_a_failed_pair_works_again_when_people_order_it_after_the_failure_an
     for _ in 0..2 {
         let pair = cluster.pair(0, 2);
         // What has happened is not forgotten.
-        assert_eq!(
-            (pair.status.as_str(), pair.generation, pair.strikes),
-            ("active", 2, 1)
-        );
-        cluster
-            .every_ecdsa_quorum_signs(&policy, &[0, 1, 2], 2)
-            .await;
+        assert_eq!((pair.status.as_str(), pair.generation, pair.strikes), ("active", 2, 1));
+        cluster.every_ecdsa_quorum_signs(&policy, &[0, 1, 2], 2).await;
         cluster.restart(0).await;
         // Its entries are gone; those of the others are not told again.
         let mut pools = cluster.pools.lock().unwrap();
@@ -127,10 +104,7 @@ async fn a18_a_refresh_that_the_policy_asks_for_renews_no_failed_pair() {
     cluster.fail_check(&policy, 0).await;
     let (mut call, _) = cluster.draft("eth", &Wish::refresh(&[0, 1, 2]));
     call.statements.clear();
-    assert_eq!(
-        code(cluster.begin(0, &call).await),
-        FailureCode::SecurityAbort
-    );
+    assert_eq!(code(cluster.begin(0, &call).await), FailureCode::SecurityAbort);
     // To the nodes that have seen nothing fail it is due.
     cluster.begin(2, &call).await.unwrap();
     cluster.is_poisoned(1);

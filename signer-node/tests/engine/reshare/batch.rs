@@ -57,9 +57,7 @@ impl Cluster {
     async fn votes_sent(&self, node: usize, count: usize) -> Vec<Bytes> {
         let told = || {
             let said = self.reshares.lock().unwrap();
-            let votes = said
-                .iter()
-                .filter(|(by, said)| *by == node && said.stage == "round3");
+            let votes = said.iter().filter(|(by, said)| *by == node && said.stage == "round3");
             let votes: Vec<_> = votes.map(|(_, said)| said.part.clone()).collect();
             (votes.len() == count).then_some(votes)
         };
@@ -95,10 +93,7 @@ async fn keys_of_a_batch_have_the_same_signatures_and_come_back_from_backups_old
 
     let new = cluster.secrets(0);
     cluster.rebuild(0, &new).await;
-    let said = [
-        cluster.attestation(1, 0).await,
-        cluster.attestation(2, 0).await,
-    ];
+    let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
     let status = cluster.catch_up(0, &said).await.unwrap();
     assert!(status.catching_up.is_empty());
     assert!(status.keys.iter().all(|key| key.state == "active"));
@@ -111,10 +106,7 @@ async fn keys_of_a_batch_have_the_same_signatures_and_come_back_from_backups_old
         let taken = cluster.activate(1, name, certificate).await.unwrap();
         assert_eq!((taken.epoch, taken.holds), (1, false));
     }
-    let mend = Wish {
-        dealers: vec![0, 2],
-        ..Wish::refresh(&NODES)
-    };
+    let mend = Wish { dealers: vec![0, 2], ..Wish::refresh(&NODES) };
     cluster.reshare("hot", &mend).await;
     for _ in 0..26 {
         cluster.advance(HOUR);
@@ -193,10 +185,7 @@ async fn certificates_keep_their_first_form_until_everybody_is_known_to_read_the
     // With a key the fourth node has sessions with all others.
     let all = [0, 1, 2, 3];
     cluster.generate("all", "ed25519").await;
-    let widen = Wish {
-        members: all.into(),
-        ..Wish::refresh(&NODES)
-    };
+    let widen = Wish { members: all.into(), ..Wish::refresh(&NODES) };
     cluster.reshare("all", &widen).await;
 
     cluster.speak(BATCHES - 1).await;

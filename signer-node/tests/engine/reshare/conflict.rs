@@ -57,10 +57,7 @@ async fn two_certificates_for_one_place_stop_the_key_for_good() {
         let shown = cluster.activate(0, "hot", &first).await;
         assert_eq!(code(shown), FailureCode::SecurityAbort);
         assert_eq!(cluster.key_state(0, "hot").state, "conflict");
-        assert_eq!(
-            code(cluster.prepare(0, "hot", 1).await),
-            FailureCode::SecurityAbort
-        );
+        assert_eq!(code(cluster.prepare(0, "hot", 1).await), FailureCode::SecurityAbort);
         cluster.restart(0).await;
     }
     // It can still be exported, with everybody's consent.
@@ -68,10 +65,7 @@ async fn two_certificates_for_one_place_stop_the_key_for_good() {
     assert_eq!(denied, FailureCode::NotAuthorised, "not for the conflict");
     let refresh = Wish::refresh(&[0, 1, 2]);
     let (call, _) = cluster.draft("hot", &refresh);
-    assert_eq!(
-        code(cluster.begin(0, &call).await),
-        FailureCode::SecurityAbort
-    );
+    assert_eq!(code(cluster.begin(0, &call).await), FailureCode::SecurityAbort);
     // The one in use is no conflict with itself, and nothing else has stopped.
     cluster.activate(1, "hot", &second).await.unwrap();
     assert_eq!(cluster.key_state(1, "hot").state, "active");

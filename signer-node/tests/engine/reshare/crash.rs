@@ -47,20 +47,12 @@ impl Cluster {
     }
 
     pub(crate) fn allow(&self, node: usize) {
-        self.database(node)
-            .execute_batch("DROP TRIGGER forbidden")
-            .unwrap();
+        self.database(node).execute_batch("DROP TRIGGER forbidden").unwrap();
     }
 
     fn rows(&self, node: usize, step: Step) -> i64 {
-        let sql = format!(
-            "SELECT count(*) FROM {} WHERE {}",
-            step.table(),
-            step.filter()
-        );
-        self.database(node)
-            .query_row(&sql, [], |row| row.get(0))
-            .unwrap()
+        let sql = format!("SELECT count(*) FROM {} WHERE {}", step.table(), step.filter());
+        self.database(node).query_row(&sql, [], |row| row.get(0)).unwrap()
     }
 
     /// What a coordinator does after the crash, from nothing but what the nodes say: a certificate goes round, or one is made of the
@@ -79,10 +71,7 @@ impl Cluster {
             self.call(node, Call::StopReshare(stop)).await.unwrap();
         }
         self.sessions_ended().await;
-        if let Some(ahead) = nodes
-            .into_iter()
-            .find(|node| self.place(*node, "hot") == wanted)
-        {
+        if let Some(ahead) = nodes.into_iter().find(|node| self.place(*node, "hot") == wanted) {
             let chain = self.chain(ahead, "hot").await;
             for node in nodes {
                 let certificate = chain.certificates.last().unwrap();
@@ -132,11 +121,7 @@ async fn crash(cluster: &mut Cluster, victim: usize, step: Step, before: bool) {
     let (call, _) = cluster.draft("hot", &wish);
     for node in [0, 1, 2] {
         let begun = cluster.begin(node, &call).await;
-        assert_eq!(
-            begun.is_err(),
-            before && step == Step::Replay && node == victim,
-            "{name}"
-        );
+        assert_eq!(begun.is_err(), before && step == Step::Replay && node == victim, "{name}");
     }
     if before {
         // Long enough for the others to get as far as they can.
@@ -155,10 +140,7 @@ async fn crash(cluster: &mut Cluster, victim: usize, step: Step, before: bool) {
     let done = cluster.recover(&wish, &policy).await;
     if !done {
         // A stuck attempt is passed by the next one.
-        let next = Wish {
-            attempt: 2,
-            ..wish.clone()
-        };
+        let next = Wish { attempt: 2, ..wish.clone() };
         cluster.reshare("hot", &next).await;
     } else if before {
         assert_eq!(step, Step::Active, "{name}");
@@ -170,10 +152,7 @@ async fn crash(cluster: &mut Cluster, victim: usize, step: Step, before: bool) {
         let (contents, _) = cluster.steal(node);
         let epoch = cluster.keys["hot"].epoch().0;
         for attempt in 0..3 {
-            for kind in [
-                signer_node::seal::Kind::Share,
-                signer_node::seal::Kind::Prepared,
-            ] {
+            for kind in [signer_node::seal::Kind::Share, signer_node::seal::Kind::Prepared] {
                 let key = cluster.key_id("hot");
                 for old in 0..epoch {
                     let label = signer_node::seal::Label::new(kind, key, old, attempt);
@@ -220,10 +199,7 @@ async fn a68_a_full_disk_stops_a_reshare_and_leaves_the_old_shares() {
     // Whatever still fits into the write-ahead log is used up by attempts that come to nothing, at one node or another.
     let mut failed = false;
     for attempt in 1..40 {
-        let wish = Wish {
-            attempt,
-            ..Wish::refresh(&[0, 1, 2])
-        };
+        let wish = Wish { attempt, ..Wish::refresh(&[0, 1, 2]) };
         let (call, request) = cluster.draft("hot", &wish);
         let mut begun = Vec::new();
         for node in 0..3 {
@@ -249,10 +225,7 @@ async fn a68_a_full_disk_stops_a_reshare_and_leaves_the_old_shares() {
             cluster.follow(0, "hot").await;
         } else if places.len() > 1
             || cluster.place(0, "hot")
-                != (
-                    cluster.keys["hot"].epoch().0,
-                    cluster.keys["hot"].attempt().0,
-                )
+                != (cluster.keys["hot"].epoch().0, cluster.keys["hot"].attempt().0)
         {
             failed = true;
             break;
@@ -265,9 +238,7 @@ async fn a68_a_full_disk_stops_a_reshare_and_leaves_the_old_shares() {
     for node in 0..3 {
         cluster.restart(node).await;
     }
-    let highest = (0..3)
-        .max_by_key(|node| cluster.place(*node, "hot"))
-        .unwrap();
+    let highest = (0..3).max_by_key(|node| cluster.place(*node, "hot")).unwrap();
     let chain = cluster.chain(highest, "hot").await;
     for node in 0..3 {
         for certificate in &chain.certificates {
@@ -280,9 +251,5 @@ async fn a68_a_full_disk_stops_a_reshare_and_leaves_the_old_shares() {
     }
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
     drop(cluster);
-    std::process::Command::new("umount")
-        .arg("-l")
-        .arg(place.path())
-        .status()
-        .unwrap();
+    std::process::Command::new("umount").arg("-l").arg(place.path()).status().unwrap();
 }

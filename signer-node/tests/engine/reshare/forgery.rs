@@ -34,10 +34,7 @@ impl Cluster {
     /// Moves the key from [`FORMER`] to [`MEMBERS`] in attempt 1 of epoch 1. Returns the records before and after.
     async fn replace_holders(&mut self) -> (PublicKeyPackage, PublicKeyPackage) {
         let base = self.keys["hot"].clone();
-        let wish = Wish {
-            members: MEMBERS.into(),
-            ..Wish::refresh(&FORMER)
-        };
+        let wish = Wish { members: MEMBERS.into(), ..Wish::refresh(&FORMER) };
         (base, self.reshare("hot", &wish).await)
     }
 
@@ -66,9 +63,7 @@ impl Cluster {
             verifying_shares: members.iter().map(|member| on_line(member.index)).collect(),
         };
         let shares = points.verifying_shares.values();
-        let shares: Vec<_> = shares
-            .map(|point| point.encode().as_slice().to_vec())
-            .collect();
+        let shares: Vec<_> = shares.map(|point| point.encode().as_slice().to_vec()).collect();
         let (old, epoch, messages) = (*parent.facts(), request.epoch().0, [0; 32]);
         let id = transcript::hash(Tag::DKG_TRANSCRIPT)
             .field("reshare")
@@ -107,10 +102,7 @@ impl Cluster {
         let no_pairs = Vec::<Vec<u8>>::new();
         let mut signers = FORMER.map(|node| self.identity(node));
         signers.sort_by_key(|identity| identity.public().node_id());
-        for digest in [
-            vote("reshare").list(no_pairs).digest(),
-            vote("dealer").digest(),
-        ] {
+        for digest in [vote("reshare").list(no_pairs).digest(), vote("dealer").digest()] {
             bytes.extend(signers.iter().flat_map(|identity| identity.sign(&digest)));
         }
         Certificate::decode(&bytes).expect("the forgery is a valid certificate");
@@ -121,11 +113,7 @@ impl Cluster {
     fn retained(&self, node: usize) -> Vec<(u32, u32)> {
         let key = retained::list(&self.config(node)).unwrap().remove(0);
         let place = |it: &SharingSummary| (it.sharing.epoch.0, it.sharing.attempt.0);
-        key.sharings
-            .iter()
-            .filter(|it| !it.is_active)
-            .map(place)
-            .collect()
+        key.sharings.iter().filter(|it| !it.is_active).map(place).collect()
     }
 
     /// Whether a node's store has a share of this place, under either label.
@@ -162,17 +150,9 @@ async fn a_forged_certificate_erases_no_share_and_the_resumed_key_signs_and_refr
             assert!(cluster.stores_share(node, (1, 1)));
             assert_eq!(cluster.retained(node), [(1, 1)]);
         }
-        assert!(
-            backup::export(&cluster.config(node))
-                .unwrap()
-                .keys
-                .is_empty()
-        );
+        assert!(backup::export(&cluster.config(node)).unwrap().keys.is_empty());
         let running = retained::resume(&cluster.config(node), genuine.sharing().as_bytes()).await;
-        assert!(matches!(
-            running,
-            Err(ShareError::Open(OpenError::Store(StoreError::Busy(_))))
-        ));
+        assert!(matches!(running, Err(ShareError::Open(OpenError::Store(StoreError::Busy(_))))));
         cluster.resume(node, &genuine).await;
         let again = cluster.activate(node, "hot", &sibling).await;
         assert_eq!(code(again), FailureCode::SecurityAbort);
@@ -182,10 +162,7 @@ async fn a_forged_certificate_erases_no_share_and_the_resumed_key_signs_and_refr
 
     let refresh = Wish::refresh(&MEMBERS);
     let (unproven, _) = cluster.draft("hot", &refresh);
-    assert_eq!(
-        code(cluster.begin(2, &unproven).await),
-        FailureCode::Version
-    );
+    assert_eq!(code(cluster.begin(2, &unproven).await), FailureCode::Version);
     cluster.upgrade_coordinator().await;
     cluster.reshare("hot", &refresh).await;
     for node in MEMBERS {
@@ -212,10 +189,7 @@ async fn resume_prepared_share(forged_attempt: u32) {
     let base = cluster.keys["hot"].clone();
     // One member signs the genuine sharing and fails to store its certificate.
     cluster.forbid(2, "sharings", "substr(body, 1, 1) = x'03'");
-    let wish = Wish {
-        members: MEMBERS.into(),
-        ..Wish::refresh(&FORMER)
-    };
+    let wish = Wish { members: MEMBERS.into(), ..Wish::refresh(&FORMER) };
     cluster.start_wish("hot", &wish).await;
     cluster.reached(3, "hot", (1, 1)).await;
     cluster.sessions_ended().await;
@@ -223,10 +197,7 @@ async fn resume_prepared_share(forged_attempt: u32) {
     cluster.restart(2).await;
     let genuine = cluster.follow(3, "hot").await;
     let certificate = cluster.chain(3, "hot").await.certificates.remove(0);
-    cluster
-        .activate(2, "hot", &cluster.forge(&base, forged_attempt).0)
-        .await
-        .unwrap();
+    cluster.activate(2, "hot", &cluster.forge(&base, forged_attempt).0).await.unwrap();
     cluster.restart(2).await;
     assert_eq!(cluster.retained(2), [(1, 1)]);
     assert!(cluster.key_state(2, "hot").prepared.is_empty());

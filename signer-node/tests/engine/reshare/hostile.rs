@@ -26,20 +26,12 @@ async fn a63_a_certificate_that_one_node_alone_has_seen_loses_nobody_a_share() {
     }
     let lost = cluster.chain(0, "hot").await.certificates[0].clone();
     // It takes part in no other attempt of that epoch, and shows the certificate instead.
-    let second = Wish {
-        attempt: 2,
-        ..first.clone()
-    };
+    let second = Wish { attempt: 2, ..first.clone() };
     let (call, _) = cluster.draft("hot", &second);
     let shown = cluster.begin(0, &call).await;
     assert_eq!(code(shown), FailureCode::StaleSharing);
     // The others pass it with another committee, and everybody ends there, also those who see the first certificate late.
-    let passing = Wish {
-        dealers: vec![1, 2],
-        members: vec![1, 2, 3],
-        attempt: 2,
-        ..first
-    };
+    let passing = Wish { dealers: vec![1, 2], members: vec![1, 2, 3], attempt: 2, ..first };
     let request = cluster.start_wish_from("hot", &passing, 1).await;
     for node in [1, 2, 3] {
         cluster.reached(node, "hot", (1, request.attempt().0)).await;
@@ -77,25 +69,16 @@ async fn a64_a_refresh_that_nobody_ordered_waits_its_time_and_has_few_attempts()
     };
     let wish = Wish::refresh(&[0, 1, 2]);
     let early = unordered(&cluster, &wish);
-    assert_eq!(
-        code(cluster.begin(0, &early).await),
-        FailureCode::NotAuthorised
-    );
+    assert_eq!(code(cluster.begin(0, &early).await), FailureCode::NotAuthorised);
     for _ in 0..29 {
         cluster.advance(24 * HOUR);
         for node in 0..3 {
             cluster.engine(node).tick().await.unwrap();
         }
     }
-    let many = Wish {
-        attempt: 65,
-        ..wish.clone()
-    };
+    let many = Wish { attempt: 65, ..wish.clone() };
     let call = unordered(&cluster, &many);
-    assert_eq!(
-        code(cluster.begin(0, &call).await),
-        FailureCode::NotAuthorised
-    );
+    assert_eq!(code(cluster.begin(0, &call).await), FailureCode::NotAuthorised);
     let call = unordered(&cluster, &wish);
     for node in 0..3 {
         cluster.begin(node, &call).await.unwrap();
@@ -106,41 +89,26 @@ async fn a64_a_refresh_that_nobody_ordered_waits_its_time_and_has_few_attempts()
     cluster.follow(0, "hot").await;
     // The next one is not due for a month.
     let again = unordered(&cluster, &wish);
-    assert_eq!(
-        code(cluster.begin(0, &again).await),
-        FailureCode::NotAuthorised
-    );
+    assert_eq!(code(cluster.begin(0, &again).await), FailureCode::NotAuthorised);
 }
 
 #[tokio::test]
 async fn a65_no_refresh_changes_committee_or_threshold_and_no_order_goes_below_the_cluster() {
     let (cluster, _) = ready(4).await;
     let wishes = [
-        Wish {
-            members: vec![0, 1, 3],
-            ..Wish::refresh(&[0, 1, 2])
-        },
-        Wish {
-            threshold: 3,
-            ..Wish::refresh(&[0, 1, 2])
-        },
+        Wish { members: vec![0, 1, 3], ..Wish::refresh(&[0, 1, 2]) },
+        Wish { threshold: 3, ..Wish::refresh(&[0, 1, 2]) },
     ];
     for wish in wishes {
         let (mut call, _) = cluster.draft("hot", &wish);
         call.statements.clear();
-        assert_eq!(
-            code(cluster.begin(0, &call).await),
-            FailureCode::NotAuthorised
-        );
+        assert_eq!(code(cluster.begin(0, &call).await), FailureCode::NotAuthorised);
         // One of the two people who must agree is not enough, and one twice is not two.
         let (mut call, _) = cluster.draft("hot", &wish);
         call.statements.truncate(1);
         let one = call.statements[0].clone();
         call.statements.push(one);
-        assert_eq!(
-            code(cluster.begin(0, &call).await),
-            FailureCode::NotAuthorised
-        );
+        assert_eq!(code(cluster.begin(0, &call).await), FailureCode::NotAuthorised);
     }
 }
 
@@ -173,10 +141,7 @@ async fn a66_nodes_of_different_epochs_never_sign_together() {
     // Only the number is new, the sharing is the old one: somebody is lying about what is certified.
     let mut forged = cluster.request(&[0, 2], &signed, &approval).await;
     forged.sharing.as_mut().unwrap().id = before.sharing().as_bytes().to_vec().into();
-    assert_eq!(
-        code(cluster.share(0, &forged).await),
-        FailureCode::SecurityAbort
-    );
+    assert_eq!(code(cluster.share(0, &forged).await), FailureCode::SecurityAbort);
     let certificate = cluster.chain(0, "hot").await.certificates[0].clone();
     cluster.activate(1, "hot", &certificate).await.unwrap();
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
@@ -185,44 +150,21 @@ async fn a66_nodes_of_different_epochs_never_sign_together() {
 #[tokio::test]
 async fn a67_a_coordinator_that_changes_anything_about_the_committee_is_refused() {
     let (cluster, _) = ready(5).await;
-    let ordered = Wish {
-        dealers: vec![0, 1],
-        members: vec![0, 1, 3],
-        ..Wish::refresh(&[0, 1, 2])
-    };
+    let ordered = Wish { dealers: vec![0, 1], members: vec![0, 1, 3], ..Wish::refresh(&[0, 1, 2]) };
     let (good, _) = cluster.draft("hot", &ordered);
     let others = [
-        Wish {
-            members: vec![0, 1, 4],
-            ..ordered.clone()
-        },
-        Wish {
-            members: vec![0, 1, 3, 4],
-            threshold: 3,
-            ..ordered.clone()
-        },
-        Wish {
-            dealers: vec![0, 2],
-            ..ordered.clone()
-        },
-        Wish {
-            attempt: 2,
-            ..ordered.clone()
-        },
-        Wish {
-            fresh: false,
-            ..ordered.clone()
-        },
+        Wish { members: vec![0, 1, 4], ..ordered.clone() },
+        Wish { members: vec![0, 1, 3, 4], threshold: 3, ..ordered.clone() },
+        Wish { dealers: vec![0, 2], ..ordered.clone() },
+        Wish { attempt: 2, ..ordered.clone() },
+        Wish { fresh: false, ..ordered.clone() },
     ];
     for other in others {
         let (mut changed, _) = cluster.draft("hot", &other);
         changed.statements = good.statements.clone();
         let refused = cluster.begin(0, &changed).await.expect_err("not ordered");
         assert!(
-            matches!(
-                refused.code(),
-                FailureCode::Denied | FailureCode::NotAuthorised
-            ),
+            matches!(refused.code(), FailureCode::Denied | FailureCode::NotAuthorised),
             "{refused:?}"
         );
     }
@@ -238,10 +180,7 @@ async fn a67_a_coordinator_that_changes_anything_about_the_committee_is_refused(
     call.chain = Some(chain.clone());
     let mut unsigned = call.clone();
     unsigned.statements.clear();
-    assert_eq!(
-        code(cluster.begin(3, &unsigned).await),
-        FailureCode::NotAuthorised
-    );
+    assert_eq!(code(cluster.begin(3, &unsigned).await), FailureCode::NotAuthorised);
     call.chain = None;
     assert_eq!(code(cluster.begin(3, &call).await), FailureCode::Unknown);
     // A node that takes no part in it takes no part in it.
@@ -287,14 +226,9 @@ async fn a69_entries_and_nonces_of_before_a_refresh_are_dead() {
     assert_eq!(code(cluster.open_entry(0, &call).await), FailureCode::Stale);
     // Nonces of the old sharing, asked for as the new one.
     let fresh = cluster.request(&quorum, &payment, &approval).await;
-    let mixed = v1::Sign {
-        commitments: frost.commitments,
-        ..fresh
-    };
+    let mixed = v1::Sign { commitments: frost.commitments, ..fresh };
     assert_eq!(code(cluster.share(0, &mixed).await), FailureCode::Stale);
-    cluster
-        .every_ecdsa_quorum_signs(&policy, &[0, 1, 2], 2)
-        .await;
+    cluster.every_ecdsa_quorum_signs(&policy, &[0, 1, 2], 2).await;
     cluster.every_quorum_signs(&policy, &[0, 1, 2], 2).await;
 }
 
@@ -349,9 +283,8 @@ async fn a83_a_share_of_an_older_sharing_put_back_is_found_at_the_start() {
     id.extend(new.key);
     id.extend(new.epoch.to_be_bytes());
     id.extend(new.attempt.to_be_bytes());
-    let changed = database
-        .execute("UPDATE sealed SET body = ?1 WHERE id = ?2", (&sealed, &id))
-        .unwrap();
+    let changed =
+        database.execute("UPDATE sealed SET body = ?1 WHERE id = ?2", (&sealed, &id)).unwrap();
     assert_eq!(changed, 1);
     drop(database);
     let error = cluster.start(0).await.expect_err("damaged");
@@ -362,11 +295,7 @@ async fn a83_a_share_of_an_older_sharing_put_back_is_found_at_the_start() {
 async fn a84_a_certificate_is_judged_anew_whatever_was_judged_before() {
     let (mut cluster, policy) = ready(3).await;
     cluster.stop(1).await;
-    let wish = Wish {
-        dealers: vec![0, 2],
-        members: vec![0, 2],
-        ..Wish::refresh(&[0, 2])
-    };
+    let wish = Wish { dealers: vec![0, 2], members: vec![0, 2], ..Wish::refresh(&[0, 2]) };
     cluster.reshare("hot", &wish).await;
     let good = cluster.chain(0, "hot").await.certificates[0].to_vec();
     cluster.start(1).await.unwrap();
@@ -393,15 +322,9 @@ async fn a84_a_certificate_is_judged_anew_whatever_was_judged_before() {
 async fn an_attempt_above_the_hours_of_the_clock_uses_up_nothing() {
     let (mut cluster, policy) = ready(3).await;
     let wish = Wish::refresh(&[0, 1, 2]);
-    let last = Wish {
-        attempt: 900_000,
-        ..wish.clone()
-    };
+    let last = Wish { attempt: 900_000, ..wish.clone() };
     let (call, _) = cluster.draft("hot", &last);
-    assert_eq!(
-        code(cluster.begin(0, &call).await),
-        FailureCode::NotAuthorised
-    );
+    assert_eq!(code(cluster.begin(0, &call).await), FailureCode::NotAuthorised);
     cluster.start_wish("hot", &wish).await;
     for node in 0..3 {
         cluster.reached(node, "hot", (1, 1)).await;

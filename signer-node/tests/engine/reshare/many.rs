@@ -17,10 +17,7 @@ pub(super) async fn with_keys(count: usize) -> (Cluster, String) {
 impl Cluster {
     /// The calls for one order about all of [`KEYS`], under which sessions wait for each other as long as they may.
     pub(super) fn draft_many(&self, wish: &Wish) -> Vec<v1::StartReshare> {
-        let patient = |(call, _)| v1::StartReshare {
-            deadline_ms: 600_000,
-            ..call
-        };
+        let patient = |(call, _)| v1::StartReshare { deadline_ms: 600_000, ..call };
         let drafts = self.draft_all(&KEYS, wish);
         drafts.into_iter().map(patient).collect()
     }

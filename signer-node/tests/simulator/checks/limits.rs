@@ -105,15 +105,11 @@ impl Checks {
         }
         let signable = &mut self.limits.signable;
         signable.entry(*digest).or_insert((now_ms, amount, least));
-        let recent = signable
-            .values()
-            .filter(|(at_ms, ..)| is_recent(*at_ms, now_ms));
+        let recent = signable.values().filter(|(at_ms, ..)| is_recent(*at_ms, now_ms));
         let sum: u64 = recent.map(|(_, amount, least)| amount * least).sum();
         let nodes = self.cluster.nodes.len() as u64;
         if sum * nodes > PARTS * LIMIT * (nodes - self.traitors.len() as u64) {
-            return Err(format!(
-                "{sum} sixths left within the window of a limit of {LIMIT}"
-            ));
+            return Err(format!("{sum} sixths left within the window of a limit of {LIMIT}"));
         }
         Ok(())
     }

@@ -56,9 +56,7 @@ impl Sharings {
     }
 
     pub(super) fn place(&self, node: usize, key: &KeyId) -> (u32, u32) {
-        let place = self
-            .lineage(node, key)
-            .map_or(ORIGIN, |lineage| lineage.sharing().place());
+        let place = self.lineage(node, key).map_or(ORIGIN, |lineage| lineage.sharing().place());
         (place.0.0, place.1.0)
     }
 }
@@ -100,9 +98,7 @@ impl Checks {
         self.figures.checks += 1;
         let sharings = &mut self.sharings;
         let Some((request, _)) = sharings.requests.get(&digest).map(|asked| &**asked) else {
-            return Err(format!(
-                "node {from} takes part in a reshare that nobody has ordered"
-            ));
+            return Err(format!("node {from} takes part in a reshare that nobody has ordered"));
         };
         let sharing = sharing_of(request, part).expect("a certificate's part");
         let key = request.key_id();
@@ -112,19 +108,13 @@ impl Checks {
             return Ok(());
         }
         if prepared(disk, &key, &sharing).is_none_or(|prepared| prepared.own_part() != part) {
-            return Err(format!(
-                "node {from} certified {sharing}, which is not on its disk"
-            ));
+            return Err(format!("node {from} certified {sharing}, which is not on its disk"));
         }
         known.insert(from, part.to_vec());
         sharings.of.insert(row, (sharing, digest));
-        let before = sharings
-            .signed
-            .insert((from, key, sharing.place()), sharing);
+        let before = sharings.signed.insert((from, key, sharing.place()), sharing);
         if before.is_some_and(|before| before != sharing) {
-            return Err(format!(
-                "node {from} certified two sharings for one place: {sharing}"
-            ));
+            return Err(format!("node {from} certified two sharings for one place: {sharing}"));
         }
         Ok(())
     }
@@ -133,10 +123,8 @@ impl Checks {
     pub(super) fn on_sharings(&mut self, node: usize, disk: &Image) -> Result<(), Broken> {
         let sharings = &mut self.sharings;
         let known = sharings.lineages.entry(node).or_default();
-        let epochs: BTreeMap<KeyId, u32> = known
-            .iter()
-            .map(|(key, (_, lineage))| (*key, lineage.sharing().epoch.0))
-            .collect();
+        let epochs: BTreeMap<KeyId, u32> =
+            known.iter().map(|(key, (_, lineage))| (*key, lineage.sharing().epoch.0)).collect();
         for (key, row) in disk.rows(Table::Lineage) {
             let key = KeyId::from_bytes(key.try_into().expect("32 bytes"));
             if known.get(&key).is_some_and(|(before, _)| before == row) {
@@ -156,10 +144,8 @@ impl Checks {
             known.insert(key, (row.to_vec(), lineage));
             sharings.dirty.insert(key);
         }
-        let rows: BTreeSet<Vec<u8>> = disk
-            .rows(Table::Shares)
-            .map(|(row, _)| row.to_vec())
-            .collect();
+        let rows: BTreeSet<Vec<u8>> =
+            disk.rows(Table::Shares).map(|(row, _)| row.to_vec()).collect();
         let before = sharings.rows.insert(node, rows.clone()).unwrap_or_default();
         for new in rows.difference(&before) {
             // A node that holds a certificate for an epoch promises nothing else for it. What it has promised before may leave later.
@@ -214,10 +200,7 @@ impl Checks {
             let lineage = lineage.clone();
             let row = row_of(&key, &sharing);
             let mut shares: BTreeMap<usize, Arc<KeyShare>> = BTreeMap::new();
-            for node in self
-                .cluster
-                .places(lineage.active().nodes().values().copied())
-            {
+            for node in self.cluster.places(lineage.active().nodes().values().copied()) {
                 if self.traitors.contains(&node) || self.sharings.is_excused(node, &row) {
                     continue;
                 }
@@ -234,11 +217,8 @@ impl Checks {
 
     /// The lineage that has come furthest at an honest node.
     fn newest(&self, key: &KeyId) -> Option<(&Lineage, usize)> {
-        let honest = self
-            .sharings
-            .lineages
-            .iter()
-            .filter(|(node, _)| !self.traitors.contains(node));
+        let honest =
+            self.sharings.lineages.iter().filter(|(node, _)| !self.traitors.contains(node));
         let all = honest.filter_map(|(node, lineages)| Some((&lineages.get(key)?.1, *node)));
         all.max_by_key(|(lineage, _)| lineage.sharing().place())
     }
@@ -278,17 +258,11 @@ impl Checks {
     pub(crate) fn may_sign(&self, active: &PublicKeyPackage) -> bool {
         let row = row_of(&active.key_id(), &Sharing::of(active));
         let first = |node: usize| {
-            let mut made = self
-                .keys
-                .iter()
-                .filter(|(_, made)| made.members.contains(&node));
+            let mut made = self.keys.iter().filter(|(_, made)| made.members.contains(&node));
             Sharing::of(active).place() == ORIGIN
                 && made.any(|(request, _)| self.sharings.is_excused(node, request))
         };
-        let members = self
-            .cluster
-            .places(active.nodes().values().copied())
-            .into_iter();
+        let members = self.cluster.places(active.nodes().values().copied()).into_iter();
         let able = members.filter(|node| {
             !self.traitors.contains(node) && !self.sharings.is_excused(*node, &row) && !first(*node)
         });
@@ -306,16 +280,12 @@ impl Checks {
         };
         let mut floors = BTreeMap::new();
         for (key, (_, lineage)) in mine {
-            let members = self
-                .cluster
-                .places(lineage.active().nodes().values().copied());
+            let members = self.cluster.places(lineage.active().nodes().values().copied());
             let others = members
                 .into_iter()
                 .filter(|other| *other != node && !self.traitors.contains(other));
             let places = others.map(|other| {
-                self.sharings
-                    .lineage(other, key)
-                    .map_or(ORIGIN, |one| one.sharing().place())
+                self.sharings.lineage(other, key).map_or(ORIGIN, |one| one.sharing().place())
             });
             if let Some(floor) = places.min() {
                 floors.insert((node, *key), floor);
@@ -346,14 +316,10 @@ impl Checks {
         sharings.rows.remove(&node);
         sharings.lineages.remove(&node);
         let rows: Vec<Vec<u8>> = sharings.of.keys().cloned().collect();
-        sharings
-            .excused
-            .extend(rows.into_iter().map(|row| (node, row)));
+        sharings.excused.extend(rows.into_iter().map(|row| (node, row)));
         let requests: Vec<[u8; 32]> = self.keys.keys().copied().collect();
         let sharings = &mut self.sharings;
-        sharings
-            .excused
-            .extend(requests.iter().map(|request| (node, request.to_vec())));
+        sharings.excused.extend(requests.iter().map(|request| (node, request.to_vec())));
         sharings.signed.retain(|(who, _, _), _| *who != node);
         self.lost.insert(node);
     }

@@ -38,9 +38,7 @@ impl Booking {
 
     /// Who is to sign, if that was chosen.
     pub(super) fn signers(&self) -> Option<&[usize]> {
-        self.division
-            .as_ref()
-            .map(|division| division.signers.as_slice())
+        self.division.as_ref().map(|division| division.signers.as_slice())
     }
 
     /// The vouchers of all others than this node.
@@ -91,10 +89,7 @@ impl Coordinator {
                 return false;
             }
             if has_all {
-                self.end(
-                    digest,
-                    Outcome::Failed("no room under the limit".to_owned()),
-                );
+                self.end(digest, Outcome::Failed("no room under the limit".to_owned()));
                 return false;
             }
         }
@@ -124,9 +119,7 @@ impl Coordinator {
         };
         let threshold = package.params().threshold();
         let members = self.cluster.members_of(package);
-        let there = members
-            .iter()
-            .filter(|node| booking.rooms.contains_key(node));
+        let there = members.iter().filter(|node| booking.rooms.contains_key(node));
         let quorum = Quorum {
             members: there.map(|node| *node as u16).collect(),
             threshold,

@@ -114,15 +114,12 @@ impl Coordinator {
         let Some(change) = self.reshares.wanted.clone() else {
             return self.chase(context);
         };
-        let late = self
-            .reshares
-            .current
-            .is_none_or(|(_, since)| since + ATTEMPT_MS <= context.now_ms);
+        let late =
+            self.reshares.current.is_none_or(|(_, since)| since + ATTEMPT_MS <= context.now_ms);
         if late || self.reshares.failures > 0 {
             if self.reshares.count >= ATTEMPTS {
                 self.reshares.wanted = None;
-                self.outcomes
-                    .push(Outcome::Failed("no reshare in time".to_owned()));
+                self.outcomes.push(Outcome::Failed("no reshare in time".to_owned()));
                 return;
             }
             self.propose(&change, context);
@@ -151,11 +148,7 @@ impl Coordinator {
         if holders.len() < needed {
             return;
         }
-        let from = if present.len() >= needed {
-            &present
-        } else {
-            &holders
-        };
+        let from = if present.len() >= needed { &present } else { &holders };
         let spare = (from.len() - needed) as u64;
         let count = needed + context.dice.below(spare + 1) as usize;
         let dealers = context.dice.some(from, count);
@@ -189,11 +182,7 @@ impl Coordinator {
         let request = request.expect("a request that can be");
         // Half of the keys start without proofs of possession, as they do before an upgrade.
         let is_upgraded = epoch > 1 || request.key_id().as_bytes()[0].is_multiple_of(2);
-        let request = if is_upgraded {
-            request.with_possession_proofs()
-        } else {
-            request
-        };
+        let request = if is_upgraded { request.with_possession_proofs() } else { request };
         let digest = request.digest();
         // An evil one asks for what no operator has approved, too.
         if !self.is_evil || context.dice.chance(750) {
@@ -207,11 +196,7 @@ impl Coordinator {
             base: lineage.base().encode(),
             chain: lineage.chain().iter().map(Certificate::encode).collect(),
         };
-        let attempted = Attempted {
-            request,
-            call,
-            parts: BTreeMap::new(),
-        };
+        let attempted = Attempted { request, call, parts: BTreeMap::new() };
         reshares.attempts.insert(digest, attempted);
     }
 
@@ -245,11 +230,8 @@ impl Coordinator {
             };
             let parts: Vec<Vec<u8>> = attempted.parts.values().cloned().collect();
             for node in self.cluster.places(request.participants()) {
-                let body = Body::ReshareParts {
-                    key: request.key_id(),
-                    sharing,
-                    parts: parts.clone(),
-                };
+                let body =
+                    Body::ReshareParts { key: request.key_id(), sharing, parts: parts.clone() };
                 context.send(node, body);
             }
         }
@@ -257,11 +239,7 @@ impl Coordinator {
 
     /// Whom the active sharing concerns: holders before and after.
     fn concerned(&self) -> BTreeSet<usize> {
-        let last = self
-            .reshares
-            .lineage
-            .as_ref()
-            .and_then(|lineage| lineage.chain().last());
+        let last = self.reshares.lineage.as_ref().and_then(|lineage| lineage.chain().last());
         last.map(|last| {
             let old = last.request().active().nodes().values().copied();
             let new: Vec<NodeId> = last.request().roster().nodes().collect();
@@ -300,13 +278,11 @@ impl Coordinator {
         };
         let now = lineage.sharing();
         let place = (now.epoch.0, now.attempt.0);
-        self.concerned()
-            .iter()
-            .all(|node| match self.reshares.standing.get(node) {
-                Some(Some(at)) => *at >= place,
-                Some(None) => true,
-                None => false,
-            })
+        self.concerned().iter().all(|node| match self.reshares.standing.get(node) {
+            Some(Some(at)) => *at >= place,
+            Some(None) => true,
+            None => false,
+        })
     }
 
     pub(super) fn on_reshare_part(
@@ -333,11 +309,8 @@ impl Coordinator {
         certificate: &[u8],
     ) {
         let me = NodeId::from_bytes([0; 32]);
-        let Some(lineage) = self
-            .reshares
-            .lineage
-            .as_mut()
-            .filter(|lineage| lineage.key_id() == key)
+        let Some(lineage) =
+            self.reshares.lineage.as_mut().filter(|lineage| lineage.key_id() == key)
         else {
             return;
         };
@@ -366,11 +339,7 @@ impl Coordinator {
     }
 
     pub(super) fn on_reshare_failed(&mut self, run: RunName) {
-        if self
-            .reshares
-            .current
-            .is_some_and(|(digest, _)| digest == run.request)
-        {
+        if self.reshares.current.is_some_and(|(digest, _)| digest == run.request) {
             self.reshares.failures += 1;
         }
     }

@@ -89,16 +89,8 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new(number: usize, ahead_ms: u64, broken: Option<Rule>) -> Self {
-        let keeper = Keeper {
-            number: number as u16,
-            ..Keeper::default()
-        };
-        Self {
-            keeper,
-            ahead_ms,
-            notes: BTreeMap::new(),
-            broken,
-        }
+        let keeper = Keeper { number: number as u16, ..Keeper::default() };
+        Self { keeper, ahead_ms, notes: BTreeMap::new(), broken }
     }
 
     pub(super) fn keeps(&self, rule: Rule) -> bool {
@@ -107,9 +99,7 @@ impl Node {
 
     /// Another policy names these nodes.
     pub(super) fn name_keepers(&mut self, nodes: &BTreeSet<u16>, now_ms: u64) {
-        self.keeper
-            .keepers
-            .change(now_ms + self.ahead_ms, nodes.clone());
+        self.keeper.keepers.change(now_ms + self.ahead_ms, nodes.clone());
     }
 
     /// The disk was lost; what a backup had is of no use for limits.
@@ -166,10 +156,9 @@ impl Node {
             Some(Rule::MostKeepers) if !share.is_zero() => {
                 Part::of(case.limit, now.map_or(1, BTreeSet::len) as u16)
             }
-            Some(Rule::Newcomers) if is_named => Part::of(
-                case.limit,
-                self.keeper.keepers.most(asked.since_ms(), asked.now_ms),
-            ),
+            Some(Rule::Newcomers) if is_named => {
+                Part::of(case.limit, self.keeper.keepers.most(asked.since_ms(), asked.now_ms))
+            }
             _ => share,
         }
     }
@@ -214,14 +203,8 @@ impl Node {
             Some(before) if !self.keeps(Rule::BookedNow) => before.at_ms,
             _ => now_ms,
         };
-        let booking = Booking {
-            at_ms,
-            parts: booked,
-            ..Booking::default()
-        };
-        self.keeper
-            .bookings
-            .book(request.name, request.version, booking);
+        let booking = Booking { at_ms, parts: booked, ..Booking::default() };
+        self.keeper.bookings.book(request.name, request.version, booking);
         let note = self.notes.entry(request.name).or_default();
         note.expires_ms = request.expires_ms;
         Some(note)
@@ -231,11 +214,8 @@ impl Node {
     pub(super) fn vouch(&mut self, case: &Case<'_>, parts: &[Part]) -> Option<Voucher> {
         let now_ms = self.judge(case)?;
         let most = case.request.asked.iter().map(|one| self.most(case, *one));
-        let parts: Vec<Part> = parts
-            .iter()
-            .zip(most)
-            .map(|(part, most)| *part.min(&most))
-            .collect();
+        let parts: Vec<Part> =
+            parts.iter().zip(most).map(|(part, most)| *part.min(&most)).collect();
         let epoch = case.key.epoch();
         self.book(case, &parts, now_ms)?.vouched.insert(epoch);
         let part = |meter| self.keeper.booked(&asked(case, meter, now_ms));
@@ -258,10 +238,8 @@ impl Node {
             return false;
         }
         let threshold = case.key.threshold;
-        let believed = vouchers
-            .iter()
-            .copied()
-            .filter(|voucher| self.believes(case, voucher, now_ms));
+        let believed =
+            vouchers.iter().copied().filter(|voucher| self.believes(case, voucher, now_ms));
         let believed: Vec<&Voucher> = believed.collect();
         let own = |(meter, asked): (&Meter, &Amount)| {
             let most = self.most(case, *asked);
@@ -273,12 +251,7 @@ impl Node {
             }
             own_part(*asked, threshold, told)
         };
-        let parts: Vec<Part> = case
-            .meters
-            .iter()
-            .zip(&case.request.asked)
-            .map(own)
-            .collect();
+        let parts: Vec<Part> = case.meters.iter().zip(&case.request.asked).map(own).collect();
         let booked = self.book(case, &parts, now_ms);
         booked.is_some_and(|note| {
             note.is_signed = true;
@@ -348,12 +321,7 @@ impl Node {
 }
 
 fn asked<'a>(case: &Case<'a>, meter: &'a Meter, now_ms: u64) -> Asked<'a> {
-    Asked {
-        request: &case.request.name,
-        version: &case.request.version,
-        meter,
-        now_ms,
-    }
+    Asked { request: &case.request.name, version: &case.request.version, meter, now_ms }
 }
 
 /// What a node says it has booked on each meter.

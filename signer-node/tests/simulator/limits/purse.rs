@@ -63,9 +63,7 @@ impl Purse {
     pub(super) fn left(&self) -> [u64; METERS] {
         let is_recent = |at_ms: u64| at_ms + WINDOW_MS >= self.now_ms;
         let recent = self.paid.iter().filter(|(at_ms, _)| is_recent(*at_ms));
-        recent.fold([self.limit; METERS], |left, (_, paid)| {
-            [left[0] - paid[0], left[1] - paid[1]]
-        })
+        recent.fold([self.limit; METERS], |left, (_, paid)| [left[0] - paid[0], left[1] - paid[1]])
     }
 
     /// Has a payment signed while these nodes are up. Says whether parts of it had to be booked before; `None` if it does not pass.
@@ -96,9 +94,7 @@ impl Purse {
                 rooms.insert(*node as u16, room);
             }
         }
-        let most = rooms
-            .iter()
-            .map(|rooms| passes(rooms.values().copied(), case.highest()));
+        let most = rooms.iter().map(|rooms| passes(rooms.values().copied(), case.highest()));
         let fits = most.zip(&request.asked).all(|(most, asked)| *asked <= most);
         let members = case.key.members().iter().filter(|node| up.contains(node));
         let quorum = Quorum {
@@ -107,10 +103,7 @@ impl Purse {
             highest: case.highest(),
         };
         let rooms = rooms.into_iter().zip(&request.asked);
-        let rooms = rooms.map(|(rooms, asked)| Rooms {
-            asked: *asked,
-            rooms,
-        });
+        let rooms = rooms.map(|(rooms, asked)| Rooms { asked: *asked, rooms });
         let division = divide(&quorum, &rooms.collect::<Vec<_>>());
         assert_eq!(division.is_some(), fits, "what is said to pass does");
         let division = division?;
@@ -119,10 +112,7 @@ impl Purse {
         let mut vouchers: Vec<Voucher> = Vec::new();
         for node in up.iter().filter(|_| has_parts) {
             let part = |parts: &BTreeMap<u16, Part>| parts.get(&(*node as u16)).copied();
-            let parts: Vec<Part> = parts
-                .iter()
-                .map(|one| part(one).unwrap_or_default())
-                .collect();
+            let parts: Vec<Part> = parts.iter().map(|one| part(one).unwrap_or_default()).collect();
             let voucher = self.nodes[*node].vouch(&case, &parts);
             vouchers.push(voucher.expect("a node has the room that it says it has"));
         }

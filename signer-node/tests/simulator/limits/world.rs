@@ -50,11 +50,7 @@ const ONE_KEY: Setting = Setting {
 /// The settings; see [`Rule::favour`].
 pub(super) static SETTINGS: [Setting; 8] = [
     ONE_KEY,
-    Setting {
-        nodes: 4,
-        keys: &[(&[0, 1], 2), (&[2, 3], 2)],
-        ..ONE_KEY
-    },
+    Setting { nodes: 4, keys: &[(&[0, 1], 2), (&[2, 3], 2)], ..ONE_KEY },
     Setting {
         nodes: 4,
         threshold: 3,
@@ -62,35 +58,11 @@ pub(super) static SETTINGS: [Setting; 8] = [
         meters: 2,
         ..ONE_KEY
     },
-    Setting {
-        meters: 2,
-        hostile: 1,
-        ..ONE_KEY
-    },
-    Setting {
-        nodes: 4,
-        threshold: 3,
-        keys: &[(&[0, 1, 2, 3], 3)],
-        hostile: 2,
-        ..ONE_KEY
-    },
-    Setting {
-        nodes: 4,
-        threshold: 3,
-        hostile: 2,
-        ..ONE_KEY
-    },
-    Setting {
-        nodes: 4,
-        keys: &[(&[0, 1, 2, 3], 2), (&[0, 1, 2], 3)],
-        hostile: 1,
-        ..ONE_KEY
-    },
-    Setting {
-        nodes: 4,
-        renames: true,
-        ..ONE_KEY
-    },
+    Setting { meters: 2, hostile: 1, ..ONE_KEY },
+    Setting { nodes: 4, threshold: 3, keys: &[(&[0, 1, 2, 3], 3)], hostile: 2, ..ONE_KEY },
+    Setting { nodes: 4, threshold: 3, hostile: 2, ..ONE_KEY },
+    Setting { nodes: 4, keys: &[(&[0, 1, 2, 3], 2), (&[0, 1, 2], 3)], hostile: 1, ..ONE_KEY },
+    Setting { nodes: 4, renames: true, ..ONE_KEY },
 ];
 
 /// Something that the coordinator does.
@@ -204,10 +176,7 @@ impl World {
         let everybody: Vec<usize> = (0..setting.nodes).collect();
         let hostile = loop {
             let some = dice.some(&everybody, setting.hostile).into_iter().collect();
-            if keys
-                .iter()
-                .all(|key| is_safe(&some, key.members(), key.threshold))
-            {
+            if keys.iter().all(|key| is_safe(&some, key.members(), key.threshold)) {
                 break some;
             }
         };
@@ -365,20 +334,12 @@ impl World {
         let key = self.dice.place(self.keys.len());
         let mut asked: Vec<Amount> = Vec::new();
         for _ in &self.meters {
-            let sizes = [
-                LIMIT,
-                LIMIT * 2 / 3,
-                LIMIT / 2,
-                self.dice.between(1, LIMIT),
-                0,
-            ];
+            let sizes = [LIMIT, LIMIT * 2 / 3, LIMIT / 2, self.dice.between(1, LIMIT), 0];
             // With one meter there is always something to count.
             let sizes = &sizes[..3 + self.meters.len()];
             asked.push(Amount::from_u64(*self.dice.pick(sizes)));
         }
-        let life_ms = *self
-            .dice
-            .pick(&[WINDOW_MS / 2, 3 * WINDOW_MS, 3 * WINDOW_MS]);
+        let life_ms = *self.dice.pick(&[WINDOW_MS / 2, 3 * WINDOW_MS, 3 * WINDOW_MS]);
         self.requests.push(Rc::new(Request {
             name,
             version: old.as_ref().map_or(name, |old| old.version),
@@ -392,11 +353,7 @@ impl World {
 
     /// A node books as much as it has room for, or less.
     fn vouch(&mut self, node: usize, request: &Request) {
-        let part_of = if self.dice.chance(700) {
-            1
-        } else {
-            self.dice.between(2, 3) as u16
-        };
+        let part_of = if self.dice.chance(700) { 1 } else { self.dice.between(2, 3) as u16 };
         let (me, case) = self.at(node, request);
         let rooms = me.rooms(&case);
         let parts: Vec<Part> = rooms.iter().map(|room| room.divided(part_of)).collect();
@@ -422,12 +379,7 @@ impl World {
         if self.hostile.contains(&signer) {
             return Ok(());
         }
-        let Package {
-            made_ms,
-            epoch,
-            request,
-            ..
-        } = self.packages[package].clone();
+        let Package { made_ms, epoch, request, .. } = self.packages[package].clone();
         let (vouchers, hostile) = (std::mem::take(&mut self.vouchers), self.hostile.clone());
         let (me, case) = self.at(signer, &request);
         let lies = hostile.into_iter().map(|liar| {
@@ -471,10 +423,7 @@ impl World {
         let last = self.packages.len() - 1;
         let signers = self.packages[last].signers.clone();
         let count = *self.dice.pick(&[1, signers.len(), signers.len()]);
-        signers
-            .into_iter()
-            .take(count)
-            .try_for_each(|signer| self.sign(last, signer))
+        signers.into_iter().take(count).try_for_each(|signer| self.sign(last, signer))
     }
 
     fn forget(&mut self) -> Result<(), String> {
@@ -581,15 +530,11 @@ impl World {
                     *known = (*known).max((asked, request.key));
                 }
             }
-            let booked = largest
-                .values()
-                .map(|(asked, key)| asked * self.least(*key));
+            let booked = largest.values().map(|(asked, key)| asked * self.least(*key));
             // Where nobody lies, all of it is booked by those who keep the limits, however many they are.
             if booked.sum::<u64>() * nodes > PARTS * LIMIT * (nodes - hostile) {
                 let signed: u64 = largest.values().map(|(asked, _)| asked).sum();
-                return Err(format!(
-                    "{signed} of {LIMIT} signed with {hostile} hostile nodes"
-                ));
+                return Err(format!("{signed} of {LIMIT} signed with {hostile} hostile nodes"));
             }
         }
         Ok(())

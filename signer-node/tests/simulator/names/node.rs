@@ -116,9 +116,7 @@ impl Node {
         let since_ms = self.told_since(now_ms);
         since_ms == 0
             || now_ms - since_ms >= NAMES_MS
-            || self
-                .copied_ms
-                .is_some_and(|copied_ms| copied_ms >= since_ms)
+            || self.copied_ms.is_some_and(|copied_ms| copied_ms >= since_ms)
             || !self.keeps(Rule::CopiedFirst)
     }
 
@@ -159,10 +157,7 @@ impl Node {
     /// What it tells another one that asks.
     pub(super) fn tell(&mut self, now_ms: u64) -> Told {
         self.forget(now_ms);
-        Told {
-            names: self.names.clone(),
-            knows: self.knows_names(now_ms),
-        }
+        Told { names: self.names.clone(), knows: self.knows_names(now_ms) }
     }
 
     /// Copies what another one has told.
@@ -173,10 +168,7 @@ impl Node {
         }
         for (name, note) in told.names {
             let differs = self.keeps(Rule::DifferingNames);
-            let known = self.names.entry(name).or_insert(Note {
-                noted_ms: now_ms,
-                ..note
-            });
+            let known = self.names.entry(name).or_insert(Note { noted_ms: now_ms, ..note });
             if known.request != note.request && differs {
                 known.request = None;
             }

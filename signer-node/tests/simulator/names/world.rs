@@ -30,43 +30,16 @@ struct Setting {
     losses: bool,
 }
 
-const USUAL: Setting = Setting {
-    nodes: 3,
-    threshold: 2,
-    keepers: 3,
-    hostile: 0,
-    renames: false,
-    losses: true,
-};
+const USUAL: Setting =
+    Setting { nodes: 3, threshold: 2, keepers: 3, hostile: 0, renames: false, losses: true };
 
 static SETTINGS: [Setting; 5] = [
     USUAL,
-    Setting {
-        nodes: 4,
-        keepers: 4,
-        ..USUAL
-    },
+    Setting { nodes: 4, keepers: 4, ..USUAL },
     // Two sets of more than half share two nodes here, so one of them may lie.
-    Setting {
-        nodes: 4,
-        keepers: 4,
-        hostile: 1,
-        losses: false,
-        ..USUAL
-    },
-    Setting {
-        nodes: 4,
-        renames: true,
-        losses: false,
-        ..USUAL
-    },
-    Setting {
-        nodes: 5,
-        threshold: 3,
-        renames: true,
-        losses: false,
-        ..USUAL
-    },
+    Setting { nodes: 4, keepers: 4, hostile: 1, losses: false, ..USUAL },
+    Setting { nodes: 4, renames: true, losses: false, ..USUAL },
+    Setting { nodes: 5, threshold: 3, renames: true, losses: false, ..USUAL },
 ];
 
 pub(super) struct World {
@@ -91,18 +64,13 @@ impl World {
         let setting = &SETTINGS[seed as usize % SETTINGS.len()];
         let mut world = Self::new(Dice::new(seed), setting, broken);
         let broken = (0..MOVES).find_map(|_| world.step().err());
-        Report {
-            broken,
-            trace: world.trace,
-        }
+        Report { broken, trace: world.trace }
     }
 
     fn new(mut dice: Dice, setting: &'static Setting, broken: Option<Rule>) -> Self {
         let everybody: Vec<u16> = (1..=setting.nodes).collect();
         let keepers: BTreeSet<u16> = (1..=setting.keepers).collect();
-        let nodes = everybody
-            .iter()
-            .map(|node| Node::new(*node, &keepers, broken));
+        let nodes = everybody.iter().map(|node| Node::new(*node, &keepers, broken));
         Self {
             nodes: nodes.collect(),
             hostile: dice.some(&everybody, setting.hostile).into_iter().collect(),
@@ -163,10 +131,7 @@ impl World {
         let (request, now_ms) = (*self.dice.pick(&self.requests), self.now_ms);
         let me = self.node(node);
         if me.note(&request, now_ms) && me.knows_names(now_ms) {
-            self.receipts
-                .entry(request.number)
-                .or_default()
-                .insert(node);
+            self.receipts.entry(request.number).or_default().insert(node);
             self.say(&format!("{node} gives a receipt for {request:?}"));
         }
     }
@@ -190,9 +155,7 @@ impl World {
                 return Ok(());
             }
         }
-        self.say(&format!(
-            "{signers:?} sign {request:?}, noted by {noted:?} too"
-        ));
+        self.say(&format!("{signers:?} sign {request:?}, noted by {noted:?} too"));
         let mut others = self.signed.iter();
         let other = others.find(|other| {
             other.name == request.name

@@ -51,13 +51,7 @@ impl Node {
     pub(super) fn on_new_key(&mut self, order: NewKey, context: &mut Context<'_>) {
         let name = RunName::generate(&order);
         let is_known = self.disk.synced().has(Table::Pending, &order.request);
-        if is_known
-            || self
-                .memory()
-                .runs
-                .keys()
-                .any(|run| run.request == order.request)
-        {
+        if is_known || self.memory().runs.keys().any(|run| run.request == order.request) {
             return;
         }
         let setup = Setup {
@@ -72,12 +66,7 @@ impl Node {
         let (now, identity) = (self.clock(context), Arc::clone(&self.identity));
         let started = dkg::Session::start(setup, identity, &mut self.memory().rng, now, ROUND_MS);
         let (session, step) = started.expect("a valid setup");
-        self.enter(
-            name,
-            Session::Generate(Box::new(session)),
-            order.members,
-            None,
-        );
+        self.enter(name, Session::Generate(Box::new(session)), order.members, None);
         self.take(name, Ok(step), context);
         self.drain(name, context);
     }
@@ -162,10 +151,7 @@ impl Node {
             let pending = Pending::dangerous_from_bytes(bytes).expect("what was written");
             pending.own_part().to_vec()
         });
-        context.tell(Body::Part {
-            request: *request,
-            part: part.clone(),
-        });
+        context.tell(Body::Part { request: *request, part: part.clone() });
     }
 
     pub(super) fn activate(
@@ -178,10 +164,7 @@ impl Node {
         self.memory().runs.retain(|name, _| name.request != request);
         let package = output.share.public().encode();
         let key_id = output.share.public().key_id();
-        self.memory()
-            .keys
-            .entry(key_id)
-            .or_insert_with(|| key(request, Arc::new(output.share)));
+        self.memory().keys.entry(key_id).or_insert_with(|| key(request, Arc::new(output.share)));
         context.say(format!("key {} is active", short(key_id.as_bytes())));
         context.tell(Body::Active { request, package });
     }
@@ -205,10 +188,7 @@ impl Node {
                 let bytes = output.certificate.encode();
                 let change = Change::Append(Table::Certified, request.to_vec(), bytes.clone());
                 let write = Write::new(WriteKind::Certificate, Zeroizing::new(bytes));
-                let effects = Effects {
-                    send: Vec::new(),
-                    output: Some(output),
-                };
+                let effects = Effects { send: Vec::new(), output: Some(output) };
                 if let Ready::AfterWrite(write, held) = Step::after(write, effects).split() {
                     self.submit(
                         vec![change],
@@ -225,10 +205,7 @@ impl Node {
         let keys = &self.memory().keys;
         let found = keys.values().find(|key| key.request == *request);
         if let Some(key) = found {
-            context.tell(Body::Active {
-                request: *request,
-                package: key.lineage.base().encode(),
-            });
+            context.tell(Body::Active { request: *request, package: key.lineage.base().encode() });
         }
         found.is_some()
     }
@@ -257,11 +234,7 @@ fn changes(name: &RunName, write: &Write) -> Vec<Change> {
     match write.kind() {
         WriteKind::Share => vec![Change::Append(Table::Pending, name.request.to_vec(), bytes)],
         WriteKind::Certificate => {
-            vec![Change::Append(
-                Table::Certified,
-                name.request.to_vec(),
-                bytes,
-            )]
+            vec![Change::Append(Table::Certified, name.request.to_vec(), bytes)]
         }
         _ => vec![Change::Append(Table::Replay, bytes, Vec::new())],
     }

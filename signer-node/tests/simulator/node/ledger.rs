@@ -37,21 +37,13 @@ pub(super) struct Ledger {
 
 impl Ledger {
     pub(super) fn new(keeper: Keeper) -> Self {
-        Self {
-            keeper,
-            by_raw: BTreeMap::new(),
-            rows: BTreeMap::new(),
-        }
+        Self { keeper, by_raw: BTreeMap::new(), rows: BTreeMap::new() }
     }
 
     pub(super) fn record(&mut self, digest: [u8; 32], entry: Entry) {
         self.rows.insert(digest, entry.number + 1);
         self.by_raw.entry(entry.raw_digest).or_insert(digest);
-        let booking = Booking {
-            at_ms: entry.at_ms,
-            parts: entry.parts,
-            ..Booking::default()
-        };
+        let booking = Booking { at_ms: entry.at_ms, parts: entry.parts, ..Booking::default() };
         // No two requests here exclude each other.
         self.keeper.bookings.book(digest, digest, booking);
     }
@@ -87,12 +79,7 @@ pub(super) struct View<'a> {
 
 impl View<'_> {
     fn asked<'a>(&'a self, meter: &'a Meter) -> Asked<'a> {
-        Asked {
-            request: &self.digest,
-            version: &self.digest,
-            meter,
-            now_ms: self.now_ms,
-        }
+        Asked { request: &self.digest, version: &self.digest, meter, now_ms: self.now_ms }
     }
 
     /// What this node has to book, or had booked before if that is more.
@@ -120,9 +107,7 @@ impl View<'_> {
 
     /// What is to be written down.
     pub(super) fn entry(&self, raw_digest: &[u8; 32], metered: &[Metered]) -> Entry {
-        let parts = metered
-            .iter()
-            .map(|one| (one.meter.clone(), self.part(one)));
+        let parts = metered.iter().map(|one| (one.meter.clone(), self.part(one)));
         Entry {
             at_ms: self.now_ms,
             number: self.ledger.next_number(&self.digest),
@@ -197,9 +182,7 @@ pub(super) fn load(image: &Image, memory: &mut Memory) {
 pub(crate) fn booked(disk: &Image, digest: &[u8; 32], meter: &Meter) -> Part {
     let rows = disk.rows(Table::Ledger);
     let rows = rows.filter(|(row, _)| row.starts_with(digest));
-    let last = rows
-        .map(|(_, body)| decode(body))
-        .max_by_key(|entry| entry.number);
+    let last = rows.map(|(_, body)| decode(body)).max_by_key(|entry| entry.number);
     let part = last.and_then(|entry| entry.parts.get(meter).copied());
     part.unwrap_or_default()
 }

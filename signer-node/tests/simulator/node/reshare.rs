@@ -54,11 +54,8 @@ impl Node {
     pub(super) fn on_reshare(&mut self, call: &ReshareCall, context: &mut Context<'_>) {
         let asked = memo::request(&call.request).expect("a request of the coordinator");
         let (request, digest) = &*asked;
-        let name = RunName {
-            kind: RunKind::Reshare,
-            request: *digest,
-            attempt: request.attempt().0,
-        };
+        let name =
+            RunName { kind: RunKind::Reshare, request: *digest, attempt: request.attempt().0 };
         if let Err(why) = self.begin_reshare(call, request, name, context) {
             context.tell(Body::Failed { run: name, why });
         }
@@ -87,11 +84,8 @@ impl Node {
         let me = self.id;
         if let Entry::Vacant(place) = self.memory().keys.entry(key_id) {
             let base = memo::package(&call.base).ok_or("no record of the key")?;
-            let chain: Result<Vec<Certificate>, String> = call
-                .chain
-                .iter()
-                .map(|bytes| memo::certificate(bytes))
-                .collect();
+            let chain: Result<Vec<Certificate>, String> =
+                call.chain.iter().map(|bytes| memo::certificate(bytes)).collect();
             let lineage = Lineage::adopt(base, chain?, &me).map_err(|error| error.to_string())?;
             place.insert(Key::new([0; 32], lineage, None));
         }
@@ -102,10 +96,7 @@ impl Node {
         if let Some((sharing, part)) = key.prepared.get(&name.request) {
             let row = row_of(&key_id, sharing);
             if self.disk.synced().has(Table::Shares, &row) {
-                context.tell(Body::ResharePart {
-                    digest: name.request,
-                    part: part.clone(),
-                });
+                context.tell(Body::ResharePart { digest: name.request, part: part.clone() });
             }
             return Ok(());
         }
@@ -120,26 +111,12 @@ impl Node {
             (Some(share), true) if !key.unconfirmed => Some(Arc::clone(share)),
             _ => return Err("no share to deal".to_owned()),
         };
-        let members: Vec<usize> = self
-            .cluster
-            .places(request.participants())
-            .into_iter()
-            .collect();
+        let members: Vec<usize> = self.cluster.places(request.participants()).into_iter().collect();
         let place = (key_id, (request.epoch(), request.attempt()));
-        let setup = Setup {
-            request: request.clone(),
-            me,
-            share,
-            pairs,
-        };
+        let setup = Setup { request: request.clone(), me, share, pairs };
         let started = reshare::Session::start(setup, identity, &mut memory.rng, now, ROUND_MS);
         let (session, step) = started.map_err(|error| error.to_string())?;
-        self.enter(
-            name,
-            Session::Reshare(Box::new(session)),
-            members,
-            Some(place),
-        );
+        self.enter(name, Session::Reshare(Box::new(session)), members, Some(place));
         self.take(name, Ok::<_, Error>(step), context);
         self.drain(name, context);
         Ok(())
@@ -158,9 +135,7 @@ impl Node {
                 let (sharing, request) = (prepared.sharing(), prepared.request().clone());
                 let bug = self.bug;
                 let key = self.key(&request.key_id()).ok_or("no such key")?;
-                let done = key
-                    .lineage
-                    .prepare(sharing, &request, &me, prepared.holds_share());
+                let done = key.lineage.prepare(sharing, &request, &me, prepared.holds_share());
                 if let Err(refusal) = done
                     && !bug.overlooks(&refusal)
                 {
@@ -169,10 +144,8 @@ impl Node {
                 let part = prepared.own_part().to_vec();
                 key.prepared.insert(name.request, (sharing, part));
                 let row = row_of(&request.key_id(), &sharing);
-                let mut changes = vec![
-                    Change::Put(Table::Shares, row, write.bytes().to_vec()),
-                    key.change(),
-                ];
+                let mut changes =
+                    vec![Change::Put(Table::Shares, row, write.bytes().to_vec()), key.change()];
                 if bug == Bug::ErasesEarly {
                     let old = row_of(&request.key_id(), &key.lineage.sharing());
                     changes.push(Change::Erase(Table::Shares, old));
@@ -182,14 +155,9 @@ impl Node {
             }
             WriteKind::Certificate => {
                 let certificate = memo::certificate(write.bytes()).expect("of this session");
-                self.learn(certificate)
-                    .map_err(|refusal| refusal.to_string())
+                self.learn(certificate).map_err(|refusal| refusal.to_string())
             }
-            _ => Ok(vec![Change::Append(
-                Table::Replay,
-                write.bytes().to_vec(),
-                Vec::new(),
-            )]),
+            _ => Ok(vec![Change::Append(Table::Replay, write.bytes().to_vec(), Vec::new())]),
         }
     }
 
@@ -217,8 +185,7 @@ impl Node {
             key.pool = Pool::new();
         }
         let now_active = key.lineage.sharing().place();
-        key.prepared
-            .retain(|_, (sharing, _)| sharing.place() > now_active);
+        key.prepared.retain(|_, (sharing, _)| sharing.place() > now_active);
         key.unconfirmed = false;
         let mut changes = vec![key.change()];
         for old in &activation.erase {
@@ -237,9 +204,7 @@ impl Node {
             return;
         };
         let image = self.disk.synced();
-        let stored = image
-            .get(Table::Lineage, key_id.as_bytes())
-            .map(memo::lineage);
+        let stored = image.get(Table::Lineage, key_id.as_bytes()).map(memo::lineage);
         let is_newest = stored.is_some_and(|stored| stored.2.sharing() == key.lineage.sharing());
         let keeps = self.bug == Bug::KeepsOldShare && key.share.is_some();
         if is_newest
@@ -252,21 +217,10 @@ impl Node {
             key.share = active_share(image, &key.lineage);
             key.pool = Pool::new();
             let now = key.lineage.sharing();
-            let holds = if key.share.is_some() {
-                ""
-            } else {
-                ", without a share"
-            };
-            context.say(format!(
-                "{now} of key {} is active{holds}",
-                short(key_id.as_bytes())
-            ));
-            let certificate = key
-                .lineage
-                .chain()
-                .last()
-                .map(Certificate::encode)
-                .unwrap_or_default();
+            let holds = if key.share.is_some() { "" } else { ", without a share" };
+            context.say(format!("{now} of key {} is active{holds}", short(key_id.as_bytes())));
+            let certificate =
+                key.lineage.chain().last().map(Certificate::encode).unwrap_or_default();
             let chain = key.lineage.chain();
             let everybody: BTreeSet<usize> = chain
                 .last()
@@ -277,10 +231,7 @@ impl Node {
                 })
                 .unwrap_or_default();
             for to in everybody.into_iter().filter(|to| *to != self.place) {
-                let body = Body::Activate {
-                    key: key_id,
-                    certificate: certificate.clone(),
-                };
+                let body = Body::Activate { key: key_id, certificate: certificate.clone() };
                 context.out.push(super::Out::Send(Address::Node(to), body));
             }
         }
@@ -303,12 +254,7 @@ impl Node {
             key: key_id,
             place: Some((now.epoch.0, now.attempt.0)),
             holds: key.lineage.holds_active() && !key.unconfirmed,
-            certificate: key
-                .lineage
-                .chain()
-                .last()
-                .map(Certificate::encode)
-                .unwrap_or_default(),
+            certificate: key.lineage.chain().last().map(Certificate::encode).unwrap_or_default(),
         });
     }
 
@@ -338,11 +284,7 @@ impl Node {
             return self.stand(key_id, context);
         };
         let prepared = Prepared::dangerous_from_bytes(bytes).expect("what was written");
-        let active = self
-            .memory()
-            .keys
-            .get(&key_id)
-            .map(|key| key.lineage.sharing());
+        let active = self.memory().keys.get(&key_id).map(|key| key.lineage.sharing());
         if active.is_some_and(|active| active.place() >= sharing.place()) {
             return self.stand(key_id, context);
         }
@@ -357,10 +299,7 @@ impl Node {
         match self.learn(certificate) {
             Ok(changes) if changes.is_empty() => self.stand(key, context),
             Ok(changes) => {
-                let effects = Effects {
-                    send: Vec::new(),
-                    output: Some(key),
-                };
+                let effects = Effects { send: Vec::new(), output: Some(key) };
                 if let Ready::AfterWrite(write, held) = Step::after(write, effects).split() {
                     self.submit(changes, Some(write), Then::Moved(Box::new(held)));
                 }
@@ -377,10 +316,7 @@ impl Node {
             for (digest, (sharing, part)) in &key.prepared {
                 // What is on its way to the disk is not said.
                 if self.disk.synced().has(Table::Shares, &row_of(id, sharing)) {
-                    context.tell(Body::ResharePart {
-                        digest: *digest,
-                        part: part.clone(),
-                    });
+                    context.tell(Body::ResharePart { digest: *digest, part: part.clone() });
                 }
             }
         }
@@ -428,11 +364,7 @@ pub(super) fn load(image: &Image, memory: &mut Memory, bug: Bug) {
         let (request, unconfirmed, lineage) = (*memo::lineage(row)).clone();
         let first = memory.keys.remove(&key_id).and_then(|key| key.share);
         let is_first = lineage.chain().is_empty();
-        let share = if is_first {
-            first
-        } else {
-            active_share(image, &lineage)
-        };
+        let share = if is_first { first } else { active_share(image, &lineage) };
         let share = share.filter(|_| lineage.holds_active());
         let mut key = Key::new(request, lineage, share);
         key.unconfirmed = unconfirmed && bug != Bug::TrustsBackups;

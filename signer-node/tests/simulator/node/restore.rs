@@ -45,12 +45,8 @@ pub(crate) fn backup(disk: &Image) -> Image {
         if lineage.chain().is_empty() || !lineage.holds_active() {
             continue;
         }
-        let others: Vec<Sharing> = lineage
-            .held()
-            .iter()
-            .filter(|held| **held != active)
-            .copied()
-            .collect();
+        let others: Vec<Sharing> =
+            lineage.held().iter().filter(|held| **held != active).copied().collect();
         others.iter().for_each(|other| lineage.lose(other));
         let name = row_of(&lineage.key_id(), &active);
         let Some(share) = disk.get(Table::Shares, &name) else {
@@ -72,15 +68,10 @@ impl Node {
         self.memory().asked += 1;
         let (me, memory) = (self.place, self.memory.as_ref().expect("a running node"));
         for (id, key) in memory.keys.iter().filter(|(_, key)| key.unconfirmed) {
-            for peer in cluster
-                .members_of(key.lineage.active())
-                .into_iter()
-                .filter(|peer| *peer != me)
+            for peer in
+                cluster.members_of(key.lineage.active()).into_iter().filter(|peer| *peer != me)
             {
-                let body = Body::Attest {
-                    key: *id,
-                    challenge: memory.boot,
-                };
+                let body = Body::Attest { key: *id, challenge: memory.boot };
                 context.out.push(Out::Send(Address::Node(peer), body));
             }
         }
@@ -97,19 +88,12 @@ impl Node {
         let Some(known) = self.memory().keys.get(&key).filter(|key| !key.unconfirmed) else {
             return;
         };
-        let body = Body::Attested {
-            key,
-            challenge,
-            sharing: known.lineage.sharing(),
-        };
+        let body = Body::Attested { key, challenge, sharing: known.lineage.sharing() };
         let ahead = known
             .lineage
             .chain()
             .iter()
-            .map(|certificate| Body::Activate {
-                key,
-                certificate: certificate.encode(),
-            });
+            .map(|certificate| Body::Activate { key, certificate: certificate.encode() });
         for body in std::iter::once(body).chain(ahead) {
             context.out.push(Out::Send(Address::Node(from), body));
         }
@@ -138,12 +122,7 @@ impl Node {
         let agree = |said: &(&mpc_core::id::NodeId, &Sharing)| {
             *said.1 == own && active.index_of(said.0).is_some()
         };
-        let agreeing: BTreeSet<_> = key
-            .said
-            .iter()
-            .filter(agree)
-            .map(|(node, _)| *node)
-            .collect();
+        let agreeing: BTreeSet<_> = key.said.iter().filter(agree).map(|(node, _)| *node).collect();
         let needed = usize::from(active.params().threshold()).min(active.nodes().len() - 1);
         if agreeing.len() < needed {
             return;

@@ -62,10 +62,7 @@ pub(super) struct Refusal {
 
 impl From<&str> for Refusal {
     fn from(why: &str) -> Self {
-        Self {
-            why: why.to_owned(),
-            ..Self::default()
-        }
+        Self { why: why.to_owned(), ..Self::default() }
     }
 }
 
@@ -119,20 +116,13 @@ impl Node {
         if share.public().purpose().needs_pairs() {
             return;
         }
-        let made = key
-            .pool
-            .generate(share, 1, &mut me.nonces)
-            .expect("fresh nonces");
+        let made = key.pool.generate(share, 1, &mut me.nonces).expect("fresh nonces");
         let public = share.public();
         let list = made
             .iter()
             .map(|one| wire::seal_commitment(&identity, public, &me.boot, one))
             .collect();
-        context.tell(Body::Commitments {
-            key: key_id,
-            digest,
-            list,
-        });
+        context.tell(Body::Commitments { key: key_id, digest, list });
     }
 
     pub(super) fn on_sign(&mut self, call: &SignCall, context: &mut Context<'_>) {
@@ -193,11 +183,7 @@ impl Node {
             Verdict::Needs(_) => ("approvals are missing".to_owned(), false),
         };
         let lacks_room = is_alone && view.lacks_room.get();
-        Err(Refusal {
-            why: format!("denied: {why}"),
-            is_final: !lacks_room,
-            lacks_room,
-        })
+        Err(Refusal { why: format!("denied: {why}"), is_final: !lacks_room, lacks_room })
     }
 
     fn decide(&mut self, call: &SignCall, context: &mut Context<'_>) -> Result<(), Refusal> {
@@ -259,15 +245,9 @@ impl Node {
             changes.push(Change::Append(Table::Seen, digest.to_vec(), seen));
         }
         let write = Write::new(WriteKind::Entry, Zeroizing::new(body));
-        let effects = Effects {
-            send: Vec::new(),
-            output: Some(ready),
-        };
+        let effects = Effects { send: Vec::new(), output: Some(ready) };
         if let Split::AfterWrite(write, held) = Step::after(write, effects).split() {
-            let waiting = Waiting {
-                digest,
-                attempt: call.attempt,
-            };
+            let waiting = Waiting { digest, attempt: call.attempt };
             if bug == Bug::SignsBeforeSync {
                 let effects = held.release(write.stored()).expect("its own receipt");
                 self.submit(changes, None, Then::Nothing);
@@ -293,18 +273,8 @@ impl Node {
             self.release(ready, context)
         });
         context.tell(match result {
-            Ok(envelope) => Body::Share {
-                digest,
-                attempt,
-                envelope,
-            },
-            Err(why) => Body::Refused {
-                digest,
-                attempt,
-                is_final: false,
-                lacks_room: false,
-                why,
-            },
+            Ok(envelope) => Body::Share { digest, attempt, envelope },
+            Err(why) => Body::Refused { digest, attempt, is_final: false, lacks_room: false, why },
         });
     }
 
@@ -337,14 +307,8 @@ impl Node {
         let share = share.map_err(|error| error.to_string())?;
         context.out.push(Out::Note(Note::Released(note)));
         let request = RequestId::from_bytes(*approved.digest());
-        wire::seal_share(
-            &self.identity,
-            package,
-            request,
-            Attempt(ready.attempt),
-            &share,
-        )
-        .map_err(|error| error.to_string())
+        wire::seal_share(&self.identity, package, request, Attempt(ready.attempt), &share)
+            .map_err(|error| error.to_string())
     }
 }
 

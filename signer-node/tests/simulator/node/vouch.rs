@@ -22,12 +22,7 @@ impl Node {
     /// Says how much of a request this node could book.
     pub(super) fn on_room_query(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
         let (meter, now_ms) = (meter(), self.clock(context));
-        let asked = Asked {
-            request: &digest,
-            version: &digest,
-            meter: &meter,
-            now_ms,
-        };
+        let asked = Asked { request: &digest, version: &digest, meter: &meter, now_ms };
         let keeper = &self.memory().ledger.keeper;
         let share = keeper.share(Amount::from_u64(LIMIT), &asked);
         let room = keeper.room(&asked, share);
@@ -79,10 +74,7 @@ impl Node {
         voucher.signature = self.identity.sign(&voucher.digest(CLUSTER));
         let change = ledger::vouched(&digest, &entry);
         self.memory().ledger.record(digest, entry);
-        let body = Body::Voucher {
-            digest,
-            voucher: voucher.encode(),
-        };
+        let body = Body::Voucher { digest, voucher: voucher.encode() };
         if self.bug == Bug::VouchesBeforeSync {
             context.tell(body);
             self.submit(vec![change], None, Then::Nothing);

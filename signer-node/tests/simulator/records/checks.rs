@@ -38,11 +38,7 @@ pub(super) fn check(
         }
     }
     let in_force = policy(node, now);
-    let chain = || {
-        in_force
-            .into_iter()
-            .flat_map(move |policy| facts.chain(policy))
-    };
+    let chain = || in_force.into_iter().flat_map(move |policy| facts.chain(policy));
     for (draft, loosens, fact) in chain() {
         if loosens && !over(fact.judged_ms, LOOSEN_MS) {
             return Err(format!(
@@ -62,9 +58,7 @@ pub(super) fn check(
                 let stops = standing.iter().any(|one| one.record == *id);
                 let mut lifts = facts.lifts(*id, SKEW_MS);
                 if !stops && !lifts.any(|lift| over(lift.judged_ms, RESUME_MS)) {
-                    return Err(format!(
-                        "node {number} is not stopped by a freeze that it knows"
-                    ));
+                    return Err(format!("node {number} is not stopped by a freeze that it knows"));
                 }
             }
             What::Suspend(holder) => {
@@ -74,15 +68,11 @@ pub(super) fn check(
                 let counts = policy.document().credential(holder, "laptop").is_some();
                 let reinstated = chain().any(|(draft, ..)| draft.reinstates.contains(id));
                 if counts && !reinstated {
-                    return Err(format!(
-                        "node {number} counts the suspended word of {holder}"
-                    ));
+                    return Err(format!("node {number} counts the suspended word of {holder}"));
                 }
             }
             What::Retire(key) if !node.retired().contains(&[key; 32]) => {
-                return Err(format!(
-                    "node {number} signs with key {key}, which was retired there"
-                ));
+                return Err(format!("node {number} signs with key {key}, which was retired there"));
             }
             _ => {}
         }

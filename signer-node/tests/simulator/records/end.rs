@@ -49,12 +49,8 @@ impl World {
         }
         let now_ms = self.now_ms;
         let honest = self.honest();
-        let waits = honest
-            .iter()
-            .find(|node| self.node(**node).now(now_ms).is_none());
-        waits.map_or(Ok(()), |node| {
-            Err(format!("node {node} waits for a clock that is right"))
-        })
+        let waits = honest.iter().find(|node| self.node(**node).now(now_ms).is_none());
+        waits.map_or(Ok(()), |node| Err(format!("node {node} waits for a clock that is right")))
     }
 
     /// The orders that every node must end up with: those that a threshold of honest nodes have accepted, and freezes and suspensions
@@ -127,11 +123,7 @@ impl World {
                 reinstates: reinstates.clone(),
             };
             let record = draft.sign(&GOVERNORS, self.now_ms);
-            self.publish(
-                What::Policy(draft.clone(), true),
-                &GOVERNORS,
-                record.clone(),
-            );
+            self.publish(What::Policy(draft.clone(), true), &GOVERNORS, record.clone());
             for node in &honest {
                 self.hand_in(*node, &record);
             }

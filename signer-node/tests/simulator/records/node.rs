@@ -142,8 +142,7 @@ impl Node {
 
     fn store(&mut self, book: Book, accepted: &[RecordId]) {
         let rows = accepted.iter().filter_map(|id| book.accepted(id));
-        self.rows
-            .extend(rows.map(|(record, decision)| (record.clone(), decision.clone())));
+        self.rows.extend(rows.map(|(record, decision)| (record.clone(), decision.clone())));
         self.book = book;
     }
 
@@ -170,9 +169,7 @@ impl Node {
         });
         Shown {
             records: records.map(|(_, record, _)| record.clone()).collect(),
-            said: core::iter::once(own)
-                .chain(self.heard.values().cloned())
-                .collect(),
+            said: core::iter::once(own).chain(self.heard.values().cloned()).collect(),
         }
     }
 
@@ -232,8 +229,7 @@ impl Node {
         self.witnesses = Witnesses::default();
         self.heard.clear();
         let all = self.keeps(Rule::KeptForEver);
-        self.rows
-            .retain(|(record, _)| all || record.kind() == StatementKind::Policy);
+        self.rows.retain(|(record, _)| all || record.kind() == StatementKind::Policy);
         let rows = self.rows.iter().cloned();
         let rows = rows.map(|(record, decision)| (record, decision.at(), Some(decision)));
         self.book = Book::restore(self.cluster.clone(), rows);

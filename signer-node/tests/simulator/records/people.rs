@@ -54,10 +54,7 @@ pub(super) fn cluster(threshold: u16) -> ClusterFile {
             pins: vec![[0; 32]],
         },
         nodes: Vec::new(),
-        genesis: GenesisEntry {
-            min: 2,
-            governors: GOVERNORS.map(governor).to_vec(),
-        },
+        genesis: GenesisEntry { min: 2, governors: GOVERNORS.map(governor).to_vec() },
     }
 }
 
@@ -75,16 +72,10 @@ pub(super) struct Draft {
 impl Draft {
     fn text(&self) -> String {
         let before = self.before.map_or_else(String::new, |before| {
-            format!(
-                "prev_hash = \"{}\"\n",
-                PolicyHash::from_bytes(*before.as_bytes())
-            )
+            format!("prev_hash = \"{}\"\n", PolicyHash::from_bytes(*before.as_bytes()))
         });
-        let reinstates: Vec<String> = self
-            .reinstates
-            .iter()
-            .map(|id| format!("\"{id}\""))
-            .collect();
+        let reinstates: Vec<String> =
+            self.reinstates.iter().map(|id| format!("\"{id}\"")).collect();
         let mut text = format!(
             "# draft {}\nschema = 1\npolicy_id = \"treasury\"\nversion = {}\n{before}cluster_id = \"{CLUSTER}\"\nnot_before = \"2026-11-01T00:00:00Z\"\nreinstate = [{}]\n{GOVERNANCE}",
             self.number,
@@ -167,10 +158,7 @@ pub(super) fn resume(by: &[&str], freezes: &[RecordId], nonce: u64, now_ms: u64)
         sign(&if freezes.is_empty() {
             Statement::Unfreeze(Unfreeze { common })
         } else {
-            Statement::Lift(Lift {
-                common,
-                freezes: freezes.clone(),
-            })
+            Statement::Lift(Lift { common, freezes: freezes.clone() })
         })
     };
     Record::order(by.iter().map(statement).collect()).unwrap()

@@ -51,10 +51,7 @@ impl World {
     pub(super) fn play(seed: u64, broken: Option<Rule>) -> Report {
         let mut world = Self::new(Dice::new(seed), broken);
         let found = (0..MOVES).find_map(|_| world.step().err());
-        Report {
-            broken: found.or_else(|| world.end().err()),
-            trace: world.trace,
-        }
+        Report { broken: found.or_else(|| world.end().err()), trace: world.trace }
     }
 
     fn new(mut dice: Dice, broken: Option<Rule>) -> Self {
@@ -91,13 +88,8 @@ impl World {
             trace: Vec::new(),
             dice,
         };
-        let first = Draft {
-            number: 0,
-            version: 1,
-            before: None,
-            most: 1_000,
-            reinstates: Vec::new(),
-        };
+        let first =
+            Draft { number: 0, version: 1, before: None, most: 1_000, reinstates: Vec::new() };
         let record = first.sign(&GOVERNORS, world.now_ms);
         world.publish(What::Policy(first, false), &GOVERNORS, record.clone());
         for node in everybody {
@@ -213,11 +205,7 @@ impl World {
                 self.publish(What::Retire(key), &two, record);
             }
             _ => {
-                let holder = if self.dice.chance(700) {
-                    APPROVER
-                } else {
-                    two[1]
-                };
+                let holder = if self.dice.chance(700) { APPROVER } else { two[1] };
                 let record = people::suspend(holder, one[0], nonce, now_ms);
                 self.publish(What::Suspend(holder), &one, record);
             }
@@ -290,10 +278,7 @@ impl World {
             return;
         }
         let book = self.node(node).book();
-        let at_ms = book
-            .records()
-            .find(|(one, ..)| **one == id)
-            .map(|(.., at)| at.wall_ms);
+        let at_ms = book.records().find(|(one, ..)| **one == id).map(|(.., at)| at.wall_ms);
         if let Some(at_ms) = at_ms.filter(|_| !self.hostile.contains(&node)) {
             self.facts.judged(&id, at_ms.min(now_ms));
         }
@@ -329,15 +314,9 @@ impl World {
 
     /// Whether a node and this build speak of records with each other.
     fn speaks(&self, node: u16) -> bool {
-        let highest = if self.older.contains(&node) {
-            GREETING
-        } else {
-            RECORDS
-        };
+        let highest = if self.older.contains(&node) { GREETING } else { RECORDS };
         let theirs = Versions::said(GREETING, highest);
-        Versions::OURS
-            .common(theirs)
-            .is_ok_and(|common| common >= RECORDS)
+        Versions::OURS.common(theirs).is_ok_and(|common| common >= RECORDS)
     }
 
     /// What a node shows. A liar has everything that was ever signed, and names whatever times it likes.
@@ -351,38 +330,19 @@ impl World {
         let mut shown = self.node(node).show(have, now_ms);
         if self.hostile.contains(&node) {
             // It may pass for a node of an earlier release, whose attestations have no marker.
-            let mut entries = shown
-                .said
-                .first()
-                .map(|own| own.entries.clone())
-                .unwrap_or_default();
+            let mut entries = shown.said.first().map(|own| own.entries.clone()).unwrap_or_default();
             if self.dice.chance(300) {
                 entries.clear();
             }
             for (id, fact) in &self.facts.0 {
-                let times = [
-                    0,
-                    fact.signed_ms,
-                    fact.signed_ms + LIFE_MS,
-                    now_ms,
-                    u64::MAX,
-                ];
+                let times = [0, fact.signed_ms, fact.signed_ms + LIFE_MS, now_ms, u64::MAX];
                 if self.dice.chance(800) {
                     entries.insert(*id, *self.dice.pick(&times));
                 }
             }
-            shown.records = self
-                .facts
-                .0
-                .values()
-                .map(|fact| fact.record.clone())
-                .collect();
-            shown.said = vec![Testimony {
-                node,
-                said_ms: now_ms + DAY_MS,
-                entries,
-                signature: [0; 64],
-            }];
+            shown.records = self.facts.0.values().map(|fact| fact.record.clone()).collect();
+            shown.said =
+                vec![Testimony { node, said_ms: now_ms + DAY_MS, entries, signature: [0; 64] }];
         }
         shown
     }
@@ -408,25 +368,13 @@ impl World {
         if one == other || !self.speaks(one) || !self.speaks(other) {
             return;
         }
-        let have: Vec<RecordId> = self
-            .node(one)
-            .book()
-            .records()
-            .map(|(id, ..)| *id)
-            .collect();
+        let have: Vec<RecordId> = self.node(one).book().records().map(|(id, ..)| *id).collect();
         let shown = self.shown_by(other, &have);
         self.take(one, shown);
     }
 
     fn wait(&mut self) {
-        let times = [
-            MINUTE_MS,
-            HOUR_MS,
-            4 * HOUR_MS,
-            LIFE_MS,
-            47 * HOUR_MS,
-            30 * DAY_MS,
-        ];
+        let times = [MINUTE_MS, HOUR_MS, 4 * HOUR_MS, LIFE_MS, 47 * HOUR_MS, 30 * DAY_MS];
         let ms = *self.dice.pick(&times);
         let in_touch = self.dice.chance(700);
         self.pass(ms, in_touch);

@@ -14,13 +14,8 @@ use crate::fail::{Exit, Fail};
 /// Where an address is shown that a key has.
 const MAIN: [&str; 3] = ["bitcoin:mainnet", "ethereum:1", "solana:mainnet"];
 /// Where an address may come from; other networks write it as one of these.
-const ALL: [&str; 5] = [
-    "bitcoin:mainnet",
-    "bitcoin:testnet",
-    "bitcoin:regtest",
-    "ethereum:1",
-    "solana:mainnet",
-];
+const ALL: [&str; 5] =
+    ["bitcoin:mainnet", "bitcoin:testnet", "bitcoin:regtest", "ethereum:1", "solana:mainnet"];
 /// How many addresses a wallet shows in a row before it expects one to be used.
 const GAP: u32 = 20;
 
@@ -56,9 +51,7 @@ impl Known<'_> {
     /// Whether an address is that of the key, or of one of the first below it.
     pub(super) fn has(&self, expected: &str) -> bool {
         let same = |public_key: &[u8]| {
-            let mut addresses = ALL
-                .iter()
-                .filter_map(|chain| self.address(chain, public_key));
+            let mut addresses = ALL.iter().filter_map(|chain| self.address(chain, public_key));
             // Case tells something on Solana only: elsewhere it is a checksum at most.
             addresses.any(|address| {
                 if self.purpose == Purpose::Ed25519 {

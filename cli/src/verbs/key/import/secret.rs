@@ -58,18 +58,14 @@ pub(super) fn read(args: &KeyImportArgs, purpose: Purpose) -> Result<Brought, Fa
         )
         .hint("give it with --secret-file, or words with --mnemonic-file")),
         (None, None, Some(file)) => mnemonic(args, file, purpose),
-        (None, None, None) => Err(Fail::invalid(
-            "give --secret-file, --seed-file, or --mnemonic-file and --path",
-        )),
+        (None, None, None) => {
+            Err(Fail::invalid("give --secret-file, --seed-file, or --mnemonic-file and --path"))
+        }
     }
 }
 
 fn bare(secret: &mut [u8; 32], form: Form) -> Brought {
-    Brought {
-        secret: SecretBytes::take(secret),
-        chain_code: [0; 32],
-        form,
-    }
+    Brought { secret: SecretBytes::take(secret), chain_code: [0; 32], form }
 }
 
 /// 64 hexadecimal digits, or what Bitcoin wallets export for one key (WIF).
@@ -168,10 +164,7 @@ pub(super) fn as_seed(args: &KeyImportArgs) -> Option<[u8; 32]> {
 
 fn hexadecimal(text: &str) -> Option<Zeroizing<Vec<u8>>> {
     let text = text.trim_matches(['"', '\'']);
-    let digits = text
-        .strip_prefix("0x")
-        .or_else(|| text.strip_prefix("0X"))
-        .unwrap_or(text);
+    let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
     hex::decode(digits).ok().map(Zeroizing::new)
 }
 
@@ -187,17 +180,14 @@ fn mnemonic(args: &KeyImportArgs, file: &Path, purpose: Purpose) -> Result<Broug
     }
     let words = words(&text(file)?);
     let mnemonic = bip39::Mnemonic::parse_normalized(&words).map_err(|error| {
-        Fail::invalid(format!(
-            "the mnemonic is refused: {error}; check the words and their order"
-        ))
+        Fail::invalid(format!("the mnemonic is refused: {error}; check the words and their order"))
     })?;
     let passphrase = match &args.passphrase_file {
         Some(file) => text(file)?,
         None => Zeroizing::new(String::new()),
     };
-    let path: DerivationPath = path
-        .parse()
-        .map_err(|error| Fail::invalid(format!("the path is refused: {error}")))?;
+    let path: DerivationPath =
+        path.parse().map_err(|error| Fail::invalid(format!("the path is refused: {error}")))?;
     // BIP 39 wants it in NFKD: the same letters are other bytes on another system.
     let mut passphrase = Cow::Borrowed(passphrase.trim_end_matches(['\r', '\n']));
     bip39::Mnemonic::normalize_utf8_cow(&mut passphrase);
@@ -266,13 +256,7 @@ mod tests {
         let short = serde_json::to_string(&pair[..32]).expect("a list");
         let base58 = bs58::encode(&pair).into_string();
         let short58 = bs58::encode(&pair[..32]).into_string();
-        for text in [
-            &list,
-            &format!("{list}\r\n"),
-            &short,
-            &base58,
-            &format!("\"{base58}\""),
-        ] {
+        for text in [&list, &format!("{list}\r\n"), &short, &base58, &format!("\"{base58}\"")] {
             for is_seed in [true, false] {
                 let brought = ed25519(text, is_seed).expect("a key");
                 assert_eq!(
@@ -283,11 +267,7 @@ mod tests {
             }
         }
         for text in [SEED, &format!("0x{SEED}\n"), &short58] {
-            assert_eq!(
-                public(&ed25519(text, true).expect("a key")),
-                PUBLIC,
-                "{text}"
-            );
+            assert_eq!(public(&ed25519(text, true).expect("a key")), PUBLIC, "{text}");
         }
         assert!(ed25519(&short58, false).is_err(), "it may be an address");
         let brought = ed25519(SEED, false).expect("32 bytes");
@@ -320,13 +300,7 @@ mod tests {
         }
         // A test of rust-bitcoin: it belongs to addresses with uncompressed keys.
         let refused = secp256k1("5JYkZjmN7PVMjJUfJWfRFwtuXTGB439XV6faajeHPAM9Z2PT2R3");
-        assert!(
-            refused
-                .err()
-                .expect("refused")
-                .message
-                .contains("uncompressed")
-        );
+        assert!(refused.err().expect("refused").message.contains("uncompressed"));
         assert!(secp256k1(scalar.split_at(62).0).is_err());
     }
 
@@ -339,9 +313,7 @@ mod tests {
         std::fs::write(&words, format!("{phrase}\r\n")).expect("written");
         let key = |text: &[u8]| {
             std::fs::write(&passphrase, text).expect("written");
-            let line = [
-                "quorate", "key", "import", "x", "--scheme", "ecdsa", "--path", "m/0",
-            ];
+            let line = ["quorate", "key", "import", "x", "--scheme", "ecdsa", "--path", "m/0"];
             let line = line.map(Into::into).into_iter().chain([
                 "--mnemonic-file".into(),
                 words.clone().into_os_string(),
@@ -364,12 +336,7 @@ mod tests {
         let steps: DerivationPath = "m/0".parse().expect("a path");
         let derived = master.derive_priv(&curve, &steps).expect("a key");
         let expected = derived.private_key.secret_bytes();
-        for text in [
-            "cafe\u{301}",
-            "caf\u{e9}\n",
-            "caf\u{e9}\r\n",
-            "\u{feff}caf\u{e9}",
-        ] {
+        for text in ["cafe\u{301}", "caf\u{e9}\n", "caf\u{e9}\r\n", "\u{feff}caf\u{e9}"] {
             assert_eq!(key(text.as_bytes()), expected, "{text:?}");
         }
     }

@@ -83,10 +83,7 @@ fn parse(text: &str, column: Option<&str>) -> Result<Found, String> {
         && headings.iter().all(|cell| address(cell).is_none());
     let mut found = Found::default();
     for (row, (line, text)) in rows.enumerate() {
-        let remark = || Remark {
-            line,
-            text: text.trim().chars().take(SHOWN).collect(),
-        };
+        let remark = || Remark { line, text: text.trim().chars().take(SHOWN).collect() };
         match cells(text, mark).nth(index).and_then(address) {
             Some((address, is_doubtful)) => {
                 found.addresses.insert(address);
@@ -129,9 +126,7 @@ fn named(column: &str, headings: &[&str]) -> Result<usize, String> {
     let by_number = || column.parse::<usize>().ok()?.checked_sub(1);
     let mut all = headings.iter();
     let by_name = all.position(|heading| heading.eq_ignore_ascii_case(column));
-    by_name
-        .or_else(by_number)
-        .ok_or_else(|| format!("its first row has no heading {column:?}"))
+    by_name.or_else(by_number).ok_or_else(|| format!("its first row has no heading {column:?}"))
 }
 
 /// A second column may hold the contracts of tokens, which nobody wants blocked by mistake.
@@ -181,23 +176,12 @@ mod tests {
         );
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("list");
-        for text in [
-            table.replace(',', ";"),
-            table.replace(',', "\t"),
-            table,
-            plain,
-        ] {
+        for text in [table.replace(',', ";"), table.replace(',', "\t"), table, plain] {
             let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
             let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
             let latin = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
             let old_mac = text.replace('\n', "\r").into_bytes();
-            for bytes in [
-                utf16,
-                latin,
-                old_mac,
-                marked.into_bytes(),
-                text.into_bytes(),
-            ] {
+            for bytes in [utf16, latin, old_mac, marked.into_bytes(), text.into_bytes()] {
                 std::fs::write(&path, &bytes).unwrap();
                 let found = read(&path, None).unwrap();
                 assert_eq!(found.addresses, all(), "{bytes:?}");
@@ -216,21 +200,14 @@ mod tests {
         let found = parse(&text, None).unwrap();
         assert_eq!(found.addresses, all());
         assert_eq!(found.heading, None);
-        assert_eq!(
-            (lines(&found.invalid), lines(&found.doubtful)),
-            (vec![1, 2, 6], vec![5])
-        );
+        assert_eq!((lines(&found.invalid), lines(&found.doubtful)), (vec![1, 2, 6], vec![5]));
     }
 
     #[test]
     fn of_two_columns_with_addresses_one_must_be_named() {
         let text = format!("token,Wallet\n{ETHEREUM},{BITCOIN}\n{ETHEREUM}\n");
         assert!(parse(&text, None).unwrap_err().contains("columns 1, 2"));
-        assert!(
-            parse(&text, Some("owner"))
-                .unwrap_err()
-                .contains("no heading")
-        );
+        assert!(parse(&text, Some("owner")).unwrap_err().contains("no heading"));
         for column in ["wallet", "2"] {
             let found = parse(&text, Some(column)).unwrap();
             assert_eq!(found.addresses, [Address::parse(BITCOIN).unwrap()].into());

@@ -19,9 +19,7 @@ impl Span {
         let ends = [self.from, self.before].map(|end| [end.created_ms, end.number]);
         Sql::new(
             &format!("(created_ms, {number}) >= (?, ?) AND (created_ms, {number}) < (?, ?)"),
-            ends.into_iter()
-                .flatten()
-                .map(|end| Value::Number(bound(end))),
+            ends.into_iter().flatten().map(|end| Value::Number(bound(end))),
         )
     }
 }
@@ -71,21 +69,14 @@ pub(super) struct Rows {
 impl Rows {
     /// The column with the payment's number.
     fn number(&self) -> &'static str {
-        if self.table == "request" {
-            "rowid"
-        } else {
-            "number"
-        }
+        if self.table == "request" { "rowid" } else { "number" }
     }
 
     fn select(&self, columns: &str, alias: &str) -> Sql {
         let index = self.index.map(|index| format!(" INDEXED BY {index}"));
         let (table, index) = (self.table, index.unwrap_or_default());
-        Sql::new(
-            &format!("SELECT {columns} FROM {table} AS {alias}{index} WHERE "),
-            [],
-        )
-        .with(&self.test)
+        Sql::new(&format!("SELECT {columns} FROM {table} AS {alias}{index} WHERE "), [])
+            .with(&self.test)
     }
 
     /// Whether the payment with this number, and the time of `leader`, is among them. As a value, so that no planner makes a join of it.
@@ -94,9 +85,7 @@ impl Rows {
             " AND created_ms = leader.created_ms AND {} = leader.{number} LIMIT 1) IS NOT NULL",
             self.number()
         );
-        Sql::new("(", [])
-            .with(&self.select("1", "other"))
-            .then(&same, [])
+        Sql::new("(", []).with(&self.select("1", "other")).then(&same, [])
     }
 }
 
@@ -112,20 +101,13 @@ pub(super) struct Condition {
 }
 
 fn place(mut row: Row) -> Result<Place, StoreError> {
-    Ok(Place {
-        created_ms: row.count(0)?,
-        number: row.count(1)?,
-    })
+    Ok(Place { created_ms: row.count(0)?, number: row.count(1)? })
 }
 
 impl Condition {
     /// Met by exactly these rows, which are in the order of places.
     pub(super) fn of(rows: Rows) -> Self {
-        Self {
-            lookup: Some(rows.clone()),
-            list: rows,
-            is_ordered: true,
-        }
+        Self { lookup: Some(rows.clone()), list: rows, is_ordered: true }
     }
 
     fn within(&self, quantifier: &str, span: Span) -> Sql {
@@ -143,15 +125,11 @@ impl Condition {
     ) -> Result<Option<Place>, StoreError> {
         let reach = [Value::Number(i64::try_from(reach).unwrap_or(i64::MAX))];
         if !self.is_ordered {
-            let beyond = self
-                .list
-                .select("1", "leader")
-                .then(" LIMIT 1 OFFSET ?", reach);
+            let beyond = self.list.select("1", "leader").then(" LIMIT 1 OFFSET ?", reach);
             return Ok(beyond.rows(db)?.is_empty().then_some(span.from));
         }
-        let last = self
-            .within("ALL", span)
-            .then(" ORDER BY 1 DESC, 2 DESC LIMIT 1 OFFSET ?", reach);
+        let last =
+            self.within("ALL", span).then(" ORDER BY 1 DESC, 2 DESC LIMIT 1 OFFSET ?", reach);
         last.rows(db)?.pop().map_or(Ok(span.from), place).map(Some)
     }
 
@@ -169,20 +147,14 @@ impl Condition {
             // Read first, or a server would go through a longer list that is in order.
             Sql::new("WITH leader AS MATERIALIZED (", [])
                 .with(&self.list.select("created_ms, number", "listed"))
-                .then(
-                    ") SELECT DISTINCT created_ms, number FROM leader WHERE ",
-                    [],
-                )
+                .then(") SELECT DISTINCT created_ms, number FROM leader WHERE ", [])
                 .with(&span.has("number"))
         };
         let lookups = all.iter().filter_map(|one| one.lookup.as_ref());
         for rows in lookups.filter(|rows| **rows != self.list) {
             sql = sql.and(&rows.has(self.list.number()));
         }
-        let sql = sql.then(
-            " ORDER BY 1 DESC, 2 DESC LIMIT ?",
-            [Value::Number(limit.into())],
-        );
+        let sql = sql.then(" ORDER BY 1 DESC, 2 DESC LIMIT ?", [Value::Number(limit.into())]);
         sql.rows(db)?.into_iter().map(place).collect()
     }
 }

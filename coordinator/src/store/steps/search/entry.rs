@@ -48,21 +48,12 @@ pub(super) struct Gatherer<'a> {
 
 impl<'a> Gatherer<'a> {
     pub(super) fn new(db: &'a dyn Database, keys: &'a KeyFinder) -> Self {
-        Self {
-            db,
-            keys,
-            policies: BTreeMap::new(),
-            bytes: 0,
-            entries: Vec::new(),
-        }
+        Self { db, keys, policies: BTreeMap::new(), bytes: 0, entries: Vec::new() }
     }
 
     pub(super) fn is_full(&self) -> bool {
-        let transfers: usize = self
-            .entries
-            .iter()
-            .map(|one| one.transfers.len().max(one.conflict_keys.len()))
-            .sum();
+        let transfers: usize =
+            self.entries.iter().map(|one| one.transfers.len().max(one.conflict_keys.len())).sum();
         self.entries.len() >= usize::from(BATCH.0) || self.bytes >= BATCH.1 || transfers >= BATCH.2
     }
 
@@ -98,13 +89,7 @@ impl<'a> Gatherer<'a> {
         }
         let mut words = terms::words(&[row.take(2)?, row.take(3)?, note.clone()].join(" "));
         words.extend(Chain::parse(&chain).map(terms::of_chain));
-        let term = |term| {
-            [
-                Value::Number(number),
-                Value::Number(created_ms),
-                Value::Text(term),
-            ]
-        };
+        let term = |term| [Value::Number(number), Value::Number(created_ms), Value::Text(term)];
         let transfer = |(ordinal, transfer): (i64, Transfer)| {
             [
                 Value::Number(number),
@@ -131,10 +116,8 @@ impl<'a> Gatherer<'a> {
 
     fn read_policy(&mut self, hash: &Bytes) -> Result<(), StoreError> {
         if !self.policies.contains_key(hash) {
-            let row = self.db.row(
-                "SELECT install FROM policy WHERE hash = ?",
-                params![hash.as_ref()],
-            )?;
+            let row =
+                self.db.row("SELECT install FROM policy WHERE hash = ?", params![hash.as_ref()])?;
             let install = row.map(|mut row| row.take::<Bytes>(0)).transpose()?;
             let install = install.and_then(|bytes| v1::InstallPolicy::decode(bytes).ok());
             let document = install.and_then(|install| Document::parse(&install.document).ok());
@@ -146,9 +129,7 @@ impl<'a> Gatherer<'a> {
     /// Decoded under the policy of its day: today's may not have the wallet any more.
     fn decode(&self, intent: &Intent, policy: &Bytes) -> Option<Transaction> {
         let document = self.policies.get(policy)?.as_ref()?;
-        let wallet = document
-            .wallets()
-            .get(&WalletId::parse(&intent.wallet).ok()?)?;
+        let wallet = document.wallets().get(&WalletId::parse(&intent.wallet).ok()?)?;
         let keys = (self.keys)(&wallet.key_id)?;
         transaction::decode(wallet.chain, &intent.raw_tx, &*keys, &wallet.path).ok()
     }
@@ -182,10 +163,7 @@ fn insert_rows<const COLUMNS: usize>(
 ) -> Result<(), StoreError> {
     let row = format!("({})", ["?"; COLUMNS].join(", "));
     for size in [16, 1] {
-        let sql = format!(
-            "INSERT INTO {table} VALUES {}",
-            vec![row.as_str(); size].join(", ")
-        );
+        let sql = format!("INSERT INTO {table} VALUES {}", vec![row.as_str(); size].join(", "));
         while let Some((now, later)) = rows.split_at_checked(size) {
             let values: Vec<_> = now.iter().flatten().map(AsParam::param).collect();
             db.change(&sql, &values)?;

@@ -57,9 +57,7 @@ impl<'a> Groups<'a> {
             return Ok(Rc::clone(known));
         }
         let found: Rc<[_]> = conflicts::find(self.db, &ConflictQuery::Stored(id))?.into();
-        let unread = found
-            .iter()
-            .filter(|one| !self.members.contains_key(&one.id));
+        let unread = found.iter().filter(|one| !self.members.contains_key(&one.id));
         let places: Vec<_> = unread.map(|one| one.place).collect();
         let (payments, _) = shown::payments(self.db, &places)?;
         self.load(payments)?;
@@ -89,10 +87,7 @@ impl<'a> Groups<'a> {
             let confirms_too = |other: &Member| {
                 member.may_be_signed() && other.may_be_signed() && !ids.contains(&other.payment.id)
             };
-            if !others
-                .iter()
-                .any(|other| other.supersedes(candidate) || confirms_too(other))
-            {
+            if !others.iter().any(|other| other.supersedes(candidate) || confirms_too(other)) {
                 primary = candidate;
                 break;
             }

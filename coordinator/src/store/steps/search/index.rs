@@ -32,17 +32,11 @@ struct Batch {
 }
 
 fn mark(db: &dyn Database) -> Result<Mark, StoreError> {
-    let row = db.row(
-        "SELECT seq, created_ms, number FROM payment_index_mark",
-        params![],
-    )?;
+    let row = db.row("SELECT seq, created_ms, number FROM payment_index_mark", params![])?;
     let mut row = row.ok_or(StoreError::Damaged("the index of payments has no mark"))?;
     Ok(Mark {
         seq: row.take(0)?,
-        back_to: Place {
-            created_ms: row.count(1)?,
-            number: row.count(2)?,
-        },
+        back_to: Place { created_ms: row.count(1)?, number: row.count(2)? },
     })
 }
 
@@ -72,10 +66,7 @@ fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
     let mut gatherer = Gatherer::new(db, keys);
     let mut after = before;
     if before.seq < cut.max(last.saturating_sub(BACKLOG)) {
-        after = Mark {
-            seq: last,
-            back_to: start_of(u64::MAX),
-        };
+        after = Mark { seq: last, back_to: start_of(u64::MAX) };
     } else {
         after.seq = newer(db, &mut gatherer, before.seq)?.unwrap_or(last);
     }
@@ -89,12 +80,7 @@ fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
     } else {
         Indexed::Newest
     };
-    Ok(Batch {
-        before,
-        after,
-        entries: gatherer.entries,
-        indexed,
-    })
+    Ok(Batch { before, after, entries: gatherer.entries, indexed })
 }
 
 /// Gathers what was submitted after a row of the trail. The row that it stopped at, unless that was all.
@@ -128,10 +114,7 @@ fn older(
     for (count, mut row) in (1..).zip(rows) {
         gatherer.add(row.take(2)?)?;
         if gatherer.is_full() || BATCH.0 == count {
-            return Ok(Place {
-                created_ms: row.count(0)?,
-                number: row.count(1)?,
-            });
+            return Ok(Place { created_ms: row.count(0)?, number: row.count(1)? });
         }
     }
     Ok(start_of(0))
@@ -142,11 +125,7 @@ fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {
     if now != batch.before {
         // Another coordinator was faster.
         let is_behind = batch.indexed == Indexed::Behind || now.seq < batch.after.seq;
-        return Ok(if is_behind {
-            Indexed::Behind
-        } else {
-            Indexed::Newest
-        });
+        return Ok(if is_behind { Indexed::Behind } else { Indexed::Newest });
     }
     entry::insert(db, batch.entries)?;
     let Mark { seq, back_to } = batch.after;

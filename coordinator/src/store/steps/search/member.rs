@@ -76,10 +76,7 @@ pub(super) fn load(db: &dyn Database, payments: Vec<Payment>) -> Result<Vec<Memb
         let status = v1::RequestStatus::decode(row.take::<Bytes>(2)?).map_err(|_| UNREADABLE)?;
         let replaces = <[u8; 32]>::try_from(status.replaces.as_ref()).ok();
         members.push(Member {
-            place: Place {
-                created_ms: payment.created_ms,
-                number: row.count(1)?,
-            },
+            place: Place { created_ms: payment.created_ms, number: row.count(1)? },
             signature: SignatureStatus::of(payment.state, row.take(3)?),
             has_conflicts: row.take(4)?,
             replaces: replaces.map(RequestId::from_bytes),
@@ -119,10 +116,7 @@ fn hash(payment: &Payment, status: &v1::RequestStatus, has_keys: bool) -> Option
     // Typed data can be listed as a transfer, but unlike a transaction it uses no nonce.
     let is_transaction = match chain.family() {
         Family::Bitcoin | Family::Ethereum => has_keys,
-        Family::Solana => payment
-            .transfers
-            .iter()
-            .any(|one| one.kind != Kind::Message),
+        Family::Solana => payment.transfers.iter().any(|one| one.kind != Kind::Message),
     };
     transaction_hash(chain, &status.signed_tx).filter(|_| is_transaction)
 }

@@ -55,16 +55,11 @@ pub(super) fn payments(
     }
     // A request that came after the search began is not indexed yet.
     let found = taken.iter().filter_map(|place| known.remove(&place.number));
-    Ok((
-        found.map(|(_, payment)| payment).collect(),
-        taken.last().copied(),
-    ))
+    Ok((found.map(|(_, payment)| payment).collect(), taken.last().copied()))
 }
 
 fn rows(db: &dyn Database, select: &str, places: &[Place]) -> Result<Vec<Row>, StoreError> {
-    let numbers = places
-        .iter()
-        .map(|place| Param::Number(bound(place.number)));
+    let numbers = places.iter().map(|place| Param::Number(bound(place.number)));
     let mut rows = Vec::new();
     let select = format!("{select} WHERE number");
     for_each_row(db, &select, &Vec::from_iter(numbers), |row| {

@@ -29,20 +29,13 @@ pub(super) fn of(
     known: &BTreeSet<Asset>,
 ) -> Result<Vec<Vec<Condition>>, StoreError> {
     let recipients = match search.recipient {
-        Some(owner) => accounts(db, owner, search, known)?
-            .into_iter()
-            .map(Some)
-            .collect(),
+        Some(owner) => accounts(db, owner, search, known)?.into_iter().map(Some).collect(),
         None => vec![None],
     };
     let text = search.text.as_deref().unwrap_or_default().trim();
     let mut ways = Vec::new();
     for reading in readings(db, text)? {
-        ways.extend(
-            recipients
-                .iter()
-                .map(|to| way(search, reading.clone(), *to)),
-        );
+        ways.extend(recipients.iter().map(|to| way(search, reading.clone(), *to)));
     }
     if let Ok(owner) | Err(Misspelt::Case(owner)) = Address::read(text) {
         let named = accounts(db, owner, search, known)?.into_iter().map(Some);
@@ -87,10 +80,7 @@ fn readings(db: &dyn Database, text: &str) -> Result<Vec<Vec<Condition>>, StoreE
             readings.push(vec![Condition::of(Rows {
                 table: "request",
                 index: None,
-                test: Sql::new(
-                    "archived_ms IS NULL AND created_ms = ? AND rowid = ?",
-                    place,
-                ),
+                test: Sql::new("archived_ms IS NULL AND created_ms = ? AND rowid = ?", place),
             })]);
         }
     }
@@ -107,31 +97,18 @@ fn request(search: &Search) -> Condition {
         index: Some(pages::index(wallet.is_some(), state.is_some())),
         test: wallet.iter().chain(&state).fold(kept, Sql::and),
     };
-    Condition {
-        lookup: wallet.or(state).map(|_| list.clone()),
-        list,
-        is_ordered: true,
-    }
+    Condition { lookup: wallet.or(state).map(|_| list.clone()), list, is_ordered: true }
 }
 
 /// Recipient, asset and amount: a list for each, and one look-up for all, because they must hold of the same transfer.
 fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
-    let rows = |index, test| Rows {
-        table: "payment_transfer",
-        index,
-        test,
-    };
+    let rows = |index, test| Rows { table: "payment_transfer", index, test };
     let to = to.map(|to| equal("recipient", &to));
     let asset = search.asset.map(|asset| equal("asset", &asset));
     let amount = search.min_amount.or(search.max_amount).map(|_| {
-        let ends = [
-            search.min_amount.unwrap_or(Amount::ZERO),
-            search.max_amount.unwrap_or(Amount::MAX),
-        ];
-        Sql::new(
-            "amount BETWEEN ? AND ?",
-            ends.map(|end| Value::Bytes(terms::of_amount(end))),
-        )
+        let ends =
+            [search.min_amount.unwrap_or(Amount::ZERO), search.max_amount.unwrap_or(Amount::MAX)];
+        Sql::new("amount BETWEEN ? AND ?", ends.map(|end| Value::Bytes(terms::of_amount(end))))
     });
     let all = [&to, &asset, &amount].into_iter().flatten().cloned();
     let all = all.reduce(|all, one| all.and(&one));
@@ -141,18 +118,11 @@ fn transfer(search: &Search, to: Option<Address>) -> Vec<Condition> {
     });
     let by_recipient = to.map(|test| rows(Some("payment_by_recipient"), test));
     let by_asset = asset.map(|test| rows(Some("payment_by_asset"), test));
-    let index = by_recipient
-        .as_ref()
-        .or(by_asset.as_ref())
-        .and_then(|rows| rows.index);
+    let index = by_recipient.as_ref().or(by_asset.as_ref()).and_then(|rows| rows.index);
     let mut lookup = all.map(|test| rows(index, test));
     let lists = [(by_recipient, true), (by_amount, false), (by_asset, true)];
     let condition = |(list, is_ordered): (Option<Rows>, bool)| {
-        Some(Condition {
-            list: list?,
-            is_ordered,
-            lookup: lookup.take(),
-        })
+        Some(Condition { list: list?, is_ordered, lookup: lookup.take() })
     };
     lists.into_iter().filter_map(condition).collect()
 }
@@ -194,9 +164,7 @@ fn mints(db: &dyn Database, known: &BTreeSet<Asset>) -> Result<Vec<[u8; 32]>, St
             break;
         };
         if !known.contains(&Asset::SplMint(mint)) {
-            room = room
-                .checked_sub(1)
-                .ok_or(StoreError::TooManyTokens { bound: MINTS })?;
+            room = room.checked_sub(1).ok_or(StoreError::TooManyTokens { bound: MINTS })?;
         }
         mints.push(mint);
     }

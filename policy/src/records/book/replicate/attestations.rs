@@ -23,12 +23,7 @@ impl<'a> Attestations<'a> {
         role: Role,
         now: Moment,
     ) -> Self {
-        Self {
-            all: all.into_iter().collect(),
-            threshold,
-            role,
-            now,
-        }
+        Self { all: all.into_iter().collect(), threshold, role, now }
     }
 
     /// Whether this party accepts records of which the attestation says that they wait.
@@ -42,10 +37,7 @@ impl<'a> Attestations<'a> {
         let waiting = testimony::waiting(id);
         let mut by_node: BTreeMap<u16, u64> = BTreeMap::new();
         for said in &self.all {
-            let reported = said
-                .entries
-                .get(&waiting)
-                .filter(|_| self.reports_waiting(said));
+            let reported = said.entries.get(&waiting).filter(|_| self.reports_waiting(said));
             let named = said.entries.get(id).or(reported).copied();
             if let Some(at_ms) = named.filter(|at_ms| counts(said, *at_ms)) {
                 let earliest = by_node.entry(said.node).or_insert(at_ms);

@@ -62,10 +62,7 @@ impl Replicator<'_> {
         candidate: &Candidate,
         acceptance: &Acceptance,
     ) -> Option<Moment> {
-        let Effect::Version {
-            base, effective_ms, ..
-        } = acceptance.effect
-        else {
+        let Effect::Version { base, effective_ms, .. } = acceptance.effect else {
             return self.attestations.time(&candidate.id, |_, _| true);
         };
         let wait_ms = base.map_or(0, |_| effective_ms.saturating_sub(acceptance.at.wall_ms));

@@ -36,12 +36,7 @@ impl Disagreement {
             (_, Some(Statement::Unfreeze(_))) => Subject::Unfreeze(None),
             _ => Subject::Other,
         };
-        Self {
-            record: id,
-            kind: record.kind(),
-            node,
-            subject,
-        }
+        Self { record: id, kind: record.kind(), node, subject }
     }
 }
 
@@ -57,11 +52,10 @@ impl Book {
                     || policy.is_some_and(|policy| policy.document().version() > *number)
             }
             _ if self.follows(id) => true,
-            Subject::Unfreeze(named) => !self.freezes.standing(now).any(|freeze| {
-                named
-                    .as_ref()
-                    .is_none_or(|named| named.contains(&freeze.record))
-            }),
+            Subject::Unfreeze(named) => !self
+                .freezes
+                .standing(now)
+                .any(|freeze| named.as_ref().is_none_or(|named| named.contains(&freeze.record))),
             Subject::Other => {
                 self.freezes.is_named(id)
                     || policy.is_some_and(|it| it.has_reinstated(id) || it.has_lifted(id))
