@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Holds the public API against its snapshots and against the releases; docs/ci.md says what to do when it fails.
+# Holds the public API against its snapshots and against the releases; docs/internals/ci.md says what to do when it fails.
 #
 #   .ci/api.sh                   both checks
 #   .ci/api.sh write             writes the snapshots anew

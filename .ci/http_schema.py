@@ -17,7 +17,7 @@ KEY = Ed25519PrivateKey.from_private_bytes(bytes.fromhex(Path(DEMO["initiator_ke
 
 
 def sign(request: requests.PreparedRequest) -> requests.PreparedRequest:
-    """Adds the token of docs/http-api.md."""
+    """Adds the token of docs/reference/http-api.md."""
     body = request.body or b""
     digest = hashlib.sha256(body.encode() if isinstance(body, str) else body).digest()
     name, expires_ms = DEMO["initiator"], int(time.time() * 1000) + 60_000

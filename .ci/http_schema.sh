@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The HTTP API against its own OpenAPI document, and the examples of docs/http-api.md.
+# The HTTP API against its own OpenAPI document, and the examples of docs/reference/http-api.md.
 #   .ci/http_schema.sh CONNECTION_FILE [VENV]   of `quorate demo --console --keep-running`; VENV is an environment to install into
 # Needs Python 3.11, curl, jq, openssl and xxd. Leaves the cluster as it was, but for one payment of 1 wei.
 set -euo pipefail
@@ -16,7 +16,7 @@ cp "$connection" connection.toml
 cp "$root/.ci/http_schema.py" .
 export NO_COLOR=1 no_proxy=localhost
 
-awk '/^```/ { inside = $0 == "```bash"; next } inside' "$root/docs/http-api.md" >examples.sh
+awk '/^```/ { inside = $0 == "```bash"; next } inside' "$root/docs/reference/http-api.md" >examples.sh
 bash -euo pipefail examples.sh | tee examples.out
 grep -qx released examples.out
 "$venv/bin/python" http_schema.py

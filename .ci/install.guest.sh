@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What install.sh has done in its container: the life of a cluster from packages, with the commands of docs/install.md.
+# What install.sh has done in its container: the life of a cluster from packages, with the commands of docs/guides/install.md.
 set -Eeuo pipefail
 [ "$(systemd-detect-virt --container)" = systemd-nspawn ] || exit 2
 SECONDS=$1

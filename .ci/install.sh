@@ -66,9 +66,9 @@ inside() {
 
 # Two versions of the same program, and the first one twice.
 pack() {
-  packaging/build.sh --fast --binary "$binary" --version 1 --out "$work/dist" >"$work/sums"
-  (umask 077 && TZ=Asia/Tokyo packaging/build.sh --fast --binary "$binary" --version 1 --out "$work/again") | cmp - "$work/sums"
-  packaging/build.sh --fast --binary "$binary" --version 2 --out "$work/dist" >/dev/null
+  deploy/build.sh --fast --binary "$binary" --version 1 --out "$work/dist" >"$work/sums"
+  (umask 077 && TZ=Asia/Tokyo deploy/build.sh --fast --binary "$binary" --version 1 --out "$work/again") | cmp - "$work/sums"
+  deploy/build.sh --fast --binary "$binary" --version 2 --out "$work/dist" >/dev/null
 }
 
 say "packages and root"

@@ -4,7 +4,7 @@
 # Needs prometheus, promtool, curl, jq and Python.
 set -euo pipefail
 quorate=$(realpath -e "${1:?give the quorate binary}")
-ops=$(realpath "$(dirname "$0")/../ops")
+deploy=$(realpath "$(dirname "$0")/../deploy")
 work=$(mktemp -d)
 started=()
 finish() {
@@ -14,8 +14,8 @@ finish() {
 }
 trap finish EXIT
 
-promtool check rules "$ops/prometheus/alerts.yml"
-promtool test rules "$ops/prometheus/alerts.test.yml"
+promtool check rules "$deploy/prometheus/alerts.yml"
+promtool test rules "$deploy/prometheus/alerts.test.yml"
 
 connection=${2:-$work/connection.toml}
 setting() { sed -n "s/^$1 = \"\(.*\)\"/\1/p" "$connection"; }
@@ -24,8 +24,8 @@ if [ $# -lt 2 ]; then
   read -ra started <<<"$(setting pids)"
 fi
 
-cp "$ops/prometheus/alerts.yml" "$(setting metrics_targets)" "$work"
-sed 's/15s/1s/' "$ops/prometheus/prometheus.yml" >"$work/prometheus.yml"
+cp "$deploy/prometheus/alerts.yml" "$(setting metrics_targets)" "$work"
+sed 's/15s/1s/' "$deploy/prometheus/prometheus.yml" >"$work/prometheus.yml"
 services=$(jq length "$work/prometheus-targets.json")
 port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
 prometheus --config.file="$work/prometheus.yml" --storage.tsdb.path="$work/data" --web.listen-address="127.0.0.1:$port" 2>"$work/prometheus.log" &
@@ -52,7 +52,7 @@ done
 api rules | jq -e '[.data.groups[].rules[].health] | length > 20 and all(. == "ok")' >/dev/null
 [ "$(value 'count(count_over_time(ALERTS{alertstate="firing"}[1h]))')" = 1 ] || { echo "another alert has fired"; exit 1; }
 
-jq -r '.panels[].targets[]?.expr' "$ops/grafana/quorate.json" | sed 's/\$job/quorate/g; s/\$__rate_interval/1m/g' | while read -r query; do
+jq -r '.panels[].targets[]?.expr' "$deploy/grafana/quorate.json" | sed 's/\$job/quorate/g; s/\$__rate_interval/1m/g' | while read -r query; do
   api query --data-urlencode "query=$query" >"$work/answer" || { echo "$query"; cat "$work/answer"; exit 1; }
 done
 echo "no false alert stirs in the demonstration, and Prometheus takes every query of the dashboard"

@@ -1,4 +1,4 @@
-"""Tries the mutants of cargo-mutants with one build for all of them; see docs/mutants.md.
+"""Tries the mutants of cargo-mutants with one build for all of them; see docs/internals/mutants.md.
 
 They are compiled into a copy of the workspace behind a switch. Each test runs once unmutated, which tells what it reaches; each mutant then
 meets the tests that reach it, the likeliest first, until one fails. All times are processor time.

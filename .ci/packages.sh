@@ -37,7 +37,7 @@ git init --quiet "$work/repository"
 git archive HEAD | tar -x -C "$work/repository"
 git -C "$work/repository" add --all
 git -C "$work/repository" -c user.name=gate -c user.email=gate@localhost -c commit.gpgsign=false commit --quiet --message "The tree"
-for manifest in aliases/*/Cargo.toml; do
+for manifest in crates/aliases/*/Cargo.toml; do
   printf '%s = { git = "file://%s" }\n' "$(basename "$(dirname "$manifest")")" "$work/repository"
 done | check mpc_core
 echo "a program compiles against the first names, from git"

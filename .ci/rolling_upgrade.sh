@@ -2,7 +2,7 @@
 # Upgrades a cluster from one build to another under load, one process after the other, and looks for a payment that was lost or made twice.
 #
 #   .ci/rolling_upgrade.sh OLD NEW [SERVICE…]    two programs, of which .ci/build_released.sh builds the released one; and another order
-#                                                than that of docs/operations.md
+#                                                than that of docs/guides/operations.md
 #
 # Four payers ask for payments all the time: with each program, of a Solana and of an Ethereum wallet. Whatever does not reach the coordinator
 # or takes too long is sent again, as a backend would. In the end each name has one released transaction, and nothing has failed.

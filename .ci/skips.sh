@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Reports and checks skipped tests. testing/skip.rs writes the same log for Rust tests.
+# Reports and checks skipped tests. .ci/skip.rs writes the same log for Rust tests.
 #
 #   .ci/skips.sh report STEP PREREQUISITE REMEDY   reports that a script skips a step; fails if QUORATE_REQUIRE_ALL=1
 #   .ci/skips.sh summary TEST_OUTPUT               lists the skips in $QUORATE_SKIP_LOG and prints the totals as the last line;
@@ -36,7 +36,7 @@ summary() {
         passed += word[4]; failed += word[6]; ignored += word[8]
       }
       if (unexpected) print "install what is missing, or list it with a reason in .ci/allowed-skips.txt"
-      if (ignored) print "UNEXPECTED SKIP: tests marked #[ignore]; report a skip with testing/skip.rs instead"
+      if (ignored) print "UNEXPECTED SKIP: tests marked #[ignore]; report a skip with .ci/skip.rs instead"
       printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped + ignored
       exit (failed > 0 || passed <= 0 || unexpected > 0 || ignored > 0)
     }'

@@ -33,7 +33,7 @@ mod links;
 mod server;
 mod signing;
 #[cfg(test)]
-#[path = "../../testing/skip.rs"]
+#[path = "../../.ci/skip.rs"]
 mod skip;
 pub mod state;
 pub mod store;

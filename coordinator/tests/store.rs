@@ -24,7 +24,7 @@ mod search;
 mod server;
 #[path = "store/sign_counts.rs"]
 mod sign_counts;
-#[path = "../../testing/skip.rs"]
+#[path = "../../.ci/skip.rs"]
 mod skip;
 #[path = "store/votes.rs"]
 mod votes;

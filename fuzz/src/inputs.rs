@@ -10,7 +10,7 @@ use proto::keys::DerivationPath;
 use crate::wallet::Keys;
 
 /// `name digits` lines; the file says who wrote them.
-const FILES: &str = include_str!("../../client/tests/data/inputs.txt");
+const FILES: &str = include_str!("../../crates/client/tests/data/inputs.txt");
 
 /// The files by name.
 ///

@@ -1,4 +1,4 @@
-"""The equations of the blame round: docs/specification.md, chapter 7, "Blame".
+"""The equations of the blame round: docs/internals/specification.md, chapter 7, "Blame".
 
 There is no message and no proof: the points that a signer would publish are computed from its true masks.
 """

@@ -1,4 +1,4 @@
-"""Encodings and tagged hashes: docs/specification.md, chapter 2."""
+"""Encodings and tagged hashes: docs/internals/specification.md, chapter 2."""
 
 import hashlib
 from collections.abc import Iterable

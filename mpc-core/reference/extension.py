@@ -1,4 +1,4 @@
-"""Extension of oblivious transfer: docs/specification.md, chapter 6, "Extension".
+"""Extension of oblivious transfer: docs/internals/specification.md, chapter 6, "Extension".
 
 Rows and columns are strings of bits, held as integers. Afterwards the receiver has choice bits x and rows V, and the
 sender has rows W with W_r = V_r xor x_r * delta.

@@ -1,4 +1,4 @@
-"""What a failed check says: docs/specification.md, chapter 6, "Failed checks"."""
+"""What a failed check says: docs/internals/specification.md, chapter 6, "Failed checks"."""
 
 
 class Fault(Exception):

@@ -1,4 +1,4 @@
-"""A shared key and a request to sign with it: docs/specification.md, chapter 7, and chapter 8 for the path."""
+"""A shared key and a request to sign with it: docs/internals/specification.md, chapter 7, and chapter 8 for the path."""
 
 import hmac
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Envelopes and echoes (docs/specification.md, chapter 3) and the fields of the bodies (chapter 7).
+"""Envelopes and echoes (docs/internals/specification.md, chapter 3) and the fields of the bodies (chapter 7).
 
 A body stays a sequence of named, encoded fields: the model neither parses nor signs envelopes.
 """

@@ -1,4 +1,4 @@
-"""Rounds P1 and P2 of one signer, which need neither key nor message: docs/specification.md, chapter 7."""
+"""Rounds P1 and P2 of one signer, which need neither key nor message: docs/internals/specification.md, chapter 7."""
 
 import extension
 import vole

@@ -1,4 +1,4 @@
-"""Takes all signers through the rounds of docs/specification.md, chapter 7, and keeps what they send."""
+"""Takes all signers through the rounds of docs/internals/specification.md, chapter 7, and keeps what they send."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Rounds S1 and S2 of one signer, and the signature: docs/specification.md, chapter 7."""
+"""Rounds S1 and S2 of one signer, and the signature: docs/internals/specification.md, chapter 7."""
 
 from dataclasses import dataclass
 from itertools import permutations

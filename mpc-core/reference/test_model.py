@@ -36,7 +36,7 @@ STOPPED_BY: dict[Kind, dict[str, str]] = {
     },
     "S2": {"u": "signature", "w": "signature", "echo": "echo of S1", "R": "sum of R"},
 }
-# docs/specification.md, chapter 6, "Failed checks".
+# docs/internals/specification.md, chapter 6, "Failed checks".
 POISONS = {"extension", "multiplication", "Gamma k", "Gamma x"}
 ACCUSES_NOBODY = {"need-rekey", "request", "echo of P1", "echo of S1", "signature"}
 

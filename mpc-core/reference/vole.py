@@ -1,4 +1,4 @@
-"""Multiplication of random values: docs/specification.md, chapter 6, "Multiplication".
+"""Multiplication of random values: docs/internals/specification.md, chapter 6, "Multiplication".
 
 Afterwards t[c] + r[c] = alpha[c] * beta in the columns NONCE and KEY.
 """

@@ -1,7 +1,7 @@
 //! The process keeps its memory to itself. Alone in its file: the measures hold for the whole process.
 #![cfg(test)]
 
-#[path = "../../testing/skip.rs"]
+#[path = "../../.ci/skip.rs"]
 mod skip;
 
 use rustix::process::{DumpableBehavior, Resource, dumpable_behavior, getrlimit};

@@ -3,7 +3,7 @@
 
 #[path = "store/lock.rs"]
 mod lock;
-#[path = "../../testing/skip.rs"]
+#[path = "../../.ci/skip.rs"]
 mod skip;
 
 use std::os::unix::fs::PermissionsExt as _;

@@ -17,7 +17,7 @@ const ABOUT: &str = "Threshold signatures under a policy. A certificate or a tok
     gain members; calls with unknown ones are refused.";
 
 const TOKEN: &str = "`<name>.<expires_ms>.<SHA-256 of the body>.<signature>`, signed for each call with an Ed25519 key of the active \
-    policy. docs/http-api.md has the bytes.";
+    policy. docs/reference/http-api.md has the bytes.";
 
 /// The document as it is served.
 pub(super) fn text() -> &'static str {

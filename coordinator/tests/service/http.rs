@@ -129,7 +129,7 @@ impl Answer {
     }
 }
 
-/// The header, made as docs/http-api.md says and without the code under test.
+/// The header, made as docs/reference/http-api.md says and without the code under test.
 fn token([cluster, name, method, target]: [&str; 4], expires_ms: u64, body: &[u8]) -> String {
     let (tag, body) = (Sha256::digest("quorate/policy/v1/http-token"), Sha256::digest(body));
     let mut hash = Sha256::new().chain_update(tag).chain_update(tag);

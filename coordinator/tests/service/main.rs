@@ -27,7 +27,7 @@ mod peers;
 mod retention;
 #[path = "../store/server.rs"]
 mod server;
-#[path = "../../../testing/skip.rs"]
+#[path = "../../../.ci/skip.rs"]
 mod skip;
 mod strangers;
 mod versions;

@@ -79,7 +79,7 @@ async fn open(place: &impl Place) -> Arc<dyn Store> {
     let policy = PolicyRow {
         version: 42,
         hash: new(0).policy_hash,
-        document: include_str!("../../../policy/tests/data/full.toml").into(),
+        document: include_str!("../../../crates/policy/tests/data/full.toml").into(),
         signatures: Vec::new(),
         installed_ms: 0,
     };

@@ -7,6 +7,6 @@ mod exhaustion;
 mod fixture;
 mod reload;
 mod several;
-#[path = "../../../testing/skip.rs"]
+#[path = "../../../.ci/skip.rs"]
 mod skip;
 mod strangers;

@@ -20,7 +20,7 @@ mod record;
 mod reshare;
 mod restore;
 mod secrets;
-#[path = "../../../testing/skip.rs"]
+#[path = "../../../.ci/skip.rs"]
 mod skip;
 mod snapshots;
 mod versions;

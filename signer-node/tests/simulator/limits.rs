@@ -1,6 +1,6 @@
 //! A model of the limits that nodes keep together. Here are no keys, disks or messages: only what nodes book, vouch for, sign, waive and
 //! give back, and a coordinator that has them do so in whatever order it likes, with liars among them. After every signature the
-//! promise is held against everything that was signed. See docs/simulator.md.
+//! promise is held against everything that was signed. See docs/internals/simulator.md.
 //!
 //! Seconds stand for minutes here, and a limit is twelve units, so that a run is short and still full of coincidences.
 

@@ -1,5 +1,5 @@
 //! A cluster in one thread that plays random schedules: nodes, a coordinator, clocks, disks and a network that fail in every way
-//! they may, and checks after every step. See docs/simulator.md.
+//! they may, and checks after every step. See docs/internals/simulator.md.
 //!
 //! `QUORATE_SIM_SEED=<seed>` plays one schedule and prints everything that happened; `QUORATE_SIM_SCHEDULES=<count>` plays another
 //! number of them, `QUORATE_SIM_FIRST=<seed>` begins elsewhere.

@@ -1,4 +1,4 @@
-//! A model of names: an idempotency key stands for one request, whatever a coordinator has forgotten or withholds. See docs/simulator.md.
+//! A model of names: an idempotency key stands for one request, whatever a coordinator has forgotten or withholds. See docs/internals/simulator.md.
 
 mod node;
 mod rule;

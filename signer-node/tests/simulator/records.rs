@@ -1,4 +1,4 @@
-//! A model of what people decide, and of how it is handed on. See docs/simulator.md.
+//! A model of what people decide, and of how it is handed on. See docs/internals/simulator.md.
 
 mod checks;
 mod end;

@@ -26,7 +26,7 @@ const unhex = (text) => Uint8Array.from(text.match(/../g) ?? [], (pair) => parse
 /** @param {BlobPart[]} parts */
 const sha256 = async (...parts) => crypto.subtle.digest("SHA-256", await new Blob(parts).arrayBuffer());
 
-/** The tagged hash of one field, as in policy/src/digest.rs. @param {string} tag @param {string} text */
+/** The tagged hash of one field, as in crates/policy/src/digest.rs. @param {string} tag @param {string} text */
 async function tagged(tag, text) {
   const prefix = await sha256(`quorate/policy/v1/${tag}`);
   const bytes = utf8.encode(text);

@@ -1,0 +1,503 @@
+//! Gathers evidence. What cannot be had is listed as missing; only a disk that cannot be written stops it.
+
+use std::{
+    collections::BTreeSet,
+    fmt::Display,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use audit::{Party, Proof, Query, Reader, Trust};
+use client::{Client, RequestId, State, Status, list};
+use ed25519_dalek::SigningKey;
+use policy::{intent::MAX_LIFETIME_MS, time::format_utc};
+use proto::{settings::sync_folder_of, v1};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{
+    MAX_FILE, RECORD, TASKS,
+    entries::{self, MAX_LOGS},
+    manifest,
+};
+use crate::{
+    bounded,
+    configuration::Configuration,
+    disk,
+    fail::{Exit, Fail},
+    interrupt::{self, Unfinished},
+    receipt::{
+        Roster,
+        gather::{Sources, open_log},
+    },
+};
+
+const FORMAT: &str = "quorate/incident-bundle/v1";
+const ABOUT: &str = "bundle.json";
+pub(crate) const RECEIPTS: &str = "receipts/";
+
+/// The largest description of a bundle, in bytes.
+const MAX_ABOUT: u64 = 64 * 1024 * 1024;
+/// The most versions of the policy.
+const MAX_POLICIES: usize = 1000;
+/// The most pages of 500 requests that are looked through.
+const MAX_PAGES: usize = 400;
+
+/// What a bundle says of itself.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct About {
+    format: String,
+    pub(crate) cluster_id: String,
+    /// Who signs it, and with which credential of the policy.
+    pub(crate) person: String,
+    pub(crate) credential: String,
+    pub(crate) made_ms: u64,
+    pub(crate) since_ms: u64,
+    pub(crate) until_ms: Option<u64>,
+    pub(crate) entries: usize,
+    pub(crate) receipts: usize,
+    pub(crate) missing: Vec<String>,
+}
+
+impl About {
+    pub(crate) fn new(
+        roster: &Roster,
+        (person, credential): (String, String),
+        made_ms: u64,
+        (since_ms, until_ms): (u64, Option<u64>),
+    ) -> Self {
+        Self {
+            format: FORMAT.to_owned(),
+            cluster_id: roster.id.clone(),
+            person,
+            credential,
+            made_ms,
+            since_ms,
+            until_ms,
+            entries: 0,
+            receipts: 0,
+            missing: Vec::new(),
+        }
+    }
+
+    pub(crate) fn read(bundle: &Path) -> Result<Self, Fail> {
+        let path = bundle.join(ABOUT);
+        let about = serde_json::from_slice::<Self>(&bounded::read(&path, MAX_ABOUT)?).ok();
+        about.filter(|about| about.format == FORMAT).ok_or_else(|| {
+            Fail::invalid(format_args!("{} is not of the format {FORMAT}", path.display()))
+                .hint("check the bundle with the build that made it, or a later one")
+        })
+    }
+}
+
+/// A bundle in the making. Dropped, it leaves nothing behind.
+#[derive(Debug)]
+pub(crate) struct Bundle {
+    incident: PathBuf,
+    dir: TempDir,
+    _unfinished: Unfinished,
+    about: About,
+    roster: Roster,
+    entries: entries::Writer,
+    /// Those that were read without an error.
+    logs: Vec<Reader>,
+    configured: BTreeSet<String>,
+}
+
+impl Bundle {
+    /// Begins with the incident's own files and the cluster file.
+    pub(crate) fn begin(
+        incident: &Path,
+        cluster: &Path,
+        roster: Roster,
+        about: About,
+    ) -> Result<Self, Fail> {
+        let dir = tempfile::Builder::new().prefix(".bundle").tempdir_in(incident);
+        let dir = dir.map_err(|e| Fail::write(incident, &e))?;
+        let mut bundle = Self {
+            incident: incident.to_owned(),
+            entries: entries::Writer::new(dir.path(), roster.nodes().count().saturating_add(1))?,
+            _unfinished: Unfinished::new(dir.path()),
+            dir,
+            about,
+            roster,
+            logs: Vec::new(),
+            configured: BTreeSet::new(),
+        };
+        for (name, from) in [
+            (RECORD, incident.join(RECORD)),
+            (TASKS, incident.join(TASKS)),
+            ("cluster.toml", cluster.to_owned()),
+        ] {
+            match bounded::read(&from, MAX_FILE) {
+                Ok(bytes) => bundle.put(name, &bytes)?,
+                Err(fail) => bundle.miss(name, fail),
+            }
+        }
+        Ok(bundle)
+    }
+
+    pub(crate) fn miss(&mut self, what: impl Display, why: impl Display) {
+        self.about.missing.push(format!("{what}: {why}"));
+    }
+
+    fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fail> {
+        let path = self.dir.path().join(name);
+        if let Some(folder) = path.parent() {
+            std::fs::create_dir_all(folder).map_err(|e| Fail::write(folder, &e))?;
+        }
+        disk::write_new(&path, bytes)
+    }
+
+    pub(crate) fn put_json(&mut self, name: &str, answer: Result<Value, Fail>) -> Result<(), Fail> {
+        match answer {
+            Ok(value) => self.put(name, format!("{value:#}\n").as_bytes()),
+            Err(fail) => {
+                self.miss(name, fail);
+                Ok(())
+            }
+        }
+    }
+
+    /// A configuration, and the log that it names.
+    pub(crate) fn add_configuration(&mut self, path: &Path, number: usize) -> Result<(), Fail> {
+        let configuration = match Configuration::read(path) {
+            Ok(configuration) => configuration,
+            Err(fail) => {
+                self.miss("a configuration", fail);
+                return Ok(());
+            }
+        };
+        let Configuration { party, table, log } = configuration;
+        let text = format!("# Without comments, and without values that may be secret.\n{table}");
+        self.put(&format!("configuration/{number}-{party}.toml"), text.as_bytes())?;
+        self.configured.insert(party);
+        log.map_or(Ok(()), |dir| self.add_log(&dir))
+    }
+
+    /// All entries of the time, and the latest checkpoint.
+    pub(crate) fn add_log(&mut self, dir: &Path) -> Result<(), Fail> {
+        let log = match open_log(dir) {
+            Ok(log) => log,
+            Err(fail) => {
+                self.miss("a log", fail);
+                return Ok(());
+            }
+        };
+        let origin = log.origin();
+        if origin.cluster() != self.roster.id {
+            self.miss(dir.display(), "it is the log of another cluster");
+            return Ok(());
+        }
+        // Copies that differ are all taken: one of them may have been rewritten.
+        let root = log.checkpoint().root();
+        if self.logs.iter().any(|known| known.checkpoint().root() == root) {
+            return Ok(());
+        }
+        let name = format!("checkpoints/{}-{}.txt", origin.party(), hex::encode(root));
+        // A damaged copy may have given it already.
+        if !self.dir.path().join(&name).exists() {
+            self.put(&name, log.checkpoint().to_string().as_bytes())?;
+        }
+        let mut query = Query::default();
+        (query.since_ms, query.until_ms) = (Some(self.about.since_ms), self.about.until_ms);
+        for record in log.search(query) {
+            let proved = record.and_then(|record| Ok((log.prove(record.index)?, record)));
+            let rest = || format!("the rest of {}", dir.display());
+            let (proof, record) = match proved {
+                Ok(both) => both,
+                Err(error) => {
+                    self.miss(rest(), error);
+                    return Ok(());
+                }
+            };
+            if !self.entries.add(origin, &record, &proof)? {
+                let (room, from) = (self.entries.room, format_utc(record.entry.at_ms));
+                let why = format!(
+                    "a bundle holds {room} entries in {MAX_LOGS} logs of each party; make another with this log from {from} on"
+                );
+                self.miss(rest(), why);
+                break;
+            }
+        }
+        self.logs.push(log);
+        Ok(())
+    }
+
+    /// The checkpoints and cosignatures that the coordinator has collected.
+    pub(crate) async fn add_checkpoints(&mut self, client: &Client) -> Result<(), Fail> {
+        let listed = client.logs().await.map(|list| {
+            let logs = list.logs.iter().map(|log| {
+                let witnesses = log.witnesses.iter().map(|one| {
+                    json!({"node": one.node, "size": one.size, "cosignature": one.cosignature, "refusal": one.refusal().as_str_name()})
+                });
+                json!({"log": log.origin, "size": log.size, "checkpoint": log.checkpoint, "witnesses": Vec::from_iter(witnesses)})
+            });
+            json!({"logs": Vec::from_iter(logs)})
+        });
+        self.put_json("checkpoints/cosigned.json", listed.map_err(Fail::from))
+    }
+
+    /// One that waits, the active one, and those before it back to the one in force when the time begins.
+    pub(crate) async fn add_policies(&mut self, client: &Client) -> Result<(), Fail> {
+        let state = match client.cluster_info().await {
+            Ok(info) => info.policy.unwrap_or_default(),
+            Err(error) => {
+                self.miss("the policies", error);
+                return Ok(());
+            }
+        };
+        let versions = (1..=state.version.max(state.pending_version)).rev();
+        for (version, taken) in versions.zip(0..) {
+            if taken == MAX_POLICIES {
+                self.miss(
+                    format_args!("policies up to version {version}"),
+                    format_args!("a bundle holds {MAX_POLICIES}"),
+                );
+                break;
+            }
+            let info = match client.policy(version).await {
+                Ok(info) => info,
+                Err(error) => {
+                    self.miss(format_args!("policies up to version {version}"), error);
+                    break;
+                }
+            };
+            self.put(&format!("policies/{version}.toml"), &info.document)?;
+            let consents = Vec::from_iter(info.signatures.iter().map(hex::encode));
+            let about = json!({"hash": hex::encode(&info.hash), "effective_ms": info.effective_ms, "statements": consents});
+            self.put_json(&format!("policies/{version}.json"), Ok(about))?;
+            if version <= state.version && info.effective_ms <= self.about.since_ms {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The newest `most` requests that were alive in the time, each with what all logs say about it and with its receipt.
+    pub(crate) async fn add_requests(
+        &mut self,
+        client: &Client,
+        (most, patience): (usize, Duration),
+        shown: fn(&Status) -> Value,
+    ) -> Result<(), Fail> {
+        let begun = Instant::now();
+        let requests = self.requests(client, most, shown).await;
+        let lines: String = requests.iter().map(|(_, line)| format!("{line}\n")).collect();
+        self.put("requests.jsonl", lines.as_bytes())?;
+        let (trust, mut silent) = (self.roster.trust(), BTreeSet::new());
+        for ((id, state), _) in requests {
+            // A node that hangs costs ten seconds for each request.
+            let answer = if begun.elapsed() < patience {
+                client.prove_request(id).await.map_err(|e| e.to_string())
+            } else {
+                Err("the time of --patience has passed".to_owned())
+            };
+            let answer = match answer {
+                Ok(answer) => answer,
+                Err(error) => {
+                    self.miss(
+                        format_args!("entries and receipts of request {id} and all older ones"),
+                        error,
+                    );
+                    break;
+                }
+            };
+            silent.extend(answer.silent.iter().copied());
+            for log in &answer.logs {
+                self.add_proofs(id, log, &trust)?;
+            }
+            if state == State::Released {
+                let sources = Sources { client, logs: &self.logs, archives: &[] };
+                match sources.receipt(id, &answer).await {
+                    Ok((receipt, _)) => {
+                        self.put(&format!("{RECEIPTS}{id}.json"), &receipt.to_bytes()?)?;
+                        self.about.receipts = self.about.receipts.saturating_add(1);
+                    }
+                    Err(fail) => self.miss(format_args!("the receipt of request {id}"), fail),
+                }
+            }
+        }
+        for node in silent {
+            if !u16::try_from(node).is_ok_and(|node| self.has_log(Party::Node(node))) {
+                self.miss(
+                    format_args!("entries of node-{node} about requests"),
+                    "it has not answered",
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// What one party has answered about a request. Only its own logs are taken, or it could use up the room of another.
+    fn add_proofs(
+        &mut self,
+        id: RequestId,
+        log: &v1::LogProofs,
+        trust: &Trust,
+    ) -> Result<(), Fail> {
+        let party = match u16::try_from(log.node) {
+            Ok(0) => Party::Coordinator,
+            node => Party::Node(node.unwrap_or(u16::MAX)),
+        };
+        let mut lost = log.left_out > 0;
+        for text in &log.proofs {
+            let proof = text.parse::<Proof>().ok();
+            lost |= match proof.and_then(|proof| Some((proof.verify(trust).ok()?, proof))) {
+                Some((proven, proof)) if proven.origin.party() == party => {
+                    !self.entries.add(&proven.origin, &proven.record, &proof)?
+                }
+                _ => true,
+            };
+        }
+        if lost {
+            self.miss(
+                format_args!("some entries of {party} about request {id}"),
+                "they had no room, or their proofs do not verify",
+            );
+        }
+        Ok(())
+    }
+
+    /// The list goes by the time of submission, and a request may be signed long after that.
+    async fn requests(
+        &mut self,
+        client: &Client,
+        most: usize,
+        shown: fn(&Status) -> Value,
+    ) -> Vec<((RequestId, State), Value)> {
+        let (since_ms, mut query, mut found) =
+            (self.about.since_ms, list::Query::default(), Vec::new());
+        query.from_ms = since_ms.saturating_sub(MAX_LIFETIME_MS);
+        query.until_ms = self.about.until_ms.unwrap_or(0);
+        query.limit = 500;
+        for _ in 0..MAX_PAGES {
+            let page = match client.list_page(&query).await {
+                Ok(page) => page,
+                Err(error) => {
+                    self.miss("the list of requests, or its rest", error);
+                    return found;
+                }
+            };
+            let was_alive =
+                |status: &&Status| status.updated_ms >= since_ms || !status.state.has_ended();
+            for status in page.requests.iter().filter(was_alive) {
+                if found.len() == most {
+                    let what =
+                        format!("requests submitted up to {}", format_utc(status.created_ms));
+                    self.miss(what, format_args!("--max-requests is {most}"));
+                    return found;
+                }
+                found.push(((status.id, status.state), shown(status)));
+            }
+            if page.next.is_empty() {
+                return found;
+            }
+            query.page = page.next;
+        }
+        self.miss(
+            "older requests",
+            format_args!("{MAX_PAGES} pages of the list were looked through"),
+        );
+        found
+    }
+
+    fn has_log(&self, party: Party) -> bool {
+        self.logs.iter().any(|log| log.origin().party() == party)
+    }
+
+    /// Lists the files, signs the list if there is a key, and gives the folder the next free number. Also gives the hash of the manifest.
+    pub(crate) fn finish(
+        mut self,
+        key: Option<&SigningKey>,
+    ) -> Result<(PathBuf, About, [u8; 32]), Fail> {
+        let nodes = self.roster.nodes().map(|(node, _)| Party::Node(node));
+        for party in Vec::from_iter(nodes.chain([Party::Coordinator])) {
+            if !self.has_log(party) {
+                self.miss(
+                    format_args!(
+                        "the log of {party}, but for entries about the coordinator's requests"
+                    ),
+                    "name a copy with --log",
+                );
+            }
+            if !self.configured.contains(&party.to_string()) {
+                self.miss(format_args!("the configuration of {party}"), "name it with --config");
+            }
+        }
+        self.about.entries = self.entries.count();
+        let about = serde_json::to_value(&self.about).map_err(Fail::failed)?;
+        self.put_json(ABOUT, Ok(about))?;
+        self.entries.finish()?;
+        let hash = manifest::write(self.dir.path(), key)?;
+        let mut names = (1..=u16::MAX).map(|number| self.incident.join(format!("bundle-{number}")));
+        let free = names.find(|path| path.symlink_metadata().is_err());
+        let path = free.ok_or_else(|| {
+            Fail::new(Exit::Conflict, "the incident has no number left for a bundle")
+        })?;
+        // A bundle that another command has put there meanwhile is not empty, and so is not replaced.
+        let _whole = interrupt::defer()?;
+        let moved = std::fs::rename(self.dir.path(), &path).and_then(|()| sync_folder_of(&path));
+        moved.map_err(|e| Fail::write(&path, &e))?;
+        Ok((path, self.about, hash))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use audit::{Entry, Kind, Log, LogKey, Options};
+
+    use super::*;
+
+    fn begin(dir: &Path) -> Bundle {
+        let cluster =
+            Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../vectors/receipts/cluster.toml"));
+        let roster = Roster::read(cluster).expect("a cluster file");
+        let about = About::new(&roster, Default::default(), 0, (0, None));
+        let mut bundle = Bundle::begin(dir, cluster, roster, about).expect("begun");
+        bundle.about.missing.clear();
+        bundle
+    }
+
+    /// A new log of a node, with entries of these times.
+    fn log(bundle: &Bundle, node: u16, times: std::ops::Range<u64>) -> PathBuf {
+        let dir = bundle.incident.join(format!("{node}-{}", times.start));
+        let key = LogKey::node(&[1; 32], &bundle.roster.id, node, |_| [0; 64]).expect("a key");
+        let log = Log::open(&dir, key, Options::default()).expect("a log");
+        for at_ms in times {
+            log.append(Entry::new(Kind::SHARE, at_ms));
+        }
+        log.close().expect("written");
+        dir
+    }
+
+    #[test]
+    fn no_party_takes_the_room_of_another() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut bundle = begin(dir.path());
+        bundle.entries.room = 10;
+        for at_ms in (0..).take(MAX_LOGS + 1) {
+            bundle.add_log(&log(&bundle, 1, at_ms..at_ms + 1)).expect("taken");
+        }
+        bundle.add_log(&log(&bundle, 2, 100..112)).expect("taken");
+        bundle.add_log(&log(&bundle, 3, 200..203)).expect("taken");
+        assert_eq!(bundle.entries.count(), MAX_LOGS + 10 + 3);
+        assert_eq!(bundle.about.missing.len(), 2, "{:?}", bundle.about.missing);
+    }
+
+    #[test]
+    fn a_damaged_log_does_not_displace_its_copy() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut bundle = begin(dir.path());
+        bundle.about.until_ms = Some(3);
+        let log = log(&bundle, 1, 0..300);
+        let (tile, aside) = (log.join("tile/entries/000"), dir.path().join("aside"));
+        std::fs::rename(&tile, &aside).expect("moved");
+        bundle.add_log(&log).expect("noted");
+        assert!(bundle.about.missing.concat().starts_with("the rest of"));
+        std::fs::rename(&aside, &tile).expect("moved");
+        bundle.add_log(&log).expect("taken");
+        assert_eq!(bundle.entries.count(), 3);
+    }
+}

@@ -1,0 +1,176 @@
+//! Against receipts that real clusters have written. They are never written again: every later build must verify them.
+
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+
+use super::Receipt;
+
+fn files() -> Vec<PathBuf> {
+    let dir = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../vectors/receipts"));
+    let paths = dir.read_dir().expect("the vectors");
+    let mut paths = Vec::from_iter(paths.map(|entry| entry.expect("an entry").path()));
+    paths.retain(|path| path.extension().is_some_and(|end| end == "json"));
+    assert!(paths.len() >= 10, "{paths:?}");
+    paths
+}
+
+fn vector(name: &str) -> Value {
+    let path = files().into_iter().find(|path| path.file_stem().is_some_and(|stem| stem == name));
+    serde_json::from_slice(&std::fs::read(path.expect("a vector")).expect("a file")).expect("JSON")
+}
+
+pub(super) fn receipt(name: &str) -> Receipt {
+    serde_json::from_value(vector(name)).expect("a receipt")
+}
+
+/// Why a verifier who has the true fingerprint refuses it.
+fn refusal(changed: &Value, fingerprint: [u8; 32]) -> Option<String> {
+    match serde_json::from_value::<Receipt>(changed.clone()) {
+        Err(error) => Some(error.to_string()),
+        Ok(receipt) if receipt.format != super::FORMAT => Some("format".to_owned()),
+        Ok(receipt) if receipt.cluster.fingerprint() != fingerprint => {
+            Some("fingerprint".to_owned())
+        }
+        Ok(receipt) => receipt.check().err().map(|flaw| flaw.to_string()),
+    }
+}
+
+fn fingerprint(good: &Value) -> [u8; 32] {
+    let receipt: Receipt = serde_json::from_value(good.clone()).expect("a receipt");
+    receipt.cluster.fingerprint()
+}
+
+/// Each value with its pointer.
+fn leaves(at: &str, value: &Value) -> Vec<(String, Value)> {
+    match value {
+        Value::Object(fields) => Vec::from_iter(
+            fields.iter().flat_map(|(name, value)| leaves(&format!("{at}/{name}"), value)),
+        ),
+        Value::Array(items) => Vec::from_iter(
+            items
+                .iter()
+                .enumerate()
+                .flat_map(|(index, value)| leaves(&format!("{at}/{index}"), value)),
+        ),
+        leaf => vec![(at.to_owned(), leaf.clone())],
+    }
+}
+
+/// The text with another character at its ends and at places between them.
+fn misspelt(text: &str, places: usize) -> Vec<Value> {
+    let letters = Vec::from_iter(text.chars());
+    let spread = (0..letters.len()).step_by(letters.len().div_ceil(places));
+    let change = |at: usize| {
+        let mut changed = letters.clone();
+        changed[at] = if changed[at] == '0' { '1' } else { '0' };
+        Value::from(String::from_iter(changed))
+    };
+    spread.chain(letters.len().checked_sub(1)).map(change).collect()
+}
+
+#[test]
+fn receipts_of_earlier_builds_verify_and_no_field_can_be_changed() {
+    for path in files() {
+        Receipt::read(&path).expect("a receipt").check().expect("it holds");
+    }
+    for (name, places) in [("solana-late", 12), ("bitcoin-replacement", 3), ("ethereum-typed", 1)] {
+        let good = vector(name);
+        let own = fingerprint(&good);
+        assert_eq!(refusal(&good, own), None);
+        for (pointer, value) in leaves("", &good) {
+            let others = match &value {
+                Value::String(text) => misspelt(text, places),
+                Value::Number(number) => {
+                    vec![json!(number.as_u64().and_then(|n| n.checked_add(1)))]
+                }
+                _ => vec![good["intent"].clone()],
+            };
+            for other in others {
+                let mut changed = good.clone();
+                *changed.pointer_mut(&pointer).expect("a field") = other;
+                assert!(
+                    refusal(&changed, own).is_some(),
+                    "{name}{pointer}: {:?}",
+                    changed.pointer(&pointer)
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn genuine_parts_do_not_fit_where_they_do_not_belong() {
+    let (good, other) = (vector("ethereum-approved"), vector("ethereum-text"));
+    let own = fingerprint(&good);
+    let refused = |pointer: &str, value: Value, why: &str| {
+        let mut changed = good.clone();
+        *changed.pointer_mut(pointer).expect("a field") = value;
+        let said = refusal(&changed, own).unwrap_or_default();
+        assert!(said.contains(why), "{pointer}: {said:?}");
+    };
+    let (proofs, votes, words) =
+        (&good["attestations"], &good["statements"], &good["key"]["confirmations"]);
+    refused("/attestations", json!([proofs[0]]), "the word of 1 nodes");
+    refused("/attestations", json!([proofs[0], proofs[0]]), "stand once");
+    refused("/attestations", json!([proofs[0], good["release"]]), "no share entry");
+    refused("/attestations", other["attestations"].clone(), "of this request");
+    refused("/release", other["release"].clone(), "of this request");
+    refused("/key/confirmations", json!([words[0]]), "the word of 1 nodes");
+    refused("/key/confirmations", json!([words[0], words[0]]), "stand once");
+    refused("/key", vector("solana")["key"].clone(), "names another one");
+    refused("/statements", json!([votes[0]]), "which is not there");
+    refused("/statements", json!([votes[0], votes[1], votes[0]]), "twice");
+    refused("/statements", vector("ethereum-replacement")["statements"].clone(), "another request");
+    refused("/signatures", other["signatures"].clone(), "does not verify");
+    refused("/signatures", json!([]), "signatures");
+    refused("/lines", other["lines"].clone(), "not what the intent says");
+    let policy = good["policy"].as_str().expect("a text");
+    refused("/policy", json!(format!("{policy}# more\n")), "under another one");
+}
+
+#[test]
+fn a_file_reads_the_same_however_it_was_saved() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (path, good) = (dir.path().join("receipt.json"), vector("solana"));
+    let read = |bytes: &[u8]| {
+        std::fs::write(&path, bytes).expect("written");
+        Receipt::read(&path)
+    };
+    let text = format!("\u{feff}{good:#}").replace('\n', "\r\n");
+    let wide = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+    for bytes in [text.as_bytes(), &wide] {
+        read(bytes).expect("a receipt").check().expect("it holds");
+    }
+    for (wrong, why) in [
+        (text.replace("receipt/v1", "receipt/v2"), "another format"),
+        (text.replacen('{', "{\"paid\": 1,", 1), "unknown field"),
+        (text.replacen('{', "{\"lines\": [],", 1), "duplicate field"),
+        (text.replacen('{', r#"{"\nVERIFIED": 1,"#, 1), r"`\nVERIFIED`"),
+        (String::new(), "is no receipt"),
+    ] {
+        let refused = read(wrong.as_bytes()).expect_err(why);
+        assert!(refused.message.contains(why), "{refused}");
+    }
+}
+
+#[test]
+fn the_word_of_a_distrusted_node_counts_for_nothing() {
+    let mut receipt = receipt("solana");
+    receipt.attestations.truncate(2);
+    let mut refused = 0;
+    for node in 1..=3 {
+        match receipt.check_without(&[node]) {
+            Ok(checked) => {
+                let logs = checked.attestations.iter().chain(&checked.release);
+                let mut named = logs.flat_map(|one| &one.cosigners).chain(&checked.confirmed_by);
+                assert!(named.all(|one| *one != node));
+            }
+            Err(flaw) => {
+                assert!(flaw.why.contains("that you distrust"), "{flaw}");
+                refused += 1;
+            }
+        }
+    }
+    assert_eq!(refused, 2);
+}

@@ -1,0 +1,196 @@
+//! `quorate receipt`.
+
+use std::path::Path;
+
+use policy::time::format_utc;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    args::receipt::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs},
+    context::Context,
+    disk,
+    fail::{Exit, Fail},
+    output::Reply,
+    receipt::{
+        Checked, Logged, Receipt, Roster, as_text,
+        gather::{Sources, open_log},
+        page,
+    },
+};
+
+/// Where the cluster file is looked for if nobody names one.
+const USUAL_CLUSTER: &str = "cluster.toml";
+
+pub(super) async fn run(context: &Context, command: ReceiptCommand) -> Result<Reply, Fail> {
+    match command {
+        ReceiptCommand::Get(args) => get(context, &args).await,
+        ReceiptCommand::Verify(args) => verify(context, &args),
+        ReceiptCommand::Fingerprint => {
+            let roster = Roster::read(&context.common.cluster)?;
+            let fingerprint = hex::encode(roster.fingerprint());
+            let json = json!({"cluster_id": roster.id, "fingerprint": fingerprint});
+            Ok(Reply::new(fingerprint, json))
+        }
+        ReceiptCommand::Page(args) => {
+            let html = page::html();
+            disk::write_new(&args.out, html.as_bytes())?;
+            let (file, hash) = (args.out.display(), hex::encode(Sha256::digest(&html)));
+            let human = format!("wrote {file}; open it in a browser\nsha256 {hash}");
+            Ok(Reply::new(human, json!({"file": file.to_string(), "sha256": hash})))
+        }
+    }
+}
+
+async fn get(context: &Context, args: &ReceiptGetArgs) -> Result<Reply, Fail> {
+    let id = super::request::parse_id(&args.id)?;
+    let logs: Result<Vec<_>, _> = args.logs.iter().map(|dir| open_log(dir)).collect();
+    let client = context.connect("client").await?;
+    let sources = Sources { client: &client, logs: &logs?, archives: &args.archives };
+    let answer = client.prove_request(id).await?;
+    let (receipt, checked) = sources.receipt(id, &answer).await?;
+    disk::write_new(&args.out, &receipt.to_bytes()?)?;
+    let by = context.common.cluster.display().to_string();
+    let file = args.out.display().to_string();
+    Ok(told(&receipt.cluster, &checked, Some(&by))
+        .line(&format!("wrote {file}"))
+        .field("file", file.into()))
+}
+
+fn verify(context: &Context, args: &ReceiptVerifyArgs) -> Result<Reply, Fail> {
+    let receipt = Receipt::read(&args.file)?;
+    let cluster = &context.common.cluster;
+    let anchor = match &args.fingerprint {
+        Some(text) => {
+            let is_same = parse_fingerprint(text)? == receipt.cluster.fingerprint();
+            Some(("the fingerprint that you gave".to_owned(), is_same))
+        }
+        None if cluster == Path::new(USUAL_CLUSTER) && !cluster.exists() => None,
+        None => {
+            let is_within = receipt.cluster.is_within(&Roster::read(cluster)?);
+            Some((cluster.display().to_string(), is_within))
+        }
+    };
+    if let Some((by, false)) = &anchor {
+        let file = args.file.display();
+        let message = format!("{file} names another cluster, threshold or nodes than {by}");
+        return Err(Fail::new(Exit::Security, message).hint(
+            "believe nothing that it says; if the cluster has changed, check it with the cluster file or the fingerprint of the time when it was written",
+        ));
+    }
+    let checked =
+        receipt.check_without(&args.distrust.nodes).map_err(|flaw| flaw.in_file(&args.file))?;
+    let by = anchor.as_ref().map(|(by, _)| by.as_str());
+    Ok(told(&receipt.cluster, &checked, by))
+}
+
+/// In either case, and in groups, as people pass it on.
+fn parse_fingerprint(text: &str) -> Result<[u8; 32], Fail> {
+    let digits = text.replace(|c: char| c.is_whitespace() || c == ':', "");
+    hex::FromHex::from_hex(digits).map_err(|_| {
+        Fail::invalid("a fingerprint is 64 hexadecimal digits")
+            .hint("the cluster's operator prints it with `quorate receipt fingerprint`")
+    })
+}
+
+/// `by` is what vouches for the roster.
+fn told(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply {
+    let fingerprint = hex::encode(roster.fingerprint());
+    let Checked { intent, wallet, .. } = checked;
+    let mut rows = vec![match by {
+        Some(by) => format!("VERIFIED against {by}"),
+        None => "NOT VERIFIED: the receipt is only consistent in itself. Anybody can make one like it, with nodes of their own.".to_owned(),
+    }];
+    let mut row = |name: &str, text: String| rows.push(format!("{name:<12}{text}"));
+    row("request", format!("{} ({})", checked.id, as_text(&intent.idempotency_key)));
+    for line in checked.lines.all() {
+        row("", line.clone());
+    }
+    let (rules, hash) = (checked.rules.join(", "), checked.policy);
+    row("policy", format!("version {}, {hash}", checked.policy_version));
+    row("allowed by", rules);
+    for vote in &checked.votes {
+        let (person, at) = (&vote.person, format_utc(vote.issued_ms));
+        let about = match checked.replaced.filter(|_| vote.is_carried_over) {
+            Some(id) => format!(", given to request {id}, which this one replaces"),
+            None => String::new(),
+        };
+        let with = format!("{} ({})", vote.credential, vote.kind);
+        row("approved", format!("by {person} with {with} at {at}{about}"));
+    }
+    if checked.votes.is_empty() {
+        row("approved", "by nobody: no rule asks for it".to_owned());
+    }
+    let (name, nodes) = (&checked.key_name, numbers(&checked.confirmed_by));
+    row("key", format!("{} ({}), confirmed by nodes {nodes}", as_text(name), wallet.scheme));
+    row("signed by", format!("{} at {}", wallet.address, wallet.path));
+    for logged in &checked.attestations {
+        row("attested", in_words(logged));
+    }
+    let unlogged = || "no entry of the coordinator is in the receipt".to_owned();
+    row("released", checked.release.as_ref().map_or_else(unlogged, in_words));
+    let size = format!("{} of {}", roster.threshold, roster.nodes().count());
+    row("cluster", format!("{}, {size} nodes", roster.id));
+    row("fingerprint", fingerprint.clone());
+    rows.push("Limits over time, delays, freezes and suspensions are on the word of the nodes that attest.".to_owned());
+    if by.is_none() {
+        rows.push("To verify it, name your own cluster file with --cluster, or get the fingerprint from the cluster's operator and give it with --fingerprint.".to_owned());
+    }
+    let approvals = checked.votes.iter().map(|vote| {
+        json!({
+            "person": vote.person, "credential": vote.credential, "kind": vote.kind, "issued_ms": vote.issued_ms,
+            "carried_over": vote.is_carried_over,
+        })
+    });
+    let json = json!({
+        "verified": by.is_some(), "fingerprint": fingerprint, "cluster_id": roster.id, "threshold": roster.threshold,
+        "request_id": checked.id.to_string(), "idempotency_key": intent.idempotency_key, "initiator": intent.initiator,
+        "wallet": intent.wallet, "chain": intent.chain, "address": wallet.address, "path": wallet.path.to_string(),
+        "lines": checked.lines.all(), "rules": checked.rules,
+        "policy": {"version": checked.policy_version, "hash": hash.to_string()},
+        "approvals": Vec::from_iter(approvals), "replaces": checked.replaced.map(|id| id.to_string()),
+        "key": {"name": name, "key_id": hex::encode(wallet.key_id), "confirmed_by": checked.confirmed_by},
+        "attestations": Vec::from_iter(checked.attestations.iter().map(object)),
+        "release": checked.release.as_ref().map(object),
+        "signatures": Vec::from_iter(checked.released.signatures().iter().map(hex::encode)),
+        "signed_tx": hex::encode(checked.released.signed_tx()),
+    });
+    let exit = by.map_or(Exit::CheckFailed, |_| Exit::Done);
+    Reply::new(rows.join("\n"), json).exit(exit)
+}
+
+fn numbers(nodes: &[u16]) -> String {
+    Vec::from_iter(nodes.iter().map(u16::to_string)).join(", ")
+}
+
+fn in_words(logged: &Logged) -> String {
+    let cosigned = match logged.cosigners.as_slice() {
+        [] => "no cosignature".to_owned(),
+        [node] => format!("1 cosignature (node {node})"),
+        nodes => format!("{} cosignatures (nodes {})", nodes.len(), numbers(nodes)),
+    };
+    let (party, at) = (logged.origin.party(), format_utc(logged.entry.at_ms));
+    format!("by {party} at {at}: entry {} of its log, {cosigned}", logged.index)
+}
+
+fn object(logged: &Logged) -> Value {
+    json!({
+        "party": logged.origin.party().to_string(), "log": logged.origin.to_string(), "index": logged.index,
+        "at_ms": logged.entry.at_ms, "cosigners": logged.cosigners,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_key_stays_on_its_line() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../vectors/receipts/solana.json");
+        let receipt = Receipt::read(path.as_ref()).expect("a receipt");
+        let mut checked = receipt.check().expect("it holds");
+        checked.key_name = "hot\nVERIFIED".to_owned();
+        let reply = format!("{:?}", told(&receipt.cluster, &checked, None));
+        assert!(reply.contains(r"hot\\nVERIFIED ("), "{reply}");
+    }
+}

@@ -1,0 +1,127 @@
+//! The crates depend on each other only along the architecture's one-way arrows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use cargo_metadata::{DependencyKind, MetadataCommand};
+
+/// Who may use whom (docs/architecture, section 2). Everything absent is forbidden.
+fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
+    let base = [
+        "quorate-core",
+        "quorate-policy",
+        "quorate-proto",
+        "quorate-audit",
+        "quorate-service",
+        "quorate-keystore",
+    ];
+    let above = ["quorate-signer-node", "quorate-coordinator", "quorate-client"];
+    let all: BTreeSet<&str> = base.into_iter().chain(above).collect();
+    BTreeMap::from([
+        ("quorate-core", BTreeSet::new()),
+        ("quorate-policy", BTreeSet::new()),
+        ("quorate-proto", BTreeSet::from(["quorate-core", "quorate-policy"])),
+        ("quorate-audit", BTreeSet::new()),
+        ("quorate-service", BTreeSet::from(["quorate-audit", "quorate-proto"])),
+        (
+            "quorate-keystore",
+            BTreeSet::from(["quorate-policy", "quorate-proto", "quorate-service"]),
+        ),
+        ("quorate-signer-node", BTreeSet::from(base)),
+        ("quorate-coordinator", BTreeSet::from(base)),
+        ("quorate-client", BTreeSet::from(["quorate-proto", "quorate-policy"])),
+        ("quorate", all.clone()),
+        ("benches", all),
+    ])
+}
+
+#[test]
+fn crates_depend_only_along_the_arrows() {
+    let metadata = MetadataCommand::new()
+        .manifest_path(concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"))
+        .no_deps()
+        .other_options(vec!["--offline".to_owned()])
+        .exec()
+        .expect("cargo metadata of the workspace");
+    let ours: BTreeSet<&str> = metadata.packages.iter().map(|p| p.name.as_str()).collect();
+    let allowed = allowed();
+    assert_eq!(
+        ours,
+        allowed.keys().copied().collect(),
+        "every crate of the workspace stands in the table"
+    );
+
+    let mut forbidden = Vec::new();
+    let mut seen = 0;
+    for package in &metadata.packages {
+        let from = package.name.as_str();
+        for dependency in &package.dependencies {
+            let to = dependency.name.as_str();
+            if dependency.kind != DependencyKind::Normal || !ours.contains(to) {
+                continue;
+            }
+            seen += 1;
+            if !allowed[from].contains(to) {
+                forbidden.push(format!("{from} -> {to}"));
+            }
+        }
+    }
+    assert!(seen >= 10, "the arrows were really read: {seen}");
+    assert!(forbidden.is_empty(), "arrows against the architecture: {forbidden:?}");
+}
+
+/// What the other families of protocols are built from, and the arithmetic that they need.
+const OF_OTHER_FAMILIES: [&str; 14] = [
+    "cggmp21",
+    "cggmp24",
+    "curv-kzen",
+    "fast-paillier",
+    "gmp-mpfr-sys",
+    "kzen-paillier",
+    "libpaillier",
+    "multi-party-ecdsa",
+    "paillier",
+    "paillier-zk",
+    "rug",
+    "synedrion",
+    "tss-esapi",
+    "unknown_order",
+];
+
+/// The lock file names every crate for every platform, feature and bench; cargo itself would want to see the crates, and a build
+/// downloads only those of its own platform.
+#[test]
+fn a43_nothing_of_the_paillier_family_is_in_the_product() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.lock");
+    let text = std::fs::read_to_string(path).expect("the lock file of the workspace");
+    let lock: toml::Table = text.parse().expect("a lock file is TOML");
+    let packages = lock["package"].as_array().expect("a list of packages");
+    let names: BTreeSet<&str> =
+        packages.iter().map(|package| package["name"].as_str().expect("a name")).collect();
+    assert!(names.contains("k256") && names.len() > 100, "{names:?}");
+    let found: Vec<&str> =
+        OF_OTHER_FAMILIES.into_iter().filter(|name| names.contains(name)).collect();
+    assert!(found.is_empty(), "{found:?}");
+}
+
+/// The verbs use all other modules of the command, so one that used a verb would close a circle.
+#[test]
+fn nothing_in_the_command_uses_its_verbs() {
+    let mut paths = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))];
+    let mut users = Vec::new();
+    while let Some(path) = paths.pop() {
+        if path.file_stem().is_some_and(|name| name == "verbs") {
+            continue;
+        }
+        if let Ok(entries) = path.read_dir() {
+            paths.extend(entries.map(|entry| entry.expect("an entry").path()));
+            continue;
+        }
+        let text = std::fs::read_to_string(&path).expect("a source file");
+        let mut code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+        if code.any(|line| line.contains("verbs::")) {
+            users.extend(path.file_name().map(ToOwned::to_owned));
+        }
+    }
+    assert_eq!(users, ["lib.rs"]);
+}

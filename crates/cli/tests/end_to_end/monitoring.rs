@@ -1,0 +1,271 @@
+//! One cluster of real processes goes through what should wake somebody, and the shipped rules judge what it says of itself.
+
+#[path = "monitoring/names.rs"]
+mod names;
+#[path = "monitoring/replay.rs"]
+mod replay;
+
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use cli::{
+    demo::rogue::Reaction,
+    local::{LocalCluster, MetricsPorts, free_address},
+    people, sample,
+};
+use mpc_core::identity::ExchangeKey;
+use policy::statement::{Freeze, Statement};
+
+use self::replay::{COSIGNING, Moment, SINK, assert_alerts, assert_all_alerts, promtool};
+use crate::{
+    hostile::take_over,
+    world::{PATIENCE, QUORATE, World},
+};
+
+/// Lamports in a day.
+const LIMIT: u64 = 10_000_000;
+
+/// Lamports that need no approvals.
+const LARGE: u64 = LIMIT / 2;
+
+const SPENT: &str = "QuorateLimitNearlySpent";
+
+fn repository() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+/// A cluster with a key, and where it is watched.
+struct Watched {
+    world: World,
+    ports: MetricsPorts,
+}
+
+impl Watched {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
+        let mut cluster = cluster.expect("a cluster");
+        let ports = cluster.serve_metrics().expect("ports");
+        // The last table is `[metrics]`. The port is this test's, and nobody listens there.
+        let receiver = free_address().expect("a port");
+        let push = format!("otlp_url = \"http://{receiver}/v1/metrics\"\notlp_interval = \"1h\"\n");
+        cluster.configure_coordinator(&push).expect("written");
+        let sink = "[sink.copy]\nkind = \"file\"\npath = \"copy.jsonl\"\n";
+        cluster.configure_coordinator(sink).expect("written");
+        cluster.start().await.expect("all services come up");
+        let world = World::of(cluster, dir, (LIMIT, LARGE)).await;
+        Self { world, ports }
+    }
+
+    /// The first moment at which something holds.
+    async fn when(&self, holds: impl Fn(&Moment) -> bool) -> Moment {
+        let until = Instant::now() + PATIENCE;
+        loop {
+            let moment = Moment::take(&self.ports).await;
+            if holds(&moment) {
+                return moment;
+            }
+            assert!(Instant::now() < until, "{:#?}", moment.series);
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    async fn pay(&mut self, name: &str, lamports: u64) {
+        let prepared = self.world.order(name, lamports).await;
+        self.world.client.submit(&prepared).await.expect("taken in");
+        let end = self.world.client.wait(prepared.id(), PATIENCE).await;
+        self.world.assert_signed(&end.expect("signed"));
+    }
+
+    /// The exit code and the output of `cluster status`.
+    fn status(&self, flags: &[&str]) -> (Option<i32>, String) {
+        let output = Command::new(QUORATE)
+            .args(["cluster", "status", "--cluster"])
+            .arg(self.world.cluster.layout().cluster())
+            .args(flags)
+            .output()
+            .expect("it runs");
+        let said = String::from_utf8(output.stdout).expect("text");
+        (output.status.code(), said)
+    }
+
+    fn back_up(&self) {
+        let recovery = ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
+        let layout = self.world.cluster.layout();
+        for node in 1..=3 {
+            let output = Command::new(QUORATE)
+                .args(["backup", "create", "--recipient", &hex::encode(recovery.public())])
+                .arg("--config")
+                .arg(layout.node_config(node))
+                .arg("--out")
+                .arg(layout.root().join("backups"))
+                .output()
+                .expect("it runs");
+            assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+        }
+    }
+}
+
+/// For each witness of a service's log, how many entries it has not cosigned.
+fn uncosigned(now: &Moment, instance: &str) -> Vec<f64> {
+    let own = format!("instance=\"{instance}\"");
+    let entries = now.sum("quorate_audit_entries", &[&own]);
+    let witnesses = ["1", "2", "3"].into_iter().filter(|node| *node != instance);
+    let by = |node| now.sum("quorate_audit_cosigned_entries", &[&own, &format!("node=\"{node}\"")]);
+    witnesses.map(|node| entries - by(node)).collect()
+}
+
+/// Whether the three witnesses of each log say that they hold all of it.
+fn is_held(now: &Moment) -> bool {
+    let series = now.series.keys();
+    let mut logs = series.filter(|series| replay::name_of(series) == "quorate_audit_own_log");
+    logs.all(|series| {
+        let label = |name| series.split([',', '}']).find(|it| it.starts_with(name));
+        let [instance, log] = ["instance=", "log="].map(|name| label(name).expect("a label"));
+        now.sum("quorate_audit_held_entries", &[log])
+            == 3.0 * now.sum("quorate_audit_entries", &[instance])
+    })
+}
+
+/// Whether all entries are cosigned, and have gone to the sink that works.
+fn is_passed_on(now: &Moment) -> bool {
+    let services = ["coordinator", "1", "2", "3"].into_iter();
+    let mut all = services.flat_map(|instance| uncosigned(now, instance));
+    all.all(|entries| entries == 0.0)
+        && is_held(now)
+        && now.sum("quorate_audit_sink_lag_entries", &["copy"]) == 0.0
+}
+
+/// Whether all nodes are there and know what the coordinator knows.
+fn is_settled(now: &Moment) -> bool {
+    now.sum("quorate_spare_nodes", &[]) == 1.0
+        && now.sum("quorate_policy_version", &[]) == 4.0
+        && now.sum("quorate_coordinators_connected", &[]) == 3.0
+        && now.sum("quorate_node_behind", &[]) == 0.0
+        && now.sum("quorate_otlp_push_failures_total", &[]) == 1.0
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_goes_wrong_in_a_real_cluster_fires_its_alerts_and_no_others() {
+    if Command::new("promtool").arg("--version").output().is_err() {
+        crate::skip::report("promtool", "install the package prometheus");
+        return;
+    }
+    let mut watched = Watched::start().await;
+    let config = watched.world.cluster.layout().node_config(1);
+    let checked = Command::new(QUORATE).arg("check-config").arg(config).output();
+    let said = checked.expect("it runs").stdout;
+    assert!(String::from_utf8_lossy(&said).contains("a good node configuration"));
+    let fresh = watched.when(is_settled).await;
+    watched.pay("first", 1_000).await;
+    let released = |now: &Moment| now.sum("quorate_requests_ended_total", &["released"]);
+    let shares = |now: &Moment| now.sum("quorate_sign_calls_total", &["\"ok\""]);
+    let paid = watched.when(|now| released(now) == 1.0 && shares(now) >= 2.0).await;
+    assert_eq!(paid.sum("quorate_signer_turns_total", &["signed"]), 2.0);
+    assert_alerts(&fresh, &paid, &[]);
+    for text in &paid.texts {
+        promtool(&["check", "metrics"], text);
+    }
+
+    assert_alerts(&paid, &paid.hours_later(2), &["QuorateBackupMissing"]);
+    watched.back_up();
+    let saved = watched
+        .when(|now| now.sum("quorate_shares_without_backup", &[]) == 0.0 && is_passed_on(now))
+        .await;
+    assert_all_alerts(&saved, &saved.hours_later(2), &[]);
+    // Its certificates are for a week.
+    assert_alerts(&saved, &saved.hours_later(5 * 24), &["QuorateCertificateEndsSoon"]);
+    names::check(&[&paid, &saved]);
+
+    a_coordinator_asks_without_approvals(&mut watched, &saved).await;
+    let calm = watched.when(is_settled).await;
+    watched.pay("second", LARGE / 100 * 95).await;
+    watched.pay("third", LARGE / 100 * 95).await;
+    let used = |now: &Moment| now.sum("quorate_limit_used_ratio", &["wallet/hot/native"]) / 3.0;
+    let spent = watched.when(|now| used(now) > 0.94).await;
+    assert_alerts(&calm, &spent, &[SPENT]);
+    let (code, said) = watched.status(&["--nagios"]);
+    assert_eq!(code, Some(1), "{said}");
+    assert!(said.starts_with("QUORATE WARNING - node 1: its certificate expires in 6 days"));
+    assert!(said.contains(" | connected=3 spare=1\n"), "{said}");
+
+    a_freeze_and_a_crash(watched, &spent).await;
+}
+
+async fn a_coordinator_asks_without_approvals(watched: &mut Watched, before: &Moment) {
+    let large = watched.world.order("large", LARGE + 1).await;
+    let rogue = take_over(&mut watched.world).await;
+    let key = (&watched.world.key.id, 0);
+    let reactions = rogue.sign(&[1, 2], key, large.as_bytes(), &[], &[]).await;
+    assert!(reactions.expect("answers").values().all(Reaction::is_refusal));
+    let refused = |now: &Moment| {
+        now.sum("quorate_sign_calls_total", &["unapproved"]) == 2.0
+            && uncosigned(now, "1").iter().all(|entries| *entries > 0.0)
+            && now.sum("quorate_coordinators_connected", &[]) == 3.0
+    };
+    let after = watched.when(refused).await;
+    rogue.stop().await;
+    // It carries no cosignatures either.
+    let alerts = [&["QuorateHostDown", "QuorateNodeRefused"][..], &COSIGNING].concat();
+    assert_all_alerts(before, &after, &alerts);
+    watched.world.cluster.start_coordinator().expect("it starts");
+    watched.world.cluster.connected(3).await.expect("all are back");
+}
+
+async fn a_freeze_and_a_crash(mut watched: Watched, before: &Moment) {
+    let cluster = &watched.world.cluster;
+    let common = people::common(cluster.id(), "alice", sample::CREDENTIAL).expect("a nonce");
+    let freeze = cluster.sign("alice", &Statement::Freeze(Freeze { common }));
+    let operator = cluster.client("operator").await.expect("a client");
+    operator.freeze(&freeze.expect("signed")).await.expect("frozen");
+    let is_frozen = |now: &Moment| now.sum("quorate_frozen", &[]) == 4.0 && is_settled(now);
+    let frozen = watched.when(is_frozen).await;
+    assert_alerts(before, &frozen, &["QuorateFrozen", SPENT]);
+    let (code, said) = watched.status(&["--nagios"]);
+    assert_eq!(code, Some(2), "{said}");
+    assert!(said.starts_with("QUORATE CRITICAL - signing is frozen"), "{said}");
+    assert_eq!(watched.status(&[]).0, Some(0), "scripts rely on it");
+
+    watched.world.cluster.crash_node(3).expect("it ran");
+    let short = watched.when(|now| now.sum("quorate_spare_nodes", &[]) == 0.0).await;
+    let alerts =
+        ["QuorateFrozen", "QuorateHostDown", "QuorateNoNodeToSpare", "QuorateNodeAway", SPENT];
+    assert_alerts(&frozen, &short, &alerts);
+
+    // It comes back without its log, with a sink and a seal at which nobody answers, and asks for more room than any disk has.
+    let cluster = &mut watched.world.cluster;
+    std::fs::remove_dir_all(cluster.layout().node(3).join("audit")).expect("removed");
+    cluster.configure_nodes("[limits]\nfree_space = \"1000000GiB\"\n").expect("written");
+    let nobody = free_address().expect("a port");
+    let authority = cluster.layout().root().join("ca/ca.pem");
+    let sink =
+        format!("[sink.central]\nkind = \"syslog\"\naddress = \"{nobody}\"\nca = {authority:?}\n");
+    cluster.configure_nodes(&sink).expect("written");
+    people::write_secret(&cluster.layout().node(3).join("token"), b"t").expect("written");
+    let seal = format!(
+        "[seal.bao]\nkind = \"transit\"\nurl = \"http://{nobody}\"\nkey = \"k\"\ntoken_file = \"token\"\n"
+    );
+    let seal = format!("[seal]\nprobe_interval = \"1s\"\n{seal}");
+    cluster.configure_nodes(&seal).expect("written");
+    cluster.start_node(3).expect("it starts");
+    cluster.connected(3).await.expect("all are back");
+    let is_known = |now: &Moment| {
+        now.sum("quorate_coordinators_connected", &[]) == 3.0
+            && now.sum("quorate_node_round_trip_seconds", &["node=\"3\""]) > 0.0
+            && now.sum("quorate_audit_new_logs_total", &[]) >= 1.0
+            && now.sum("quorate_audit_sink_failures_total", &["central"]) >= 1.0
+            && now.sum("quorate_seal_failures_total", &["bao"]) >= 1.0
+            && is_passed_on(now)
+            && now.sum("quorate_audit_sink_lag_entries", &["central"]) >= 1.0
+    };
+    let full = watched.when(is_known).await;
+    let alerts =
+        ["QuorateDiskFull", "QuorateFrozen", "QuorateLogReplaced", "QuorateNoNodeToSpare", SPENT];
+    assert_all_alerts(&frozen, &full, &[&alerts[..], &[SINK, "QuorateSealAway"]].concat());
+
+    std::fs::remove_file(watched.world.cluster.layout().cluster()).expect("removed");
+    assert_eq!(watched.status(&["--nagios"]).0, Some(3));
+}

@@ -1,0 +1,197 @@
+//! Every runbook is followed to the letter: the commands of its `sh` blocks, in order, in one shell.
+
+use std::{
+    os::unix::process::CommandExt as _,
+    path::{Path, PathBuf},
+    process::{Command, Output, Stdio},
+};
+
+use crate::world::QUORATE;
+
+fn repository() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+/// The `sh` blocks of a page, one after the other.
+fn commands(page: &str) -> String {
+    let mut script = String::new();
+    let mut inside = false;
+    for line in page.lines() {
+        match line {
+            "```sh" => inside = true,
+            "```" => inside = false,
+            _ if inside => {
+                script.push_str(line);
+                script.push('\n');
+            }
+            _ => {}
+        }
+    }
+    script
+}
+
+/// How long a page may take, in seconds: a loop in one that never ends must fail it.
+const PATIENCE: &str = "240";
+
+fn page(name: &str) -> String {
+    let page = repository().join("docs/runbooks").join(name);
+    std::fs::read_to_string(&page).expect("the runbook")
+}
+
+/// The line with which every page begins, and which signs a policy.
+const PRACTICE: &str = "source docs/runbooks/practice.sh\n";
+
+/// All services stop and come back as if 30 days had passed since; nobody is warned of anything then.
+const A_MONTH: &str = r#"
+finish
+wait
+export QUORATE_CLOCK_AHEAD=30d
+for service in coordinator 1 2 3; do start $service; done
+connected 3
+quorate cluster status | tee status
+[ "$(grep -ci warning status)" = 0 ]
+"#;
+
+/// The script that makes the cluster, with a port that no other test has in place of the one that it draws by lot.
+fn practice() -> String {
+    let script = page("practice.sh");
+    let (before, rest) = script.split_once("--listen \"").expect("an address");
+    let (_, after) = rest.split_once('"').expect("its end");
+    let address = cli::local::free_address().expect("a port");
+    format!("{before}--listen {address}{after}")
+}
+
+/// Runs the commands of a page; kills what they leave behind.
+fn run(page: &str, passes: &str) -> Output {
+    let script = commands(page);
+    assert!(
+        script.starts_with(PRACTICE) && script.contains("pay "),
+        "it begins with a cluster to practise on, and signs: {script}"
+    );
+    let begin = format!("source \"$TMPDIR/practice.sh\"\n{passes}");
+    let script = script.replacen(PRACTICE, &begin, 1);
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    std::fs::write(dir.path().join("practice.sh"), practice()).expect("written");
+    let bin = dir.path().join("bin");
+    std::fs::create_dir(&bin).expect("a directory");
+    std::os::unix::fs::symlink(QUORATE, bin.join("quorate")).expect("a link");
+    let path = std::env::var("PATH").unwrap_or_default();
+    let child = Command::new("timeout")
+        .args(["-k", "5", PATIENCE, "bash", "-c"])
+        .arg(format!("set -euxo pipefail\n{script}"))
+        .current_dir(repository())
+        .env("PATH", format!("{}:{path}", bin.display()))
+        .env("TMPDIR", dir.path())
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .process_group(0)
+        .spawn()
+        .expect("bash");
+    let group = format!("-{}", child.id());
+    let output = child.wait_with_output().expect("it ends");
+    // Whatever a failed page left running.
+    let _gone = Command::new("kill").args(["-9", "--", &group]).stderr(Stdio::null()).status();
+    output
+}
+
+/// Runs a page, which must hold; what it said.
+fn follow(name: &str, passes: &str) -> String {
+    let output = run(&page(name), passes);
+    let told = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(
+        output.status.success(),
+        "{name}: {}\n{told}\n{}",
+        output.status,
+        String::from_utf8_lossy(&output.stderr)
+    );
+    told
+}
+
+#[test]
+fn rotate_certificates() {
+    follow("rotate-certificates.md", "");
+}
+
+#[test]
+fn node_lost() {
+    follow("node-lost.md", "");
+}
+
+#[test]
+fn total_loss() {
+    follow("total-loss.md", "");
+}
+
+#[test]
+fn backup_missing() {
+    follow("backup-missing.md", "");
+}
+
+#[test]
+fn coordinator_lost() {
+    follow("coordinator-lost.md", "");
+}
+
+#[test]
+fn stop_signing_without_coordinator() {
+    follow("stop-signing-without-coordinator.md", "");
+}
+
+#[test]
+fn governance_disagreement() {
+    follow("governance-disagreement.md", "");
+}
+
+#[test]
+fn key_fork() {
+    follow("key-fork.md", "");
+}
+
+#[test]
+fn suspected_compromise() {
+    follow("suspected-compromise.md", "");
+}
+
+/// The pages for what goes wrong, by their file names.
+fn pages() -> Vec<String> {
+    let folder = repository().join("docs/runbooks");
+    let entries = std::fs::read_dir(folder).expect("the folder of the runbooks");
+    let names = entries.map(|entry| entry.expect("an entry").file_name().into_string());
+    let mut names: Vec<String> = names.map(|name| name.expect("a plain name")).collect();
+    names.retain(|name| {
+        name.ends_with(".md") && !["README.md", "alerts.md"].contains(&name.as_str())
+    });
+    names
+}
+
+/// They mostly wait, so they do it side by side.
+#[test]
+fn every_page_holds_a_month_after_the_policy_was_signed() {
+    let pages = pages();
+    assert!(pages.len() >= 5, "{pages:?}");
+    std::thread::scope(|scope| {
+        for name in &pages {
+            scope.spawn(move || {
+                let told = follow(name, A_MONTH);
+                // Also a coordinator without its store knows how old the shares are.
+                if name == "coordinator-lost.md" {
+                    assert!(told.contains("(30 d old)"), "{told}");
+                }
+            });
+        }
+    });
+}
+
+#[test]
+fn a_page_with_a_wrong_step_fails() {
+    let page = page("rotate-certificates.md");
+    let end = page.find("## 2.").expect("the page goes on after its first look");
+    let begun = page.get(..end).expect("text");
+    let wrong = format!("{begun}```sh\nquorate cert rotate node-9 --dir custody\nfinish\n```\n");
+    let wrong = format!("{wrong}\nSomebody pays: `pay 2`\n```sh\npay 2\n```\n");
+    let output = run(&wrong, "");
+    assert_eq!(output.status.code(), Some(3), "the step's own exit code");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(!said.contains("+ pay 2"), "nothing after it was run: {said}");
+}

@@ -1,0 +1,48 @@
+//! How many foreign crates the libraries bring; docs/internals/dependencies.md says how they are counted.
+#![cfg(test)]
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+const LINKED: &str = "normal,no-proc-macro";
+const COMPILED: &str = "normal,build";
+
+/// Their names, for a package without its default features.
+fn brought_by(package: &str, edges: &str) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args(["tree", "--locked", "--no-default-features", "--prefix=none"])
+        .args(["--package", package, "--edges", edges])
+        .output()
+        .expect("cargo runs");
+    assert!(output.status.success(), "{output:?}");
+    let tree = String::from_utf8(output.stdout).expect("text");
+    let names = tree.lines().filter_map(|line| line.split(' ').next());
+    let foreign = names.filter(|name| !name.starts_with("quorate"));
+    foreign.map(str::to_owned).collect()
+}
+
+#[test]
+fn the_libraries_stay_within_their_bounds() {
+    for (package, edges, bound) in [
+        ("quorate-core", COMPILED, 50),
+        ("quorate-client", LINKED, 120),
+        ("quorate-client", COMPILED, 152),
+    ] {
+        let crates = brought_by(package, edges);
+        assert!(crates.contains("sha2"), "the tree was read: {crates:?}");
+        let count = crates.len();
+        assert!(count <= bound, "{package}, {edges}: {count}: {crates:?}");
+    }
+}
+
+/// A node that lacked a decoder would judge otherwise than its peers.
+#[test]
+fn the_services_cannot_be_built_with_less() {
+    for package in ["quorate-signer-node", "quorate-coordinator"] {
+        let crates = brought_by(package, LINKED);
+        for needed in ["alloy-consensus", "bitcoin", "ssh-key"] {
+            assert!(crates.contains(needed), "{package} lacks {needed}");
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! Calls and sinks against servers on loopback that fail in every way.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test stops at what is wrong")]
+
+#[path = "calls/outbound.rs"]
+mod outbound;
+#[path = "calls/server.rs"]
+mod server;
+#[path = "calls/sinks.rs"]
+mod sinks;
+#[path = "../../../.ci/skip.rs"]
+mod skip;

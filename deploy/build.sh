@@ -1,0 +1,194 @@
+#!/usr/bin/env bash
+# Makes a Debian package and a tarball of one tree of files. The same commit and program give the same bytes.
+set -euo pipefail
+export LC_ALL=C.UTF-8 TZ=UTC
+umask 022
+source=$(cd "$(dirname "$0")/.." && pwd)
+
+usage() {
+  cat <<'END'
+usage: deploy/build.sh [OPTION]...
+  --out DIR        where to write [default: dist]
+  --arch NAME      amd64 or arm64 [default: that of --binary, or this machine's]
+  --binary FILE    take this program and build none
+  --native FILE    the same program for this machine, which writes manual pages and completions for another architecture
+  --version TEXT   [default: the program's, and the time of the commit]
+  --fast           compress quickly, for tests
+Honours SOURCE_DATE_EPOCH, DEBFULLNAME and DEBEMAIL.
+END
+}
+
+fail() {
+  echo "build.sh: $*" >&2
+  exit 1
+}
+
+out=dist arch='' binary='' native='' version='' deb_compression=(-Zxz -z6) gzip_level=-9
+while [ $# -gt 0 ]; do
+  case $1 in
+  --out | --arch | --binary | --native | --version)
+    [ -n "${2:-}" ] || fail "$1 needs a value"
+    printf -v "${1#--}" %s "$2"
+    shift
+    ;;
+  --fast) deb_compression=(-Zgzip -z1) gzip_level=-1 ;;
+  --help) usage && exit ;;
+  *) usage >&2 && exit 2 ;;
+  esac
+  shift
+done
+for program in dpkg-deb readelf; do
+  command -v $program >/dev/null || fail "$program is missing: install dpkg and binutils"
+done
+
+gnu_type() {
+  case $1 in
+  amd64) echo x86_64-linux-gnu ;;
+  arm64) echo aarch64-linux-gnu ;;
+  *) fail "there are packages for amd64 and arm64, not for $1" ;;
+  esac
+}
+
+arch_of() {
+  case $(readelf --file-header "$1" 2>/dev/null | grep Machine:) in
+  *X86-64) echo amd64 ;;
+  *AArch64) echo arm64 ;;
+  *) fail "$1 is no program for amd64 or arm64" ;;
+  esac
+}
+
+# Builds for an architecture and prints where the program is. No path of this machine stays in it.
+compile() {
+  local gnu triple folder=${CARGO_TARGET_DIR:-$source/target} home=${CARGO_HOME:-$HOME/.cargo}
+  gnu=$(gnu_type "$1") || exit
+  triple=${gnu/-/-unknown-}
+  command -v "$gnu-gcc" >/dev/null || fail "$gnu-gcc is missing: install gcc-${gnu/_/-}"
+  [ -d "$(rustc --print target-libdir --target "$triple")" ] || fail "Rust's library for $1 is missing: rustup target add $triple"
+  folder=$(realpath -m "$folder")
+  cd "$source"
+  CARGO_ENCODED_RUSTFLAGS="--remap-path-prefix=$home=/cargo"$'\x1f'"--remap-path-prefix=$folder=/target" \
+    CFLAGS="-ffile-prefix-map=$home=/cargo -ffile-prefix-map=$folder=/target" \
+    cargo build --release --locked --bin quorate --target "$triple" --target-dir "$folder" \
+    --config "target.$triple.linker='$gnu-gcc'" >&2 || exit
+  echo "$folder/$triple/release/quorate"
+}
+
+# What dpkg-shlibdeps would say, without the libraries of another architecture at hand.
+libraries() {
+  local library glibc more=''
+  for library in $(readelf --dynamic "$1" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p'); do
+    case $library in
+    libc.so.6 | libm.so.6 | libdl.so.2 | libpthread.so.0 | librt.so.1 | ld-linux-*) ;;
+    libgcc_s.so.1) more=", libgcc-s1 (>= $(newest GCC "$1"))" ;;
+    *) fail "$1 needs $library, and it is not known which package has that" ;;
+    esac
+  done
+  glibc=$(newest GLIBC "$1") || fail "$1 is not linked with the GNU C library"
+  echo "libc6 (>= $glibc)$more"
+}
+
+newest() {
+  readelf --version-info "$2" | grep -oP "Name: $1_\K[0-9.]+" | sort -V | tail -1 | sed 's/^\(.*\..*\)\.0$/\1/'
+}
+
+# Copies files that git knows, or all where there is no repository, from the source to the same places below $1.
+copy() {
+  local to=$1
+  shift
+  mkdir -p "$to"
+  (cd "$source" && { git ls-files -z -- "$@" 2>/dev/null || find "$@" -type f -print0; } | xargs -0 cp --parents -t "$to")
+}
+
+# What goes below /usr or /usr/local.
+make_tree() {
+  local share=$1/share file
+  mkdir -p "$1/bin" "$share"/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d,quorate/examples}
+  "$gnu-strip" --remove-section=.comment --remove-section=.note -o "$1/bin/quorate" "$binary"
+  install -D -m 644 -t "$1/lib/systemd/system" "$source"/deploy/systemd/*.service
+  install -D -m 644 "$source/deploy/systemd/sysusers.conf" "$1/lib/sysusers.d/quorate.conf"
+  install -D -m 644 -t "$share/quorate/drop-ins" "$source"/deploy/systemd/drop-ins/*.conf
+  cp "$source/signer-node/node.full.toml" "$source/coordinator/coordinator.full.toml" "$share/quorate/examples"
+  copy "$share/doc/quorate" README.md SECURITY.md CHANGELOG.md docs
+  # Operators' Prometheus configurations refer to these installed paths.
+  install -D -m 644 -t "$share/quorate/ops/prometheus" "$source"/deploy/prometheus/*.yml
+  install -D -m 644 -t "$share/quorate/ops/grafana" "$source"/deploy/grafana/*.json
+  "$native" completion bash >"$share/bash-completion/completions/quorate"
+  "$native" completion zsh >"$share/zsh/site-functions/_quorate"
+  "$native" completion fish >"$share/fish/vendor_completions.d/quorate.fish"
+  "$native" manual --out "$share/man/man1" >/dev/null
+  gzip -9n "$share"/man/man1/*.1
+  find "$1" -type f -exec chmod 644 {} +
+  chmod 755 "$1/bin/quorate"
+  while IFS= read -r -d '' file; do
+    if [ "$(head -c2 "$file" | tr -d '\0')" = '#!' ]; then chmod 755 "$file"; fi
+  done < <(find "$share/doc" "$share/quorate" -type f \( -name '*.sh' -o -name '*.py' \) -print0)
+}
+
+make_tarball() {
+  cp -al "$work/tree" "$work/local"
+  sed -i 's|/usr/|/usr/local/|' "$work"/local/lib/systemd/system/*.service
+  install -m 644 -t "$work/local/share/doc/quorate" "$source"/LICENSE-*
+  # Without entries for folders, so that those which are there keep their owners and modes.
+  (cd "$work/local" && find . -type f -printf '%P\0' | sort -z |
+    tar --create --null --files-from=- --format=gnu --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" |
+    gzip -n "$gzip_level") >"$1"
+}
+
+make_deb() {
+  local root=$work/deb debian=$source/deploy/debian control needs
+  local doc=$root/usr/share/doc/quorate
+  mkdir -p "$root"/{DEBIAN,etc/quorate,var/lib/quorate}
+  mv "$work/tree" "$root/usr"
+  mv "$root"/usr/share/zsh/{site-functions,vendor-completions}
+  install -D -m 644 "$debian/needrestart.conf" "$root/etc/needrestart/conf.d/quorate.conf"
+  { cat "$debian/copyright" && sed 's/^$/./; s/^/ /' "$source/LICENSE-MIT"; } >"$doc/copyright"
+  gzip -9n <"$doc/CHANGELOG.md" >"$doc/NEWS.gz"
+  rm "$doc/CHANGELOG.md"
+  printf 'quorate (%s) unstable; urgency=medium\n\n  * NEWS.gz says what has changed.\n\n -- %s  %s\n' \
+    "$version" "$maintainer" "$(date -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$doc/changelog.gz"
+  install -m 755 -t "$root/DEBIAN" "$debian"/{postinst,prerm,postrm}
+  echo /etc/needrestart/conf.d/quorate.conf >"$root/DEBIAN/conffiles"
+  (cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
+  needs=$(libraries "$binary")
+  control=$(<"$debian/control")
+  control=${control/@VERSION@/"$version"}
+  control=${control/@ARCHITECTURE@/"$arch"}
+  control=${control/@LIBRARIES@/"$needs"}
+  # By lengths, not by blocks, which differ between file systems.
+  control=${control/@SIZE@/"$(find "$root"/{etc,usr,var} -printf '%y %s\n' | awk '{ k += $1 == "f" ? int(($2 + 1023) / 1024) : 1 } END { print k }')"}
+  printf '%s\n' "${control/@MAINTAINER@/"$maintainer"}" >"$root/DEBIAN/control"
+  find "$root" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
+  dpkg-deb --root-owner-group "${deb_compression[@]}" --build "$root" "$1" >/dev/null
+}
+
+here=$(dpkg --print-architecture)
+if [ -n "$binary" ]; then
+  found=$(arch_of "$binary")
+  [ "${arch:=$found}" = "$found" ] || fail "$binary is for $found, not for $arch"
+else
+  arch=${arch:-$here}
+  binary=$(compile "$arch")
+fi
+gnu=$(gnu_type "$arch")
+command -v "$gnu-strip" >/dev/null || fail "$gnu-strip is missing: install binutils-${gnu/_/-}"
+if [ "$arch" = "$here" ]; then native=${native:-$binary}; elif [ -z "$native" ]; then native=$(compile "$here"); fi
+native=$(realpath "$native")
+
+if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
+  SOURCE_DATE_EPOCH=$(git -C "$source" log -1 --format=%ct 2>/dev/null) || fail "this is no git repository: set SOURCE_DATE_EPOCH"
+fi
+export SOURCE_DATE_EPOCH
+# So that a later commit is an upgrade.
+if [ -z "$version" ]; then version=$("$native" --version | cut -d' ' -f2)+$(date -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S); fi
+[[ $version =~ ^[0-9][A-Za-z0-9.+~]*$ ]] || fail "a version begins with a digit, and has only letters, digits and . + ~"
+maintainer="${DEBFULLNAME:-Quorate maintainers} <${DEBEMAIL:-maintainers@quorate.example}>"
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+tarball=quorate-$version-linux-$arch.tar.gz deb=quorate_${version}_$arch.deb
+make_tree "$work/tree"
+make_tarball "$work/$tarball"
+make_deb "$work/$deb"
+mkdir -p "$out"
+mv "$work/$tarball" "$work/$deb" "$out"
+(cd "$out" && sha256sum "$deb" "$tarball")
