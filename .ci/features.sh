@@ -17,8 +17,8 @@ name = "light"
 path = "$PWD/.ci/light.rs"
 [dependencies]
 quorate-client = { path = "$PWD/crates/client", default-features = false }
-policy = { package = "quorate-policy", path = "$PWD/crates/policy", default-features = false }
-proto = { package = "quorate-proto", path = "$PWD/proto", default-features = false }
+quorate-policy = { path = "$PWD/crates/policy", default-features = false }
+quorate-proto = { package = "quorate-proto", path = "$PWD/proto", default-features = false }
 ed25519-dalek = { version = "3", default-features = false }
 hex = "0.4"
 tokio = "1"
@@ -35,5 +35,5 @@ silent() {
 }
 
 # With the workspace's own build, every gate in the code is compiled both ways.
-silent build --features quorate-client/bitcoin,quorate-client/solana,proto/pki
+silent build --features quorate-client/bitcoin,quorate-client/solana,quorate-proto/pki
 silent build

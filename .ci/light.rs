@@ -4,12 +4,12 @@
 use std::{env, error::Error, fs, path::Path, time::Duration};
 
 use ed25519_dalek::SigningKey;
-use policy::chain::Address;
-use policy::cluster::ClusterFile;
-use policy::credential::CredentialKey;
-use policy::intent::SignedIntent;
-use policy::solana::{Version, build};
 use quorate_client::{Client, Options, Order, Released};
+use quorate_policy::chain::Address;
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::solana::{Version, build};
 
 type Outcome = Result<(), Box<dyn Error>>;
 

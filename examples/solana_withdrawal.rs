@@ -9,9 +9,9 @@ mod demo;
 
 use std::error::Error;
 
-use policy::chain::Address;
-use policy::solana::{Version, assemble, build};
 use quorate_client::signer::solana::SolanaSigner;
+use quorate_policy::chain::Address;
+use quorate_policy::solana::{Version, assemble, build};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {

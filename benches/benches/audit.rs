@@ -12,8 +12,8 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use audit::{Entry, Kind, Log, LogKey, Options, Query, Reader};
 use benches::Effort;
+use quorate_audit::{Entry, Kind, Log, LogKey, Options, Query, Reader};
 use rustix::time::{ClockId, clock_gettime};
 
 /// 2026-12-01T00:00:00Z.

@@ -26,10 +26,10 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use benches::Effort;
-use mpc_core::id::{NodeId, PairId, SessionId};
-use mpc_core::pair::extension::{self, Direction, Nonce};
-use mpc_core::pair::{COLUMNS, ReceiverSeeds, SEED_BYTES, SenderSeeds, vole};
-use mpc_core::testing::{Script, rng};
+use quorate_core::id::{NodeId, PairId, SessionId};
+use quorate_core::pair::extension::{self, Direction, Nonce};
+use quorate_core::pair::{COLUMNS, ReceiverSeeds, SEED_BYTES, SenderSeeds, vole};
+use quorate_core::testing::{Script, rng};
 use rand_core::Rng;
 
 /// Above this the two classes differ.

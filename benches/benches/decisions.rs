@@ -22,8 +22,8 @@ use bitcoin::{
     transaction::Version,
 };
 use ed25519_dalek::SigningKey;
-use mpc_core::{id::Purpose, keys::PublicKeyPackage, testing::Simulator};
-use policy::{
+use quorate_core::{id::Purpose, keys::PublicKeyPackage, testing::Simulator};
+use quorate_policy::{
     address,
     chain::{Address, Chain, Network},
     document::{Document, PolicyHash},
@@ -32,7 +32,7 @@ use policy::{
     ledger::Ledger,
     transaction::{Memory, Scheme, WalletKeys},
 };
-use proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::convert::wallet_keys::PackageKeys;
 
 const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
 /// 2026-12-01T00:00:00Z.

@@ -15,7 +15,7 @@ use std::{
 };
 
 use benches::{Effort, Filter, compare};
-use coordinator::{
+use quorate_coordinator::{
     state::{Event, State},
     store::{
         Case, Decision, Judgement, Move, NewApproval, NewRequest, PolicyRow, Reach, Release,
@@ -24,13 +24,13 @@ use coordinator::{
         search::{Indexed, KeyFinder, Search},
     },
 };
-use policy::{
+use quorate_policy::{
     chain::{Address, Asset},
     intent::Intent,
     solana::{Version, build},
     transaction::{RootKey, Scheme},
 };
-use proto::v1;
+use quorate_proto::v1;
 use rusqlite::{Connection, params};
 use tokio::runtime::Runtime;
 

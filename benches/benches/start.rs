@@ -16,16 +16,16 @@ use std::time::Instant;
 
 use benches::Effort;
 use ed25519_dalek::SigningKey;
-use policy::chain::Address;
-use policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry};
-use policy::credential::CredentialKey;
-use policy::id::{ClusterId, CredentialId, PersonId};
-use signer_node::clock::{Clock, Reading};
-use signer_node::config::{ClockLimits, Unlock};
-use signer_node::init::create_store;
-use signer_node::seal::{Owner, Secret};
-use signer_node::store::{Change, EXPIRE_STEP, Store, Table};
-use signer_node::{Config, Engine};
+use quorate_policy::chain::Address;
+use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry};
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::id::{ClusterId, CredentialId, PersonId};
+use quorate_signer_node::clock::{Clock, Reading};
+use quorate_signer_node::config::{ClockLimits, Unlock};
+use quorate_signer_node::init::create_store;
+use quorate_signer_node::seal::{Owner, Secret};
+use quorate_signer_node::store::{Change, EXPIRE_STEP, Store, Table};
+use quorate_signer_node::{Config, Engine};
 
 /// 2026-12-01T00:00:00Z.
 const FIRST_DAY: u64 = 1_796_083_200_000;
@@ -111,7 +111,7 @@ fn make(folder: &Path) -> Owner {
         },
     };
     std::fs::write(folder.join("cluster.toml"), file.render()).expect("a cluster file");
-    let identity = mpc_core::identity::IdentityPublic::from_bytes(&own.expect("a node"));
+    let identity = quorate_core::identity::IdentityPublic::from_bytes(&own.expect("a node"));
     let node = identity.expect("an identity").node_id();
     Owner::new("bench", *node.as_bytes())
 }

@@ -6,7 +6,7 @@
 
 use std::{future::Future, sync::Arc};
 
-use proto::{
+use quorate_proto::{
     channel::{
         acceptor::Monitor,
         identity::{Peer, Role, RoleKind, SpkiPin},

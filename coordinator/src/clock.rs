@@ -1,6 +1,6 @@
 //! What this process believes about the time; the only place that reads its host's clocks.
 //!
-//! The rules are those of the nodes, see [`proto::clock`]. A host has one clock, so a process has one belief, whatever runs in it. While the
+//! The rules are those of the nodes, see [`quorate_proto::clock`]. A host has one clock, so a process has one belief, whatever runs in it. While the
 //! time is not believed, timers go on by the boot clock, no request is taken in and nothing is signed: see [`believed`].
 
 use std::{
@@ -12,8 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use policy::{evaluate::MAX_SKEW_MS, time::format_utc};
-use proto::{
+use quorate_policy::{evaluate::MAX_SKEW_MS, time::format_utc};
+use quorate_proto::{
     clock::{
         About, Clock, ClockFault, ClockLimits, Mark, Reading, Wait, Witnesses, check_namespace,
     },
@@ -177,7 +177,7 @@ fn read(path: &Path) -> io::Result<Option<Mark>> {
 
 fn write(path: &Path, mark: &Mark) -> io::Result<()> {
     let draft = path.with_extension("part");
-    let mut file = keystore::create_draft(&draft)?;
+    let mut file = quorate_keystore::create_draft(&draft)?;
     file.write_all(&mark.encode())?;
     file.sync_all()?;
     fs::rename(&draft, path)

@@ -9,9 +9,9 @@ use std::{
     time::Duration,
 };
 
-use policy::time::parse_utc;
-pub use proto::settings::{ConfigError, Problem};
-use proto::{
+use quorate_policy::time::parse_utc;
+pub use quorate_proto::settings::{ConfigError, Problem};
+use quorate_proto::{
     channel::{config::Files, web::WebAcceptor},
     limits::ANSWER,
     settings::{
@@ -181,13 +181,13 @@ pub struct Config {
     /// What the store keeps.
     pub retention: Retention,
     /// The audit log.
-    pub audit: service::record::Settings,
+    pub audit: quorate_service::record::Settings,
     /// The HTTP API and the console, if they are served.
     pub http: Option<Http>,
     /// Where the figures go.
-    pub metrics: service::metrics::Settings,
+    pub metrics: quorate_service::metrics::Settings,
     /// Where the risk gate of the policy is asked.
-    pub(crate) gate: Option<service::outbound::Target>,
+    pub(crate) gate: Option<quorate_service::outbound::Target>,
 }
 
 impl Default for Limits {
@@ -349,11 +349,12 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
     let signing = read_signing(reader);
     let links = read_links(reader);
     let retention = read_retention(reader, base);
-    let audit = service::record::Settings::read(reader, base);
+    let audit = quorate_service::record::Settings::read(reader, base);
     let http = http::read(reader, base);
-    let metrics = service::metrics::Settings::read(reader, base);
-    let gate =
-        reader.has_table("gate").then(|| service::outbound::Target::read(reader, "gate", base));
+    let metrics = quorate_service::metrics::Settings::read(reader, base);
+    let gate = reader
+        .has_table("gate")
+        .then(|| quorate_service::outbound::Target::read(reader, "gate", base));
     schema?;
     Some(Config {
         cluster: cluster?,

@@ -16,7 +16,7 @@
 use std::sync::Arc;
 
 use axum::{Router, routing::get};
-use proto::v1::{Failure, FailureCode};
+use quorate_proto::v1::{Failure, FailureCode};
 
 use self::visit::{call, governing_call, governing_page, open_call, open_page, page};
 use crate::http::{Pages, Problem, Site};

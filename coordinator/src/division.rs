@@ -16,7 +16,7 @@ use std::{
     sync::Arc,
 };
 
-use policy::{
+use quorate_policy::{
     amount::Amount,
     conflict::{self, ConflictKey},
     division::{self, Quorum, Rooms},

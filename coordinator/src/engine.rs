@@ -12,8 +12,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use policy::{cluster::ClusterFile, evaluate::Approved, governance::Installed};
-use proto::{
+use quorate_policy::{cluster::ClusterFile, evaluate::Approved, governance::Installed};
+use quorate_proto::{
     evidence_files::EvidenceFiles,
     v1::{self, Failure},
 };
@@ -96,7 +96,7 @@ pub(crate) struct Engine {
     pub(crate) links: Arc<Links>,
     pub(crate) readers: Readers,
     pub(crate) keys: Keys,
-    pub(crate) recorder: service::record::Recorder,
+    pub(crate) recorder: quorate_service::record::Recorder,
     pub(crate) audit: audit::Audit,
     store: Arc<dyn Store>,
     signing: Arc<Signing>,
@@ -460,7 +460,7 @@ impl Engine {
 
     /// What became of a submission of exactly these bytes, if there was one.
     async fn answered(&self, bytes: &[u8]) -> Option<v1::RequestStatus> {
-        let signed = policy::intent::SignedIntent::decode(bytes).ok()?;
+        let signed = quorate_policy::intent::SignedIntent::decode(bytes).ok()?;
         let id = RequestId::from_bytes(signed.digest());
         let record = self.record(id).await.ok()?;
         let same = record.status.signed_intent.as_ref() == bytes;

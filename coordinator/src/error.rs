@@ -1,6 +1,6 @@
 //! Why a coordinator does not start or stops, and what a failed step of the store means to a caller.
 
-use proto::{
+use quorate_proto::{
     clock::ClockFault,
     convert::{self, KEY_TAKEN_HINT},
     v1::{Failure, FailureCode},
@@ -36,7 +36,7 @@ pub enum RunError {
     },
     /// The figures cannot be given out.
     #[error(transparent)]
-    Metrics(#[from] service::metrics::StartError),
+    Metrics(#[from] quorate_service::metrics::StartError),
     /// What is stored does not fit the cluster file: another cluster's store, or a changed genesis.
     #[error("the store does not belong to this cluster file: {0}")]
     Mismatch(String),
@@ -51,7 +51,7 @@ pub enum RunError {
     Tls(String),
     /// The audit log was edited or cut, or cannot be written.
     #[error(transparent)]
-    Record(#[from] service::record::OpenError),
+    Record(#[from] quorate_service::record::OpenError),
 }
 
 /// What a failed step of the store means to a caller.

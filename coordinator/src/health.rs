@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto::v1::{operator_server, quorate_server};
+use quorate_proto::v1::{operator_server, quorate_server};
 use tonic_health::{ServingStatus, server::HealthReporter};
 
 use crate::engine::Engine;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use policy::{
+use prost::bytes::Bytes;
+use quorate_policy::{
     approval::summary_lines,
     conflict::{ConflictKey, exclusive_keys},
     document::Document,
@@ -13,8 +14,7 @@ use policy::{
     time::Period,
     transaction,
 };
-use prost::bytes::Bytes;
-use proto::{
+use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
 };

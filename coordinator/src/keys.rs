@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
-use mpc_core::{
+use quorate_core::{
     id::{Attempt, Epoch, NodeId, Purpose},
     keys::PublicKeyPackage,
     lineage::{Learned, Lineage, Refusal, Sharing},
@@ -107,7 +107,7 @@ impl Key {
     /// How a chain writes the key as an address; empty where the chain takes no signatures of the key's scheme.
     pub(crate) fn address(&self, chain: &str) -> String {
         let scheme = self.package.purpose().as_str();
-        policy::address::of(chain, scheme, &self.public_key).unwrap_or_default()
+        quorate_policy::address::of(chain, scheme, &self.public_key).unwrap_or_default()
     }
 
     /// The address on the main network that keys of this scheme are mostly for.

@@ -8,8 +8,8 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
-use mpc_core::{id::NodeId, roster::Roster};
-use proto::{
+use quorate_core::{id::NodeId, roster::Roster};
+use quorate_proto::{
     v1::{self, node_frame},
     versions::{self, TooFarApart, Versions},
 };

@@ -2,9 +2,9 @@
 
 use std::{future::Future, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
-use mpc_core::roster::Roster;
-use policy::cluster::ClusterFile;
-use proto::{
+use quorate_core::roster::Roster;
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::{
     FILE_DESCRIPTOR_SET,
     channel::{
         acceptor,
@@ -65,8 +65,8 @@ pub async fn run_with_ready(
     ready: oneshot::Sender<SocketAddr>,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), RunError> {
-    mpc_core::verify::remember_valid_signatures();
-    keystore::use_for_tls(&config.tls.key);
+    quorate_core::verify::remember_valid_signatures();
+    quorate_keystore::use_for_tls(&config.tls.key);
     start(config, ready, Box::pin(shutdown)).await
 }
 
@@ -110,7 +110,7 @@ async fn serve(
         acceptor::accept(listener, options).map_err(|error| tls_failed(&config, error))?;
     let channel_events = monitor.events();
     let http = http::Listener::bind(&config, monitor.clone()).await?;
-    let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
+    let exporter = quorate_service::metrics::Exporter::bind(&config.metrics).await?;
     engine.start(reports);
     tasks.spawn(Arc::clone(&engine).export_metrics(exporter));
     tasks.spawn(Arc::clone(&engine).probe_store());
@@ -144,7 +144,7 @@ async fn serve(
         .add_service(AuditServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
             NodeWitnessServer::new(engine.audit.witnesses.clone())
-                .max_decoding_message_size(service::record::MESSAGE_BYTES),
+                .max_decoding_message_size(quorate_service::record::MESSAGE_BYTES),
         )
         .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
@@ -176,7 +176,7 @@ async fn serve(
     let mut server = tokio::spawn(server);
     tracing::info!(%address, "coordinator ready");
     let watched = Arc::clone(&engine);
-    service::systemd::ready(move || Arc::clone(&watched).answers());
+    quorate_service::systemd::ready(move || Arc::clone(&watched).answers());
     // Nobody may be interested in the address.
     let _uninterested = ready.send(address);
 
@@ -231,7 +231,7 @@ fn read_roster(cluster: &ClusterFile) -> Result<Roster, RunError> {
 }
 
 fn tls_failed(config: &Config, error: ConfigError) -> RunError {
-    match (error, keystore::KeyFile::read(&config.tls.key)) {
+    match (error, quorate_keystore::KeyFile::read(&config.tls.key)) {
         (ConfigError::Refused(why), Ok(Some(_))) => RunError::Device(why),
         (error, _) => RunError::Tls(error.to_string()),
     }

@@ -1,7 +1,7 @@
 //! One threshold signature from the nodes that can be had: who is asked, with which nonces, and what is done about the
 //! silent, the refusing and the lying.
 //!
-//! The rules are those of the robust wrapper in [`mpc_core::frost::robust`]; this module adds the network around it.
+//! The rules are those of the robust wrapper in [`quorate_core::frost::robust`]; this module adds the network around it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,13 +12,13 @@ use std::{
 };
 
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream};
-use mpc_core::id::Purpose;
-use policy::{
+use prost::bytes::Bytes;
+use quorate_core::id::Purpose;
+use quorate_policy::{
     evaluate::Approved,
     transaction::{Scheme, Task},
 };
-use prost::bytes::Bytes;
-use proto::{
+use quorate_proto::{
     convert::{
         reshare::{sharing_of, sharing_to_wire},
         wallet_keys::PackageKeys,

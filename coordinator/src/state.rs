@@ -121,8 +121,8 @@ impl State {
 
     /// The number on the wire.
     #[must_use]
-    pub const fn wire(self) -> proto::v1::RequestState {
-        use proto::v1::RequestState as Wire;
+    pub const fn wire(self) -> quorate_proto::v1::RequestState {
+        use quorate_proto::v1::RequestState as Wire;
         match self {
             Self::Announced => Wire::Announced,
             Self::Approved => Wire::Approved,

@@ -12,14 +12,14 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use policy::{
+use prost::bytes::Bytes;
+use quorate_policy::{
     chain::Asset,
     evaluate::Approved,
     ledger::{Debit, LedgerView},
     passkey::{Assertion, Passkey},
 };
-use prost::bytes::Bytes;
-use proto::v1;
+use quorate_proto::v1;
 
 use crate::state::{Event, State};
 
@@ -49,7 +49,7 @@ pub use sqlite::Sqlite;
 use versions::{ConflictQuery, ConflictingRequest};
 
 /// Digest of an intent, 32 bytes: what a request is called everywhere after submission.
-pub type RequestId = mpc_core::id::RequestId;
+pub type RequestId = quorate_core::id::RequestId;
 
 /// Why a step did not happen. Nothing of it is in the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -330,7 +330,7 @@ pub trait Store: Send + Sync + fmt::Debug {
     }
 
     /// Says how its writes go.
-    fn report(&self, _scrape: &mut service::metrics::Scrape) {}
+    fn report(&self, _scrape: &mut quorate_service::metrics::Scrape) {}
 
     /// Commits a write that changes no data, and so keeps [`Store::is_writable`] up to date.
     fn probe(&self) -> Answer<'_, ()> {
@@ -468,7 +468,7 @@ pub trait Store: Send + Sync + fmt::Debug {
     /// Every accepted policy document, in the order of acceptance.
     fn policies(&self) -> Answer<'_, Vec<PolicyRow>>;
 
-    /// Keeps a policy document with the encoded [`Acceptance`](policy::records::Acceptance) of it, which replaces an earlier one.
+    /// Keeps a policy document with the encoded [`Acceptance`](quorate_policy::records::Acceptance) of it, which replaces an earlier one.
     fn accept_policy(&self, row: PolicyRow, _acceptance: Bytes) -> Answer<'_, ()> {
         self.add_policy(row)
     }

@@ -43,14 +43,14 @@ use coordinator::{
         RequestId, Sqlite, Store, StoreError, postgres::Address as Database,
     },
 };
-use policy::{
+use proptest::prelude::*;
+use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain},
     id::WalletId,
     ledger::{Debit, Entry, Ledger, LedgerView, ScopeKey},
 };
-use proptest::prelude::*;
-use proto::v1;
+use quorate_proto::v1;
 
 use archive::{
     a_name_is_free_once_nothing_counts_any_more, an_archived_request_goes_on_counting,
@@ -469,7 +469,7 @@ async fn a96_what_one_request_uses_is_refused_to_another_until_it_has_expired(pl
     };
     let seen = Arc::default();
     let store = place.open();
-    let end = new(0).expires_ms + policy::conflict::MARGIN_MS;
+    let end = new(0).expires_ms + quorate_policy::conflict::MARGIN_MS;
     for (number, now_ms, state) in
         [(0, 1, State::Signing), (1, end - 1, State::Denied), (2, end, State::Signing)]
     {

@@ -6,13 +6,13 @@ use std::fs;
 use std::str::FromStr;
 use std::sync::LazyLock;
 
-use audit::export::Format;
-use audit::{
+use libfuzzer_sys::fuzz_target;
+use quorate_audit::export::Format;
+use quorate_audit::{
     Checkpoint, Cosignature, Cursor, Entry, MAX_ENTRY, Offer, Proof, PublicKey, Reader, Record,
     Trust,
 };
-use libfuzzer_sys::fuzz_target;
-use mpc_core::identity::IdentityKey;
+use quorate_core::identity::IdentityKey;
 use tempfile::TempDir;
 
 macro_rules! files {

@@ -8,8 +8,8 @@ use cli::backup::Problem;
 use cli::backup::file::BackupFile;
 use cli::backup::words;
 use libfuzzer_sys::fuzz_target;
-use mpc_core::backup::{Backup, NodeKeys, RecoveryPart, open_node_keys};
-use mpc_core::id::Purpose;
+use quorate_core::backup::{Backup, NodeKeys, RecoveryPart, open_node_keys};
+use quorate_core::id::Purpose;
 use quorate_fuzz::backups::{cluster, genuine, maker, recovery, sign};
 use quorate_fuzz::committee::{CHEAT, Key, committee, index};
 use quorate_fuzz::script::Script;
@@ -73,8 +73,8 @@ fn judge(bytes: &[u8], file: &BackupFile) {
             assert_eq!(identity.public().node_id(), maker());
             assert_eq!(held.share.public(), verified.package());
             assert!(cluster().node(CHEAT).is_some_and(|node| node.exchange == exchange.public()));
-            if let Some(again) = signer_node::fuzzing::history(&held.history, &maker()) {
-                let once_more = signer_node::fuzzing::history(&again, &maker());
+            if let Some(again) = quorate_signer_node::fuzzing::history(&held.history, &maker()) {
+                let once_more = quorate_signer_node::fuzzing::history(&again, &maker());
                 assert_eq!(once_more.as_ref(), Some(&again));
             }
         }
@@ -101,8 +101,8 @@ fn pieces(bytes: &[u8]) {
     let context =
         NodeKeys { identity: committee().identity(CHEAT).public(), exchange: recovery().public() };
     assert!(open_node_keys(bytes, &context, recovery()).is_err());
-    if let Some(again) = signer_node::fuzzing::history(bytes, &maker()) {
-        let once_more = signer_node::fuzzing::history(&again, &maker());
+    if let Some(again) = quorate_signer_node::fuzzing::history(bytes, &maker()) {
+        let once_more = quorate_signer_node::fuzzing::history(&again, &maker());
         assert_eq!(once_more.as_ref(), Some(&again));
     }
 }

@@ -3,12 +3,12 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::codec::Writer;
-use mpc_core::dkg::DkgCertificate;
-use mpc_core::envelope::{Envelope, Header, Kind, sign_drafts};
-use mpc_core::evidence;
-use mpc_core::id::{Purpose, SessionId};
-use mpc_core::reshare::{Certificate, Prepared};
+use quorate_core::codec::Writer;
+use quorate_core::dkg::DkgCertificate;
+use quorate_core::envelope::{Envelope, Header, Kind, sign_drafts};
+use quorate_core::evidence;
+use quorate_core::id::{Purpose, SessionId};
+use quorate_core::reshare::{Certificate, Prepared};
 use quorate_fuzz::batch::{self, BatchedReshare};
 use quorate_fuzz::committee::{CHEAT, Key, PURPOSES, cheat, committee};
 use quorate_fuzz::forge;

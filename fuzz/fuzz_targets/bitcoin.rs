@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use libfuzzer_sys::fuzz_target;
-use policy::bitcoin::slim;
-use policy::chain::{Chain, Family, Network};
-use policy::message::is_message;
-use policy::transaction::{Scheme, assemble, decode};
 use quorate_fuzz::approval;
 use quorate_fuzz::wallet::{Keys, PATH};
+use quorate_policy::bitcoin::slim;
+use quorate_policy::chain::{Chain, Family, Network};
+use quorate_policy::message::is_message;
+use quorate_policy::transaction::{Scheme, assemble, decode};
 
 const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
 

@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use policy::cluster::ClusterFile;
+use quorate_policy::cluster::ClusterFile;
 
 fuzz_target!(|bytes: &[u8]| match ClusterFile::parse(bytes) {
     Ok(file) => assert_eq!(ClusterFile::parse(file.render().as_bytes()), Ok(file)),

@@ -4,9 +4,9 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::dkg::{self, Pending};
-use mpc_core::session::WriteKind;
-use mpc_core::testing::{Simulator, Stage};
+use quorate_core::dkg::{self, Pending};
+use quorate_core::session::WriteKind;
+use quorate_core::testing::{Simulator, Stage};
 use quorate_fuzz::adversary::{Cast, Damage};
 use quorate_fuzz::committee::{CHEAT, HONEST, PURPOSES, THRESHOLD, committee};
 use quorate_fuzz::script::Script;

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::ecdsa::Fused;
-use mpc_core::id::PoolId;
-use mpc_core::testing::{Stage, TIMEOUT_MS, rng};
-use mpc_core::verify::ecdsa_verify;
+use quorate_core::ecdsa::Fused;
+use quorate_core::id::PoolId;
+use quorate_core::testing::{Stage, TIMEOUT_MS, rng};
+use quorate_core::verify::ecdsa_verify;
 use quorate_fuzz::adversary::{Cast, Damage};
 use quorate_fuzz::script::Script;
 use quorate_fuzz::sharings::again;

@@ -2,10 +2,10 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::ecdsa::blame::blame;
-use mpc_core::ecdsa::combine;
-use mpc_core::ecdsa::preprocess::recheck;
-use mpc_core::envelope::Kind;
+use quorate_core::ecdsa::blame::blame;
+use quorate_core::ecdsa::combine;
+use quorate_core::ecdsa::preprocess::recheck;
+use quorate_core::envelope::Kind;
 use quorate_fuzz::forge;
 use quorate_fuzz::signers::Trial;
 

@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::ecdsa::blame::blame;
-use mpc_core::ecdsa::{Opened, PoolEntry, combine};
-use mpc_core::id::NodeId;
-use mpc_core::testing::{Letter, rng};
-use mpc_core::{Error, Fault};
+use quorate_core::ecdsa::blame::blame;
+use quorate_core::ecdsa::{Opened, PoolEntry, combine};
+use quorate_core::id::NodeId;
+use quorate_core::testing::{Letter, rng};
+use quorate_core::{Error, Fault};
 use quorate_fuzz::script::Script;
 use quorate_fuzz::signers::Trial;
 
@@ -157,7 +157,7 @@ fn sign(
         Ok(_) => {}
         Err(Error::Aborted(abort)) if abort.fault == Fault::InvalidSignature => {
             assert!(damage.0);
-            let explain = |(node, state): (NodeId, mpc_core::ecdsa::Responded)| {
+            let explain = |(node, state): (NodeId, quorate_core::ecdsa::Responded)| {
                 let identity = committee.identity_of(&node);
                 let rng = &mut rng(9);
                 let said = state.explain_unchecked(roster, identity, &openings, &responses, rng);

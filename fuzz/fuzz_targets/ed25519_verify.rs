@@ -10,8 +10,8 @@ use curve25519_dalek::constants::EIGHT_TORSION;
 use curve25519_dalek::{EdwardsPoint, Scalar};
 use ed25519_dalek::{Signature, VerifyingKey};
 use libfuzzer_sys::fuzz_target;
-use mpc_core::identity::IdentityPublic;
-use mpc_core::verify::{
+use quorate_core::identity::IdentityPublic;
+use quorate_core::verify::{
     ed25519_verify_recurring, ed25519_verify_strict, remember_valid_signatures,
 };
 use quorate_fuzz::script::Script;

@@ -4,12 +4,12 @@
 use std::sync::OnceLock;
 
 use libfuzzer_sys::fuzz_target;
-use policy::chain::{Chain, Family};
-use policy::conflict::ConflictKey;
-use policy::message::is_message;
-use policy::transaction::{Hash, Scheme, assemble, decode};
 use quorate_fuzz::approval;
 use quorate_fuzz::wallet::Keys;
+use quorate_policy::chain::{Chain, Family};
+use quorate_policy::conflict::ConflictKey;
+use quorate_policy::message::is_message;
+use quorate_policy::transaction::{Hash, Scheme, assemble, decode};
 
 /// The chains of the seeds.
 const CHAINS: [u64; 3] = [1, 5, 1337];

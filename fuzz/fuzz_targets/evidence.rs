@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::evidence::{self, Claim, Evidence};
+use quorate_core::evidence::{self, Claim, Evidence};
 use quorate_fuzz::committee::{cheat, committee};
 use quorate_fuzz::forge;
 

@@ -4,10 +4,10 @@
 use std::sync::OnceLock;
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::export::{self, ExportError};
-use mpc_core::id::Purpose;
-use mpc_core::identity::ExchangeKey;
-use mpc_core::testing::rng;
+use quorate_core::export::{self, ExportError};
+use quorate_core::id::Purpose;
+use quorate_core::identity::ExchangeKey;
+use quorate_core::testing::rng;
 use quorate_fuzz::committee::{Key, PURPOSES};
 use quorate_fuzz::exports::{REASON, gift, recipient};
 use quorate_fuzz::script::Script;

@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::frost::robust::{Action, Coordinator};
-use mpc_core::frost::{self, Package, Pool, Signature, SignatureShare, SigningRequest, wire};
-use mpc_core::id::{Attempt, PartyIndex, Purpose, RequestId};
-use mpc_core::{Error, Rejection, evidence, verify};
+use quorate_core::frost::robust::{Action, Coordinator};
+use quorate_core::frost::{self, Package, Pool, Signature, SignatureShare, SigningRequest, wire};
+use quorate_core::id::{Attempt, PartyIndex, Purpose, RequestId};
+use quorate_core::{Error, Rejection, evidence, verify};
 use quorate_fuzz::committee::{
     CHEAT, HONEST, Key, PARTIES, PURPOSES, THRESHOLD, cheat, committee, index, signing_request,
 };
@@ -46,7 +46,7 @@ fuzz_target!(|bytes: &[u8]| {
         key,
         request,
         coordinator,
-        rng: mpc_core::testing::rng(11),
+        rng: quorate_core::testing::rng(11),
         pools: (1..=PARTIES).map(|number| (number, Pool::new())).collect(),
         published: Vec::new(),
         asked: BTreeMap::new(),
@@ -178,7 +178,10 @@ impl Run {
         if index != crate::index(CHEAT) {
             assert!(right, "an honest share is wrong");
             let fault = wire::convict(&committee().roster, package, REQUEST, attempt, bytes);
-            assert!(matches!(fault, Err(Error::Misuse(mpc_core::Misuse::NoFault))), "{fault:?}");
+            assert!(
+                matches!(fault, Err(Error::Misuse(quorate_core::Misuse::NoFault))),
+                "{fault:?}"
+            );
         } else if !right {
             let abort = wire::convict(&committee().roster, package, REQUEST, attempt, bytes)
                 .expect("the share is wrong");

@@ -3,9 +3,9 @@
 
 use std::sync::OnceLock;
 
-use client::admin::Wallet;
-use client::input::{Kind, read};
 use libfuzzer_sys::fuzz_target;
+use quorate_client::admin::Wallet;
+use quorate_client::input::{Kind, read};
 use quorate_fuzz::inputs::wallets;
 
 fuzz_target!(|file: &[u8]| {

@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use policy::intent::{Intent, SignedIntent};
+use quorate_policy::intent::{Intent, SignedIntent};
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(intent) = Intent::decode(bytes) {

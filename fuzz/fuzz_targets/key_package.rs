@@ -2,12 +2,12 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::dkg::{DkgCertificate, Pending};
-use mpc_core::frost::{Commitment, SignatureShare};
-use mpc_core::group::{Ed25519, Group, Point, Ristretto255, Scalar, Secp256k1};
-use mpc_core::id::Purpose;
-use mpc_core::identity::IdentityPublic;
-use mpc_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::dkg::{DkgCertificate, Pending};
+use quorate_core::frost::{Commitment, SignatureShare};
+use quorate_core::group::{Ed25519, Group, Point, Ristretto255, Scalar, Secp256k1};
+use quorate_core::id::Purpose;
+use quorate_core::identity::IdentityPublic;
+use quorate_core::keys::{KeyShare, PublicKeyPackage};
 use quorate_fuzz::committee::committee;
 
 fuzz_target!(|bytes: &[u8]| {

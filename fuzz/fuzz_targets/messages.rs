@@ -4,12 +4,12 @@
 use std::sync::OnceLock;
 
 use libfuzzer_sys::fuzz_target;
-use policy::amount::Amount;
-use policy::chain::{Chain, Network};
-use policy::message::{is_message, typed};
-use policy::transaction::{RootKey, Scheme, WalletKeys, assemble, decode};
 use quorate_fuzz::approval;
 use quorate_fuzz::wallet::Keys;
+use quorate_policy::amount::Amount;
+use quorate_policy::chain::{Chain, Network};
+use quorate_policy::message::{is_message, typed};
+use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, assemble, decode};
 
 /// The chains of the seeds, and what signs on them.
 const CHAINS: [(Chain, Scheme); 5] = [

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::ecdsa::preprocess::{Preprocessing, Setup, recheck};
-use mpc_core::envelope::Kind;
-use mpc_core::id::PoolId;
-use mpc_core::pair::PairRecord;
-use mpc_core::session::{Inbound, Session as _};
-use mpc_core::testing::rng;
+use quorate_core::ecdsa::preprocess::{Preprocessing, Setup, recheck};
+use quorate_core::envelope::Kind;
+use quorate_core::id::PoolId;
+use quorate_core::pair::PairRecord;
+use quorate_core::session::{Inbound, Session as _};
+use quorate_core::testing::rng;
 use quorate_fuzz::signers::Trial;
 
 fuzz_target!(|bytes: &[u8]| {

@@ -5,8 +5,8 @@
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::id::Purpose;
-use mpc_core::testing::{Committee, Simulator};
+use quorate_core::id::Purpose;
+use quorate_core::testing::{Committee, Simulator};
 use quorate_fuzz::adversary::{Cast, Damage};
 use quorate_fuzz::script::Script;
 

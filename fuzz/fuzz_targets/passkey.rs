@@ -5,8 +5,8 @@
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use policy::credential::CredentialKey;
-use policy::passkey::{Assertion, AssertionError, Passkey, SoftwareAuthenticator};
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::passkey::{Assertion, AssertionError, Passkey, SoftwareAuthenticator};
 use sha2::{Digest as _, Sha256};
 
 const RP_ID: &str = "example.org";

@@ -2,10 +2,10 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::envelope::{Envelope, Kind};
-use mpc_core::evidence;
-use mpc_core::frost::{verify_share, wire};
-use mpc_core::{Abort, Error, Misuse, Strength};
+use quorate_core::envelope::{Envelope, Kind};
+use quorate_core::evidence;
+use quorate_core::frost::{verify_share, wire};
+use quorate_core::{Abort, Error, Misuse, Strength};
 use quorate_fuzz::committee::{CHEAT, Key, PURPOSES, SIGNED, Signing, cheat, committee, index};
 use quorate_fuzz::forge;
 

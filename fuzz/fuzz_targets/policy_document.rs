@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use policy::document::Document;
+use quorate_policy::document::Document;
 
 fuzz_target!(|bytes: &[u8]| {
     let first = Document::parse(bytes);

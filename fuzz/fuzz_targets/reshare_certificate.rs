@@ -3,9 +3,9 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use mpc_core::codec::Writer;
-use mpc_core::lineage::{Learned, Lineage, Sharing};
-use mpc_core::reshare::{Certificate, Prepared, Request};
+use quorate_core::codec::Writer;
+use quorate_core::lineage::{Learned, Lineage, Sharing};
+use quorate_core::reshare::{Certificate, Prepared, Request};
 use quorate_fuzz::committee::PURPOSES;
 use quorate_fuzz::script::Script;
 use quorate_fuzz::sharings::{Tree, nodes};

@@ -2,10 +2,10 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use policy::amount::Amount;
-use policy::chain::Address;
-use policy::solana::{MAX_TRANSFERS, assemble_for, decode};
 use quorate_fuzz::approval;
+use quorate_policy::amount::Amount;
+use quorate_policy::chain::Address;
+use quorate_policy::solana::{MAX_TRANSFERS, assemble_for, decode};
 
 /// The wallet of the seeds.
 const WALLET: [u8; 32] = [1; 32];

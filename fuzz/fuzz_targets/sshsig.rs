@@ -3,7 +3,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use libfuzzer_sys::fuzz_target;
-use policy::sshsig::verify;
+use quorate_policy::sshsig::verify;
 
 /// The public keys of the seeds.
 const KEYS: [&str; 3] = [

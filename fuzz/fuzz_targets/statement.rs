@@ -2,8 +2,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use policy::reading::Reading;
-use policy::statement::{SignedStatement, Statement};
+use quorate_policy::reading::Reading;
+use quorate_policy::statement::{SignedStatement, Statement};
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(statement) = Statement::parse(bytes) {

@@ -6,8 +6,8 @@ use std::sync::OnceLock;
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::script::Script;
 use quorate_fuzz::store::{DATA_KEY, owner, secret};
-use signer_node::fuzzing::RECORDS;
-use signer_node::seal::{Kind, Label, Vault};
+use quorate_signer_node::fuzzing::RECORDS;
+use quorate_signer_node::seal::{Kind, Label, Vault};
 
 fn vault() -> &'static Vault {
     static VAULT: OnceLock<Vault> = OnceLock::new();

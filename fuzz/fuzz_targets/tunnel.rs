@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::sync::OnceLock;
 
 use libfuzzer_sys::fuzz_target;
-use proto::channel::nested::{Failed, Fed, MAX_CHUNK, Tunnel, TunnelIdentity};
 use quorate_fuzz::script::Script;
+use quorate_proto::channel::nested::{Failed, Fed, MAX_CHUNK, Tunnel, TunnelIdentity};
 use zeroize::Zeroizing;
 
 /// Decisions per run.

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use libfuzzer_sys::fuzz_target;
-use policy::part::Part;
-use proto::link::{MAX_PARTS, Voucher, Waiver};
+use quorate_policy::part::Part;
+use quorate_proto::link::{MAX_PARTS, Voucher, Waiver};
 
 /// The name of some cluster.
 const CLUSTER: &str = "c-01";

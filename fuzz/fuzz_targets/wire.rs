@@ -6,9 +6,9 @@ use std::fmt::Debug;
 
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
-use proto::convert::{self, protocol};
-use proto::v1::{self, Failure, FailureCode};
-use proto::{limits, link};
+use quorate_proto::convert::{self, protocol};
+use quorate_proto::v1::{self, Failure, FailureCode};
+use quorate_proto::{limits, link};
 use tonic::Status;
 
 fuzz_target!(|bytes: &[u8]| {

@@ -1,12 +1,12 @@
 //! A session of several nodes over a network that reorders, repeats, holds back and invents, with one participant that lies: the
 //! decisions of a script, and what may have gone wrong by them.
 
-use mpc_core::ecdsa::Fused;
-use mpc_core::envelope::{Envelope, Header, Kind, Recipient};
-use mpc_core::id::{NodeId, SessionId};
-use mpc_core::session::Session;
-use mpc_core::testing::{Committee, Flight, Stage};
-use mpc_core::{Abort, Error, Fault, Strength, dkg, evidence, reshare};
+use quorate_core::ecdsa::Fused;
+use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
+use quorate_core::id::{NodeId, SessionId};
+use quorate_core::session::Session;
+use quorate_core::testing::{Committee, Flight, Stage};
+use quorate_core::{Abort, Error, Fault, Strength, dkg, evidence, reshare};
 
 use crate::batch;
 use crate::script::Script;

@@ -1,8 +1,8 @@
 //! What is understood of a transaction must be such that a person can be shown all of it and sign for it.
 
-use policy::approval::{Approval, Decision, summary_lines};
-use policy::intent::{Intent, MAX_NOTE};
-use policy::statement::{Common, Statement};
+use quorate_policy::approval::{Approval, Decision, summary_lines};
+use quorate_policy::intent::{Intent, MAX_NOTE};
+use quorate_policy::statement::{Common, Statement};
 
 /// Checks that the lines of a transaction fit an approval beside the longest of everything else, and survive its parser.
 ///

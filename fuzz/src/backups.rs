@@ -3,13 +3,13 @@
 use std::sync::{Arc, OnceLock};
 
 use cli::backup::file::BackupFile;
-use mpc_core::codec::Writer;
-use mpc_core::id::Purpose;
-use mpc_core::identity::{ExchangeKey, IdentityKey};
-use mpc_core::lineage::Lineage;
-use mpc_core::testing::rng;
-use policy::cluster::ClusterFile;
-use signer_node::backup::{Held, Secrets};
+use quorate_core::codec::Writer;
+use quorate_core::id::Purpose;
+use quorate_core::identity::{ExchangeKey, IdentityKey};
+use quorate_core::lineage::Lineage;
+use quorate_core::testing::rng;
+use quorate_policy::cluster::ClusterFile;
+use quorate_signer_node::backup::{Held, Secrets};
 
 use crate::committee::{CHEAT, Key, committee, node};
 
@@ -89,7 +89,7 @@ pub fn genuine(purpose: Purpose) -> BackupFile {
 
 /// Who made it.
 #[must_use]
-pub fn maker() -> mpc_core::id::NodeId {
+pub fn maker() -> quorate_core::id::NodeId {
     node(CHEAT)
 }
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use mpc_core::codec::Writer;
-use mpc_core::envelope::{Header, Kind, Recipient, sign_drafts};
-use mpc_core::id::{NodeId, Purpose, SessionId};
-use mpc_core::identity::IdentityKey;
-use mpc_core::reshare::{Certificate, Session};
-use mpc_core::session::WriteKind;
-use mpc_core::testing::Stage;
-use mpc_core::transcript::{self, Tag};
+use quorate_core::codec::Writer;
+use quorate_core::envelope::{Header, Kind, Recipient, sign_drafts};
+use quorate_core::id::{NodeId, Purpose, SessionId};
+use quorate_core::identity::IdentityKey;
+use quorate_core::reshare::{Certificate, Session};
+use quorate_core::session::WriteKind;
+use quorate_core::testing::Stage;
+use quorate_core::transcript::{self, Tag};
 
 use crate::committee::{Key, PURPOSES};
 use crate::forge;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use mpc_core::envelope::{Envelope, Kind};
-use mpc_core::frost::{self, Package, SigningRequest, Tweak, wire};
-use mpc_core::id::{Attempt, NodeId, PartyIndex, Purpose, RequestId, SessionId};
-use mpc_core::keys::{KeyShare, PublicKeyPackage};
-use mpc_core::testing::{Committee, Simulator, Stored, rng};
+use quorate_core::envelope::{Envelope, Kind};
+use quorate_core::frost::{self, Package, SigningRequest, Tweak, wire};
+use quorate_core::id::{Attempt, NodeId, PartyIndex, Purpose, RequestId, SessionId};
+use quorate_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::testing::{Committee, Simulator, Stored, rng};
 use rand_core::Rng as _;
 
 /// How many sign.
@@ -105,7 +105,7 @@ impl Key {
 
     /// The certificate.
     #[must_use]
-    pub fn certificate(&self) -> &mpc_core::dkg::DkgCertificate {
+    pub fn certificate(&self) -> &quorate_core::dkg::DkgCertificate {
         &self.simulator.output(1).certificate
     }
 

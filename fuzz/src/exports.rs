@@ -2,10 +2,10 @@
 
 use std::sync::OnceLock;
 
-use mpc_core::export;
-use mpc_core::id::Purpose;
-use mpc_core::identity::ExchangeKey;
-use mpc_core::testing::rng;
+use quorate_core::export;
+use quorate_core::id::Purpose;
+use quorate_core::identity::ExchangeKey;
+use quorate_core::testing::rng;
 
 use crate::committee::{Key, PARTIES, PURPOSES};
 

@@ -1,10 +1,10 @@
 //! The adversary's pen: whatever bytes claim to be member 3's are given member 3's signature, so that changes reach the code
 //! behind the signature check. The other members' keys sign nothing here.
 
-use mpc_core::codec::{DecodeError, Reader, Writer};
-use mpc_core::envelope::{Envelope, Header, Kind, MAX_BODY, Recipient};
-use mpc_core::id::{NodeId, Purpose, SessionId};
-use mpc_core::transcript::{self, Tag};
+use quorate_core::codec::{DecodeError, Reader, Writer};
+use quorate_core::envelope::{Envelope, Header, Kind, MAX_BODY, Recipient};
+use quorate_core::id::{NodeId, Purpose, SessionId};
+use quorate_core::transcript::{self, Tag};
 
 use crate::batch;
 use crate::committee::{CHEAT, Key, PARTIES, THRESHOLD, cheat, committee, node};

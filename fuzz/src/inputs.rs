@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use base64::prelude::*;
-use client::admin::Wallet;
-use policy::transaction::{Scheme, WalletKeys as _};
-use proto::keys::DerivationPath;
+use quorate_client::admin::Wallet;
+use quorate_policy::transaction::{Scheme, WalletKeys as _};
+use quorate_proto::keys::DerivationPath;
 
 use crate::wallet::Keys;
 

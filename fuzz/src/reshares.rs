@@ -5,11 +5,11 @@ use crate::batch;
 use crate::committee::{CHEAT, Key, PURPOSES};
 use crate::script::Script;
 use crate::sharings::{CUTS, nodes, request, shares, start};
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::lineage::{Learned, Lineage};
-use mpc_core::reshare::{Certificate, Prepared, Request, Session};
-use mpc_core::session::WriteKind;
-use mpc_core::testing::Stage;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::lineage::{Learned, Lineage};
+use quorate_core::reshare::{Certificate, Prepared, Request, Session};
+use quorate_core::session::WriteKind;
+use quorate_core::testing::Stage;
 
 /// Decisions per run.
 const MAX_STEPS: usize = 96;

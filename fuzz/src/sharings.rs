@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use mpc_core::id::{Attempt, NodeId, Purpose, RequestId};
-use mpc_core::identity::IdentityPublic;
-use mpc_core::keys::{KeyShare, PublicKeyPackage};
-use mpc_core::reshare::{Certificate, Proposal, Request, Session, Setup};
-use mpc_core::roster::Roster;
-use mpc_core::session::WriteKind;
-use mpc_core::testing::{Committee, Stage, TIMEOUT_MS, rng};
+use quorate_core::id::{Attempt, NodeId, Purpose, RequestId};
+use quorate_core::identity::IdentityPublic;
+use quorate_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::reshare::{Certificate, Proposal, Request, Session, Setup};
+use quorate_core::roster::Roster;
+use quorate_core::session::WriteKind;
+use quorate_core::testing::{Committee, Stage, TIMEOUT_MS, rng};
 
 use crate::committee::{Key, THRESHOLD};
 

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use mpc_core::ecdsa::blame::blame;
-use mpc_core::ecdsa::{Payload, SigningRequest};
-use mpc_core::envelope::{Envelope, Kind, Recipient};
-use mpc_core::hd::DerivationPath;
-use mpc_core::id::{NodeId, Purpose, SessionId};
-use mpc_core::testing::{Signers, rng};
-use mpc_core::{Abort, Error, Strength, evidence};
+use quorate_core::ecdsa::blame::blame;
+use quorate_core::ecdsa::{Payload, SigningRequest};
+use quorate_core::envelope::{Envelope, Kind, Recipient};
+use quorate_core::hd::DerivationPath;
+use quorate_core::id::{NodeId, Purpose, SessionId};
+use quorate_core::testing::{Signers, rng};
+use quorate_core::{Abort, Error, Strength, evidence};
 
 use crate::forge;
 
@@ -79,7 +79,7 @@ impl Trial {
             explaining.push((node, state));
             responses.push(response);
         }
-        let explain = |(node, state): (NodeId, mpc_core::ecdsa::Responded)| {
+        let explain = |(node, state): (NodeId, quorate_core::ecdsa::Responded)| {
             let identity = signers.committee.identity_of(&node);
             let said =
                 state.explain_unchecked(roster, identity, &openings, &responses, &mut rng(9));

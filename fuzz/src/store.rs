@@ -1,6 +1,6 @@
 //! The node whose store is fuzzed. Its key file is no secret.
 
-use signer_node::seal::{Owner, Secret};
+use quorate_signer_node::seal::{Owner, Secret};
 use zeroize::Zeroizing;
 
 /// A data key as that node's store would hold it.

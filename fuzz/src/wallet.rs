@@ -2,7 +2,7 @@
 
 use bitcoin::bip32::{ChildNumber, Xpub};
 use bitcoin::secp256k1::{Secp256k1, VerifyOnly};
-use policy::transaction::{Scheme, WalletKeys};
+use quorate_policy::transaction::{Scheme, WalletKeys};
 
 /// The wallet of the seeds: the master key of BIP 32 for 32 bytes of 7, without the secret.
 const ROOT: &str = "tpubD6NzVbkrYhZ4Y529GvCkRKDNJ6AAF8VptYbpg3GSbqTkUQnNi3cYTzzDtjPqfcoZdii14nQRPLt4A9LCHGUUzL6RC3z1ZPUdP1yCaAwR3nZ";

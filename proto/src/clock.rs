@@ -20,7 +20,7 @@ mod witnesses;
 
 use core::fmt;
 
-use policy::{evaluate::MAX_SKEW_MS, records::Moment};
+use quorate_policy::{evaluate::MAX_SKEW_MS, records::Moment};
 
 pub use self::mark::{Forgotten, MalformedMark, Mark};
 pub use self::system::{check_namespace, wall_ms};
@@ -179,7 +179,7 @@ pub enum ClockFault {
     /// A test has not said how far the clocks are to be ahead.
     #[cfg(debug_assertions)]
     #[error("QUORATE_CLOCK_AHEAD: {0}")]
-    Ahead(policy::time::TimeError),
+    Ahead(quorate_policy::time::TimeError),
 }
 
 /// That the time is not believed, and how long that may last, by the host's clock.

@@ -2,6 +2,6 @@
 //!
 //! A [`PublicKeyPackage`] is public, so whoever has one derives every child key and address without asking anybody.
 
-pub use mpc_core::hd::{ChildKey, DerivationPath, HdError, MAX_DEPTH};
-pub use mpc_core::id::Purpose;
-pub use mpc_core::keys::PublicKeyPackage;
+pub use quorate_core::hd::{ChildKey, DerivationPath, HdError, MAX_DEPTH};
+pub use quorate_core::id::Purpose;
+pub use quorate_core::keys::PublicKeyPackage;

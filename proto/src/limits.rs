@@ -35,7 +35,7 @@ pub const SMALL: usize = 4 << 10;
 pub const SIGN: usize = 2 << 20;
 
 /// What a node reads in a request: a text as long as a statement, and its signature.
-pub const READING: usize = policy::statement::MAX_BODY + 1024;
+pub const READING: usize = quorate_policy::statement::MAX_BODY + 1024;
 
 /// What a node has booked: 60 sums for each limit, or one for each of many limits.
 pub const BOOKED: usize = 256 << 10;

@@ -8,8 +8,8 @@ mod voucher;
 
 pub use voucher::{MAX_PARTS, Voucher, Waiver};
 
-use mpc_core::identity::IdentityPublic;
-use mpc_core::keys::PublicKeyPackage;
+use quorate_core::identity::IdentityPublic;
+use quorate_core::keys::PublicKeyPackage;
 use sha2::{Digest, Sha256};
 
 /// Length of an encoded [`Receipt`] in bytes.

@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use policy::time::Period;
+use quorate_policy::time::Period;
 use toml::de::{DeTable, DeValue};
 
 mod files;

@@ -1,8 +1,8 @@
-//! Which time this node believes. The rules are those of [`proto::clock`]; here is what the operator of the node's host can say to it: that the
+//! Which time this node believes. The rules are those of [`quorate_proto::clock`]; here is what the operator of the node's host can say to it: that the
 //! host's clock is right.
 
-use mpc_core::id::NodeId;
-pub use proto::clock::{
+use quorate_core::id::NodeId;
+pub use quorate_proto::clock::{
     Clock, ClockFault, Forgotten, MalformedMark, Mark, Now, Reading, SettleFault, Wait, Witnesses,
     check_namespace,
 };

@@ -5,15 +5,15 @@
 
 use std::path::{Path, PathBuf};
 
-use mpc_core::identity::IdentityPublic;
-use proto::settings::{
+use quorate_core::identity::IdentityPublic;
+use quorate_proto::settings::{
     Reader, check_public_file, check_readable, check_secret_file, public_file, read_text,
 };
 
 use crate::seal::Seals;
 
-pub use proto::clock::ClockLimits;
-pub use proto::settings::{ConfigError, Problem};
+pub use quorate_proto::clock::ClockLimits;
+pub use quorate_proto::settings::{ConfigError, Problem};
 
 /// The annotated file that is shipped: every option, its unit, its bounds and its default.
 pub const FULL_EXAMPLE: &str = include_str!("../node.full.toml");
@@ -144,9 +144,9 @@ pub struct Config {
     /// Signs of a resumed memory.
     pub snapshots: Snapshots,
     /// Where the figures go.
-    pub metrics: service::metrics::Settings,
+    pub metrics: quorate_service::metrics::Settings,
     /// The audit log.
-    pub audit: service::record::Settings,
+    pub audit: quorate_service::record::Settings,
 }
 
 impl Default for Snapshots {
@@ -274,8 +274,8 @@ impl Config {
         let clock = Self::read_clock(reader);
         let link = Self::read_link(reader);
         let snapshots = Self::read_snapshots(reader, base);
-        let metrics = service::metrics::Settings::read(reader, base);
-        let audit = service::record::Settings::read(reader, base);
+        let metrics = quorate_service::metrics::Settings::read(reader, base);
+        let audit = quorate_service::record::Settings::read(reader, base);
         schema?;
         let (unlock, seals) = seals?;
         Some(Self {

@@ -57,16 +57,16 @@ use core::fmt;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-use ::policy::cluster::ClusterFile;
-use ::policy::records::{Origin, Role};
-use mpc_core::id::{NodeId, PartyIndex};
-use mpc_core::identity::IdentityKey;
-use mpc_core::roster::Roster;
-use proto::channel::nested::TunnelIdentity;
-use proto::evidence_files::EvidenceFiles;
-use proto::link::hello_digest;
-use proto::v1::{CoordinatorFrame, NodeFrame, coordinator_frame, node_frame};
-use proto::versions::{GREETING, Versions};
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_core::identity::IdentityKey;
+use quorate_core::roster::Roster;
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::records::{Origin, Role};
+use quorate_proto::channel::nested::TunnelIdentity;
+use quorate_proto::evidence_files::EvidenceFiles;
+use quorate_proto::link::hello_digest;
+use quorate_proto::v1::{CoordinatorFrame, NodeFrame, coordinator_frame, node_frame};
+use quorate_proto::versions::{GREETING, Versions};
 
 use crate::clock::{Clock, ClockFault, Reading, Witnesses};
 use crate::config::Limits;
@@ -103,7 +103,7 @@ pub(crate) struct State {
     ledger: ledger::Ledger,
     /// The nodes of the cluster file, and those that keep the limits, since each change of them.
     nodes: keepers::Nodes,
-    keepers: ::policy::keepers::Keepers,
+    keepers: quorate_policy::keepers::Keepers,
     /// Active shares of the highest certified sharings, to sign with.
     keys: BTreeMap<[u8; 32], Arc<keys::Key>>,
     /// Every key that is known here, with or without a share.
@@ -121,7 +121,7 @@ pub(crate) struct State {
     /// Pool entries that are spent, until that is on disk.
     spent: std::collections::BTreeSet<[u8; 32]>,
     /// What transactions say that need many signatures.
-    decoded: ::policy::transaction::Memory,
+    decoded: quorate_policy::transaction::Memory,
 }
 
 struct Inner {
@@ -134,7 +134,7 @@ struct Inner {
     /// Who lets a share out of this node.
     export: export::Consents,
     /// Before the store, so that the log is free by the time the store is.
-    recorder: service::record::Recorder,
+    recorder: quorate_service::record::Recorder,
     store: Store,
     /// Where this node's own operator hands in records.
     orders: std::path::PathBuf,

@@ -1,7 +1,7 @@
 //! Why a call was refused: a code the coordinator can act on, words for people, never a secret.
 
-use proto::v1::{Failure, FailureCode, Sharing};
-use proto::versions::Versions;
+use quorate_proto::v1::{Failure, FailureCode, Sharing};
+use quorate_proto::versions::Versions;
 
 use crate::clock::ClockFault;
 use crate::store::StoreError;

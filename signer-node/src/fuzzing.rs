@@ -1,6 +1,6 @@
 //! The decoders of stored bytes, for fuzz targets. They do nothing but decode, and none of these bytes is secret.
 
-use mpc_core::id::NodeId;
+use quorate_core::id::NodeId;
 
 use crate::clock::Mark;
 use crate::engine::ledger::{Row, recode_totals};

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use mpc_core::identity::{ExchangeKey, IdentityKey};
-use policy::id::ClusterId;
+use quorate_core::identity::{ExchangeKey, IdentityKey};
+use quorate_policy::id::ClusterId;
 use rand_core::UnwrapErr;
 use zeroize::Zeroizing;
 

@@ -53,7 +53,7 @@ pub enum RunError {
     Link(#[from] link::LinkError),
     /// The figures cannot be given out.
     #[error(transparent)]
-    Metrics(#[from] service::metrics::StartError),
+    Metrics(#[from] quorate_service::metrics::StartError),
     /// No device has answered for too long.
     #[error(transparent)]
     Withdrawn(#[from] seal::Withdrawn),
@@ -94,7 +94,7 @@ fn serve(
         for missing in harden::harden() {
             tracing::warn!(%missing, "hardening incomplete");
         }
-        mpc_core::verify::remember_valid_signatures();
+        quorate_core::verify::remember_valid_signatures();
         check_namespace().map_err(OpenError::from)?;
         let boot = Reading::kernel_boot();
         let engine = Engine::open(&config, Arc::new(move || Reading::take(boot)))?;
@@ -103,10 +103,10 @@ fn serve(
         // Seals that were changed while it was down come first.
         engine.tend_record().await;
         engine.seals().record_start(engine.recorder());
-        let exporter = service::metrics::Exporter::bind(&config.metrics).await?;
+        let exporter = quorate_service::metrics::Exporter::bind(&config.metrics).await?;
         let _awaited = started.send(());
         let watched = engine.clone();
-        service::systemd::ready(move || watched.clone().answers());
+        quorate_service::systemd::ready(move || watched.clone().answers());
         tokio::select! {
             held = link::hold(engine, &config) => Ok(held?),
             never = engine.export_metrics(exporter, &config) => match never {},

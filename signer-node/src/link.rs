@@ -12,17 +12,17 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use policy::cluster::{ClusterFile, CoordinatorEntry};
-use proto::channel::config::{Files, read_leaf};
-use proto::channel::dial::{Target, connect};
-use proto::channel::identity::SpkiPin;
-use proto::limits;
-use proto::v1::node_link_client::NodeLinkClient;
-use proto::v1::{
+use quorate_policy::cluster::{ClusterFile, CoordinatorEntry};
+use quorate_proto::channel::config::{Files, read_leaf};
+use quorate_proto::channel::dial::{Target, connect};
+use quorate_proto::channel::identity::SpkiPin;
+use quorate_proto::limits;
+use quorate_proto::v1::node_link_client::NodeLinkClient;
+use quorate_proto::v1::{
     Challenge, CoordinatorFrame, Failure, Hello, HelloProof, NodeFrame, coordinator_frame,
     node_frame,
 };
-use proto::versions::{TooFarApart, Versions};
+use quorate_proto::versions::{TooFarApart, Versions};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
@@ -59,7 +59,7 @@ pub enum LinkError {
 #[derive(Debug, thiserror::Error)]
 enum Ended {
     #[error(transparent)]
-    Dial(#[from] proto::channel::dial::DialError),
+    Dial(#[from] quorate_proto::channel::dial::DialError),
     #[error("the coordinator ended the link: {}", words(.0))]
     Status(Box<tonic::Status>),
     #[error("{}: upgrade {}", .0, .0.older("this node", "the coordinator"))]
@@ -164,7 +164,8 @@ fn changed(
     config: &Config,
     last: &mut Result<String, String>,
 ) -> Option<CoordinatorEntry> {
-    let read = proto::settings::read_text(&config.cluster).map_err(|problem| problem.message);
+    let read =
+        quorate_proto::settings::read_text(&config.cluster).map_err(|problem| problem.message);
     if read == *last {
         return None;
     }

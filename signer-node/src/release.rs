@@ -6,15 +6,15 @@
 
 use std::collections::BTreeSet;
 
-use mpc_core::ecdsa::{self, Opened, Payload, PoolEntry};
-use mpc_core::frost::{self, Nonces, Package, wire};
-use mpc_core::hd::DerivationPath;
-use mpc_core::id::{Attempt, NodeId, RequestId, SessionId};
-use mpc_core::identity::IdentityKey;
-use mpc_core::keys::KeyShare;
-use mpc_core::session::{Held, Write};
-use policy::evaluate::Approved;
-use policy::transaction::{Hash, Scheme, Task};
+use quorate_core::ecdsa::{self, Opened, Payload, PoolEntry};
+use quorate_core::frost::{self, Nonces, Package, wire};
+use quorate_core::hd::DerivationPath;
+use quorate_core::id::{Attempt, NodeId, RequestId, SessionId};
+use quorate_core::identity::IdentityKey;
+use quorate_core::keys::KeyShare;
+use quorate_core::session::{Held, Write};
+use quorate_policy::evaluate::Approved;
+use quorate_policy::transaction::{Hash, Scheme, Task};
 use rand_core::UnwrapErr;
 use sha2::{Digest as _, Sha256};
 

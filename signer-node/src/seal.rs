@@ -15,12 +15,12 @@ mod wrap;
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hkdf::Hkdf;
-use keystore::{Cause, DeviceError};
-use mpc_core::dkg::Pending;
-use mpc_core::keys::KeyShare;
-use mpc_core::known::Known;
-use mpc_core::pair::PairRecord;
-use mpc_core::reshare::Prepared;
+use quorate_core::dkg::Pending;
+use quorate_core::keys::KeyShare;
+use quorate_core::known::Known;
+use quorate_core::pair::PairRecord;
+use quorate_core::reshare::Prepared;
+use quorate_keystore::{Cause, DeviceError};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 

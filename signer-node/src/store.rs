@@ -39,7 +39,7 @@ use core::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use service::metrics::Writes;
+use quorate_service::metrics::Writes;
 use tokio::sync::oneshot;
 
 use crate::clock::Mark;

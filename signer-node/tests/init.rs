@@ -3,8 +3,8 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
-use mpc_core::identity::IdentityPublic;
-use policy::id::ClusterId;
+use quorate_core::identity::IdentityPublic;
+use quorate_policy::id::ClusterId;
 use signer_node::config::Unlock;
 use signer_node::init::{InitError, create_store};
 use signer_node::seal::{Owner, SealError, Secret};

@@ -5,18 +5,18 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use mpc_core::identity::IdentityPublic;
-use policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry};
-use policy::credential::CredentialKey;
-use policy::id::{ClusterId, CredentialId, PersonId};
-use proto::channel::acceptor::{self, Options};
-use proto::channel::config::Files;
-use proto::channel::identity::{Peer, Role};
-use proto::channel::pki::{Authority, Validity, make_ca};
-use proto::limits;
-use proto::link::hello_digest;
-use proto::v1::node_link_server::{NodeLink, NodeLinkServer};
-use proto::v1::{
+use quorate_core::identity::IdentityPublic;
+use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry};
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::id::{ClusterId, CredentialId, PersonId};
+use quorate_proto::channel::acceptor::{self, Options};
+use quorate_proto::channel::config::Files;
+use quorate_proto::channel::identity::{Peer, Role};
+use quorate_proto::channel::pki::{Authority, Validity, make_ca};
+use quorate_proto::limits;
+use quorate_proto::link::hello_digest;
+use quorate_proto::v1::node_link_server::{NodeLink, NodeLinkServer};
+use quorate_proto::v1::{
     self, CoordinatorFrame, FailureCode, NodeFrame, coordinator_frame::Body as Call,
     node_frame::Body as Answer,
 };

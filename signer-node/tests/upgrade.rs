@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use mpc_core::identity::IdentityPublic;
+use quorate_core::identity::IdentityPublic;
 use rusqlite::Connection;
 use signer_node::clock::Reading;
 use signer_node::seal::{Effort, Kind, Label, Owner, Secret, Vault};

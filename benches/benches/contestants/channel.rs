@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use mpc_core::envelope::{Envelope, Header, Kind, Recipient};
-use mpc_core::group::{Point, Ristretto255, Scalar};
-use mpc_core::id::SessionId;
-use mpc_core::testing::Committee;
-use mpc_core::transcript::ciphersuite::{sha256, sha512};
+use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
+use quorate_core::group::{Point, Ristretto255, Scalar};
+use quorate_core::id::SessionId;
+use quorate_core::testing::Committee;
+use quorate_core::transcript::ciphersuite::{sha256, sha512};
 
 use super::source::Source;
 

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use benches::{Contestant, timed};
-use mpc_core::ecdsa::{self, Fused, Opened, Payload, PoolEntry, SigningRequest};
-use mpc_core::hd::DerivationPath;
-use mpc_core::id::{NodeId, PoolId, Purpose, RequestId, SessionId};
-use mpc_core::keys::KeyShare;
-use mpc_core::session::{Effects, Inbound, Ready, Recipient, Session, Step};
-use mpc_core::testing::{Signers, rng};
+use quorate_core::ecdsa::{self, Fused, Opened, Payload, PoolEntry, SigningRequest};
+use quorate_core::hd::DerivationPath;
+use quorate_core::id::{NodeId, PoolId, Purpose, RequestId, SessionId};
+use quorate_core::keys::KeyShare;
+use quorate_core::session::{Effects, Inbound, Ready, Recipient, Session, Step};
+use quorate_core::testing::{Signers, rng};
 use rand_core::Rng;
 
 use crate::life::{Life, Pairs};

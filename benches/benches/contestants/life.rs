@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mpc_core::dkg::PairStatus;
-use mpc_core::id::{Attempt, NodeId, PartyIndex, Purpose, RequestId};
-use mpc_core::identity::IdentityKey;
-use mpc_core::keys::{KeyShare, PublicKeyPackage};
-use mpc_core::reshare::{Proposal, Request, Session, Setup};
-use mpc_core::roster::{Member, Roster};
-use mpc_core::testing::{Committee, Simulator, Stage, TIMEOUT_MS, rng};
+use quorate_core::dkg::PairStatus;
+use quorate_core::id::{Attempt, NodeId, PartyIndex, Purpose, RequestId};
+use quorate_core::identity::IdentityKey;
+use quorate_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::reshare::{Proposal, Request, Session, Setup};
+use quorate_core::roster::{Member, Roster};
+use quorate_core::testing::{Committee, Simulator, Stage, TIMEOUT_MS, rng};
 
 /// What becomes of the pair setups of nodes that stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

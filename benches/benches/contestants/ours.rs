@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use benches::timed;
-use mpc_core::frost::{
+use quorate_core::frost::{
     self, Commitment, Nonces, Package, Signature, SignatureShare, SigningRequest, Tweak,
 };
-use mpc_core::id::{PartyIndex, Purpose};
-use mpc_core::keys::KeyShare;
-use mpc_core::testing::Simulator;
+use quorate_core::id::{PartyIndex, Purpose};
+use quorate_core::keys::KeyShare;
+use quorate_core::testing::Simulator;
 use rand_core::Rng;
 
 use super::source::Source;

@@ -7,7 +7,7 @@ macro_rules! zcash {
             use std::time::Duration;
 
             use benches::timed;
-            use mpc_core::testing::Committee;
+            use quorate_core::testing::Committee;
             use $peer::keys::{self, KeyPackage, PublicKeyPackage, refresh};
             use $peer::round1::{self, NonceCommitment, SigningCommitments, SigningNonces};
             use $peer::round2::SignatureShare;

@@ -3,7 +3,7 @@
 use std::hint::black_box;
 
 use benches::{Contestant, Effort, Filter, compare, timed};
-use policy::{
+use quorate_policy::{
     chain::Address,
     document::{self, Document},
     governance::classify,

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use mpc_core::dkg::PairStatus;
-use mpc_core::ecdsa::{self, Payload, PoolEntry, SigningRequest};
-use mpc_core::hd::DerivationPath;
-use mpc_core::id::{NodeId, Purpose};
-use mpc_core::testing::{Signers, Simulator, rng};
+use quorate_core::dkg::PairStatus;
+use quorate_core::ecdsa::{self, Payload, PoolEntry, SigningRequest};
+use quorate_core::hd::DerivationPath;
+use quorate_core::id::{NodeId, Purpose};
+use quorate_core::testing::{Signers, Simulator, rng};
 
 use crate::life::{Life, Pairs};
 use crate::{Cost, Peer, measure};

@@ -1,6 +1,6 @@
 //! Service `Audit`: the logs of the cluster, and what they say about a request.
 
-use proto::v1::{self, audit_server::Audit};
+use quorate_proto::v1::{self, audit_server::Audit};
 use tonic::{Request, Response, Status};
 
 use super::{Api, quorate::request_id};

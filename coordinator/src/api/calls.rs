@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use policy::{
+use prost::bytes::Bytes;
+use quorate_policy::{
     governance::{Installed, MAX_STATEMENTS},
     reading::Readings,
     statement::StatementKind,
 };
-use prost::bytes::Bytes;
-use proto::{
+use quorate_proto::{
     channel::identity::RoleKind,
     convert::at_most,
     v1::{self, Failure, FailureCode},

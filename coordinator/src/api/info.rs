@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use mpc_core::id::PartyIndex;
-use policy::{address, transaction::WalletKeys as _};
 use prost::bytes::Bytes;
-use proto::{
+use quorate_core::id::PartyIndex;
+use quorate_policy::{address, transaction::WalletKeys as _};
+use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, readiness_server::Readiness},
     versions::{SOFTWARE, Versions},
@@ -50,7 +50,7 @@ impl Api {
         }
     }
 
-    pub(super) fn wallet_info(&self, wallet: &policy::document::Wallet) -> v1::WalletInfo {
+    pub(super) fn wallet_info(&self, wallet: &quorate_policy::document::Wallet) -> v1::WalletInfo {
         let mut info = v1::WalletInfo {
             id: wallet.id.to_string(),
             chain: wallet.chain.to_string(),

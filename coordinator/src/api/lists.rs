@@ -1,6 +1,6 @@
 //! Which requests a caller wants to see, and the page that it gets.
 
-use proto::v1::{self, Failure, FailureCode};
+use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::LIST_BYTES;
 use crate::{

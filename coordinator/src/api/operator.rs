@@ -4,7 +4,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures_util::{Stream, StreamExt as _, stream};
 use prost::Message as _;
-use proto::v1::{self, Failure, operator_server::Operator};
+use quorate_proto::v1::{self, Failure, operator_server::Operator};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Extensions, Request, Response, Status};

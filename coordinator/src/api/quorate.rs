@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use futures_util::{Stream, StreamExt as _};
-use proto::{
+use quorate_proto::{
     convert::protocol,
     v1::{self, Failure, quorate_server::Quorate},
 };

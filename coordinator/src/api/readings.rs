@@ -1,7 +1,7 @@
 //! Service `Readings`: what the nodes have signed about a request, for approvers to verify.
 
-use policy::reading::Verdict;
-use proto::v1::{self, readings_server::Readings};
+use quorate_policy::reading::Verdict;
+use quorate_proto::v1::{self, readings_server::Readings};
 use tonic::{Request, Response, Status};
 
 use super::{Api, quorate::request_id};

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use policy::records::RecordId;
-use proto::{
+use quorate_policy::records::RecordId;
+use quorate_proto::{
     convert::records::record_names,
     v1::{self, Failure, restrictions_server::Restrictions},
 };

@@ -3,8 +3,8 @@
 //! A signed transaction, permit or login message works for whoever holds it, so only the initiator
 //! of a request and operators receive it.
 
-use policy::{chain::Family, document::Document, intent::SignedIntent};
-use proto::v1;
+use quorate_policy::{chain::Family, document::Document, intent::SignedIntent};
+use quorate_proto::v1;
 
 use crate::store::search::Payment;
 

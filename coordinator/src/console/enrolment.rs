@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use askama::Template;
-use policy::{
+use quorate_policy::{
     credential::CredentialKey,
     document::{Document, draft},
     id::{CredentialId, PersonId},
     passkey::{Passkey, PasskeyError},
 };
-use proto::v1::FailureCode;
+use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;
 

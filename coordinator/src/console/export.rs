@@ -6,15 +6,15 @@ use std::{
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
-use audit::export::inert;
 use axum::body::Body;
 use futures_util::{StreamExt as _, stream};
-use policy::{
+use quorate_audit::export::inert;
+use quorate_policy::{
     document::Document,
     reading::{Labels, amount_in_words, unit},
     time::format_utc,
 };
-use proto::v1::FailureCode;
+use quorate_proto::v1::FailureCode;
 
 use super::{
     filter::Filter,

@@ -6,8 +6,8 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse as _, Response},
 };
-use policy::id::GroupId;
-use proto::v1;
+use quorate_policy::id::GroupId;
+use quorate_proto::v1;
 use sha2::{Digest as _, Sha256};
 
 use super::{

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use axum::response::Response;
-use policy::{
+use quorate_policy::{
     document::{Document, PolicyHash, draft},
     governance::{Change, GovernanceError, SignedDocument, check_keepers, classify, install},
 };
-use proto::v1::FailureCode;
+use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;
 

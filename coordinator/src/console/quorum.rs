@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use policy::{
+use quorate_policy::{
     document::{Clause, Requirement},
     records::RecordId,
     statement::SignedStatement,
 };
-use proto::v1::{self, Failure, FailureCode};
+use quorate_proto::v1::{self, Failure, FailureCode};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 

@@ -1,6 +1,6 @@
 //! What the audit log is told of sign-ins.
 
-use audit::{Entry, Kind};
+use quorate_audit::{Entry, Kind};
 
 use super::{sessions::Holder, visit::Guest};
 use crate::http::Problem;

@@ -5,7 +5,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use policy::{
+use quorate_policy::{
     document::{Clause, Document},
     passkey::Passkey,
 };
@@ -129,7 +129,7 @@ impl Sessions {
 
 #[cfg(test)]
 mod tests {
-    use policy::passkey::SoftwareAuthenticator;
+    use quorate_policy::passkey::SoftwareAuthenticator;
 
     use super::*;
 

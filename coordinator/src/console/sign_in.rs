@@ -5,11 +5,11 @@ use std::{num::NonZeroU32, sync::Arc};
 use askama::Template;
 use axum::{http::header, response::IntoResponse as _};
 use governor::Quota;
-use policy::{
+use quorate_policy::{
     document::Document,
     passkey::{Assertion, AssertionError},
 };
-use proto::v1::FailureCode;
+use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};

@@ -1,13 +1,13 @@
 //! The two halves of every deed: the text that a person is to sign, and that text with the passkey's answer.
 
-use policy::{
+use quorate_policy::{
     approval::Decision,
     statement::{
         Common, Freeze, Lift, MAX_LIFTED, PolicyConsent, SignedStatement, Statement, Suspend,
         Unfreeze, signed_hash,
     },
 };
-use proto::v1::FailureCode;
+use quorate_proto::v1::FailureCode;
 use serde::Deserialize;
 use serde_json::json;
 

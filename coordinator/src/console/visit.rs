@@ -11,8 +11,10 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
     routing::{MethodRouter, get, post},
 };
-use policy::{credential::CredentialKey, document::Document, governance::Installed, id::GroupId};
-use proto::v1::FailureCode;
+use quorate_policy::{
+    credential::CredentialKey, document::Document, governance::Installed, id::GroupId,
+};
+use quorate_proto::v1::FailureCode;
 use serde::{Deserialize, de::DeserializeOwned};
 use subtle::ConstantTimeEq as _;
 
@@ -32,7 +34,7 @@ use crate::{
 /// Bytes of a body from anybody,
 const OPEN_BODY: usize = 16 << 10;
 /// and from somebody who is signed in: the largest policy, with every character escaped.
-const BODY: usize = 2 * policy::document::MAX_DOCUMENT + OPEN_BODY;
+const BODY: usize = 2 * quorate_policy::document::MAX_DOCUMENT + OPEN_BODY;
 
 pub(super) type Outcome = Result<Response, Problem>;
 type Door = MethodRouter<Arc<Console>>;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use askama::filters::HtmlSafe;
-use policy::{
+use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain, Kind},
     document::{Clause, Document, Requirement},

@@ -5,7 +5,9 @@ use std::{
     rc::Rc,
 };
 
-use policy::{amount::Amount, division::passes, ledger::window_start, meter::Metered, part::Part};
+use quorate_policy::{
+    amount::Amount, division::passes, ledger::window_start, meter::Metered, part::Part,
+};
 
 use super::Nodes;
 use crate::store::{

@@ -1,6 +1,6 @@
 use std::{cell::RefCell, collections::BTreeMap};
 
-use policy::{
+use quorate_policy::{
     chain::{Asset, Chain},
     ledger::Ledger,
     meter::Counted,

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use policy::{
+use quorate_policy::{
     amount::Amount,
     ledger::unlocks,
     meter::{Counted, Weighed},

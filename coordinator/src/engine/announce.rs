@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use proto::{
+use quorate_proto::{
     link::Receipt,
     v1::{self, coordinator_frame, node_frame},
 };

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use policy::{
+use prost::bytes::Bytes;
+use quorate_policy::{
     approval::{Approval, Decision},
     evaluate::{Code, late_blockhash},
     governance::Installed,
@@ -10,8 +11,7 @@ use policy::{
     passkey::AssertionError,
     statement::{AuthenticationError, MAX_SIGNED, SignedStatement, Statement},
 };
-use prost::bytes::Bytes;
-use proto::v1::{self, Failure, FailureCode};
+use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{Engine, readings};
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// How far the clock of a signer may be ahead, in milliseconds; the same as the policy allows initiators.
-const SKEW_MS: u64 = policy::evaluate::MAX_SKEW_MS;
+const SKEW_MS: u64 = quorate_policy::evaluate::MAX_SKEW_MS;
 
 /// What a blockhash is called among the statements about a request.
 const BLOCKHASH: &str = "blockhash";

@@ -7,13 +7,13 @@ mod trail;
 
 use std::{io, sync::Arc, time::Duration};
 
-use audit::{Kind, LogKey, Trust};
-use policy::cluster::ClusterFile;
-use proto::channel::{
+use quorate_audit::{Kind, LogKey, Trust};
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::channel::{
     config::read_leaf,
     event::{Event, Part},
 };
-use service::record::{OpenError, Recorder, Start, coordinator_seed};
+use quorate_service::record::{OpenError, Recorder, Start, coordinator_seed};
 use tokio::sync::{
     Mutex,
     broadcast::{self, error::RecvError},

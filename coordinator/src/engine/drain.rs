@@ -1,7 +1,7 @@
 //! Nodes that operators have taken out of the choice: before maintenance, or before their shares go to others.
 
-use mpc_core::id::PartyIndex;
-use proto::v1::Failure;
+use quorate_core::id::PartyIndex;
+use quorate_proto::v1::Failure;
 
 use super::Engine;
 use crate::{

@@ -8,9 +8,9 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use mpc_core::evidence;
 use prost::bytes::Bytes;
-use proto::{
+use quorate_core::evidence;
+use quorate_proto::{
     evidence_files::{EvidenceFiles, PER_NODE},
     limits,
     v1::{self, coordinator_frame},

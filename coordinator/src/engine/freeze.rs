@@ -2,14 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use policy::{
+use prost::bytes::Bytes;
+use quorate_policy::{
     governance::Phase,
     records::{Moment, Record, RecordId},
     statement::{SignedStatement, StatementKind},
     time::format_utc,
 };
-use prost::bytes::Bytes;
-use proto::v1::{self, Failure, FailureCode, coordinator_frame};
+use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 
 use super::{Engine, approve, expiry::Wake};
 use crate::{clock, links::Link};

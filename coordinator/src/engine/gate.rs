@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use policy::{
+use quorate_policy::{
     document::Gate,
     evaluate::Code,
     gate::{Answer, Said, question},
@@ -17,12 +17,12 @@ use policy::{
     statement::MACHINE_CREDENTIAL,
     transaction,
 };
-use proto::{convert::wallet_keys::PackageKeys, v1};
-use serde::Deserialize;
-use service::{
+use quorate_proto::{convert::wallet_keys::PackageKeys, v1};
+use quorate_service::{
     metrics::{Figure, Scrape, Tally},
     outbound::Caller,
 };
+use serde::Deserialize;
 use tokio::sync::Semaphore;
 
 use super::{Engine, expiry::Wake};

@@ -6,9 +6,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use policy::intent::SignedIntent;
 use prost::bytes::Bytes;
-use proto::{
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     link::Waiver,
     v1::{self, FailureCode, coordinator_frame, node_frame},

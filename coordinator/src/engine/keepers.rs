@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use policy::{keepers::Keepers, records::Version};
+use quorate_policy::{keepers::Keepers, records::Version};
 
 type Nodes = BTreeSet<u16>;
 

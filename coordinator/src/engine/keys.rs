@@ -10,13 +10,13 @@ use std::{
     time::Duration,
 };
 
-use mpc_core::{
+use prost::bytes::Bytes;
+use quorate_core::{
     dkg::DkgCertificate,
     id::{Params, PartyIndex, Purpose},
     roster::{Member, Roster},
 };
-use prost::bytes::Bytes;
-use proto::v1::{self, Failure, FailureCode, coordinator_frame};
+use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 use tokio::sync::mpsc;
 
 mod ceremony;

@@ -6,8 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use mpc_core::id::Purpose;
-use service::metrics::{Exporter, Figure, Milliseconds, Scrape, Tally, Timings, host, record};
+use quorate_core::id::Purpose;
+use quorate_service::metrics::{
+    Exporter, Figure, Milliseconds, Scrape, Tally, Timings, host, record,
+};
 
 use super::{Engine, readiness::PaymentBlocker};
 use crate::{clock, signing::Outcome, state::State, store::Record};

@@ -8,16 +8,16 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use mpc_core::{
+use prost::bytes::Bytes;
+use quorate_core::{
     id::{Attempt, Epoch, RequestId},
     lineage::Sharing,
 };
-use policy::{
+use quorate_policy::{
     governance::{Matter, OrderError, authorise},
     statement::{Plan, SignedStatement},
 };
-use prost::bytes::Bytes;
-use proto::{
+use quorate_proto::{
     convert::reshare,
     v1::{self, Failure, FailureCode},
 };
@@ -470,7 +470,10 @@ impl Engine {
         }
     }
 
-    fn ordered_key(&self, ordered: &policy::statement::KeyRef) -> Result<Arc<Key>, Failure> {
+    fn ordered_key(
+        &self,
+        ordered: &quorate_policy::statement::KeyRef,
+    ) -> Result<Arc<Key>, Failure> {
         let key = self.keys.get(&ordered.key).ok_or_else(unknown)?;
         reshare::check_key(ordered, &key.row.name, &key.package)?;
         Ok(key)
@@ -496,7 +499,7 @@ impl Engine {
         let id = signed.matter.request();
         let expires = signed.signed.iter();
         let expires = expires.map(|one| one.statement().common().expires_ms);
-        let queued = |key: &policy::statement::KeyRef| v1::OrderKey {
+        let queued = |key: &quorate_policy::statement::KeyRef| v1::OrderKey {
             key_id: Bytes::copy_from_slice(&key.key),
             name: key.name.clone(),
             stage: "queued".to_owned(),

@@ -3,12 +3,12 @@
 //! A counter that does not rise is a sign of a copied authenticator. Nodes cannot judge that: they verify a statement many times, long
 //! after, and in any order. Against replay they need no counter, since the challenge names one statement.
 
-use policy::{
+use quorate_policy::{
     approval::Decision,
     passkey::{Assertion, Passkey},
     statement::{SignedStatement, Statement, signed_hash},
 };
-use proto::v1::{Failure, FailureCode};
+use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Engine;
 use crate::{clock, error::from_store};

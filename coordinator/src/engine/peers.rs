@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use mpc_core::id::PartyIndex;
-use proto::v1::Failure;
+use quorate_core::id::PartyIndex;
+use quorate_proto::v1::Failure;
 
 use super::{Engine, State, expiry::Wake, orders};
 use crate::{

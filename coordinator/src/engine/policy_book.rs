@@ -7,7 +7,8 @@ use std::{
     time::Duration,
 };
 
-use policy::{
+use prost::bytes::Bytes;
+use quorate_policy::{
     cluster::ClusterFile,
     document::{
         Document, MAX_DOCUMENT, PolicyHash,
@@ -21,8 +22,7 @@ use policy::{
     records::{self, Acceptance, Moment, Record, RecordError, RecordId},
     time::format_utc,
 };
-use prost::bytes::Bytes;
-use proto::{
+use quorate_proto::{
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
     versions,
 };

@@ -7,8 +7,8 @@ use std::{
     time::Duration,
 };
 
-use policy::governance::Installed;
-use proto::v1;
+use quorate_policy::governance::Installed;
+use quorate_proto::v1;
 
 use super::Engine;
 use crate::{clock, keys::Key};

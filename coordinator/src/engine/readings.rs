@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use policy::{
+use quorate_policy::{
     approval::{Approval, Decision},
     document::PolicyHash,
     governance::Installed,
@@ -15,7 +15,7 @@ use policy::{
     statement::{Common, Statement},
     transaction,
 };
-use proto::{
+use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
 };

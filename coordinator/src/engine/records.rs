@@ -3,14 +3,14 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use policy::{
+use prost::{Message as _, bytes::Bytes};
+use quorate_policy::{
     evaluate::MAX_SKEW_MS,
     governance::GovernanceError,
     records::{Disagreement, Moment, Record, RecordError, RecordId, Role, Testimony},
     statement::StatementKind,
 };
-use prost::{Message as _, bytes::Bytes};
-use proto::{
+use quorate_proto::{
     convert::records::testimonies,
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
     versions,
@@ -295,7 +295,7 @@ impl Engine {
         self: &Arc<Self>,
         query: &v1::RecordsQuery,
     ) -> Result<v1::Records, Failure> {
-        let have = proto::convert::records::record_names(query)?;
+        let have = quorate_proto::convert::records::record_names(query)?;
         // When the nodes are lost, what was kept is worth as much as they have testified to.
         let links = self.links.all();
         let asked = links.iter().map(|link| self.hear_testimony(link));

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use policy::governance::Installed;
 use prost::bytes::Bytes;
-use proto::{
+use quorate_policy::governance::Installed;
+use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode},
 };

@@ -6,11 +6,11 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use policy::{
+use quorate_policy::{
     meter::{Meter, standing},
     part::Part,
 };
-use proto::v1::{self, FailureCode, coordinator_frame, node_frame};
+use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
 
 use super::Engine;
 use crate::{

@@ -6,12 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use policy::{
+use quorate_policy::{
     chain::Asset,
     document::Document,
     transaction::{Scheme, WalletKeys},
 };
-use proto::{
+use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{Failure, FailureCode},
 };

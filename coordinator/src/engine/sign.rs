@@ -8,9 +8,9 @@ use std::{
     time::Instant,
 };
 
-use policy::{evaluate::Code, meter::Meter};
 use prost::bytes::Bytes;
-use proto::v1::{self, Failure, FailureCode};
+use quorate_policy::{evaluate::Code, meter::Meter};
+use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::{
     Engine, Go,

@@ -3,9 +3,9 @@
 //! The warning is added when a request is read, because another version can be signed at any time
 //! after this one has ended.
 
-use policy::evaluate::Code;
 use prost::bytes::Bytes;
-use proto::v1::{self, Failure, FailureCode, RequestState};
+use quorate_policy::evaluate::Code;
+use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
 
 use super::Engine;
 use crate::{

@@ -1,7 +1,7 @@
 //! Waiting governance changes, which people can still veto.
 
-use policy::{governance::Change, records::Moment};
-use proto::convert::waiting::WaitingChange;
+use quorate_policy::{governance::Change, records::Moment};
+use quorate_proto::convert::waiting::WaitingChange;
 
 use super::Engine;
 use crate::clock;

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, mpsc},
 };
 
-use policy::{
+use quorate_policy::{
     amount::Amount,
     conflict::ConflictKey,
     document::PolicyHash,
@@ -13,7 +13,7 @@ use policy::{
     ledger::{LedgerView, ScopeKey},
     meter::{Metered, Weighed},
 };
-use proto::{
+use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     v1::{self, Failure},
 };

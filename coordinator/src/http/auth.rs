@@ -6,8 +6,8 @@ use axum::{
     extract::Request,
     http::{HeaderValue, StatusCode, header},
 };
-use policy::token::{Call, SCHEME, Token, TokenError};
-use proto::v1::FailureCode;
+use quorate_policy::token::{Call, SCHEME, Token, TokenError};
+use quorate_proto::v1::FailureCode;
 
 use super::{Problem, Site, listener::Connection};
 use crate::{api::Caller, clock, intake::limit::Account};

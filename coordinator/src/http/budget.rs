@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use proto::v1::{Failure, FailureCode};
+use quorate_proto::v1::{Failure, FailureCode};
 
 use super::listener::Connection;
 use crate::intake::limit::Account;

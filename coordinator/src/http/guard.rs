@@ -12,7 +12,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, Method, StatusCode, header, uri::Authority},
     response::{IntoResponse as _, Response},
 };
-use proto::v1::{Failure, FailureCode};
+use quorate_proto::v1::{Failure, FailureCode};
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt as _;
 

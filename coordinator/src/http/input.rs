@@ -8,7 +8,7 @@ use axum::{
 };
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
-use proto::v1::{Failure, FailureCode};
+use quorate_proto::v1::{Failure, FailureCode};
 use serde::{
     Deserialize, Deserializer,
     de::{DeserializeOwned, MapAccess, Visitor, value::MapAccessDeserializer},

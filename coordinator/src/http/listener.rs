@@ -17,7 +17,7 @@ use axum::body::Body;
 use futures_util::FutureExt as _;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use proto::channel::{
+use quorate_proto::channel::{
     acceptor::Monitor,
     web::{Presented, WebAcceptor},
 };

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use axum::routing::MethodFilter;
-use policy::token::SCHEME;
+use quorate_policy::token::SCHEME;
 use serde_json::{Value, json};
 
 use super::{

@@ -4,8 +4,8 @@ use axum::{
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use policy::token::SCHEME;
-use proto::{
+use quorate_policy::token::SCHEME;
+use quorate_proto::{
     convert::MAX_TEXT,
     v1::{Failure, FailureCode},
 };

@@ -10,7 +10,7 @@ use axum::{
     routing::{MethodFilter, on},
 };
 use futures_util::{FutureExt as _, future::BoxFuture};
-use proto::{
+use quorate_proto::{
     limits,
     v1::{Failure, FailureCode},
 };

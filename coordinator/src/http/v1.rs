@@ -2,7 +2,7 @@
 //!
 //! Comments on the JSON types are their descriptions in the OpenAPI document.
 
-use proto::v1 as wire;
+use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -12,7 +12,7 @@ use governor::{
     clock::{Clock as _, DefaultClock},
     state::keyed::HashMapStateStore,
 };
-use proto::{
+use quorate_proto::{
     channel::identity::SpkiPin,
     v1::{Failure, FailureCode},
 };

@@ -13,7 +13,7 @@ use std::{
 use futures_util::future::{self, BoxFuture, FutureExt as _};
 use http_body::Frame;
 use prost::bytes::Bytes;
-use proto::{
+use quorate_proto::{
     channel::identity::{Peer, RoleKind},
     limits::ANSWER,
     v1::{Failure, FailureCode},

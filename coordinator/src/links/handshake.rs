@@ -1,8 +1,8 @@
 //! Who is on a new link: the certificate says which index may try, the identity key of the roster proves it.
 
-use mpc_core::id::{NodeId, PartyIndex};
 use prost::bytes::Bytes;
-use proto::{
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_proto::{
     convert::array,
     link::hello_digest,
     v1::{Challenge, Failure, FailureCode, NodeFrame, coordinator_frame, node_frame},
@@ -41,7 +41,7 @@ async fn next(stream: &mut Streaming<NodeFrame>) -> Result<node_frame::Body, Sta
         );
         return Err(refuse(FailureCode::Version, &message, "greet in version 1"));
     }
-    proto::limits::node_frame(&frame).map_err(|error| {
+    quorate_proto::limits::node_frame(&frame).map_err(|error| {
         refuse(FailureCode::Malformed, &error.to_string(), "do not send it again")
     })?;
     frame.body.ok_or_else(gone)

@@ -11,8 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use mpc_core::id::NodeId;
-use proto::{
+use quorate_core::id::NodeId;
+use quorate_proto::{
     v1::{self, coordinator_frame, node_frame},
     versions::Versions,
 };

@@ -9,7 +9,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use proto::{
+use quorate_proto::{
     channel::identity::{Peer, RoleKind},
     v1::{Failure, FailureCode, ReadingAnswer, ReadingCall, node_reader_server::NodeReader},
 };

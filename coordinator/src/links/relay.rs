@@ -1,7 +1,7 @@
 //! The relay between nodes: it passes nested sessions on, unopened, and says so when it cannot.
 
 use prost::bytes::Bytes;
-use proto::v1::{Tunnel, coordinator_frame};
+use quorate_proto::v1::{Tunnel, coordinator_frame};
 
 use super::{Links, link::Link};
 
@@ -16,7 +16,7 @@ pub(super) fn pass_on(links: &Links, sender: &Link, piece: Tunnel) {
     }
     let receiver = <[u8; 32]>::try_from(piece.to.as_ref())
         .ok()
-        .and_then(|to| links.by_node(&mpc_core::id::NodeId::from_bytes(to)))
+        .and_then(|to| links.by_node(&quorate_core::id::NodeId::from_bytes(to)))
         .filter(|receiver| receiver.index() != sender.index());
     let reset = Tunnel {
         from: piece.to.clone(),

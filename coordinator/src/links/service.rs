@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use proto::{
+use quorate_proto::{
     channel::identity::{Peer, Role},
     v1::{
         CoordinatorFrame, Failure, FailureCode, NodeFrame, node_frame, node_link_server::NodeLink,
@@ -132,7 +132,7 @@ async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &
     if frame.version != link.version() {
         return Err("a frame of another version");
     }
-    if let Err(error) = proto::limits::node_frame(&frame) {
+    if let Err(error) = quorate_proto::limits::node_frame(&frame) {
         tracing::warn!(node = link.index(), %error, "bad frame");
         return Err("a frame that is too large or empty");
     }

@@ -1,6 +1,6 @@
 //! The streams on which nodes have their logs cosigned, and cosign those of the others.
 
-use proto::v1::{WitnessAnswer, WitnessCall, node_witness_server::NodeWitness};
+use quorate_proto::v1::{WitnessAnswer, WitnessCall, node_witness_server::NodeWitness};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 

@@ -5,8 +5,8 @@ use std::{
     sync::{Arc, PoisonError, atomic::Ordering},
 };
 
-use mpc_core::id::Purpose;
-use policy::keepers::Keepers;
+use quorate_core::id::Purpose;
+use quorate_policy::keepers::Keepers;
 
 use super::{Job, Signing};
 use crate::{clock, division::Nodes, keys::Key, links::Link};

@@ -12,16 +12,16 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use mpc_core::{
+use prost::bytes::Bytes;
+use quorate_core::{
     Abort, Error,
     ecdsa::{Payload, SigningRequest, combine},
     envelope::{Envelope, Kind, VERSION},
     hd::DerivationPath,
     id::{NodeId, SessionId},
 };
-use policy::transaction::{Hash, Task};
-use prost::bytes::Bytes;
-use proto::{
+use quorate_policy::transaction::{Hash, Task};
+use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
 };

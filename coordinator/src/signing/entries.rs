@@ -8,8 +8,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use mpc_core::id::SessionId;
-use proto::v1;
+use quorate_core::id::SessionId;
+use quorate_proto::v1;
 use tokio::sync::{Notify, futures::Notified};
 
 use crate::links::Link;

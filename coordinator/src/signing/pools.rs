@@ -6,12 +6,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use mpc_core::{
+use prost::bytes::Bytes;
+use quorate_core::{
     frost::{Commitment, wire},
     lineage::Sharing,
     roster::Roster,
 };
-use prost::bytes::Bytes;
 
 use crate::{keys::Key, links::Link};
 
@@ -150,7 +150,7 @@ pub(super) fn open(roster: &Roster, key: &Key, link: &Link, envelope: Bytes) -> 
 
 #[cfg(test)]
 mod tests {
-    use mpc_core::{frost::Pool as Nonces, id::Purpose, testing::Signers};
+    use quorate_core::{frost::Pool as Nonces, id::Purpose, testing::Signers};
     use rand_core::UnwrapErr;
 
     use super::*;

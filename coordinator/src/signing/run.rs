@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use mpc_core::{
+use prost::bytes::Bytes;
+use quorate_core::{
     Error, Misuse, Rejection,
     frost::{
         Package, SigningRequest, Tweak,
@@ -13,9 +14,8 @@ use mpc_core::{
     hd::DerivationPath,
     id::{Attempt, PartyIndex, Purpose},
 };
-use policy::transaction::{self, Task};
-use prost::bytes::Bytes;
-use proto::{
+use quorate_policy::transaction::{self, Task};
+use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     v1::{self, FailureCode, coordinator_frame, node_frame},
 };

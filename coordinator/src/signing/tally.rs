@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mpc_core::id::Params;
 use prost::bytes::Bytes;
-use proto::v1::{Failure, FailureCode};
+use quorate_core::id::Params;
+use quorate_proto::v1::{Failure, FailureCode};
 
 use super::{Culprit, Found, NoSignature, SILENT_MS, Signing, books_nothing};
 use crate::{

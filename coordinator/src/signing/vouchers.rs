@@ -8,9 +8,9 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use policy::part::Part;
 use prost::bytes::Bytes;
-use proto::{
+use quorate_policy::part::Part;
+use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     link::Voucher,
     v1::{self, FailureCode, coordinator_frame, node_frame},
@@ -59,11 +59,11 @@ fn by_node(plan: &Plan) -> BTreeMap<u16, Vec<v1::Part>> {
 }
 
 /// A meter as nodes are asked about it.
-pub(crate) fn meter_to_wire(meter: &policy::meter::Meter) -> v1::Meter {
+pub(crate) fn meter_to_wire(meter: &quorate_policy::meter::Meter) -> v1::Meter {
     v1::Meter {
         scope: meter.scope().to_owned(),
         window_ms: meter.window().as_ms(),
-        requests: meter.counted() == policy::meter::Counted::Requests,
+        requests: meter.counted() == quorate_policy::meter::Counted::Requests,
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::{amount::Amount, ledger::bucket_ms, meter::Meter, part::Part};
+use quorate_policy::{amount::Amount, ledger::bucket_ms, meter::Meter, part::Part};
 
 /// Under this number, which no node has, stands the whole of what everybody has booked together.
 pub const EVERYBODY: u16 = 0;
@@ -123,7 +123,7 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
-    use policy::{ledger::window_start, meter::Counted, time::Period};
+    use quorate_policy::{ledger::window_start, meter::Counted, time::Period};
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Lists of requests, page by page.
 
-use proto::v1;
+use quorate_proto::v1;
 
 use crate::state::State;
 

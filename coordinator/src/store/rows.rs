@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
-use proto::v1;
+use quorate_proto::v1;
 
 use super::RequestId;
 
@@ -29,7 +29,7 @@ pub struct OrderRow {
     pub accepted_ms: u64,
     /// Encoded signed statements.
     pub statements: Vec<Bytes>,
-    /// The encoded [`Acceptance`](policy::records::Acceptance). Earlier releases stored the freeze state after the order.
+    /// The encoded [`Acceptance`](quorate_policy::records::Acceptance). Earlier releases stored the freeze state after the order.
     pub state: Bytes,
 }
 

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use policy::{
+use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain, Kind},
     id::WalletId,

@@ -6,13 +6,13 @@ use std::{
     time::Duration,
 };
 
+use quorate_service::metrics::host;
 use rusqlite::{
     Connection, OpenFlags, ToSql, TransactionBehavior,
     config::DbConfig,
     params_from_iter,
     types::{ToSqlOutput, ValueRef},
 };
-use service::metrics::host;
 
 use super::{
     StoreError,
@@ -169,7 +169,7 @@ impl Database for Connection {
 fn lock(path: &Path) -> Result<File, StoreError> {
     let mut name = path.as_os_str().to_owned();
     name.push(".lock");
-    let file = keystore::open_or_create(Path::new(&name)).map_err(|error| {
+    let file = quorate_keystore::open_or_create(Path::new(&name)).map_err(|error| {
         StoreError::Unavailable(format!("{}: {error}", Path::new(&name).display()))
     })?;
     match file.try_lock() {

@@ -4,11 +4,11 @@ use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{FutureExt as _, future::BoxFuture};
-use policy::{
+use prost::bytes::Bytes;
+use quorate_policy::{
     chain::Asset,
     passkey::{Assertion, Passkey},
 };
-use prost::bytes::Bytes;
 
 use super::{
     Answer, Decided, Divided, EventRow, EvidenceRow, FailedSet, Filter, Judge, Judgement,
@@ -55,7 +55,7 @@ impl<S: Runs + fmt::Debug> Store for S {
         }
     }
 
-    fn report(&self, scrape: &mut service::metrics::Scrape) {
+    fn report(&self, scrape: &mut quorate_service::metrics::Scrape) {
         self.runner().writes.report(scrape);
     }
 

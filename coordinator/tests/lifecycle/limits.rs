@@ -1,6 +1,6 @@
 //! A limit that real nodes keep together.
 
-use proto::v1::RequestState;
+use quorate_proto::v1::RequestState;
 
 use crate::world::World;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use policy::governance::Matter;
-use proto::v1;
+use quorate_policy::governance::Matter;
+use quorate_proto::v1;
 
 use crate::world::{World, now_ms};
 

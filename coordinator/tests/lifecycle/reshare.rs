@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use policy::governance::Matter;
-use proto::v1::{self, FailureCode};
+use quorate_policy::governance::Matter;
+use quorate_proto::v1::{self, FailureCode};
 
 use crate::world::World;
 

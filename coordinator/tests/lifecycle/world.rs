@@ -9,9 +9,9 @@ use std::{
 };
 
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
-use mpc_core::identity::IdentityPublic;
-use mpc_core::roster::Roster;
-use policy::{
+use quorate_core::identity::IdentityPublic;
+use quorate_core::roster::Roster;
+use quorate_policy::{
     chain::Address,
     cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry},
     credential::CredentialKey,
@@ -22,7 +22,7 @@ use policy::{
     solana::{Version, build},
     statement::{Common, Plan, PolicyConsent, SignedStatement, Statement},
 };
-use proto::{
+use quorate_proto::{
     channel::{
         config::Files,
         dial::{self, Target},
@@ -33,7 +33,7 @@ use proto::{
     keys::PublicKeyPackage,
     v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
 };
-use signer_node::{
+use quorate_signer_node::{
     config::Unlock,
     init::create_store,
     seal::{Owner, Secret},
@@ -210,9 +210,9 @@ impl World {
 
     pub(crate) fn start_node(&mut self, index: u16) {
         let config = self.path(&format!("node-{index}.toml"));
-        let config = signer_node::Config::load(&config).expect("valid");
+        let config = quorate_signer_node::Config::load(&config).expect("valid");
         let service = Service::start(async move {
-            let ended = signer_node::run(config, std::future::pending()).await;
+            let ended = quorate_signer_node::run(config, std::future::pending()).await;
             panic!("node {index} ended: {ended:?}");
         });
         self.nodes.insert(index, service);

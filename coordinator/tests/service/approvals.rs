@@ -1,7 +1,7 @@
 //! Requests that wait for people: announced, voted on, cancelled, frozen.
 
-use policy::approval::Decision;
-use proto::v1::{self, Failure, FailureCode, RequestState};
+use quorate_policy::approval::Decision;
+use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
 
 use super::{
     cluster::{cancellation, freeze, signed, start, submission, vote},

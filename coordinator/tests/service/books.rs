@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mpc_core::{identity::IdentityKey, keys::PublicKeyPackage};
-use policy::{amount::Amount, division::own_part, intent::SignedIntent, part::Part};
-use proto::{
+use quorate_core::{identity::IdentityKey, keys::PublicKeyPackage};
+use quorate_policy::{amount::Amount, division::own_part, intent::SignedIntent, part::Part};
+use quorate_proto::{
     link::{Voucher, Waiver},
     v1::{self, Failure, FailureCode},
 };
@@ -84,9 +84,9 @@ impl Books {
         assert_eq!(meter.scope, "wallet/hot/native");
         let bytes = wanted.part.as_ref().try_into().expect("32 bytes");
         let part = self.book(signed.digest(), Part::from_be_bytes(bytes))?;
-        let window = policy::time::Period::from_ms(meter.window_ms);
-        let counted = policy::meter::Counted::Amounts;
-        let meter = policy::meter::Meter::named(&meter.scope, window, counted);
+        let window = quorate_policy::time::Period::from_ms(meter.window_ms);
+        let counted = quorate_policy::meter::Counted::Amounts;
+        let meter = quorate_policy::meter::Meter::named(&meter.scope, window, counted);
         let mut voucher = Voucher {
             intent: signed.digest(),
             node_id: *identity.public().node_id().as_bytes(),

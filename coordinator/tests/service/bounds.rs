@@ -1,6 +1,6 @@
 //! What one caller can make the coordinator do.
 
-use proto::v1::{self, Failure, FailureCode, RequestState};
+use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
 use tonic::{
     Code,
     body::Body,
@@ -11,7 +11,7 @@ use super::{
     cluster::{LOOKS, start, submission},
     node::{Script, connect_all},
 };
-use proto::channel::identity::Role;
+use quorate_proto::channel::identity::Role;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a75_a_flood_is_shed_per_certificate_and_others_are_served() {

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use proto::{
+use quorate_proto::{
     clock::{Clock, ClockLimits, Reading},
     v1::{ClusterQuery, FailureCode, RequestState},
 };
@@ -62,7 +62,7 @@ async fn stopped_and_going_on() {
     let refused = client.submit(request.clone()).await.expect_err("refused");
     assert_eq!(refused.code(), tonic::Code::Unavailable);
     assert!(refused.message().contains("8 h behind"), "{refused}");
-    let failure = proto::v1::Failure::from(&refused);
+    let failure = quorate_proto::v1::Failure::from(&refused);
     assert_eq!(failure.code(), FailureCode::Unavailable);
     running.stop().await;
 

@@ -14,13 +14,13 @@ use coordinator::{
     store::{KeyRow, KeyStage, KeyStep, Postgres, Sqlite, Store},
 };
 use ed25519_dalek::SigningKey;
-use mpc_core::{
+use quorate_core::{
     id::Purpose,
     identity::IdentityKey,
     keys::KeyShare,
     testing::{Committee, Signers, Simulator},
 };
-use policy::{
+use quorate_policy::{
     approval::{Approval, Decision},
     chain::Address,
     cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry},
@@ -31,7 +31,7 @@ use policy::{
     solana::{Version, build},
     statement::{Cancel, Common, Freeze, PolicyConsent, SignedStatement, Statement},
 };
-use proto::{
+use quorate_proto::{
     channel::{
         config::Files,
         dial::{self, Target},

@@ -10,15 +10,15 @@ use std::{
 };
 
 use coordinator::store::Store as _;
-use mpc_core::{
+use quorate_core::{
     ecdsa::{Opened, Payload, PoolEntry, Responded, SigningRequest},
     hd::DerivationPath,
     id::RequestId,
     testing::{Signers, rng},
     verify,
 };
-use policy::intent::SignedIntent;
-use proto::v1::{
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::v1::{
     self, Failure, FailureCode, NodeFrame, RequestState, coordinator_frame::Body as Call,
     node_frame::Body as Answer,
 };

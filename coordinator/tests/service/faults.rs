@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use coordinator::store::Store as _;
-use mpc_core::{evidence, verify};
-use policy::solana;
-use proto::v1::{self, Failure, FailureCode, RequestState};
+use quorate_core::{evidence, verify};
+use quorate_policy::solana;
+use quorate_proto::v1::{self, Failure, FailureCode, RequestState};
 
 use super::{
     cluster::{Cluster, FEE, LOOKS, start, start_again, submission},
@@ -331,7 +331,7 @@ async fn without_a_log_no_key_is_written_for_it() {
     assert!(!cluster.folder().join("coordinator.log-key").exists());
 
     let store = cluster.folder().join("absent/coordinator.db");
-    let refused = service::record::coordinator_seed(&store, |_| Ok(())).map(drop);
+    let refused = quorate_service::record::coordinator_seed(&store, |_| Ok(())).map(drop);
     let said = refused.expect_err("nowhere to write").to_string();
     assert!(said.contains("audit.enabled = false"), "{said}");
 }

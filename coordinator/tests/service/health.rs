@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use coordinator::store::{Sqlite, Store as _};
-use proto::channel::identity::Role;
+use quorate_proto::channel::identity::Role;
 use rusqlite::Connection;
 use tonic_health::pb::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,

@@ -10,7 +10,7 @@ mod signatures;
 use std::net::SocketAddr;
 
 use ed25519_dalek::Signer as _;
-use policy::intent::Intent;
+use quorate_policy::intent::Intent;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::{

@@ -6,11 +6,11 @@ use std::{
 };
 
 use coordinator::store::{KeyStage, Store as _};
-use mpc_core::{
+use quorate_core::{
     id::Purpose,
     testing::{Committee, Simulator},
 };
-use proto::{
+use quorate_proto::{
     channel::identity::Role,
     v1::{self, DkgProgress, FailureCode, operator_client::OperatorClient},
 };

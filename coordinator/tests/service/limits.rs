@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use policy::{
+use quorate_policy::{
     amount::Amount, approval::Decision, document::PolicyHash, intent::Intent, part::Part,
 };
-use proto::v1::{self, FailureCode, RequestState, quorate_client::QuorateClient};
+use quorate_proto::v1::{self, FailureCode, RequestState, quorate_client::QuorateClient};
 use tonic::transport::Channel;
 
 use super::{

@@ -9,15 +9,15 @@ use std::{
     time::Duration,
 };
 
-use mpc_core::{
+use quorate_core::{
     frost::{self, Package, Pool, SignatureShare, SigningRequest, Tweak, wire},
     id::{Attempt, Purpose, RequestId},
     identity::IdentityKey,
     keys::{KeyShare, PublicKeyPackage},
     roster::{Member, Roster},
 };
-use policy::intent::SignedIntent;
-use proto::{
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::{
     channel::identity::Role,
     link::{Receipt, hello_digest},
     v1::{
@@ -118,7 +118,7 @@ pub(crate) fn roster(cluster: &Cluster) -> Roster {
     let members = cluster.shares.iter().zip(&cluster.identities).map(|(share, identity)| Member {
         index: share.index(),
         identity: identity.public(),
-        exchange: mpc_core::identity::ExchangeKey::generate(&mut UnwrapErr(getrandom::SysRng))
+        exchange: quorate_core::identity::ExchangeKey::generate(&mut UnwrapErr(getrandom::SysRng))
             .public(),
     });
     Roster::new(members).expect("valid")

@@ -1,14 +1,14 @@
 //! Answers of passkeys as they come in: their sign counters, and nodes that could not read them.
 
-use policy::{
+use prost::bytes::Bytes;
+use quorate_policy::{
     approval::{Approval, Decision},
     credential::CredentialKey,
     document::PolicyHash,
     passkey::SoftwareAuthenticator,
     statement::{Common, Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze, signed_hash},
 };
-use prost::bytes::Bytes;
-use proto::{
+use quorate_proto::{
     channel::identity::Role,
     v1::{self, Failure, FailureCode, operator_client::OperatorClient},
 };

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use policy::approval::Decision;
-use proto::v1::{self, RequestQuery, RequestState};
+use quorate_policy::approval::Decision;
+use quorate_proto::v1::{self, RequestQuery, RequestState};
 
 use super::{
     cluster::{Cluster, LOOKS, Running, freeze, submission, vote},
@@ -93,9 +93,9 @@ async fn what_one_coordinator_is_told_both_know() {
     for name in ["one", "two"] {
         let folder = cluster.folder().join(format!("{name}.db.audit"));
         let is_recorded = || {
-            let log = audit::Reader::open(&folder).expect("a log");
+            let log = quorate_audit::Reader::open(&folder).expect("a log");
             let mut entries = log.entries(0).map(|it| it.expect("an entry").entry);
-            entries.any(|entry| entry.kind == audit::Kind::SIGNATURE)
+            entries.any(|entry| entry.kind == quorate_audit::Kind::SIGNATURE)
         };
         for _ in (0..LOOKS).take_while(|_| !is_recorded()) {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -6,7 +6,7 @@ use coordinator::{
     state::Event,
     store::{Case, Decision, Judgement, Move, NewRequest, Reach, RequestId, Store as _},
 };
-use proto::v1::{self, Failure, FailureCode};
+use quorate_proto::v1::{self, Failure, FailureCode};
 use tokio::runtime::Runtime;
 
 use super::cluster::{Cluster, LOOKS, start, start_with, submission};

@@ -1,7 +1,7 @@
 //! Callers that ask for what is not theirs: wrong roles, wrong ids, other clusters, other nodes' places.
 
-use policy::approval::Decision;
-use proto::{
+use quorate_policy::approval::Decision;
+use quorate_proto::{
     channel::identity::Role,
     v1::{
         self, Failure, FailureCode, operator_client::OperatorClient, quorate_client::QuorateClient,

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use coordinator::store::Store as _;
-use proto::v1::{self, Failure, FailureCode, NodeFrame, RequestState, node_frame::Body as Answer};
+use quorate_proto::v1::{
+    self, Failure, FailureCode, NodeFrame, RequestState, node_frame::Body as Answer,
+};
 
 use super::{
     cluster::{Cluster, LOOKS, Running, start, submission},

@@ -6,7 +6,7 @@ use coordinator::store::{
     bookings::{Booked, Division, EVERYBODY, Plan},
     versions::{ConflictQuery, SignatureStatus},
 };
-use policy::{
+use quorate_policy::{
     conflict::ConflictKey,
     meter::{Counted, Meter},
     part::Part,

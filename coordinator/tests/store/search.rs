@@ -10,7 +10,7 @@ use coordinator::{
     },
 };
 use ed25519_dalek::SigningKey;
-use policy::{
+use quorate_policy::{
     chain::{Address, Asset, Chain},
     intent::{Intent, SignedIntent},
     solana::{
@@ -285,7 +285,7 @@ fn a_search_that_cannot_be_meant_names_its_field() {
 /// What a released build stored is decoded with its own keys and policy.
 pub(super) async fn finds_the_released_builds_payments(store: &dyn Store) {
     let package = &store.keys().await.expect("read")[0].package;
-    let package = mpc_core::keys::PublicKeyPackage::decode(package).expect("a key");
+    let package = quorate_core::keys::PublicKeyPackage::decode(package).expect("a key");
     let key = RootKey { scheme: Scheme::Ed25519, public_key: package.public_key() };
     let keys: KeyFinder = Arc::new(move |_| Some(Arc::new(key.clone())));
     assert_eq!(store.index_payments(keys).await, Ok(Indexed::All));

@@ -1,6 +1,6 @@
 //! The sign counters of passkeys.
 
-use policy::passkey::SoftwareAuthenticator;
+use quorate_policy::passkey::SoftwareAuthenticator;
 
 use super::Place;
 

@@ -12,7 +12,7 @@ pub mod recovery;
 pub mod shelf;
 pub mod words;
 
-use mpc_core::{backup::BackupError, keys::PublicKeyPackage};
+use quorate_core::{backup::BackupError, keys::PublicKeyPackage};
 
 use crate::fail::{Exit, Fail};
 

@@ -13,9 +13,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use client::{Client, Error, Order};
 use ed25519_dalek::SigningKey;
-use policy::chain::{Address as ChainAddress, Chain};
+use quorate_client::{Client, Error, Order};
+use quorate_policy::chain::{Address as ChainAddress, Chain};
 use serde_json::json;
 
 use self::http::Http;

@@ -1,6 +1,6 @@
 //! The time of this machine.
 
-use proto::clock::wall_ms;
+use quorate_proto::clock::wall_ms;
 
 use crate::fail::Fail;
 

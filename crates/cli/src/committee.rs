@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use mpc_core::{id::NodeId, identity::IdentityPublic, keys::PublicKeyPackage};
-use policy::cluster::ClusterFile;
-use proto::v1::KeyInfo;
+use quorate_core::{id::NodeId, identity::IdentityPublic, keys::PublicKeyPackage};
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::v1::KeyInfo;
 
 use crate::fail::Fail;
 

@@ -49,15 +49,15 @@ impl Configuration {
                 .hint("`quorate check-config` says what is wrong with one")
         };
         let bytes = Zeroizing::new(bounded::read(path, MAX_FILE)?);
-        let text = Zeroizing::new(client::input::text(&bytes).ok_or_else(wrong)?);
+        let text = Zeroizing::new(quorate_client::input::text(&bytes).ok_or_else(wrong)?);
         let mut table: Table = text.parse().map_err(|_| wrong())?;
         let base = path.parent().unwrap_or_else(|| Path::new("."));
         let (party, log) = if let Some(index) = table.get("index").and_then(Value::as_integer) {
-            let (config, _) = signer_node::config::Config::parse(&text, base);
+            let (config, _) = quorate_signer_node::config::Config::parse(&text, base);
             let log = config.map(|config| config.audit.folder(&config.store));
             (format!("node-{index}"), log)
         } else if table.contains_key("listen") {
-            let (config, _) = coordinator::config::Config::parse(&text, base);
+            let (config, _) = quorate_coordinator::config::Config::parse(&text, base);
             let log = config.map(|config| config.audit.folder(&config.store));
             ("coordinator".to_owned(), log)
         } else {

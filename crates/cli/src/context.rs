@@ -2,11 +2,11 @@
 
 use std::{path::Path, time::Duration};
 
-use client::{
+use quorate_client::{
     Client, Error, Fix, Options,
     connect::{ClusterState, DEFAULT_TIMEOUT},
 };
-use policy::cluster::ClusterFile;
+use quorate_policy::cluster::ClusterFile;
 
 use crate::{
     args::Common,

@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use keystore::{Cause, DeviceError, Initiator, KeyFile};
-use policy::{
+use quorate_keystore::{Cause, DeviceError, Initiator, KeyFile};
+use quorate_policy::{
     initiator::{InitiatorKey, SignError},
     statement::{SignedStatement, Statement},
 };
-use proto::channel::{
+use quorate_proto::channel::{
     identity::Role,
     pki::{Authority, Issued, Validity},
 };
-use signer_node::harden::{Missing, harden};
+use quorate_signer_node::harden::{Missing, harden};
 
 use crate::{
     fail::{Exit, Fail},

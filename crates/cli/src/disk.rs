@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use proto::settings::sync_folder_of;
+use quorate_proto::settings::sync_folder_of;
 
 use crate::{fail::Fail, interrupt};
 

@@ -7,8 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use client::{Order, ceremony::Change};
-use mpc_core::{id::Params, identity::ExchangeKey};
+use quorate_client::{Order, ceremony::Change};
+use quorate_core::{id::Params, identity::ExchangeKey};
 use rand_core::UnwrapErr;
 use serde_json::{Value, json};
 
@@ -190,7 +190,7 @@ impl Drill {
         let mut rng = UnwrapErr(getrandom::SysRng);
         let recovery = ExchangeKey::generate(&mut rng);
         let params = Params::new(2, 3).map_err(Fail::failed)?;
-        let parts = mpc_core::backup::split(&recovery, params, &mut rng);
+        let parts = quorate_core::backup::split(&recovery, params, &mut rng);
         let mut backups = Vec::new();
         for node in HOLDERS {
             backups.push((node, self.cluster.back_up(node, recovery.public())?));
@@ -203,7 +203,7 @@ impl Drill {
         }
         self.done("all nodes are killed and their disks are gone");
         let kept = parts.get(1..).unwrap_or_default();
-        let recovery = mpc_core::backup::join(kept).map_err(Fail::failed)?;
+        let recovery = quorate_core::backup::join(kept).map_err(Fail::failed)?;
         for (node, files) in &backups {
             self.cluster.restore(*node, files, &recovery)?;
         }

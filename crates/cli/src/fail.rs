@@ -2,7 +2,7 @@
 
 use std::{fmt, io, path::Path};
 
-use client::{Ask, Error, Fix, Retry};
+use quorate_client::{Ask, Error, Fix, Retry};
 
 /// What the exit code of `quorate` means. `docs/reference/exit-codes.md` is the same table for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ pub(crate) mod timeline;
 
 use std::{fmt::Write as _, os::unix::fs::DirBuilderExt as _, path::Path};
 
-use policy::time::format_utc;
+use quorate_policy::time::format_utc;
 use serde::{Deserialize, Serialize};
 
 use crate::{bounded, disk, fail::Fail};
@@ -117,7 +117,7 @@ impl Incident {
         let path = dir.join(RECORD);
         let hint = "`quorate incident start` makes the folder of an incident";
         let bytes = bounded::read(&path, MAX_FILE).map_err(|fail| fail.hint(hint))?;
-        let text = client::input::text(&bytes).unwrap_or_default();
+        let text = quorate_client::input::text(&bytes).unwrap_or_default();
         let wrong = |why: &dyn std::fmt::Display| {
             Fail::invalid(format_args!("{}: {why}", path.display())).hint(hint)
         };

@@ -9,20 +9,20 @@ pub(crate) mod host;
 use std::{fs, net::SocketAddr, path::Path};
 
 use ed25519_dalek::SigningKey;
-use policy::{
+use quorate_policy::{
     cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry, is_majority},
     credential::CredentialKey,
     id::{ClusterId, CredentialId, PersonId},
 };
-use proto::channel::{
+use quorate_proto::channel::{
     identity::Role,
     pki::{self, Authority, Issued, Validity},
 };
-use serde_json::json;
-use signer_node::{
+use quorate_signer_node::{
     config::Unlock,
     init::{InitError, PublicIdentity, create_late_store, create_store},
 };
+use serde_json::json;
 
 use crate::{
     args::{ClusterInitArgs, CoordinatorsArgs},

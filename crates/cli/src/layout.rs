@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use policy::cluster::{ClusterFile, MAX_COORDINATORS};
+use quorate_policy::cluster::{ClusterFile, MAX_COORDINATORS};
 
 use crate::{disk, fail::Fail};
 

@@ -13,12 +13,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use client::{Client, Options, PublicKey};
-use policy::{
+use quorate_client::{Client, Options, PublicKey};
+use quorate_policy::{
     document::PolicyHash,
     statement::{PolicyConsent, SignedStatement, Statement},
 };
-use proto::v1;
+use quorate_proto::v1;
 
 pub use self::{
     life::Ended,
@@ -310,7 +310,8 @@ impl LocalCluster {
     ) -> Result<PolicyHash, Fail> {
         std::fs::write(self.layout().policy(), text)
             .map_err(|e| Fail::write(&self.layout().policy(), &e))?;
-        let document = policy::document::Document::parse(text.as_bytes()).map_err(Fail::failed)?;
+        let document =
+            quorate_policy::document::Document::parse(text.as_bytes()).map_err(Fail::failed)?;
         let hash = PolicyHash::of(text.as_bytes());
         let mut statements = Vec::new();
         for person in sample.people.iter().take(usize::from(sample.quorum)) {

@@ -6,8 +6,8 @@ use std::{
 };
 
 use prost::Message as _;
-use proto::v1::Records;
-use signer_node::host::{self, Submission};
+use quorate_proto::v1::Records;
+use quorate_signer_node::host::{self, Submission};
 
 use crate::{
     context::Context,
@@ -26,7 +26,7 @@ pub(crate) async fn deliver_records(
     ending: &str,
     records: &Records,
 ) -> Result<String, Fail> {
-    let pages = proto::limits::record_pages(records);
+    let pages = quorate_proto::limits::record_pages(records);
     let mut answers = vec![String::new(); pages.len()];
     // A record may depend on one in a later page, so a page with a refusal gets a second try.
     for _pass in 0..pages.len().min(2) {

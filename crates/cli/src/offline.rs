@@ -6,14 +6,14 @@ use std::{
     time::Duration,
 };
 
-use client::connect::ClusterState;
-use policy::{
+use prost::{Message as _, bytes::Bytes};
+use quorate_client::connect::ClusterState;
+use quorate_policy::{
     document::{Document, PolicyHash},
     records::{Record, RecordId},
     statement::{MAX_LIFTED, Statement},
 };
-use prost::{Message as _, bytes::Bytes};
-use proto::v1;
+use quorate_proto::v1;
 
 use crate::{bounded, disk, fail::Fail};
 

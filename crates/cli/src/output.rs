@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-use audit::export;
 use indicatif::{ProgressBar, ProgressStyle};
+use quorate_audit::export;
 use serde_json::{Value, json};
 
 use crate::fail::{Exit, Fail};

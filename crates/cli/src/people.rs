@@ -9,7 +9,7 @@ use std::{
 };
 
 use ed25519_dalek::SigningKey;
-use policy::statement::{Common, Signature, SignedStatement, Statement};
+use quorate_policy::statement::{Common, Signature, SignedStatement, Statement};
 use zeroize::Zeroizing;
 
 use crate::{args::PersonArgs, clock::now_ms, disk, fail::Fail, interrupt};
@@ -53,7 +53,7 @@ pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
         .and_then(|mut file| {
             file.write_all(bytes)?;
             file.sync_all()?;
-            proto::settings::sync_folder_of(path)
+            quorate_proto::settings::sync_folder_of(path)
         })
         .map_err(|e| Fail::write(path, &e))
 }
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_new_statement_takes_the_place_of_an_earlier_one_and_of_nothing_else() {
-        use policy::statement::{Freeze, Unfreeze};
+        use quorate_policy::statement::{Freeze, Unfreeze};
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("alice.statement");
         let key = generate_key().expect("randomness");

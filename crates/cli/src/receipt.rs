@@ -16,7 +16,7 @@ mod verify;
 
 use std::{fmt, path::Path};
 
-use policy::text::check_line;
+use quorate_policy::text::check_line;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use self::key::Key;
@@ -67,7 +67,7 @@ impl Receipt {
             Fail::invalid(format_args!("{} is no receipt: {why}", path.display()))
                 .hint("`quorate receipt get` writes one")
         };
-        let text = client::input::text(&bounded::read(path, MAX_FILE)?);
+        let text = quorate_client::input::text(&bounded::read(path, MAX_FILE)?);
         let text = text.ok_or_else(|| wrong(&"it is no text in UTF-8 or UTF-16"))?;
         let head: Head = serde_json::from_str(&text).map_err(|e| wrong(&e))?;
         if head.format == FORMAT {

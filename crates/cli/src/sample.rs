@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use policy::{credential::CredentialKey, time};
+use quorate_policy::{credential::CredentialKey, time};
 
 /// The group that the sample people form.
 pub const GROUP: &str = "treasury";
@@ -269,7 +269,7 @@ const TEMPLATE: &str = r#"
 
 #[cfg(test)]
 mod tests {
-    use policy::{
+    use quorate_policy::{
         document::Document,
         lint::{Level, Nodes, lint},
     };

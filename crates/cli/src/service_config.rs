@@ -8,8 +8,8 @@ use std::{
     path::Path,
 };
 
-use keystore::UntrustedPath;
-use proto::settings::{ConfigError, MAX_FILE_BYTES, Problem};
+use quorate_keystore::UntrustedPath;
+use quorate_proto::settings::{ConfigError, MAX_FILE_BYTES, Problem};
 
 use crate::fail::Fail;
 
@@ -68,24 +68,24 @@ impl<'a> ConfigFile<'a> {
     }
 
     /// A node's configuration, with every file that it names in order.
-    pub(crate) fn node(&self) -> Result<signer_node::Config, Fail> {
-        self.strict(signer_node::Config::examine_text(self.path, &self.text))
+    pub(crate) fn node(&self) -> Result<quorate_signer_node::Config, Fail> {
+        self.strict(quorate_signer_node::Config::examine_text(self.path, &self.text))
     }
 
     /// A node's configuration, even if files that it names are missing.
-    pub(crate) fn node_settings(&self) -> Result<signer_node::Config, Fail> {
-        let (config, problems) = signer_node::Config::examine_text(self.path, &self.text);
+    pub(crate) fn node_settings(&self) -> Result<quorate_signer_node::Config, Fail> {
+        let (config, problems) = quorate_signer_node::Config::examine_text(self.path, &self.text);
         config.ok_or_else(|| invalid(self.path, problems))
     }
 
     /// A coordinator's configuration, with every file that it names in order.
-    pub(crate) fn coordinator(&self) -> Result<coordinator::Config, Fail> {
-        self.strict(coordinator::Config::examine_text(self.path, &self.text))
+    pub(crate) fn coordinator(&self) -> Result<quorate_coordinator::Config, Fail> {
+        self.strict(quorate_coordinator::Config::examine_text(self.path, &self.text))
     }
 
     /// A coordinator's configuration, even if files that it names are missing.
-    pub(crate) fn coordinator_settings(&self) -> Result<coordinator::Config, Fail> {
-        let (config, problems) = coordinator::Config::examine_text(self.path, &self.text);
+    pub(crate) fn coordinator_settings(&self) -> Result<quorate_coordinator::Config, Fail> {
+        let (config, problems) = quorate_coordinator::Config::examine_text(self.path, &self.text);
         config.ok_or_else(|| invalid(self.path, problems))
     }
 

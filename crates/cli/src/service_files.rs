@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use proto::settings::{ConfigError, public_file, read_text};
-use service::record;
+use quorate_proto::settings::{ConfigError, public_file, read_text};
+use quorate_service::record;
 
 use crate::fail::Fail;
 
@@ -19,8 +19,9 @@ impl ServiceFiles {
         let wrong = |problems| Fail::invalid(ConfigError::new(path, problems));
         let text = read_text(path).map_err(|problem| wrong(vec![problem]))?;
         let base = path.parent().unwrap_or_else(|| Path::new(""));
-        let node = signer_node::Config::parse(&text, base);
-        let (store, cluster, audit) = match (node, coordinator::Config::parse(&text, base)) {
+        let node = quorate_signer_node::Config::parse(&text, base);
+        let (store, cluster, audit) = match (node, quorate_coordinator::Config::parse(&text, base))
+        {
             ((Some(config), _), _) => (config.store, config.cluster, config.audit),
             (_, (Some(config), _)) => (config.store, config.cluster, config.audit),
             ((_, as_node), (_, as_coordinator)) => {

@@ -11,8 +11,8 @@ use bitcoin::{
     hashes::Hash as _,
     transaction::Version,
 };
-use client::{Error, keys, keys::Child};
-use policy::chain::{Address, BitcoinAddress};
+use quorate_client::{Error, keys, keys::Child};
+use quorate_policy::chain::{Address, BitcoinAddress};
 
 use crate::fail::Fail;
 
@@ -88,7 +88,7 @@ fn two_words(selector: [u8; 4], account: [u8; 20], amount: U256) -> Vec<u8> {
 #[derive(Clone, Debug)]
 pub struct Withdrawal<'w> {
     /// The wallet's key.
-    pub key: &'w client::PublicKey,
+    pub key: &'w quorate_client::PublicKey,
     /// Where the wallet is below it.
     pub path: String,
     /// What is spent: satoshi, and the step below the wallet's path that they came to, if not to the wallet itself.
@@ -176,7 +176,9 @@ struct Own {
 impl Own {
     fn new(child: &Child) -> Result<Self, Fail> {
         let wrong = |_| {
-            Error::from(client::Fix::Malformed { message: "a key that is no point".to_owned() })
+            Error::from(quorate_client::Fix::Malformed {
+                message: "a key that is no point".to_owned(),
+            })
         };
         let address = Address::parse(&child.address("bitcoin:mainnet")?).map_err(Fail::failed)?;
         let Address::Bitcoin(address) = address else {

@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use policy::{
+use quorate_policy::{
     chain::{Chain, Family},
     message,
     records::Record,
     statement::SignedStatement,
     transaction::{self, Scheme, Transaction, WalletKeys},
 };
-use proto::{keys::DerivationPath, v1};
+use quorate_proto::{keys::DerivationPath, v1};
 
 use crate::{
     connect::Client,
@@ -285,7 +285,7 @@ impl Client {
     /// # Errors
     /// [`Error::Ask`] when no policy follows from them: too few nodes testify to it.
     pub async fn import_records(&self, records: v1::Records) -> Result<v1::PolicyInfo, Error> {
-        let pages = proto::limits::record_pages(&records);
+        let pages = quorate_proto::limits::record_pages(&records);
         // A record may depend on one in a later page, because clocks differ. The second pass accepts it.
         let passes = if pages.len() > 1 { 2 } else { 1 };
         let mut answer = Err(Error::wrong_answer("no records were sent"));

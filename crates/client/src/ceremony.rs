@@ -6,12 +6,12 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use policy::{
+use quorate_policy::{
     cluster::ClusterFile,
     governance::Matter,
     statement::{Exportation, Plan, Retirement, SignedStatement},
 };
-use proto::{
+use quorate_proto::{
     convert::reshare::{self, PlanError},
     keys::PublicKeyPackage,
     v1,

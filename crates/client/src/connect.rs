@@ -12,8 +12,8 @@ use std::{
     time::Duration,
 };
 
-use policy::cluster::ClusterFile;
-use proto::{
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::{
     channel::{
         config::Files,
         dial::{self, DialError, Target},

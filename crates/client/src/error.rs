@@ -2,7 +2,7 @@
 
 use std::{fmt, path::PathBuf};
 
-use proto::v1;
+use quorate_proto::v1;
 
 use crate::status::{Needs, Reason, State};
 

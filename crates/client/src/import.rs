@@ -1,8 +1,8 @@
 //! Bringing a known key: the wire between the dealer of an import and the members.
 //!
-//! The protocol itself runs with whoever holds the key (`mpc_core::import`). This only carries signed broadcasts in both directions.
+//! The protocol itself runs with whoever holds the key (`quorate_core::import`). This only carries signed broadcasts in both directions.
 
-use proto::v1;
+use quorate_proto::v1;
 
 use crate::connect::Client;
 use crate::error::Error;

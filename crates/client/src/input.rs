@@ -22,7 +22,7 @@ mod text;
 
 use std::fmt;
 
-use policy::{
+use quorate_policy::{
     chain::{Chain, Family},
     message,
 };

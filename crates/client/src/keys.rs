@@ -6,16 +6,16 @@
 
 use std::fmt;
 
-use policy::address::{self, AddressError};
-use policy::cluster::{ClusterFile, NodeEntry};
+use quorate_policy::address::{self, AddressError};
+use quorate_policy::cluster::{ClusterFile, NodeEntry};
 #[cfg(feature = "bitcoin")]
-use policy::{
+use quorate_policy::{
     chain::Chain,
     descriptor::{self, Descriptors},
     transaction::Scheme,
 };
-use proto::keys::{DerivationPath, HdError, PublicKeyPackage};
-use proto::{link::KeyRecord, v1};
+use quorate_proto::keys::{DerivationPath, HdError, PublicKeyPackage};
+use quorate_proto::{link::KeyRecord, v1};
 
 use crate::error::{Error, Fix};
 
@@ -195,8 +195,8 @@ fn malformed(message: &dyn fmt::Display) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use mpc_core::testing::{Committee, Simulator};
-    use proto::keys::Purpose;
+    use quorate_core::testing::{Committee, Simulator};
+    use quorate_proto::keys::Purpose;
 
     use super::*;
 

@@ -1,11 +1,11 @@
 //! Solana payments that get their blockhash last.
 //!
-//! People take longer to approve than a blockhash lives. A message may leave it open (see [`policy::solana::OPEN`]); when nothing else is
+//! People take longer to approve than a blockhash lives. A message may leave it open (see [`quorate_policy::solana::OPEN`]); when nothing else is
 //! missing, the backend that submitted it puts one in, and the nodes sign at once. A request takes one blockhash, ever.
 
 use std::{future::Future, time::Duration};
 
-use policy::{
+use quorate_policy::{
     evaluate::Code,
     initiator::InitiatorKey,
     statement::{Common, LateBlockhash, MACHINE_CREDENTIAL, SignedStatement, Statement},

@@ -70,7 +70,7 @@ pub use connect::{Client, Options};
 pub use error::{Ask, Error, Fix, Retry, Stop};
 pub use keys::PublicKey;
 pub use order::{Order, Prepared};
-pub use policy::initiator;
+pub use quorate_policy::initiator;
 pub use review::Review;
 pub use signer::Signer;
 pub use status::{RequestId, State, Status};

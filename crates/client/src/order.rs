@@ -3,9 +3,9 @@
 use std::{fmt, time::Duration};
 
 use ed25519_dalek::SigningKey;
-use policy::initiator::{InitiatorKey, KeyError, SignError};
-use policy::intent::{Intent, SignedIntent};
-use policy::text;
+use quorate_policy::initiator::{InitiatorKey, KeyError, SignError};
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::text;
 
 use crate::{
     admin::Wallet,
@@ -29,7 +29,7 @@ pub struct Order {
     pub idempotency_key: String,
     /// The initiator's id in the policy.
     pub initiator: String,
-    /// For the approvers, one line in any script that [`policy::text`] takes; may be empty.
+    /// For the approvers, one line in any script that [`quorate_policy::text`] takes; may be empty.
     pub note: String,
     /// How long it may wait.
     pub lifetime: Duration,
@@ -160,7 +160,7 @@ fn malformed(error: impl fmt::Display) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use proto::keys::DerivationPath;
+    use quorate_proto::keys::DerivationPath;
 
     use super::*;
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use policy::{
+use quorate_policy::{
     conflict::{self, ConflictKey},
     intent::{Intent, SignedIntent},
 };
-use proto::convert::holder_of_key;
+use quorate_proto::convert::holder_of_key;
 
 use crate::{
     connect::Client,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
-use policy::{initiator::InitiatorKey, statement::SignedStatement};
-use proto::{clock::wall_ms, v1};
+use quorate_policy::{initiator::InitiatorKey, statement::SignedStatement};
+use quorate_proto::{clock::wall_ms, v1};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{

@@ -1,14 +1,14 @@
-//! Denies, limits, delays and block lists that hold beside the policy; see [`policy::document::restriction`].
+//! Denies, limits, delays and block lists that hold beside the policy; see [`quorate_policy::document::restriction`].
 
 use std::collections::BTreeMap;
 
-use policy::{
+use quorate_policy::{
     document::{MAX_GUARDIANS, restriction::Restriction},
     id::MachineId,
     records::{ROOM, RecordId, Room},
     statement::SignedStatement,
 };
-use proto::v1;
+use quorate_proto::v1;
 
 use crate::{admin::encode, connect::Client, error::Error};
 

@@ -1,6 +1,6 @@
 //! For approvers: fetch the bytes, decode them here, see, then decide.
 
-use policy::{
+use quorate_policy::{
     approval::{Approval, Decision},
     cluster::MAX_NODES,
     document::{Document, PolicyHash},

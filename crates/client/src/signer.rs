@@ -23,12 +23,12 @@ pub mod solana;
 use std::{fmt, sync::Arc, time::Duration};
 
 use ed25519_dalek::SigningKey;
-use policy::{
+use quorate_policy::{
     chain::Chain,
     digest::{Tag, hash},
     initiator::InitiatorKey,
 };
-use proto::convert::holder_of_key;
+use quorate_proto::convert::holder_of_key;
 
 use crate::{
     admin::Wallet,

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
-use policy::evaluate::Code;
-use proto::v1;
+use quorate_policy::evaluate::Code;
+use quorate_proto::v1;
 
 use crate::error::{Error, one_line};
 
@@ -244,7 +244,10 @@ impl fmt::Display for Needs {
             })
             .collect();
         if self.not_before_ms > 0 {
-            parts.push(format!("not before {}", policy::time::format_utc(self.not_before_ms)));
+            parts.push(format!(
+                "not before {}",
+                quorate_policy::time::format_utc(self.not_before_ms)
+            ));
         }
         if !self.message.is_empty() {
             parts.push(self.message.clone());

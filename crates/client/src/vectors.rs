@@ -7,14 +7,14 @@ mod wallets;
 use std::{env, fs, path::Path, time::Duration};
 
 use ed25519_dalek::SigningKey;
-use policy::{
+use quorate_policy::{
     chain::Address,
     conflict::ConflictKey,
     intent::{MAX_IDEMPOTENCY_KEY, MAX_LIFETIME_MS, MAX_NOTE, SignedIntent},
     statement::{Cancel, Common, LateBlockhash, SignedStatement, Statement},
     token::{Call, Token},
 };
-use proto::keys::Purpose;
+use quorate_proto::keys::Purpose;
 use serde_json::{Value, json};
 
 use self::wallets::Holder;

@@ -1,6 +1,6 @@
 //! Between the coordinator's answer and the caller: nothing passes that was not checked here.
 
-use policy::{chain::Chain, intent::SignedIntent, message, solana};
+use quorate_policy::{chain::Chain, intent::SignedIntent, message, solana};
 
 use crate::{
     admin::Wallet,
@@ -106,11 +106,11 @@ pub(crate) fn own_intent(id: RequestId, status: &Status) -> Result<SignedIntent,
 #[cfg(test)]
 mod tests {
     use ed25519_dalek::{Signer as _, SigningKey};
-    use policy::{
+    use quorate_policy::{
         chain::Address,
         solana::{Version, build},
     };
-    use proto::{keys::DerivationPath, v1};
+    use quorate_proto::{keys::DerivationPath, v1};
 
     use super::*;
     use crate::order::Order;

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use proto::settings::Reader;
+use quorate_proto::settings::Reader;
 use zeroize::Zeroizing;
 
 use crate::{

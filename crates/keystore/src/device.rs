@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use proto::settings::Reader;
+use quorate_proto::settings::Reader;
 use zeroize::Zeroizing;
 
 use crate::{Cause, DeviceError, credential::Credential, pkcs11::Token, transit::Transit};

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use proto::settings::{check_secret_file, sync_folder_of};
+use quorate_proto::settings::{check_secret_file, sync_folder_of};
 use rustix::fs::{Mode, OFlags};
 use zeroize::Zeroizing;
 

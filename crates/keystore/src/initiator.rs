@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use policy::initiator::{InitiatorKey, KeyError, Signing};
+use quorate_policy::initiator::{InitiatorKey, KeyError, Signing};
 
 use crate::{Cause, Curve, DeviceError, KeyFile, Signer};
 

@@ -11,7 +11,7 @@ use chacha20poly1305::{
     aead::{Aead as _, KeyInit as _, Payload},
 };
 use ed25519_dalek::SigningKey;
-use proto::settings::Reader;
+use quorate_proto::settings::Reader;
 use zeroize::Zeroizing;
 
 use crate::{

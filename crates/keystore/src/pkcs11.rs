@@ -17,7 +17,7 @@ use cryptoki::{
     object::{Attribute, KeyType, ObjectClass, ObjectHandle},
     session::Session,
 };
-use proto::settings::{Reader, check_readable};
+use quorate_proto::settings::{Reader, check_readable};
 use zeroize::Zeroizing;
 
 use self::module::Open;

@@ -24,7 +24,7 @@ static PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 /// somebody whom it trusts less than its own configuration, as nodes and approvers are.
 pub fn use_for_tls(path: &Path) {
     PATHS.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_path_buf());
-    proto::channel::config::set_key_loader(|bytes| {
+    quorate_proto::channel::config::set_key_loader(|bytes| {
         let opened = KeyFile::parse(bytes).transpose()?;
         let opened = opened.and_then(|file| waiting(|| on_disk(&file)?.open()));
         Some(match opened {

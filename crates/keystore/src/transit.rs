@@ -6,9 +6,9 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use proto::settings::{Reader, check_readable};
+use quorate_proto::settings::{Reader, check_readable};
+use quorate_service::outbound::{Answer, CallError, Caller, Target};
 use serde_json::{Value, json};
-use service::outbound::{Answer, CallError, Caller, Target};
 use zeroize::Zeroizing;
 
 use crate::{

@@ -17,8 +17,8 @@ use std::{
     time::Instant,
 };
 
-use audit::{Entry, Kind, Log, Origin, Party, Ticket, Trust, Witness};
-use proto::{channel::identity::Serial, v1::Failure};
+use quorate_audit::{Entry, Kind, Log, Origin, Party, Ticket, Trust, Witness};
+use quorate_proto::{channel::identity::Serial, v1::Failure};
 use tokio::sync::Semaphore;
 
 pub use self::{
@@ -86,7 +86,7 @@ impl Promise {
     ///
     /// # Errors
     /// Why it may not.
-    pub async fn kept(self) -> Result<(), audit::Error> {
+    pub async fn kept(self) -> Result<(), quorate_audit::Error> {
         match self.0 {
             Some(ticket) => ticket.durable().await.map(drop),
             None => Ok(()),
@@ -186,7 +186,7 @@ impl Recorder {
     ///
     /// # Errors
     /// Why the log cannot be written.
-    pub async fn flush(&self) -> Result<(), audit::Error> {
+    pub async fn flush(&self) -> Result<(), quorate_audit::Error> {
         match self.log() {
             Some(log) => log.flush().await.map(drop),
             None => Ok(()),

@@ -16,7 +16,7 @@ use std::{
     time::Duration,
 };
 
-use audit::{Log, Origin, Record};
+use quorate_audit::{Log, Origin, Record};
 use tokio::task::JoinSet;
 
 pub use self::settings::Settings;

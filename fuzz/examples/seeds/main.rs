@@ -16,24 +16,17 @@ use cli::backup::file::BackupFile;
 use cli::backup::words;
 // An instrumented build needs its coverage callbacks.
 use libfuzzer_sys as _;
-use mpc_core::Error;
-use mpc_core::codec::Writer;
-use mpc_core::envelope::{Envelope, Kind};
-use mpc_core::evidence;
-use mpc_core::frost::{Commitment, SignatureShare, wire};
-use mpc_core::group::{Ed25519, Group, Point, Ristretto255, Secp256k1};
-use mpc_core::id::{Params, Purpose};
-use mpc_core::lineage::Lineage;
-use mpc_core::reshare::{Prepared, Request};
-use mpc_core::testing::{Flight, Simulator, rng};
-use policy::amount::Amount;
-use policy::chain::{Asset, Chain};
-use policy::document::Document;
-use policy::governance::FreezeState;
-use policy::part::Part;
 use prost::Message as _;
-use proto::link::{Receipt, Voucher, Waiver};
-use proto::v1::{self, coordinator_frame, node_frame};
+use quorate_core::Error;
+use quorate_core::codec::Writer;
+use quorate_core::envelope::{Envelope, Kind};
+use quorate_core::evidence;
+use quorate_core::frost::{Commitment, SignatureShare, wire};
+use quorate_core::group::{Ed25519, Group, Point, Ristretto255, Secp256k1};
+use quorate_core::id::{Params, Purpose};
+use quorate_core::lineage::Lineage;
+use quorate_core::reshare::{Prepared, Request};
+use quorate_core::testing::{Flight, Simulator, rng};
 use quorate_fuzz::backups;
 use quorate_fuzz::committee::{
     CHEAT, Key, PURPOSES, SIGNED, Signing, THRESHOLD, cheat, committee, node,
@@ -45,8 +38,15 @@ use quorate_fuzz::sharings;
 use quorate_fuzz::sharings::Tree;
 use quorate_fuzz::signers::Trial;
 use quorate_fuzz::store::{owner, secret};
-use signer_node::fuzzing::RECORDS;
-use signer_node::seal::{Effort, Vault};
+use quorate_policy::amount::Amount;
+use quorate_policy::chain::{Asset, Chain};
+use quorate_policy::document::Document;
+use quorate_policy::governance::FreezeState;
+use quorate_policy::part::Part;
+use quorate_proto::link::{Receipt, Voucher, Waiver};
+use quorate_proto::v1::{self, coordinator_frame, node_frame};
+use quorate_signer_node::fuzzing::RECORDS;
+use quorate_signer_node::seal::{Effort, Vault};
 
 type Seeds = BTreeMap<String, Vec<u8>>;
 
@@ -267,7 +267,7 @@ fn peer_message() -> Seeds {
             key.round(kind).iter().for_each(|message| {
                 body.var(message);
             });
-            let header = mpc_core::envelope::Header {
+            let header = quorate_core::envelope::Header {
                 kind: Kind::DkgOriginals,
                 session,
                 round,
@@ -490,16 +490,16 @@ fn backup_file() -> Seeds {
         let scheme = purpose.as_str();
         out.insert(format!("{scheme}-file"), file.render().into_bytes());
         let history = backups::history(purpose);
-        let again = signer_node::fuzzing::history(&history, &backups::maker());
+        let again = quorate_signer_node::fuzzing::history(&history, &backups::maker());
         assert_eq!(again.as_ref(), Some(&history));
         out.insert(format!("{scheme}-history"), history);
         let share = Key::of(purpose).share(CHEAT);
         let recovery = backups::recovery().public();
-        let share = mpc_core::backup::create(share, &recovery, &mut rng(800));
+        let share = quorate_core::backup::create(share, &recovery, &mut rng(800));
         out.insert(format!("{scheme}-share"), share.expect("a recovery key").encode());
     }
     let params = Params::new(2, 3).expect("parameters");
-    let parts = mpc_core::backup::split(backups::recovery(), params, &mut rng(801));
+    let parts = quorate_core::backup::split(backups::recovery(), params, &mut rng(801));
     let part = parts.first().expect("a part");
     let words = words::print(part).join(" ");
     out.insert("part".to_owned(), part.dangerous_to_bytes().to_vec());
@@ -673,7 +673,7 @@ fn store_record(folder: &Path) -> Seeds {
         })
     };
     let mint = Asset::SplMint([8; 32]);
-    let to = policy::chain::Address::from_bytes([4; 32]).to_string();
+    let to = quorate_policy::chain::Address::from_bytes([4; 32]).to_string();
     let out = seeds([
         (
             "ceremony-stored",

@@ -1,8 +1,8 @@
 //! Seeds of the `statement` target: the statements about keys, blockhashes, freezes and credentials.
 
-use policy::records::RecordId;
-use policy::statement::reshare::{ReshareKey, Seat};
-use policy::statement::{
+use quorate_policy::records::RecordId;
+use quorate_policy::statement::reshare::{ReshareKey, Seat};
+use quorate_policy::statement::{
     Common, Export, Exportation, KeyRef, LateBlockhash, Lift, Plan, Reshare, Retire, Retirement,
     Statement, Suspend,
 };

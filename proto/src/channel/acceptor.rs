@@ -14,7 +14,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use policy::id::ClusterId;
+use quorate_policy::id::ClusterId;
 use rustls::{ServerConfig, server::danger::ClientCertVerifier};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},

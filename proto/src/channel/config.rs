@@ -11,7 +11,7 @@ mod verifier;
 
 use std::{fmt, sync::Arc};
 
-use policy::id::ClusterId;
+use quorate_policy::id::ClusterId;
 use rustls::{
     ClientConfig, ServerConfig,
     client::{Resumption, danger::ServerCertVerifier},

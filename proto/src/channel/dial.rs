@@ -14,7 +14,7 @@ use std::{
 };
 
 use hyper_util::rt::TokioIo;
-use policy::id::ClusterId;
+use quorate_policy::id::ClusterId;
 use rustls::{
     client::danger::ServerCertVerifier,
     pki_types::{CertificateDer, ServerName},

@@ -4,7 +4,7 @@
 //! belongs to: that is the roster key's business.
 use std::{fmt, net::SocketAddr, str::FromStr};
 
-use policy::id::ClusterId;
+use quorate_policy::id::ClusterId;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use sha2::{Digest, Sha256};
 use thiserror::Error;

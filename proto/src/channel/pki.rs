@@ -18,7 +18,7 @@ use std::{
 use thiserror::Error;
 use zeroize::{Zeroize, Zeroizing};
 
-use policy::id::ClusterId;
+use quorate_policy::id::ClusterId;
 
 use super::{
     config::provider,

@@ -5,7 +5,7 @@
 //! key file that arrives a moment after its certificate, or a list dated a second ahead, needs no second write.
 use std::sync::Arc;
 
-use policy::id::ClusterId;
+use quorate_policy::id::ClusterId;
 use rustls::pki_types::UnixTime;
 
 use super::{

@@ -9,7 +9,7 @@ use std::{
     },
 };
 
-use policy::time::{Period, TimeError};
+use quorate_policy::time::{Period, TimeError};
 
 use super::ClockFault;
 

@@ -1,5 +1,5 @@
 //! What the protocols say, as wire values.
-use mpc_core::{
+use quorate_core::{
     Error, Rejection,
     id::{KeyId, NodeId, Purpose, RequestId},
 };
@@ -92,7 +92,7 @@ pub fn protocol_failure(error: &Error, index: impl Fn(&NodeId) -> Option<u16>) -
 mod tests {
     use std::collections::BTreeSet;
 
-    use mpc_core::{Abort, Fault, Misuse};
+    use quorate_core::{Abort, Fault, Misuse};
 
     use super::*;
 

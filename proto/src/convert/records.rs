@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use policy::cluster::ClusterFile;
-use policy::governance::{MAX_SIGNATURES, SignedDocument};
-use policy::records::{Record, RecordId, Testimony};
-use policy::statement::SignedStatement;
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::governance::{MAX_SIGNATURES, SignedDocument};
+use quorate_policy::records::{Record, RecordId, Testimony};
+use quorate_policy::statement::SignedStatement;
 
 use super::{FieldError, array};
 use crate::v1::{self, Failure, FailureCode};

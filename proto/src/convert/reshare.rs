@@ -5,7 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use mpc_core::{
+use prost::bytes::Bytes;
+use quorate_core::{
     Misuse,
     id::{Attempt, Epoch, NodeId, PartyIndex, RequestId, SharingId},
     identity::IdentityPublic,
@@ -13,14 +14,13 @@ use mpc_core::{
     reshare::{Proposal, Request},
     roster::{Member, Roster},
 };
-use policy::{
+use quorate_policy::{
     cluster::ClusterFile,
     statement::{
         KeyRef, Plan,
         reshare::{ReshareKey, Seat},
     },
 };
-use prost::bytes::Bytes;
 use thiserror::Error;
 
 use super::{FieldError, array, present};

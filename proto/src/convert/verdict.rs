@@ -1,5 +1,5 @@
 //! What policy says, as wire values.
-use policy::evaluate::{Code, Denied, Missing, Needs, Reason};
+use quorate_policy::evaluate::{Code, Denied, Missing, Needs, Reason};
 
 use crate::v1::{self, Failure, FailureCode};
 

@@ -3,7 +3,7 @@
 //! A suspension does not recount the signatures of such a change, because the result would depend on the order of arrival. People veto it
 //! instead, so the CLI and the console list it.
 
-use policy::{
+use quorate_policy::{
     evaluate::MAX_SKEW_MS,
     records::Record,
     statement::{SignedStatement, Statement},

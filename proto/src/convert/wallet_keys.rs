@@ -1,6 +1,6 @@
 //! The public side of a threshold key as the policy wants to see it, and the check of finished signatures.
-use mpc_core::{hd::DerivationPath, id::Purpose, keys::PublicKeyPackage};
-use policy::transaction::{Memory, Remembering, Scheme, WalletKeys};
+use quorate_core::{hd::DerivationPath, id::Purpose, keys::PublicKeyPackage};
+use quorate_policy::transaction::{Memory, Remembering, Scheme, WalletKeys};
 
 /// A key's public package as the keys of the wallets that use it.
 #[derive(Clone, Copy, Debug)]

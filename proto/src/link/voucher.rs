@@ -1,6 +1,6 @@
 //! A node's word about a request: which parts of it the node has booked, and that it has not signed it and never will.
 
-use policy::part::Part;
+use quorate_policy::part::Part;
 
 use super::{absorb, tagged};
 
@@ -174,7 +174,7 @@ fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
 
 #[cfg(test)]
 mod tests {
-    use policy::amount::Amount;
+    use quorate_policy::amount::Amount;
 
     use super::*;
 

@@ -149,7 +149,7 @@ async fn a72_names_that_leave_a_choice_or_name_nothing_are_refused() {
 async fn a72_a_certificate_of_a_cluster_that_shares_the_authority_is_refused() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
-    let other = policy::id::ClusterId::parse("other").unwrap();
+    let other = quorate_policy::id::ClusterId::parse("other").unwrap();
     let shared = Authority::from_pem(&other, pki.ca.cert_pem(), &pki.ca.key_pem()).unwrap();
     let issued = shared.issue(Role::Node(1), &[], month()).unwrap();
     let why = refused(&pki, &server, Some((&issued.cert_pem, &issued.key_pem))).await;

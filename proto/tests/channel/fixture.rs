@@ -7,7 +7,6 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use policy::id::ClusterId;
 use proto::{
     channel::{
         acceptor::{self, Monitor, Options},
@@ -20,6 +19,7 @@ use proto::{
     limits,
     v1::{self, node_link_server::NodeLink, quorate_server::Quorate},
 };
+use quorate_policy::id::ClusterId;
 use tokio::{net::TcpListener, sync::broadcast, task::JoinHandle, time::timeout};
 use tokio_stream::{Stream, StreamExt as _, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};

@@ -2,12 +2,12 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use hyper_util::rt::TokioIo;
-use policy::id::ClusterId;
 use proto::channel::{
     config::{Trust, provider},
     identity::{Leaf, Role},
     pki::{Authority, Issued},
 };
+use quorate_policy::id::ClusterId;
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyPair, SanType};
 use rustls::{
     ClientConfig,

@@ -1,11 +1,11 @@
 //! Announcements: the node remembers when it first saw an intent, durably, and signs that it did.
 
-use audit::Kind;
-use policy::document::{Document, Wallet};
-use policy::intent::{Intent, SignedIntent};
-use proto::convert::array;
-use proto::link::Receipt;
-use proto::v1::{Announce, FailureCode, Receipt as ReceiptFrame, Withdraw};
+use quorate_audit::Kind;
+use quorate_policy::document::{Document, Wallet};
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_proto::convert::array;
+use quorate_proto::link::Receipt;
+use quorate_proto::v1::{Announce, FailureCode, Receipt as ReceiptFrame, Withdraw};
 use tonic::codegen::Bytes;
 
 use super::intents::{Record, Seen};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use policy::governance::{Installed, Phase};
-use policy::records::{Book, RecordError, RecordId, RestrictionError};
-use proto::v1::{self, FailureCode, FreezeState, PolicyState};
+use quorate_policy::governance::{Installed, Phase};
+use quorate_policy::records::{Book, RecordError, RecordId, RestrictionError};
+use quorate_proto::v1::{self, FailureCode, FreezeState, PolicyState};
 
 use crate::clock::Now;
 use crate::failure::Refusal;

@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ::policy::cluster::ClusterFile;
-use mpc_core::id::{NodeId, PartyIndex};
-use mpc_core::identity::{ExchangeKey, IdentityKey, IdentityPublic};
-use mpc_core::keys::KeyShare;
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_core::identity::{ExchangeKey, IdentityKey, IdentityPublic};
+use quorate_core::keys::KeyShare;
+use quorate_policy::cluster::ClusterFile;
 
 use super::dkg::sealed_digest;
 use super::load::{OpenError, read_cluster};

@@ -9,11 +9,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use audit::Kind;
-use mpc_core::id::NodeId;
-use mpc_core::keys::PublicKeyPackage;
-use proto::convert::array;
-use proto::v1::{AttestQuery, Attestation, CatchUp, FailureCode, NodeStatus};
+use quorate_audit::Kind;
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_proto::convert::array;
+use quorate_proto::v1::{AttestQuery, Attestation, CatchUp, FailureCode, NodeStatus};
 use sha2::{Digest as _, Sha256};
 
 use super::sharings::{self, Held, Place, Record, place_of, sharing_of};

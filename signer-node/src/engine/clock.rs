@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::{MutexGuard, PoisonError};
 
-use mpc_core::id::NodeId;
-use proto::v1::{ClockState, FailureCode};
+use quorate_core::id::NodeId;
+use quorate_proto::v1::{ClockState, FailureCode};
 
 use super::{Engine, OpenError, State, backup, host};
 use crate::clock::{Clock, Now, Reading, SettleFault, Settlement, Witnesses};

@@ -12,13 +12,13 @@ mod record;
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use mpc_core::dkg::{Session, Setup};
-use mpc_core::id::{Attempt, NodeId, Params, PartyIndex, Purpose, RequestId};
-use mpc_core::roster::{Member, Roster};
-use mpc_core::session::{Inbound, Outbound, Recipient};
-use proto::convert::array;
-use proto::v1::{DkgCertificate, DkgProgress, FailureCode, StartDkg, Tunnel, node_frame};
-use proto::versions::Versions;
+use quorate_core::dkg::{Session, Setup};
+use quorate_core::id::{Attempt, NodeId, Params, PartyIndex, Purpose, RequestId};
+use quorate_core::roster::{Member, Roster};
+use quorate_core::session::{Inbound, Outbound, Recipient};
+use quorate_proto::convert::array;
+use quorate_proto::v1::{DkgCertificate, DkgProgress, FailureCode, StartDkg, Tunnel, node_frame};
+use quorate_proto::versions::Versions;
 use rand_core::UnwrapErr;
 use tokio::sync::mpsc;
 use zeroize::Zeroizing;
@@ -417,7 +417,7 @@ impl Engine {
         }
         for message in outcome.messages {
             self.deliver(from, &message);
-            proto::channel::nested::discard(message);
+            quorate_proto::channel::nested::discard(message);
         }
     }
 

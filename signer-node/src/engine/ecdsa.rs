@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mpc_core::Error;
-use mpc_core::id::{NodeId, PairId, SessionId};
-use policy::evaluate::Approved;
-use proto::convert::array;
-use proto::v1::{
+use quorate_core::Error;
+use quorate_core::id::{NodeId, PairId, SessionId};
+use quorate_policy::evaluate::Approved;
+use quorate_proto::convert::array;
+use quorate_proto::v1::{
     EcdsaExplain, EcdsaExplanation, EcdsaFinish, EcdsaOpen, EcdsaRound1, EcdsaRound2, FailureCode,
 };
 use rand_core::UnwrapErr;

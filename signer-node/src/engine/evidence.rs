@@ -3,10 +3,10 @@
 //! It proves itself: what comes from the coordinator is judged here again, against this node's own roster, and dropped if it convicts
 //! nobody.
 
-use mpc_core::evidence::{self, Evidence};
-use proto::evidence_files::Kept;
-use proto::limits;
-use proto::v1::{self, node_frame};
+use quorate_core::evidence::{self, Evidence};
+use quorate_proto::evidence_files::Kept;
+use quorate_proto::limits;
+use quorate_proto::v1::{self, node_frame};
 
 use super::Engine;
 

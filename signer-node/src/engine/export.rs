@@ -7,13 +7,13 @@
 
 use std::path::PathBuf;
 
-use mpc_core::export;
-use mpc_core::identity::IdentityPublic;
-use policy::governance::{self, Matter};
-use policy::statement::{Exportation, SignedStatement};
-use proto::convert::reshare::check_key;
-use proto::settings::read_text;
-use proto::v1::{Export, Exported, Failure, FailureCode};
+use quorate_core::export;
+use quorate_core::identity::IdentityPublic;
+use quorate_policy::governance::{self, Matter};
+use quorate_policy::statement::{Exportation, SignedStatement};
+use quorate_proto::convert::reshare::check_key;
+use quorate_proto::settings::read_text;
+use quorate_proto::v1::{Export, Exported, Failure, FailureCode};
 use rand_core::UnwrapErr;
 
 use super::retire::read_order;

@@ -1,8 +1,8 @@
 //! Freezes, unfreezes and suspensions: their rows in the store, and accepting one at first hand.
 
-use policy::records::{Book, Moment, Origin, Record};
-use policy::statement::SignedStatement;
-use proto::v1::{FailureCode, FreezeState, Order};
+use quorate_policy::records::{Book, Moment, Origin, Record};
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::v1::{FailureCode, FreezeState, Order};
 
 use super::governance::{Decision, Source};
 use super::{Engine, authority};
@@ -13,7 +13,7 @@ use crate::failure::Refusal;
 const MAX_STATEMENTS: usize = 64;
 
 /// A row of the log of orders: the moment from which an order counts, its statements, and the encoded
-/// [`Acceptance`](policy::records::Acceptance). Earlier releases stored a freeze state in its place.
+/// [`Acceptance`](quorate_policy::records::Acceptance). Earlier releases stored a freeze state in its place.
 pub(super) fn encode(statements: &[SignedStatement], at: Moment, decision: &[u8]) -> Vec<u8> {
     let statements = statements.iter().map(SignedStatement::encode);
     let statements: Vec<Vec<u8>> = statements.collect();

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use policy::digest::{self, Tag};
-use policy::records::{Book, Moment, Origin, Record, RecordId};
-use policy::statement::StatementKind;
-use proto::v1::FailureCode;
+use quorate_policy::digest::{self, Tag};
+use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
+use quorate_policy::statement::StatementKind;
+use quorate_proto::v1::FailureCode;
 
 use super::{Engine, State, freeze, keepers, policy as documents};
 use crate::failure::Refusal;

@@ -14,13 +14,15 @@ mod refused;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mpc_core::id::NodeId;
-use policy::evaluate::MAX_SKEW_MS;
-use policy::records::{Book, Disagreement, Moment, Record, RecordError, RecordId, Role, Testimony};
 use prost::Message as _;
-use proto::channel::nested::MAX_MESSAGE;
-use proto::convert::records::{record_names, testimonies};
-use proto::v1::{Records, RecordsQuery};
+use quorate_core::id::NodeId;
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::records::{
+    Book, Disagreement, Moment, Record, RecordError, RecordId, Role, Testimony,
+};
+use quorate_proto::channel::nested::MAX_MESSAGE;
+use quorate_proto::convert::records::{record_names, testimonies};
+use quorate_proto::v1::{Records, RecordsQuery};
 use tonic::codegen::Bytes;
 
 use self::refused::RefusedRecords;
@@ -152,7 +154,7 @@ impl Engine {
         }
         let mut records = Vec::new();
         for (_, record) in missing {
-            let record = proto::v1::Record::from(record);
+            let record = quorate_proto::v1::Record::from(record);
             let Some(rest) = left.checked_sub(record.encoded_len().saturating_add(FRAMING)) else {
                 continue;
             };

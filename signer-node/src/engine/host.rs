@@ -10,10 +10,10 @@ mod inbox;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use policy::records::{Origin, Record, Role};
 use prost::Message as _;
-use proto::convert::records::testimonies;
-use proto::v1::{self, InstallPolicy, Order, Records};
+use quorate_policy::records::{Origin, Record, Role};
+use quorate_proto::convert::records::testimonies;
+use quorate_proto::v1::{self, InstallPolicy, Order, Records};
 
 pub use self::inbox::Submission;
 pub(super) use self::inbox::{answer, files, open_folder, put, read};

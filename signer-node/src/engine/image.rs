@@ -14,7 +14,7 @@ pub(super) use self::asking::Asked;
 pub(super) use self::coins::Coins;
 pub(super) use self::wire::NOTES;
 
-use policy::cluster::ClusterFile;
+use quorate_policy::cluster::ClusterFile;
 
 use self::asking::Asking;
 use self::generation::Generation;
@@ -142,7 +142,7 @@ impl Engine {
 mod tests {
     use std::collections::BTreeSet;
 
-    use mpc_core::id::NodeId;
+    use quorate_core::id::NodeId;
 
     use super::wire::Page;
     use super::*;

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use policy::amount::Amount;
-use policy::bookings::{Booking, Share};
-use policy::chain::{Address, Asset, Chain};
-use policy::id::WalletId;
-use policy::ledger::ScopeKey;
-use policy::part::Part;
+use quorate_policy::amount::Amount;
+use quorate_policy::bookings::{Booking, Share};
+use quorate_policy::chain::{Address, Asset, Chain};
+use quorate_policy::id::WalletId;
+use quorate_policy::ledger::ScopeKey;
+use quorate_policy::part::Part;
 
 use super::sharings::{Place, Record};
 use crate::codec::{Malformed, Reader};

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use ::policy::cluster::ClusterFile;
-use ::policy::evaluate::MAX_SKEW_MS;
-use ::policy::keepers::Keepers;
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::keepers::Keepers;
 
 use super::sharings::{Record, append};
 use super::{State, authority::Authority};

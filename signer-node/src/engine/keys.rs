@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use mpc_core::frost::{Commitment, Nonces, Pool, wire};
-use mpc_core::identity::IdentityKey;
-use mpc_core::keys::KeyShare;
+use quorate_core::frost::{Commitment, Nonces, Pool, wire};
+use quorate_core::identity::IdentityKey;
+use quorate_core::keys::KeyShare;
 
 use super::image::Coins;
 use crate::failure::Refusal;

@@ -13,9 +13,9 @@ mod totals;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use policy::bookings::{Booking, Bookings, Totals};
-use policy::meter::Meter;
-use policy::part::Part;
+use quorate_policy::bookings::{Booking, Bookings, Totals};
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
 
 use archive::Archive;
 pub(crate) use keeping::{Keeping, Role};
@@ -288,7 +288,7 @@ impl Ledger {
 
     /// What counts on a meter since a moment, step by step, in witnessed milliseconds.
     pub(crate) fn steps(&self, meter: &Meter, since_ms: u64) -> Vec<(u64, Part)> {
-        let step_ms = policy::ledger::bucket_ms(meter.window());
+        let step_ms = quorate_policy::ledger::bucket_ms(meter.window());
         let mut steps = self.archive.steps(meter, since_ms, step_ms);
         for (at_ms, part) in self.bookings.steps(meter, since_ms, step_ms) {
             let sum = steps.entry(at_ms).or_default();

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
 
-use mpc_core::id::NodeId;
-use proto::v1::{NodeFrame, node_frame};
+use quorate_core::id::NodeId;
+use quorate_proto::v1::{NodeFrame, node_frame};
 use tokio::sync::mpsc;
 
 use super::{Engine, FRAME_VERSION};

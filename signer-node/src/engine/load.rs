@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, RwLock};
 
-use ::policy::cluster::{ClusterFile, MIN_THRESHOLD};
-use ::policy::governance::GovernanceError;
-use ::policy::records::{self as decided, Acceptance, Book, RecordError};
-use mpc_core::id::{NodeId, PartyIndex};
-use mpc_core::identity::{IdentityKey, IdentityPublic};
-use mpc_core::roster::{Member, Roster};
-use proto::channel::nested::TunnelIdentity;
-use proto::evidence_files::EvidenceFiles;
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_core::identity::{IdentityKey, IdentityPublic};
+use quorate_core::roster::{Member, Roster};
+use quorate_policy::cluster::{ClusterFile, MIN_THRESHOLD};
+use quorate_policy::governance::GovernanceError;
+use quorate_policy::records::{self as decided, Acceptance, Book, RecordError};
+use quorate_proto::channel::nested::TunnelIdentity;
+use quorate_proto::evidence_files::EvidenceFiles;
 
 use super::dkg::{Ceremonies, Record as Ceremony};
 use super::inherit::Inherited;
@@ -47,7 +47,7 @@ pub enum OpenError {
     Store(#[from] StoreError),
     /// The audit log was edited or cut, or cannot be written.
     #[error(transparent)]
-    Record(#[from] service::record::OpenError),
+    Record(#[from] quorate_service::record::OpenError),
 }
 
 impl From<SealError> for OpenError {
@@ -103,7 +103,7 @@ impl Engine {
             intents: super::intents::Intents::default(),
             ledger: super::ledger::Ledger::default(),
             nodes,
-            keepers: ::policy::keepers::Keepers::default(),
+            keepers: quorate_policy::keepers::Keepers::default(),
             keys: BTreeMap::new(),
             sharings: sharings::Sharings::new(),
             turns: BTreeMap::new(),
@@ -117,7 +117,7 @@ impl Engine {
             ceremonies: Ceremonies::default(),
             spent: std::collections::BTreeSet::new(),
             last_order: super::reshare::LastOrder::default(),
-            decoded: ::policy::transaction::Memory::default(),
+            decoded: quorate_policy::transaction::Memory::default(),
         };
         let mut state = fill(state, &contents, &vault)?;
         state.ledger.recall(store.clone())?;
@@ -182,7 +182,8 @@ fn write_first(store: &Store, changes: Vec<Change>, mark: Mark) -> Result<(), St
 
 pub(super) fn read_cluster(path: &Path) -> Result<(ClusterFile, Roster), OpenError> {
     let refuse = |reason: String| OpenError::Cluster { path: path.display().to_string(), reason };
-    let text = proto::settings::read_text(path).map_err(|problem| refuse(problem.message))?;
+    let text =
+        quorate_proto::settings::read_text(path).map_err(|problem| refuse(problem.message))?;
     let cluster = ClusterFile::parse(text.as_bytes()).map_err(|error| refuse(error.to_string()))?;
     let members = cluster.nodes.iter().map(|entry| {
         let index = PartyIndex::new(entry.index).map_err(|error| refuse(error.to_string()))?;

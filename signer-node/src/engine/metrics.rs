@@ -8,13 +8,13 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-use policy::amount::Amount;
-use policy::document::PolicyHash;
-use policy::ledger::window_start;
-use policy::meter::{Counted, Meter, standing};
-use policy::part::Part;
-use proto::v1::{FailureCode, coordinator_frame};
-use service::metrics::{
+use quorate_policy::amount::Amount;
+use quorate_policy::document::PolicyHash;
+use quorate_policy::ledger::window_start;
+use quorate_policy::meter::{Counted, Meter, standing};
+use quorate_policy::part::Part;
+use quorate_proto::v1::{FailureCode, coordinator_frame};
+use quorate_service::metrics::{
     Exporter, Figure, Milliseconds, Number as _, Scrape, Tally, Timings, host, record,
 };
 
@@ -245,7 +245,7 @@ impl Engine {
         for seal in self.seals().health() {
             let Some(is_up) = seal.is_up else { continue };
             scrape.put(&SEAL_UP, &[("seal", &seal.name), ("kind", seal.kind)], is_up);
-            for cause in keystore::Cause::ALL.iter().map(|cause| cause.word()) {
+            for cause in quorate_keystore::Cause::ALL.iter().map(|cause| cause.word()) {
                 let count = seal.failures.get(cause).copied().unwrap_or_default();
                 scrape.put(&SEAL_FAILURES, &[("seal", &seal.name), ("cause", cause)], count);
             }

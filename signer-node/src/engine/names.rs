@@ -15,10 +15,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mpc_core::id::NodeId;
-use policy::intent::SignedIntent;
-use proto::link::Receipt;
-use proto::v1::FailureCode;
+use quorate_core::id::NodeId;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::link::Receipt;
+use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
 use tonic::codegen::Bytes;
 
@@ -136,7 +136,7 @@ impl Engine {
             "this idempotency key was used for another intent: request {}; {left}",
             hex::encode(other)
         );
-        let hint = proto::convert::KEY_TAKEN_HINT;
+        let hint = quorate_proto::convert::KEY_TAKEN_HINT;
         Err(Refusal::new(FailureCode::Conflict, message, hint))
     }
 

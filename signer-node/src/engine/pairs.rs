@@ -15,12 +15,12 @@ mod stops;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
-use mpc_core::dkg::PairStatus;
-use mpc_core::id::{NodeId, PairId};
-use mpc_core::pair::PairRecord;
-use mpc_core::roster::Roster;
-use mpc_core::{Abort, Error, Fault};
-use proto::v1::{FailureCode, PairAlarm, PairState, node_frame};
+use quorate_core::dkg::PairStatus;
+use quorate_core::id::{NodeId, PairId};
+use quorate_core::pair::PairRecord;
+use quorate_core::roster::Roster;
+use quorate_core::{Abort, Error, Fault};
+use quorate_proto::v1::{FailureCode, PairAlarm, PairState, node_frame};
 
 use super::dkg::sealed_digest;
 use super::{Engine, Who};

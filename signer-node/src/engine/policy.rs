@@ -1,11 +1,11 @@
 //! Policy documents and restrictions: their rows in the store, and accepting one at first hand.
 
-use policy::cluster::ClusterFile;
-use policy::document::restriction::Restriction;
-use policy::governance::{self, SignedDocument};
-use policy::records::{Book, Moment, Origin, Record, RecordId};
-use policy::statement::SignedStatement;
-use proto::v1::{FailureCode, InstallPolicy, PolicyState};
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::document::restriction::Restriction;
+use quorate_policy::governance::{self, SignedDocument};
+use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::v1::{FailureCode, InstallPolicy, PolicyState};
 
 use super::governance::{Decision, Source};
 use super::{Engine, authority};
@@ -16,7 +16,7 @@ use crate::failure::Refusal;
 const MAX_SIGNATURES: usize = 64;
 
 /// A row of the log of policies: the moment from which a document counts, the document, and the encoded
-/// [`Acceptance`](policy::records::Acceptance), which rows of earlier releases lack.
+/// [`Acceptance`](quorate_policy::records::Acceptance), which rows of earlier releases lack.
 pub(super) fn encode(signed: &SignedDocument, at: Moment, decision: &[u8]) -> Vec<u8> {
     let signatures = signed.signatures.iter().map(SignedStatement::encode);
     let signatures: Vec<Vec<u8>> = signatures.collect();

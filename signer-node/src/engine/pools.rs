@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use mpc_core::ecdsa::{Opened, PoolEntry, Responded};
-use mpc_core::id::{NodeId, PairId, PartyIndex, SessionId};
-use mpc_core::session::{Inbound, Outbound, Recipient};
-use policy::evaluate::Approved;
-use proto::v1::{FillPool, PoolEntries, PoolState, node_frame};
+use quorate_core::ecdsa::{Opened, PoolEntry, Responded};
+use quorate_core::id::{NodeId, PairId, PartyIndex, SessionId};
+use quorate_core::session::{Inbound, Outbound, Recipient};
+use quorate_policy::evaluate::Approved;
+use quorate_proto::v1::{FillPool, PoolEntries, PoolState, node_frame};
 use tokio::sync::{Notify, mpsc};
 
 use self::signers::{Committee, committees, is_quorum, leader, leads, sets};

@@ -1,7 +1,7 @@
 //! Nonce commitments ahead of time.
 
-use proto::convert::array;
-use proto::v1::{Commitments, FailureCode, Prepare};
+use quorate_proto::convert::array;
+use quorate_proto::v1::{Commitments, FailureCode, Prepare};
 
 use super::Engine;
 use super::keys::Key;

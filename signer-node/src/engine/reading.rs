@@ -1,10 +1,10 @@
 //! This node's signed word on what it reads in a request. Nothing is stored for it, and nothing is allowed by it.
 
-use policy::intent::SignedIntent;
-use policy::reading::{Lines, Reading};
-use policy::transaction;
-use proto::convert::wallet_keys::PackageKeys;
-use proto::v1::{ReadingCall, SignedReading};
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::reading::{Lines, Reading};
+use quorate_policy::transaction;
+use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::v1::{ReadingCall, SignedReading};
 
 use super::Engine;
 use super::announce::wallet_of;

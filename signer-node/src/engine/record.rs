@@ -6,11 +6,11 @@ mod shares;
 
 use std::sync::Arc;
 
-use audit::{Entry, Kind, LogKey, Trust};
-use mpc_core::id::NodeId;
-use policy::intent::SignedIntent;
-use proto::v1::coordinator_frame::Body;
-use service::record::{OpenError, Recorder, Start};
+use quorate_audit::{Entry, Kind, LogKey, Trust};
+use quorate_core::id::NodeId;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::v1::coordinator_frame::Body;
+use quorate_service::record::{OpenError, Recorder, Start};
 use tonic::codegen::Bytes;
 
 pub use self::left::leave_entry;

@@ -1,6 +1,6 @@
 //! The engine's decoders, for [`crate::fuzzing`].
 
-use mpc_core::id::NodeId;
+use quorate_core::id::NodeId;
 
 use super::{checks, dkg, freeze, image, intents, pairs, policy, pools, sharings};
 

@@ -13,22 +13,22 @@ mod permit;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use audit::Kind;
-use mpc_core::dkg::PairStatus;
-use mpc_core::id::NodeId;
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::known::Known;
-use mpc_core::lineage::Lineage;
-use mpc_core::reshare::{Certificate, Request, Session, Setup};
-use policy::governance::MAX_STATEMENTS;
-use policy::statement::{SignedStatement, Statement};
-use proto::convert::array;
-use proto::limits;
-use proto::v1::{
+use quorate_audit::Kind;
+use quorate_core::dkg::PairStatus;
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::known::Known;
+use quorate_core::lineage::Lineage;
+use quorate_core::reshare::{Certificate, Request, Session, Setup};
+use quorate_policy::governance::MAX_STATEMENTS;
+use quorate_policy::statement::{SignedStatement, Statement};
+use quorate_proto::convert::array;
+use quorate_proto::limits;
+use quorate_proto::v1::{
     Chain, ChainQuery, FailureCode, NodeFrame, ReshareProgress, StartReshare, StopReshare,
     node_frame,
 };
-use proto::versions::{BATCHES, POSSESSION_PROOFS};
+use quorate_proto::versions::{BATCHES, POSSESSION_PROOFS};
 use rand_core::UnwrapErr;
 
 pub(super) use self::last_order::LastOrder;
@@ -222,7 +222,7 @@ impl Engine {
                 return Some(ReshareProgress {
                     part: stored.signed_part(&self.0.who).into(),
                     holds: stored.holds,
-                    sharing: Some(proto::v1::Sharing {
+                    sharing: Some(quorate_proto::v1::Sharing {
                         epoch: place.0,
                         attempt: place.1,
                         id: stored.sharing.to_vec().into(),
@@ -362,7 +362,7 @@ impl Engine {
         key: &[u8; 32],
         request: &Request,
         ordered: bool,
-    ) -> Result<Option<Arc<mpc_core::keys::KeyShare>>, Refusal> {
+    ) -> Result<Option<Arc<quorate_core::keys::KeyShare>>, Refusal> {
         if !request.is_dealer(&self.0.who.node) {
             return Ok(None);
         }

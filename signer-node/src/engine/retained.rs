@@ -2,11 +2,11 @@
 //!
 //! A share is retained when the active sharing does not descend from it. Changes need the store of a stopped node.
 
-use audit::{Entry, Kind};
-use mpc_core::keys::KeyShare;
-use mpc_core::known::Known;
-use mpc_core::lineage::{self, Lineage, Sharing};
-use mpc_core::reshare::Certificate;
+use quorate_audit::{Entry, Kind};
+use quorate_core::keys::KeyShare;
+use quorate_core::known::Known;
+use quorate_core::lineage::{self, Lineage, Sharing};
+use quorate_core::reshare::Certificate;
 
 use super::backup;
 use super::dkg::sealed_digest;

@@ -1,11 +1,11 @@
 //! The end of a key: it signs no more, on the order of a quorum. Its share stays, because only a certificate erases shares.
 
-use audit::Kind;
-use policy::governance::{self, MAX_STATEMENTS, Matter};
-use policy::records::{self as decided, Moment};
-use policy::statement::SignedStatement;
-use proto::convert::reshare::check_key;
-use proto::v1::{Failure, FailureCode, KeyState, Retire};
+use quorate_audit::Kind;
+use quorate_policy::governance::{self, MAX_STATEMENTS, Matter};
+use quorate_policy::records::{self as decided, Moment};
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::convert::reshare::check_key;
+use quorate_proto::v1::{Failure, FailureCode, KeyState, Retire};
 use tonic::codegen::Bytes;
 
 use super::Engine;

@@ -3,10 +3,10 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use mpc_core::id::{NodeId, PairId};
-use mpc_core::session::{Effects, Inbound, Ready, Session, Step, Write, WriteKind};
-use mpc_core::{Error, Fault, Rejection};
-use proto::v1::FailureCode;
+use quorate_core::id::{NodeId, PairId};
+use quorate_core::session::{Effects, Inbound, Ready, Session, Step, Write, WriteKind};
+use quorate_core::{Error, Fault, Rejection};
+use quorate_proto::v1::FailureCode;
 use tokio::sync::{MutexGuard, mpsc};
 
 use super::Engine;
@@ -272,7 +272,7 @@ impl Engine {
                 let evidence = abort
                     .evidence
                     .as_ref()
-                    .map(mpc_core::evidence::Evidence::encode)
+                    .map(quorate_core::evidence::Evidence::encode)
                     .unwrap_or_default();
                 let refusal = self.failed_pair(&abort.fault).unwrap_or_else(|| {
                     Refusal::new(

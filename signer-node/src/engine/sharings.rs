@@ -10,14 +10,14 @@ mod record;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use mpc_core::envelope::sign_drafts;
-use mpc_core::id::NodeId;
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::lineage::{Lineage, Sharing};
-use mpc_core::reshare::Certificate;
-use proto::convert::reshare;
-use proto::link::KeyRecord;
-use proto::v1::{self, FailureCode, KeyState, PreparedState};
+use quorate_core::envelope::sign_drafts;
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::lineage::{Lineage, Sharing};
+use quorate_core::reshare::Certificate;
+use quorate_proto::convert::reshare;
+use quorate_proto::link::KeyRecord;
+use quorate_proto::v1::{self, FailureCode, KeyState, PreparedState};
 
 use super::dkg::sealed_digest;
 use super::keys::Key;

@@ -3,23 +3,25 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mpc_core::frost::{Nonces, Package, SigningRequest, Tweak, wire};
-use mpc_core::hd::DerivationPath;
-use mpc_core::id::{Attempt, NodeId, Purpose};
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::{Error, Rejection};
-use policy::chain::{Chain, Family};
-use policy::conflict::ConflictKey;
-use policy::evaluate::{Approved, Code, Facts, Fraction, MAX_SKEW_MS, Reason, Verdict, evaluate};
-use policy::intent::SignedIntent;
-use policy::ledger::Earlier;
-use policy::meter::Meter;
-use policy::part::Part;
-use policy::statement::SignedStatement;
-use policy::transaction;
-use proto::convert::wallet_keys::PackageKeys;
-use proto::link::Receipt as FirstSeen;
-use proto::v1::{self, FailureCode, Share, Sign};
+use quorate_core::frost::{Nonces, Package, SigningRequest, Tweak, wire};
+use quorate_core::hd::DerivationPath;
+use quorate_core::id::{Attempt, NodeId, Purpose};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::{Error, Rejection};
+use quorate_policy::chain::{Chain, Family};
+use quorate_policy::conflict::ConflictKey;
+use quorate_policy::evaluate::{
+    Approved, Code, Facts, Fraction, MAX_SKEW_MS, Reason, Verdict, evaluate,
+};
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::ledger::Earlier;
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
+use quorate_policy::statement::SignedStatement;
+use quorate_policy::transaction;
+use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::link::Receipt as FirstSeen;
+use quorate_proto::v1::{self, FailureCode, Share, Sign};
 use tonic::codegen::Bytes;
 
 use super::announce;

@@ -11,8 +11,8 @@
 //!
 //! Ages are witnessed time, which nobody can set: a clock set ahead must not make a node forget what it spent.
 
-use mpc_core::id::SessionId;
-use proto::v1::FailureCode;
+use quorate_core::id::SessionId;
+use quorate_proto::v1::FailureCode;
 
 use super::Engine;
 use super::ledger::LONGEST_MS;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use proto::limits;
-use proto::v1::{FreezeState, NodeFrame, NodeStatus, PolicyState, node_frame};
-use service::metrics::host;
+use quorate_proto::limits;
+use quorate_proto::v1::{FreezeState, NodeFrame, NodeStatus, PolicyState, node_frame};
+use quorate_service::metrics::host;
 
 use super::Engine;
 
-pub use proto::versions::SOFTWARE;
+pub use quorate_proto::versions::SOFTWARE;
 
 /// A failed write to the store counts for this long. Without a bound it would count for ever once
 /// load balancers stop sending the payments whose writes could clear it.
@@ -108,7 +108,7 @@ impl Engine {
     /// Whole days until the certificate of the outer channel ends; negative once it has ended, 0 if it cannot be read.
     fn certificate_days(&self) -> i64 {
         let (who, path) = (&self.0.who, &self.0.certificate);
-        let leaf = proto::channel::config::read_leaf(path, &who.cluster.cluster_id).ok();
+        let leaf = quorate_proto::channel::config::read_leaf(path, &who.cluster.cluster_id).ok();
         let reading = (self.0.time)().ok();
         let (Some(leaf), Some(reading)) = (leaf, reading) else {
             return 0;

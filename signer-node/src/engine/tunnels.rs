@@ -8,12 +8,12 @@
 
 use std::collections::BTreeMap;
 
-use mpc_core::id::NodeId;
-use mpc_core::roster::Roster;
-use proto::channel::nested::{Fed, Tunnel, TunnelError, TunnelIdentity};
-use proto::limits::TUNNEL_DATA;
-use proto::v1;
-use proto::versions::Versions;
+use quorate_core::id::NodeId;
+use quorate_core::roster::Roster;
+use quorate_proto::channel::nested::{Fed, Tunnel, TunnelError, TunnelIdentity};
+use quorate_proto::limits::TUNNEL_DATA;
+use quorate_proto::v1;
+use quorate_proto::versions::Versions;
 use zeroize::Zeroizing;
 
 use crate::seal::random;
@@ -294,10 +294,10 @@ fn reset_piece(link: u32, me: NodeId, to: NodeId, connection: [u8; 16]) -> Piece
 
 #[cfg(test)]
 mod tests {
-    use mpc_core::group::{Point, Ristretto255, Scalar};
-    use mpc_core::id::PartyIndex;
-    use mpc_core::identity::IdentityKey;
-    use mpc_core::roster::Member;
+    use quorate_core::group::{Point, Ristretto255, Scalar};
+    use quorate_core::id::PartyIndex;
+    use quorate_core::identity::IdentityKey;
+    use quorate_core::roster::Member;
 
     use super::*;
 

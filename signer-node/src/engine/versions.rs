@@ -12,8 +12,8 @@
 //! Another first byte is a message of a later build: it is dropped, and nothing follows from it. A byte never gets another meaning, and
 //! what follows 5 stays as it is, so that every build can read it.
 
-use mpc_core::id::NodeId;
-use proto::versions::Versions;
+use quorate_core::id::NodeId;
+use quorate_proto::versions::Versions;
 
 use super::Engine;
 use crate::codec::{Malformed, Reader, Writer};

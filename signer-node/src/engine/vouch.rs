@@ -3,17 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ::policy::evaluate::{Approved, MAX_SKEW_MS};
-use ::policy::intent::SignedIntent;
-use ::policy::meter::{Counted, Meter};
-use ::policy::part::Part;
-use ::policy::time::{Period, format_utc};
-use audit::Kind;
-use mpc_core::id::NodeId;
-use mpc_core::keys::PublicKeyPackage;
-use proto::convert::array;
-use proto::link::{self, MAX_PARTS, Voucher};
-use proto::v1::{
+use quorate_audit::Kind;
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::evaluate::{Approved, MAX_SKEW_MS};
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::part::Part;
+use quorate_policy::time::{Period, format_utc};
+use quorate_proto::convert::array;
+use quorate_proto::link::{self, MAX_PARTS, Voucher};
+use quorate_proto::v1::{
     self, Announce, Booked, BookedAt, FailureCode, GiveBack, Kept, MeterBooked,
     Receipt as ReceiptFrame, RoomQuery, Waive,
 };
@@ -387,7 +387,7 @@ impl Engine {
         let now = self.now(&mut state)?;
         let one = |meter: &v1::Meter| {
             let meter = read_meter(Some(meter))?;
-            let start = ::policy::ledger::window_start(now.wall_ms, meter.window());
+            let start = quorate_policy::ledger::window_start(now.wall_ms, meter.window());
             let steps = state.ledger.steps(&meter, now.witnessed(start));
             let sums = steps.into_iter().map(|(at_ms, part)| BookedAt {
                 at_ms: now.on_wall(at_ms).min(now.wall_ms),

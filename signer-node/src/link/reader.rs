@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
 
-use proto::limits;
-use proto::v1::node_reader_client::NodeReaderClient;
-use proto::v1::{ReadingAnswer, ReadingCall};
+use quorate_proto::limits;
+use quorate_proto::v1::node_reader_client::NodeReaderClient;
+use quorate_proto::v1::{ReadingAnswer, ReadingCall};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;

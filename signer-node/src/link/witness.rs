@@ -3,8 +3,8 @@
 use core::convert::Infallible;
 use core::time::Duration;
 
-use proto::v1::node_witness_client::NodeWitnessClient;
-use service::record::MESSAGE_BYTES;
+use quorate_proto::v1::node_witness_client::NodeWitnessClient;
+use quorate_service::record::MESSAGE_BYTES;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;

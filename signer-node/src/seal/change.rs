@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use audit::{Entry, Kind};
-use keystore::write_private;
-use mpc_core::identity::ExchangeKey;
+use quorate_audit::{Entry, Kind};
+use quorate_core::identity::ExchangeKey;
+use quorate_keystore::write_private;
 use zeroize::Zeroizing;
 
 use super::kept::{self, Kept, PARTS};
@@ -102,7 +102,7 @@ impl Changed {
         (name, kind): (&str, &'static str),
         opened_by: String,
     ) -> Self {
-        let entry = Entry::new(Kind::SEAL, proto::clock::wall_ms().unwrap_or_default())
+        let entry = Entry::new(Kind::SEAL, quorate_proto::clock::wall_ms().unwrap_or_default())
             .with("event", event)
             .with("seal", name)
             .with("seal_kind", kind)

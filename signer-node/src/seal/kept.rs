@@ -2,8 +2,8 @@
 //!
 //! Of [`UNLOCK`] it keeps the last alone, as it always has.
 
-use keystore::{Cause, Device};
-use mpc_core::identity::ExchangeKey;
+use quorate_core::identity::ExchangeKey;
+use quorate_keystore::{Cause, Device};
 
 use super::settings::{KEY_FILE, PASSPHRASE, Source};
 use super::{Effort, Owner, Seal, SealError, Secret, UNLOCK, Vault, wrap};

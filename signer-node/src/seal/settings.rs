@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use keystore::{Device, Places};
-use proto::settings::Reader;
+use quorate_keystore::{Device, Places};
+use quorate_proto::settings::Reader;
 
 use super::{SealError, Secret};
 use crate::config::{Config, Unlock};
@@ -180,7 +180,7 @@ impl Seal {
         match (&self.source, &other.source) {
             (Source::Device(one), Source::Device(other)) => one.shares_secret(other),
             (Source::File(one), Source::File(other)) => {
-                keystore::is_same_file(one.path(), other.path())
+                quorate_keystore::is_same_file(one.path(), other.path())
             }
             _ => Some(false),
         }

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use audit::{Entry, Kind};
-use policy::time::Period;
-use service::record::Recorder;
+use quorate_audit::{Entry, Kind};
+use quorate_policy::time::Period;
+use quorate_service::record::Recorder;
 use tokio::task::JoinSet;
 
 use super::{Owner, Seal, SealError};
@@ -30,7 +30,7 @@ pub struct Health {
     pub is_up: Option<bool>,
     /// When it last did, in Unix milliseconds.
     pub answered_ms: Option<u64>,
-    /// Why it is not up, as [`keystore::Cause::word`] says it.
+    /// Why it is not up, as [`quorate_keystore::Cause::word`] says it.
     pub cause: Option<&'static str>,
     /// Failures since the start, by cause.
     pub failures: BTreeMap<&'static str, u64>,
@@ -135,7 +135,7 @@ impl Watch {
         let is_news = core::mem::replace(&mut health.cause, cause) != cause;
         health.is_up = Some(end.is_ok());
         match cause {
-            None => health.answered_ms = proto::clock::wall_ms().ok(),
+            None => health.answered_ms = quorate_proto::clock::wall_ms().ok(),
             Some(cause) => {
                 let count = health.failures.entry(cause).or_default();
                 *count = count.saturating_add(1);

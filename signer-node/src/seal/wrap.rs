@@ -4,7 +4,7 @@ use argon2::{Algorithm, Argon2, Params, Version};
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hkdf::Hkdf;
-use proto::settings::check_secret_file;
+use quorate_proto::settings::check_secret_file;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 

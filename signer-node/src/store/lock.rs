@@ -8,7 +8,7 @@ use std::fs::{File, OpenOptions};
 use std::io::ErrorKind;
 use std::path::Path;
 
-use proto::settings::sync_folder_of;
+use quorate_proto::settings::sync_folder_of;
 use rustix::fs::FlockOperation;
 
 use super::StoreError;
@@ -27,7 +27,7 @@ impl Lock {
         std::fs::metadata(path).map_err(|error| missing(error.to_string()))?;
         // First: nobody else has the database open then, and it may be opened and closed here.
         let own = lock(path)?;
-        proto::settings::check_secret_file(path).map_err(missing)?;
+        quorate_proto::settings::check_secret_file(path).map_err(missing)?;
         let database = OpenOptions::new().read(true).write(true).open(path);
         let database = database.map_err(|error| missing(error.to_string()))?;
         hold(path, &database)?;
@@ -44,7 +44,7 @@ impl Lock {
             return Err(StoreError::Exists(path.to_path_buf()));
         }
         let own = lock(path)?;
-        let database = keystore::create_private(path).map_err(failed)?;
+        let database = quorate_keystore::create_private(path).map_err(failed)?;
         hold(path, &database)?;
         sync_folder_of(path).map_err(failed)?;
         Ok(Self { _own: own, _database: database })
@@ -54,7 +54,7 @@ impl Lock {
 fn lock(path: &Path) -> Result<File, StoreError> {
     let mut name = path.as_os_str().to_owned();
     name.push(".lock");
-    let file = keystore::open_or_create(Path::new(&name));
+    let file = quorate_keystore::open_or_create(Path::new(&name));
     let file =
         file.map_err(|error| StoreError::Missing { path: name.into(), reason: error.to_string() })?;
     hold(path, &file)?;

@@ -44,7 +44,7 @@ fn checkpoint(connection: &Connection, mode: &str) -> Result<bool, StoreError> {
 fn overwrite(database: &Path) -> io::Result<()> {
     let mut name = database.as_os_str().to_owned();
     name.push("-wal");
-    let mut log = match keystore::open_in_place(Path::new(&name)) {
+    let mut log = match quorate_keystore::open_in_place(Path::new(&name)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         opened => opened?,
     };

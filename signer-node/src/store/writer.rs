@@ -5,8 +5,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use quorate_service::metrics::Writes;
 use rusqlite::{Connection, TransactionBehavior};
-use service::metrics::Writes;
 use tokio::sync::oneshot;
 
 use super::draft::Draft;

@@ -1,6 +1,8 @@
 //! What an old node remembers: what was spent, and not every payment.
 
-use proto::v1::{self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
+use quorate_proto::v1::{
+    self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
+};
 
 use crate::cluster::*;
 

@@ -1,9 +1,11 @@
 //! What a hostile coordinator, a thief of backups or a curious operator can try (numbers of the attack catalogue).
 
-use mpc_core::frost::wire;
-use policy::intent::SignedIntent;
-use policy::statement::{Signature, SignedStatement};
-use proto::v1::{self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
+use quorate_core::frost::wire;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::statement::{Signature, SignedStatement};
+use quorate_proto::v1::{
+    self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
+};
 use signer_node::engine::OpenError;
 use signer_node::store::StoreError;
 
@@ -202,8 +204,13 @@ async fn a85_the_coordinators_word_counts_for_nothing() {
     };
     assert_eq!(code(sign(vec![]).await), FailureCode::NotYet);
     // Signed by somebody else's key, by a person outside the group, by the initiator, or not signed at all.
-    let forged =
-        cluster.vote(&signed, &policy, "alice", "mallory", policy::approval::Decision::Approve);
+    let forged = cluster.vote(
+        &signed,
+        &policy,
+        "alice",
+        "mallory",
+        quorate_policy::approval::Decision::Approve,
+    );
     assert_eq!(code(sign(vec![forged]).await), FailureCode::NotYet);
     assert_eq!(
         code(sign(vec![cluster.approve(&signed, &policy, "erin")]).await),
@@ -216,7 +223,7 @@ async fn a85_the_coordinators_word_counts_for_nothing() {
                 &policy,
                 "svc:payout",
                 "svc:payout",
-                policy::approval::Decision::Approve
+                quorate_policy::approval::Decision::Approve
             )])
             .await
         ),
@@ -229,7 +236,7 @@ async fn a85_the_coordinators_word_counts_for_nothing() {
     for (intent, signer) in [
         (cluster.intent("hot", place(8), SOL / 10, 2), "svc:payout"),
         (
-            policy::intent::Intent {
+            quorate_policy::intent::Intent {
                 initiator: "svc:other".to_owned(),
                 ..cluster.intent("hot", place(9), SOL / 10, 4)
             },
@@ -459,15 +466,19 @@ async fn a99_wallets_and_keys_are_not_mixed_up() {
     cluster.advance(49 * HOUR);
     // The easy wallet's name with the strict wallet's key, and the other way round; a foreign cluster; an unknown key.
     for change in [
-        |intent: &mut policy::intent::Intent, cluster: &Cluster| {
+        |intent: &mut quorate_policy::intent::Intent, cluster: &Cluster| {
             intent.key_id = cluster.key_id("cold");
         },
-        |intent: &mut policy::intent::Intent, _: &Cluster| intent.wallet = "cold".to_owned(),
-        |intent: &mut policy::intent::Intent, _: &Cluster| intent.cluster_id = "c-02".to_owned(),
-        |intent: &mut policy::intent::Intent, _: &Cluster| {
+        |intent: &mut quorate_policy::intent::Intent, _: &Cluster| {
+            intent.wallet = "cold".to_owned()
+        },
+        |intent: &mut quorate_policy::intent::Intent, _: &Cluster| {
+            intent.cluster_id = "c-02".to_owned()
+        },
+        |intent: &mut quorate_policy::intent::Intent, _: &Cluster| {
             intent.chain = "solana:mainnet".to_owned();
         },
-        |intent: &mut policy::intent::Intent, _: &Cluster| intent.key_id = [3; 32],
+        |intent: &mut quorate_policy::intent::Intent, _: &Cluster| intent.key_id = [3; 32],
     ] {
         let mut intent = cluster.intent("hot", place(9), SOL / 10, 1);
         change(&mut intent, &cluster);

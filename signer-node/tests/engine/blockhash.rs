@@ -1,8 +1,8 @@
 //! Messages that left their blockhash open: approved once, and good for one transaction.
 
-use policy::intent::SignedIntent;
-use policy::statement::{LateBlockhash, SignedStatement, Statement};
-use proto::v1::FailureCode;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::statement::{LateBlockhash, SignedStatement, Statement};
+use quorate_proto::v1::FailureCode;
 
 use crate::cluster::*;
 use crate::reshare::{Wish, ready};

@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
-use policy::intent::SignedIntent;
-use proto::v1::{FailureCode, Withdraw, coordinator_frame::Body as Call};
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::v1::{FailureCode, Withdraw, coordinator_frame::Body as Call};
 use signer_node::clock::Settlement;
 use signer_node::host;
 

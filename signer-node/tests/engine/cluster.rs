@@ -8,24 +8,26 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
-use mpc_core::frost::{self, Package, SigningRequest, Tweak, wire};
-use mpc_core::id::{Attempt, Purpose, RequestId};
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::roster::{Member, Roster};
-use mpc_core::{id::PartyIndex, identity::IdentityPublic};
-use policy::approval::{Approval, Decision, summary_lines};
-use policy::chain::Address;
-use policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry};
-use policy::credential::CredentialKey;
-use policy::document::PolicyHash;
-use policy::id::{ClusterId, CredentialId, PersonId};
-use policy::intent::{Intent, SignedIntent};
-use policy::solana::build::{self, Instruction};
-use policy::solana::{self, Version};
-use policy::statement::{Common, Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze};
 use prost::bytes::Bytes;
-use proto::convert::reshare::{sharing_of, sharing_to_wire};
-use proto::v1::{
+use quorate_core::frost::{self, Package, SigningRequest, Tweak, wire};
+use quorate_core::id::{Attempt, Purpose, RequestId};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::roster::{Member, Roster};
+use quorate_core::{id::PartyIndex, identity::IdentityPublic};
+use quorate_policy::approval::{Approval, Decision, summary_lines};
+use quorate_policy::chain::Address;
+use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry};
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::document::PolicyHash;
+use quorate_policy::id::{ClusterId, CredentialId, PersonId};
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::solana::build::{self, Instruction};
+use quorate_policy::solana::{self, Version};
+use quorate_policy::statement::{
+    Common, Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze,
+};
+use quorate_proto::convert::reshare::{sharing_of, sharing_to_wire};
+use quorate_proto::v1::{
     self, CoordinatorFrame, Failure, FailureCode, coordinator_frame::Body as Call,
     node_frame::Body as Answer,
 };

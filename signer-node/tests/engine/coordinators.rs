@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use mpc_core::id::NodeId;
-use proto::v1::{
+use quorate_core::id::NodeId;
+use quorate_proto::v1::{
     self, CoordinatorFrame, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
-use proto::versions::RECORDS;
+use quorate_proto::versions::RECORDS;
 use signer_node::engine::{Engine, FRAME_VERSION};
 
 use crate::cluster::*;

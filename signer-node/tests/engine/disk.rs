@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use policy::intent::SignedIntent;
-use proto::v1::{FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::v1::{FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
 
 use crate::cluster::*;
 

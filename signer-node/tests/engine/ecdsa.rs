@@ -4,19 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use k256::ecdsa::signature::hazmat::PrehashVerifier as _;
-use mpc_core::ecdsa::{EcdsaSignature, Payload, SigningRequest, combine};
-use mpc_core::hd::DerivationPath;
-use mpc_core::id::{NodeId, PartyIndex, RequestId, SessionId};
-use mpc_core::keys::PublicKeyPackage;
-use policy::approval::{Approval, Decision, summary_lines};
-use policy::chain::Chain;
-use policy::document::PolicyHash;
-use policy::intent::{Intent, SignedIntent};
-use policy::statement::{SignedStatement, Statement};
-use policy::transaction;
-use proto::convert::reshare::{sharing_of, sharing_to_wire};
-use proto::convert::wallet_keys::PackageKeys;
-use proto::v1::{self, Failure, coordinator_frame::Body as Call, node_frame::Body as Answer};
+use quorate_core::ecdsa::{EcdsaSignature, Payload, SigningRequest, combine};
+use quorate_core::hd::DerivationPath;
+use quorate_core::id::{NodeId, PartyIndex, RequestId, SessionId};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::approval::{Approval, Decision, summary_lines};
+use quorate_policy::chain::Chain;
+use quorate_policy::document::PolicyHash;
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::statement::{SignedStatement, Statement};
+use quorate_policy::transaction;
+use quorate_proto::convert::reshare::{sharing_of, sharing_to_wire};
+use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::v1::{
+    self, Failure, coordinator_frame::Body as Call, node_frame::Body as Answer,
+};
 
 mod blame;
 mod decoy;
@@ -312,7 +314,7 @@ impl Cluster {
 }
 
 fn purpose_is_ecdsa(key: &PublicKeyPackage) -> bool {
-    key.purpose() == mpc_core::id::Purpose::Ecdsa
+    key.purpose() == quorate_core::id::Purpose::Ecdsa
 }
 
 #[tokio::test]

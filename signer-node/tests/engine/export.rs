@@ -1,10 +1,10 @@
 //! Handing a key out: only with everybody's consent, and what a node gives opens to the key and to nothing else.
 
-use mpc_core::export::{ExportError, GiftFault, open};
-use mpc_core::identity::{ExchangeKey, IdentityKey};
-use policy::statement::{Export, Exportation, SignedStatement, Statement};
-use proto::convert::reshare::key_ref;
-use proto::v1::{
+use quorate_core::export::{ExportError, GiftFault, open};
+use quorate_core::identity::{ExchangeKey, IdentityKey};
+use quorate_policy::statement::{Export, Exportation, SignedStatement, Statement};
+use quorate_proto::convert::reshare::key_ref;
+use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 use rand_core::UnwrapErr;

@@ -2,9 +2,11 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
-use policy::statement::{SignedStatement, Statement, Suspend};
 use prost::Message as _;
-use proto::v1::{self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
+use quorate_policy::statement::{SignedStatement, Statement, Suspend};
+use quorate_proto::v1::{
+    self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
+};
 use signer_node::host;
 
 use crate::cluster::*;

@@ -1,7 +1,9 @@
 //! The ordinary life of keys, policies and requests.
 
-use policy::approval::Decision;
-use proto::v1::{self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
+use quorate_policy::approval::Decision;
+use quorate_proto::v1::{
+    self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
+};
 
 use crate::cluster::*;
 
@@ -103,7 +105,7 @@ async fn announcing_again_gives_the_same_receipt_and_withdrawing_ends_it() {
     // Another intent under the same idempotency key.
     let mut other = signed.intent().clone();
     other.note = "other".to_owned();
-    let other = policy::intent::SignedIntent::sign(other, &key("svc:payout")).unwrap();
+    let other = quorate_policy::intent::SignedIntent::sign(other, &key("svc:payout")).unwrap();
     assert_eq!(code(cluster.announce(0, &other).await), FailureCode::Conflict);
     let withdraw =
         v1::Withdraw { intent_digest: signed.digest().to_vec().into(), reason: String::new() };
@@ -254,7 +256,7 @@ async fn a_silent_node_ends_a_key_generation_without_blame() {
     // Let the two who are there say what they have to say.
     let other = cluster.id(1);
     let heard = patiently(|| {
-        cluster.engine(0).peer_version(&other).filter(|it| *it > proto::versions::GREETING)
+        cluster.engine(0).peer_version(&other).filter(|it| *it > quorate_proto::versions::GREETING)
     });
     heard.await.expect("they have a session");
     tokio::time::sleep(std::time::Duration::from_millis(500)).await;
@@ -338,7 +340,7 @@ async fn calls_that_make_no_sense_are_refused() {
     });
     assert_eq!(code(cluster.call(0, unknown).await), FailureCode::Unknown);
     let other = v1::CoordinatorFrame {
-        version: proto::versions::Versions::OURS.highest() + 1,
+        version: quorate_proto::versions::Versions::OURS.highest() + 1,
         call_id: 1,
         body: Some(Call::StatusQuery(v1::StatusQuery {})),
     };

@@ -1,12 +1,12 @@
 //! Limits that several nodes keep together: vouchers, waivers, and what is given back.
 
-use mpc_core::keys::PublicKeyPackage;
-use policy::amount::Amount;
-use policy::intent::{Intent, SignedIntent};
-use policy::part::Part;
-use proto::convert::reshare::{sharing_of, sharing_to_wire};
-use proto::link::{Voucher, Waiver};
-use proto::v1::{
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::amount::Amount;
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::part::Part;
+use quorate_proto::convert::reshare::{sharing_of, sharing_to_wire};
+use quorate_proto::link::{Voucher, Waiver};
+use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 

@@ -1,6 +1,6 @@
 //! What initiators call their requests, at nodes that begin to keep the limits.
 
-use proto::v1::{coordinator_frame::Body as Call, node_frame::Body as Answer};
+use quorate_proto::v1::{coordinator_frame::Body as Call, node_frame::Body as Answer};
 
 use crate::cluster::*;
 

@@ -1,8 +1,8 @@
 //! Every node verifies a passkey's answer for itself, whatever a coordinator lets through.
 
-use policy::credential::CredentialKey;
-use policy::passkey::{Assertion, SoftwareAuthenticator};
-use policy::statement::{SignedStatement, signed_hash};
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::passkey::{Assertion, SoftwareAuthenticator};
+use quorate_policy::statement::{SignedStatement, signed_hash};
 
 use crate::cluster::*;
 

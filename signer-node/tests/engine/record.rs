@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use audit::{Entry, Kind, Party};
 use futures_util::FutureExt as _;
-use policy::document::PolicyHash;
-use proto::v1::{
+use quorate_audit::{Entry, Kind, Party};
+use quorate_policy::document::PolicyHash;
+use quorate_proto::v1::{
     self, FailureCode, WitnessAnswer, WitnessCall, WitnessRefusal, coordinator_frame::Body as Call,
 };
 use serde_json::json;
@@ -24,7 +24,7 @@ impl Cluster {
     /// All that a node has appended.
     pub(crate) async fn recorded(&self, node: usize) -> Vec<Entry> {
         self.engine(node).recorder().flush().await.unwrap();
-        let reader = audit::Reader::open(&self.log_folder(node)).unwrap();
+        let reader = quorate_audit::Reader::open(&self.log_folder(node)).unwrap();
         let records = reader.entries(0).map(|record| record.unwrap().entry);
         records.collect()
     }
@@ -212,7 +212,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     order(cluster.unfreeze(&["erin", "frank"], 2)).await.unwrap();
     cluster.sign(&[0, 1], &signed, &approval).await.unwrap();
     engine.recorder().flush().await.unwrap();
-    let reader = audit::Reader::open(&folder).unwrap();
+    let reader = quorate_audit::Reader::open(&folder).unwrap();
     let mut entries = reader.entries(0).map(|record| record.unwrap().entry);
     let freeze = entries.find(|entry| entry.kind == Kind::FREEZE).unwrap();
     assert_eq!(freeze.text("event"), Some("freeze"), "it waited in memory");
@@ -252,14 +252,14 @@ async fn witnesses_notice_a_log_that_was_put_back_rewritten_or_begun_anew() {
     assert_eq!(cluster.cosign().await, WitnessRefusal::Unspecified);
     let seen = health(&cluster, 1);
     assert_eq!((seen.new_logs, seen.forks), (1, vec![Party::Node(1)]));
-    let new = audit::Reader::open(&folder).unwrap();
+    let new = quorate_audit::Reader::open(&folder).unwrap();
     assert_eq!((seen.held.len(), seen.held[new.origin()]), (2, new.size()));
     cluster.restart(1).await;
     assert_eq!(health(&cluster, 1).forks, [Party::Node(1)]);
 
     // As the runbook says.
     cluster.stop(1).await;
-    let held = audit::Held::read_all(&cluster.log_folder(1)).unwrap();
+    let held = quorate_audit::Held::read_all(&cluster.log_folder(1)).unwrap();
     let forked = held.iter().find(|held| held.forked).unwrap();
     for name in ["fork-held", "fork-offer"] {
         fs::rename(forked.dir.join(name), cluster.home(1).join(name)).unwrap();
@@ -299,11 +299,11 @@ fn commands_follow_no_link_beside_the_store() {
 fn searches_that_were_given_up_do_not_pile_up() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let cluster = runtime.block_on(Cluster::new());
-    let start = service::record::Start {
+    let start = quorate_service::record::Start {
         settings: &cluster.config(0).audit,
         store: &cluster.home(0).join("other.db"),
-        key: audit::LogKey::coordinator(&[1; 32], "c").unwrap(),
-        trust: audit::Trust::new("c", []),
+        key: quorate_audit::LogKey::coordinator(&[1; 32], "c").unwrap(),
+        trust: quorate_audit::Trust::new("c", []),
         cluster_file: "",
         configuration: "",
         secret: &[1; 32],
@@ -316,7 +316,7 @@ fn searches_that_were_given_up_do_not_pile_up() {
         NOW
     };
     let inside = runtime.enter();
-    let recorder = service::record::Recorder::open(&start, Box::new(now)).unwrap();
+    let recorder = quorate_service::record::Recorder::open(&start, Box::new(now)).unwrap();
     let call = WitnessCall {
         request_id: vec![7; 32].into(),
         offers: vec!["none".to_owned()],
@@ -343,7 +343,7 @@ async fn an_edited_or_cut_log_stops_the_start() {
     cluster.engine(0).close().await;
     cluster.stop(0).await;
     let folder = cluster.log_folder(0);
-    let size = audit::Reader::open(&folder).unwrap().size();
+    let size = quorate_audit::Reader::open(&folder).unwrap().size();
     let bundle = folder.join(format!("tile/entries/000.p/{size}"));
     let bytes = fs::read(&bundle).unwrap();
     let at = bytes.windows(7).position(|word| word == b"genuine").unwrap();

@@ -10,14 +10,14 @@ mod many;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::reshare::Request;
-use policy::statement::{Reshare, Retire, Retirement, SignedStatement, Statement};
-use proto::convert::reshare::{Draft, key_ref, ordered};
-use proto::v1::{
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::reshare::Request;
+use quorate_policy::statement::{Reshare, Retire, Retirement, SignedStatement, Statement};
+use quorate_proto::convert::reshare::{Draft, key_ref, ordered};
+use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
-use proto::versions::POSSESSION_PROOFS;
+use quorate_proto::versions::POSSESSION_PROOFS;
 
 use crate::cluster::*;
 
@@ -179,7 +179,7 @@ impl Cluster {
         let chain = self.chain(node, name).await;
         let mut package = PublicKeyPackage::decode(&chain.base).unwrap();
         for bytes in chain.certificates {
-            let certificate = mpc_core::reshare::Certificate::decode(&bytes).unwrap();
+            let certificate = quorate_core::reshare::Certificate::decode(&bytes).unwrap();
             package = certificate.verify(&package).unwrap();
         }
         self.keys.insert(name.to_owned(), package.clone());

@@ -1,6 +1,6 @@
 //! Nodes that come back from backups: nothing is signed before peers agree, and nothing is spent twice.
 
-use proto::v1::{
+use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 use signer_node::engine::backup::{RestoreError, Secrets, export, restore_at, restore_without};

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use base64::Engine as _;
-use mpc_core::keys::KeyShare;
+use quorate_core::keys::KeyShare;
 use signer_node::seal::{Kind, Label, Owner, Secret};
 use signer_node::store::{Store, StoreError};
 use tracing_subscriber::fmt::MakeWriter;
@@ -80,7 +80,7 @@ async fn a80_the_most_talkative_log_tells_no_secret() {
     assert!(texts[1].contains("share released"), "the log was not captured");
     for node in 0..3 {
         let entries = cluster.recorded(node).await;
-        let lines = entries.iter().map(audit::Entry::to_bytes);
+        let lines = entries.iter().map(quorate_audit::Entry::to_bytes);
         texts.extend(lines.map(|line| String::from_utf8(line).unwrap()));
     }
     let ids: Vec<[u8; 32]> = cluster.roster.by_index().map(|(_, node)| *node.as_bytes()).collect();
@@ -107,7 +107,7 @@ async fn a80_the_most_talkative_log_tells_no_secret() {
         }
         let label = Label::new(Kind::Share, key_id, 0, 0);
         let share: KeyShare = vault.open_share(&label, contents.sealed(&label).unwrap()).unwrap();
-        let (_, scalar) = share.view::<mpc_core::group::Ed25519>().unwrap();
+        let (_, scalar) = share.view::<quorate_core::group::Ed25519>().unwrap();
         secrets.push(scalar.dangerous_to_bytes().to_vec());
         // On disk they are sealed: neither the database nor its log holds them in clear.
         for side in ["node.db", "node.db-wal"] {

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use proto::v1::{self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
+use quorate_proto::v1::{
+    self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
+};
 use signer_node::clock::ClockFault;
 use signer_node::engine::{Engine, FRAME_VERSION, OpenError};
 use tokio::sync::mpsc;

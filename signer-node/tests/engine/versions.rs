@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use mpc_core::envelope::{Envelope, Header, Kind as Message};
-use mpc_core::id::{NodeId, SessionId};
-use mpc_core::identity::IdentityKey;
-use mpc_core::session::Recipient;
-use proto::channel::nested::{Tunnel, TunnelIdentity};
-use proto::v1::{self, coordinator_frame::Body as Call};
+use quorate_core::envelope::{Envelope, Header, Kind as Message};
+use quorate_core::id::{NodeId, SessionId};
+use quorate_core::identity::IdentityKey;
+use quorate_core::session::Recipient;
+use quorate_proto::channel::nested::{Tunnel, TunnelIdentity};
+use quorate_proto::v1::{self, coordinator_frame::Body as Call};
 use signer_node::seal::{Kind, Label};
 use zeroize::Zeroizing;
 

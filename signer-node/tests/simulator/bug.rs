@@ -1,6 +1,6 @@
 //! Nodes that break a rule, to show that the checks notice: each rule, and what the check that is there for it says.
 
-use mpc_core::lineage::Refusal;
+use quorate_core::lineage::Refusal;
 
 use crate::schedule::{Schedule, Wish};
 use crate::treasury::Merit;

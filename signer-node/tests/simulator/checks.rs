@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use mpc_core::dkg::{DkgCertificate, Pending};
-use mpc_core::evidence;
-use mpc_core::frost::{self, Package, SigningRequest, Tweak};
-use mpc_core::id::{NodeId, PartyIndex, Purpose};
-use mpc_core::keys::KeyShare;
-use policy::chain::Chain;
-use policy::transaction;
-use proto::convert::wallet_keys::PackageKeys;
+use quorate_core::dkg::{DkgCertificate, Pending};
+use quorate_core::evidence;
+use quorate_core::frost::{self, Package, SigningRequest, Tweak};
+use quorate_core::id::{NodeId, PartyIndex, Purpose};
+use quorate_core::keys::KeyShare;
+use quorate_policy::chain::Chain;
+use quorate_policy::transaction;
+use quorate_proto::convert::wallet_keys::PackageKeys;
 use rand_chacha::ChaCha20Rng;
 
 use crate::cluster::Cluster;

@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use mpc_core::id::{NodeId, PartyIndex};
-use mpc_core::identity::{ExchangeKey, IdentityKey};
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::roster::{Member, Roster};
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_core::identity::{ExchangeKey, IdentityKey};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::roster::{Member, Roster};
 
 use crate::dice::Dice;
 

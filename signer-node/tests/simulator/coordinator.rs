@@ -8,15 +8,15 @@ pub(crate) mod reshare;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use mpc_core::dkg::DkgCertificate;
-use mpc_core::frost::robust::{self, Action};
-use mpc_core::frost::{Package, Signature, wire};
-use mpc_core::id::{Attempt, KeyId, NodeId, RequestId};
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::lineage::Sharing;
-use policy::chain::Chain;
-use policy::transaction;
-use proto::convert::wallet_keys::PackageKeys;
+use quorate_core::dkg::DkgCertificate;
+use quorate_core::frost::robust::{self, Action};
+use quorate_core::frost::{Package, Signature, wire};
+use quorate_core::id::{Attempt, KeyId, NodeId, RequestId};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::lineage::Sharing;
+use quorate_policy::chain::Chain;
+use quorate_policy::transaction;
+use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::cluster::Cluster;
 use crate::dice::Dice;

@@ -1,6 +1,6 @@
 //! Every choice of a schedule, drawn from its seed.
 
-use mpc_core::testing::rng;
+use quorate_core::testing::rng;
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 

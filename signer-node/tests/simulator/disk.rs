@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mpc_core::session::{Durable, Write};
-use mpc_core::transcript::body_digest;
+use quorate_core::session::{Durable, Write};
+use quorate_core::transcript::body_digest;
 
 use crate::dice::Dice;
 

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use policy::amount::Amount;
-use policy::bookings::Bookings;
-use policy::keepers::Keepers;
-use policy::ledger::window_start;
-use policy::meter::Meter;
-use policy::part::Part;
-use proto::link::Voucher;
+use quorate_policy::amount::Amount;
+use quorate_policy::bookings::Bookings;
+use quorate_policy::keepers::Keepers;
+use quorate_policy::ledger::window_start;
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
+use quorate_proto::link::Voucher;
 
 /// A node among those that keep the limits, or beside them. Times are those of its clock.
 #[derive(Clone, Debug, Default)]

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use mpc_core::dkg::Pending;
-use mpc_core::id::Purpose;
-use mpc_core::identity::IdentityKey;
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::session::WriteKind;
-use mpc_core::testing::Simulator;
+use quorate_core::dkg::Pending;
+use quorate_core::id::Purpose;
+use quorate_core::identity::IdentityKey;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::session::WriteKind;
+use quorate_core::testing::Simulator;
 
 use crate::disk::{Image, Table};
 use crate::treasury::Treasury;

@@ -6,10 +6,10 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use mpc_core::dkg::{DkgCertificate, Pending};
-use mpc_core::keys::{KeyShare, PublicKeyPackage};
-use mpc_core::lineage::Lineage;
-use mpc_core::reshare::{Certificate, Prepared, Request};
+use quorate_core::dkg::{DkgCertificate, Pending};
+use quorate_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::lineage::Lineage;
+use quorate_core::reshare::{Certificate, Prepared, Request};
 
 type Memo<T> = RefCell<HashMap<Vec<u8>, T>>;
 type Row = ([u8; 32], bool, Lineage);

@@ -18,16 +18,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use mpc_core::dkg::{self, DkgOutput};
-use mpc_core::frost::Pool;
-use mpc_core::id::{Attempt, Epoch, KeyId, NodeId};
-use mpc_core::identity::IdentityKey;
-use mpc_core::keys::KeyShare;
-use mpc_core::lineage::{Lineage, Sharing};
-use mpc_core::reshare::{Output as Reshared, Session as ReshareSession};
-use mpc_core::session::{Effects, Held, Inbound, Outbound, Recipient, Session as _, Step};
-use mpc_core::{Error, Fault};
-use policy::keepers::Keepers;
+use quorate_core::dkg::{self, DkgOutput};
+use quorate_core::frost::Pool;
+use quorate_core::id::{Attempt, Epoch, KeyId, NodeId};
+use quorate_core::identity::IdentityKey;
+use quorate_core::keys::KeyShare;
+use quorate_core::lineage::{Lineage, Sharing};
+use quorate_core::reshare::{Output as Reshared, Session as ReshareSession};
+use quorate_core::session::{Effects, Held, Inbound, Outbound, Recipient, Session as _, Step};
+use quorate_core::{Error, Fault};
+use quorate_policy::keepers::Keepers;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
@@ -465,7 +465,7 @@ impl Node {
     fn submit(
         &mut self,
         changes: Vec<Change>,
-        write: Option<mpc_core::session::Write>,
+        write: Option<quorate_core::session::Write>,
         then: Then,
     ) {
         let ticket = self.disk.submit(changes, write);
@@ -515,7 +515,7 @@ impl Node {
 
     /// One step of a run: a message, or the time.
     fn advance(&mut self, name: RunName, inbound: Option<Inbound>, context: &mut Context<'_>) {
-        fn step<S: mpc_core::session::Session>(
+        fn step<S: quorate_core::session::Session>(
             session: &mut S,
             inbound: Option<Inbound>,
             now: u64,
@@ -594,7 +594,7 @@ impl Node {
             context.out.push(Out::Note(Note::Accused {
                 culprits: error.culprits(),
                 fault: abort.fault.clone(),
-                evidence: abort.evidence.as_ref().map(mpc_core::evidence::Evidence::encode),
+                evidence: abort.evidence.as_ref().map(quorate_core::evidence::Evidence::encode),
                 members: members.to_vec(),
             }));
         }

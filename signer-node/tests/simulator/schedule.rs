@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mpc_core::id::Purpose;
+use quorate_core::id::Purpose;
 
 use crate::dice::Dice;
 use crate::network::Weather;

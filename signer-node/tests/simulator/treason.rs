@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use mpc_core::envelope::{Envelope, Recipient};
-use policy::part::Part;
-use proto::link::Voucher;
+use quorate_core::envelope::{Envelope, Recipient};
+use quorate_policy::part::Part;
+use quorate_proto::link::Voucher;
 
 use crate::cluster::Cluster;
 use crate::dice::Dice;

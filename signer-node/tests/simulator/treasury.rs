@@ -1,23 +1,23 @@
 //! The policy that every node holds, and requests that it allows or not.
 
 use ed25519_dalek::SigningKey;
-use mpc_core::id::{KeyId, Purpose};
-use mpc_core::keys::PublicKeyPackage;
-use policy::approval::{Approval, Decision, summary_lines};
-use policy::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain, Network};
-use policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
-use policy::credential::CredentialKey;
-use policy::document::PolicyHash;
-use policy::governance::{Installed, SignedDocument, install};
-use policy::id::{ClusterId, CredentialId, PersonId, WalletId};
-use policy::intent::{Intent, SignedIntent};
-use policy::ledger::ScopeKey;
-use policy::meter::{Counted, Meter};
-use policy::solana::{Version, build};
-use policy::statement::{Common, PolicyConsent, SignedStatement, Statement};
-use policy::time::Period;
-use policy::transaction::{self, Scheme};
-use proto::convert::wallet_keys::PackageKeys;
+use quorate_core::id::{KeyId, Purpose};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::approval::{Approval, Decision, summary_lines};
+use quorate_policy::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain, Network};
+use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::document::PolicyHash;
+use quorate_policy::governance::{Installed, SignedDocument, install};
+use quorate_policy::id::{ClusterId, CredentialId, PersonId, WalletId};
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::ledger::ScopeKey;
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::solana::{Version, build};
+use quorate_policy::statement::{Common, PolicyConsent, SignedStatement, Statement};
+use quorate_policy::time::Period;
+use quorate_policy::transaction::{self, Scheme};
+use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::dice::Dice;
 
@@ -357,7 +357,7 @@ fn bitcoin(
         _ => panic!("a place on another chain"),
     };
     let chain = Chain::Bitcoin(Network::Regtest);
-    let own = policy::address::at(chain, Scheme::Bip340, &package.public_key()).unwrap();
+    let own = quorate_policy::address::at(chain, Scheme::Bip340, &package.public_key()).unwrap();
     let own = script(&own);
     let spent = [&(amount + fee).to_le_bytes()[..], &[own.len() as u8], own.as_slice()].concat();
     let mut name = [1; 32];

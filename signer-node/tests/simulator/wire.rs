@@ -1,10 +1,10 @@
 //! What travels: between two nodes, and between the coordinator and a node.
 
-use mpc_core::id::{KeyId, Purpose};
-use mpc_core::lineage::Sharing;
-use policy::intent::SignedIntent;
-use policy::part::Part;
-use policy::statement::SignedStatement;
+use quorate_core::id::{KeyId, Purpose};
+use quorate_core::lineage::Sharing;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::part::Part;
+use quorate_policy::statement::SignedStatement;
 
 /// Who sends or receives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use mpc_core::id::KeyId;
+use quorate_core::id::KeyId;
 
 use crate::bug::Bug;
 use crate::checks::{Broken, Checks};
@@ -570,7 +570,7 @@ impl World {
                     } else {
                         self.checks.figures.reshares += 1;
                     }
-                    let now = self.coordinator.active().map(mpc_core::lineage::Sharing::of);
+                    let now = self.coordinator.active().map(quorate_core::lineage::Sharing::of);
                     self.note(|| format!("reshared: {now:?}"));
                 }
                 Outcome::Signed(digest, signature) => {

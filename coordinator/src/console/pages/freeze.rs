@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use askama::Template;
-use policy::{document::Document, statement::MACHINE_CREDENTIAL};
-use proto::{convert::waiting::WaitingChange, v1};
+use quorate_policy::{document::Document, statement::MACHINE_CREDENTIAL};
+use quorate_proto::{convert::waiting::WaitingChange, v1};
 
 use super::policy::may_withdraw;
 use crate::console::{

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use askama::Template;
-use policy::reading::Labels;
-use proto::v1;
+use quorate_policy::reading::Labels;
+use quorate_proto::v1;
 
 use super::proposal;
 use crate::{

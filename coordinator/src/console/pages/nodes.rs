@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use askama::Template;
-use proto::v1;
+use quorate_proto::v1;
 
 use crate::console::{
     text::Text,

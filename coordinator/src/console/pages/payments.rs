@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use axum::http::StatusCode;
-use policy::{
+use quorate_policy::{
     chain::Asset,
     document::{AddressEntry, Document},
     reading::Labels,

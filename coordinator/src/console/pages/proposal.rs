@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use askama::Template;
 use axum::response::{IntoResponse as _, Redirect};
-use policy::document::Document;
+use quorate_policy::document::Document;
 
 use crate::{
     console::{

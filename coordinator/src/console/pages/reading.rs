@@ -1,6 +1,6 @@
 //! The lines of a request, and which nodes read the same.
 
-use policy::reading::{Readings, Verdict};
+use quorate_policy::reading::{Readings, Verdict};
 
 use crate::console::{
     text::Text,

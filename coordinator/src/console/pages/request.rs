@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use askama::Template;
-use policy::{
+use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
     document::{Document, Scope},
@@ -12,7 +12,7 @@ use policy::{
     meter::{Counted, Metered},
     reading::{Labels, amount_in_words},
 };
-use proto::v1;
+use quorate_proto::v1;
 
 use super::{
     reading::Reading,

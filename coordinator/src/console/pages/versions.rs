@@ -1,6 +1,6 @@
 //! The versions of a payment, as the page of a request lists them.
 
-use policy::{document::Document, reading::Labels};
+use quorate_policy::{document::Document, reading::Labels};
 
 use crate::{
     console::{

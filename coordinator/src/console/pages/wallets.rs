@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use askama::Template;
-use policy::document::AddressEntry;
-use proto::v1;
+use quorate_policy::document::AddressEntry;
+use quorate_proto::v1;
 
 use crate::{
     clock,

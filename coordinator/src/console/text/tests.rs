@@ -1,6 +1,6 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
-use policy::{
+use quorate_policy::{
     chain::Kind,
     document::compare::{KEYS, PARTS},
 };

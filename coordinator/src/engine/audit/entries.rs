@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use audit::{Entry, Kind};
-use policy::{intent::SignedIntent, statement::SignedStatement};
 use prost::bytes::Bytes;
-use proto::v1::RequestStatus;
+use quorate_audit::{Entry, Kind};
+use quorate_policy::{intent::SignedIntent, statement::SignedStatement};
+use quorate_proto::v1::RequestStatus;
 use sha2::{Digest as _, Sha256};
 
 use super::{

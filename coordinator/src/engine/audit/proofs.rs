@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::future::join_all;
 use prost::{Message as _, bytes::Bytes};
-use proto::{
+use quorate_proto::{
     limits,
     v1::{self, Failure, WitnessCall},
 };

@@ -8,9 +8,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use audit::{Checkpoint, Cosignature, Offer, Party};
 use futures_util::future::join_all;
-use proto::v1::{self, WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
+use quorate_audit::{Checkpoint, Cosignature, Offer, Party};
+use quorate_proto::v1::{self, WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
 
 use super::super::Engine;
 

@@ -3,7 +3,7 @@
 //! The trail is written in the same transaction as what it tells of, and has the steps of all coordinators of a database. With each entry the
 //! log keeps the number and the hash of its row, so after a crash the copy goes on exactly where the log ends.
 
-use audit::{Kind, Log, Query};
+use quorate_audit::{Kind, Log, Query};
 
 use super::{super::Engine, entries::Sources};
 use crate::store::{EventRow, StoreError};
@@ -24,7 +24,7 @@ enum Halt {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
-    Log(#[from] audit::Error),
+    Log(#[from] quorate_audit::Error),
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),
 }
@@ -155,7 +155,7 @@ impl Engine {
 }
 
 /// Blocks.
-fn has(log: &Log, row: &EventRow) -> Result<bool, audit::Error> {
+fn has(log: &Log, row: &EventRow) -> Result<bool, quorate_audit::Error> {
     let mut query = Query::default();
     query.since_ms = Some(row.at_ms);
     query.until_ms = Some(row.at_ms.saturating_add(1));

@@ -5,9 +5,9 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use mpc_core::{id::KeyId, keys::PublicKeyPackage};
 use prost::bytes::Bytes;
-use proto::v1;
+use quorate_core::{id::KeyId, keys::PublicKeyPackage};
+use quorate_proto::v1;
 use tokio::sync::mpsc;
 
 use super::PROGRESS;

@@ -5,9 +5,9 @@ use std::{
     sync::Arc,
 };
 
-use mpc_core::id::{NodeId, PartyIndex};
 use prost::bytes::Bytes;
-use proto::{
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     v1,
 };

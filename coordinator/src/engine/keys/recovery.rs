@@ -7,7 +7,7 @@ use std::{
 };
 
 use prost::bytes::Bytes;
-use proto::v1::{self, FailureCode};
+use quorate_proto::v1::{self, FailureCode};
 use tokio::sync::mpsc;
 
 use super::{Ceremony, Engine, refuse, stage};

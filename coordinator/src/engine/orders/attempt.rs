@@ -8,12 +8,12 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use mpc_core::{
+use prost::bytes::Bytes;
+use quorate_core::{
     id::{Attempt, Epoch, NodeId},
     reshare::Request,
 };
-use prost::bytes::Bytes;
-use proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
+use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::CancellationToken;
 
@@ -64,7 +64,7 @@ impl Engine {
     fn numbers(&self, nodes: &BTreeSet<NodeId>) -> Vec<u16> {
         let roster = self.links.roster();
         let numbers = nodes.iter().filter_map(|node| roster.index(node));
-        numbers.map(mpc_core::id::PartyIndex::get).collect()
+        numbers.map(quorate_core::id::PartyIndex::get).collect()
     }
 
     /// Waits until everybody who takes part is connected: an attempt that cannot succeed uses up no number. A node that came back from

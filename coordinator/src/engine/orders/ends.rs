@@ -3,9 +3,9 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use policy::statement::{Exportation, Retirement};
 use prost::bytes::Bytes;
-use proto::v1::{self, FailureCode, coordinator_frame, node_frame};
+use quorate_policy::statement::{Exportation, Retirement};
+use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
 use tokio_util::sync::CancellationToken;
 
 use super::{KeyName, OrderId, refuse};

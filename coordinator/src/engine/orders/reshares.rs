@@ -7,12 +7,12 @@ use futures_util::{
     FutureExt as _,
     future::{BoxFuture, join_all},
 };
-use mpc_core::{id::NodeId, reshare::Request};
-use policy::{
+use quorate_core::{id::NodeId, reshare::Request};
+use quorate_policy::{
     governance::STANDING_ATTEMPTS,
     statement::{Plan, reshare::ReshareKey},
 };
-use proto::{
+use quorate_proto::{
     convert::reshare,
     v1::{self, Failure, FailureCode},
     versions::POSSESSION_PROOFS,
@@ -59,7 +59,7 @@ impl Right {
             }
             Self::Standing { fresh_pairs } => {
                 let dealers: Vec<NodeId> = key.package.nodes().values().copied().collect();
-                let attempt = mpc_core::id::Attempt(attempt);
+                let attempt = quorate_core::id::Attempt(attempt);
                 reshare::refresh(
                     &key.package,
                     &dealers,
@@ -350,7 +350,7 @@ impl Engine {
             let members = key.package.nodes().values();
             let numbers = members.filter_map(|node| self.links.roster().index(node));
             let missing: Vec<u16> = numbers
-                .map(mpc_core::id::PartyIndex::get)
+                .map(quorate_core::id::PartyIndex::get)
                 .filter(|number| !acked.contains(&u32::from(*number)) || !self.is_ready(*number))
                 .collect();
             if missing.is_empty() {

@@ -6,10 +6,10 @@ use std::{
     sync::{Arc, PoisonError},
 };
 
-use mpc_core::id::NodeId;
-use policy::governance::{STANDING_ATTEMPTS, refresh_every};
 use prost::bytes::Bytes;
-use proto::v1;
+use quorate_core::id::NodeId;
+use quorate_policy::governance::{STANDING_ATTEMPTS, refresh_every};
+use quorate_proto::v1;
 
 use super::{OrderId, SCHEDULED, reshares::Right};
 use crate::{clock, engine::Engine, keys::Key};

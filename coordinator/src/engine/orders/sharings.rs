@@ -10,7 +10,8 @@ use std::{
 };
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use mpc_core::{
+use prost::bytes::Bytes;
+use quorate_core::{
     dkg::DkgCertificate,
     id::{Attempt, Epoch},
     keys::PublicKeyPackage,
@@ -19,8 +20,7 @@ use mpc_core::{
     reshare::Certificate,
     roster::{Member, Roster},
 };
-use prost::bytes::Bytes;
-use proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
+use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
 
 use super::{KeyName, refuse};
 use crate::{
@@ -439,7 +439,7 @@ impl Engine {
         let request_id = request_id.map_err(|_| malformed("no request id".to_owned()))?;
         let numbers: Vec<u16> = members
             .iter()
-            .filter_map(|(number, _)| number.map(mpc_core::id::PartyIndex::get))
+            .filter_map(|(number, _)| number.map(quorate_core::id::PartyIndex::get))
             .collect();
         let parts = certificate.parts().iter().filter_map(|(node, part)| {
             Some((cluster.index(node)?.get(), Bytes::from(part.clone())))

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use prost::bytes::Bytes;
-use proto::v1::{self, coordinator_frame, node_frame};
+use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::{KeyName, sharings::stated};
 use crate::{clock, engine::Engine, links::Link};

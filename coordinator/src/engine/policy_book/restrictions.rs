@@ -2,17 +2,17 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use policy::{
+use prost::{Message as _, bytes::Bytes};
+use quorate_policy::{
     document::restriction::{self, Restriction},
     governance::SignedDocument,
     records::{Moment, RecordId, RestrictionError, Room},
 };
-use prost::{Message as _, bytes::Bytes};
-use proto::{
+use quorate_proto::{
     v1::{self, Failure, FailureCode},
     versions,
 };
-use service::metrics::{Figure, Scrape};
+use quorate_service::metrics::{Figure, Scrape};
 
 use super::{off_runtime, refused, signed_document};
 use crate::{

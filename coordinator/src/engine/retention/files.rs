@@ -8,8 +8,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use policy::time::format_utc;
-use proto::settings::sync_folder_of;
+use quorate_policy::time::format_utc;
+use quorate_proto::settings::sync_folder_of;
 
 use crate::store::StoreError;
 
@@ -69,7 +69,7 @@ fn append(path: &Path, text: &[u8]) -> io::Result<()> {
         .read(true)
         .write(true)
         .mode(0o600)
-        .custom_flags(keystore::NO_FOLLOW)
+        .custom_flags(quorate_keystore::NO_FOLLOW)
         .open(path)?;
     // A crash may have cut the last line short. What it was about is still in the store, and written again.
     let end = end_of_lines(&mut file)?;

@@ -1,6 +1,6 @@
 //! What was in the store, as JSON: the same row always gives the same line.
 
-use proto::v1;
+use quorate_proto::v1;
 use serde_json::{Value, json};
 
 use crate::store::{EventRow, Record, RequestId};

@@ -1,6 +1,6 @@
 //! The cluster and its nodes, and the orders that stop and resume signing.
 
-use proto::v1 as wire;
+use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

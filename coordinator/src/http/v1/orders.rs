@@ -3,7 +3,7 @@
 use core::cmp::Reverse;
 
 use prost::{Message as _, bytes::Bytes};
-use proto::v1 as wire;
+use quorate_proto::v1 as wire;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

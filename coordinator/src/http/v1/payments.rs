@@ -1,6 +1,6 @@
 //! The search among requests by what they pay.
 
-use policy::{
+use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain},
 };

@@ -1,7 +1,7 @@
 //! Policies: read, try, install.
 
-use policy::{governance::MAX_SIGNATURES, statement::SignedStatement};
-use proto::{convert::at_most, v1 as wire};
+use quorate_policy::{governance::MAX_SIGNATURES, statement::SignedStatement};
+use quorate_proto::{convert::at_most, v1 as wire};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

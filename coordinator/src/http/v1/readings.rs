@@ -1,6 +1,6 @@
 //! What each node reads in a request.
 
-use policy::reading;
+use quorate_policy::reading;
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -1,12 +1,12 @@
 //! Requests: submit, explain, follow, list, cancel, approve.
 
-use policy::{
+use prost::bytes::Bytes;
+use quorate_policy::{
     codec::CodecError,
     id::WalletId,
     intent::{self, IntentError},
     text::check_line,
 };
-use prost::bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

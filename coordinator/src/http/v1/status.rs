@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
-use proto::v1 as wire;
+use quorate_proto::v1 as wire;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use utoipa::{

@@ -1,11 +1,11 @@
 //! Wallets, their addresses, and the allow-list.
 
-use mpc_core::{
+use quorate_core::{
     hd::{ChildKey, DerivationPath},
     keys::PublicKeyPackage,
 };
-use policy::{address, chain::Chain, document::AddressEntry, id::WalletId};
-use proto::v1::{self as wire, Failure, FailureCode};
+use quorate_policy::{address, chain::Chain, document::AddressEntry, id::WalletId};
+use quorate_proto::v1::{self as wire, Failure, FailureCode};
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use mpc_core::{
+use prost::bytes::Bytes;
+use quorate_core::{
     Error, Fault,
     ecdsa::{SigningRequest, blame::blame},
     envelope::{Envelope, Kind},
     id::SessionId,
 };
-use prost::bytes::Bytes;
-use proto::v1::{self, coordinator_frame, node_frame};
+use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::{Run, Set, name};
 use crate::{clock, links::CallError, signing::SILENT_MS};

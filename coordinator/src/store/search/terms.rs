@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use policy::{amount::Amount, chain::Chain, text::composed};
+use quorate_policy::{amount::Amount, chain::Chain, text::composed};
 
 /// Thai and Lao, Kana, and the Han characters: scripts without blanks between words.
 const fn stands_alone(letter: char) -> bool {

@@ -3,11 +3,11 @@
 //! An archived request keeps its row without the large columns, so that its idempotency key, its raw transaction and its debits go on
 //! counting as they did. Room that becomes free in the file is used for new rows.
 
-use policy::{
+use prost::Message as _;
+use quorate_policy::{
     ledger::window_start,
     time::{MAX_PERIOD_MS, Period},
 };
-use prost::Message as _;
 use serde_json::json;
 
 use super::{

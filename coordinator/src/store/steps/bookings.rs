@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::{
+use quorate_policy::{
     amount::Amount,
     meter::{Counted, Meter},
     part::Part,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use policy::amount::Amount;
+use quorate_policy::amount::Amount;
 
 use super::{Database, RequestId, StoreError, exists, ledger::View, params, to_sql};
 

@@ -4,7 +4,7 @@
 //! do not contain their sender, so such a request also gets a row under a digest that covers it.
 //! Earlier builds read and write only the first kind of row.
 
-use policy::{
+use quorate_policy::{
     conflict::{ConflictKey, account_nonce},
     digest::{Tag, hash},
 };

@@ -1,6 +1,6 @@
 //! Which earlier request another one replaces, and whose approvals it may go by.
 
-use policy::{
+use quorate_policy::{
     conflict::ConflictKey, intent::SignedIntent, ledger::Earlier, statement::SignedStatement,
 };
 

@@ -3,7 +3,7 @@
 use core::cell::RefCell;
 use std::collections::BTreeMap;
 
-use policy::{
+use quorate_policy::{
     amount::Amount,
     conflict::{ConflictKey, is_held},
     ledger::{Debit, Earlier, LedgerView, ScopeKey},

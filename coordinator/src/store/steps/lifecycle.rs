@@ -1,7 +1,7 @@
 //! Sharings of keys, orders about keys, and nodes that are not chosen.
 
 use prost::{Message as _, bytes::Bytes};
-use proto::v1;
+use quorate_proto::v1;
 use serde_json::json;
 
 use super::{Database, Row, params, to_sql, trail};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use policy::evaluate::{Approved, Code};
 use prost::{Message as _, bytes::Bytes};
-use proto::v1;
+use quorate_policy::evaluate::{Approved, Code};
+use quorate_proto::v1;
 use serde_json::{Value, json};
 
 use super::{

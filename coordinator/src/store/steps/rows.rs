@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::{Message as _, bytes::Bytes};
-use proto::v1;
+use quorate_proto::v1;
 use serde_json::json;
 
 use super::{

@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeSet, rc::Rc};
 
-use policy::chain::Asset;
+use quorate_policy::chain::Asset;
 
 use super::{Database, Kind, StoreError};
 use crate::store::{

@@ -1,6 +1,6 @@
 //! The sign counters of passkeys.
 
-use policy::{
+use quorate_policy::{
     credential::CredentialKey,
     passkey::{Assertion, Passkey},
 };

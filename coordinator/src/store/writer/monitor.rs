@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use service::metrics::{Scrape, Writes};
+use quorate_service::metrics::{Scrape, Writes};
 
 /// A writer that makes no progress for this long counts as stalled. No timeout of PostgreSQL ends
 /// a commit that waits for a synchronous standby.

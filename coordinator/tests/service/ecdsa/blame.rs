@@ -1,6 +1,6 @@
 //! Whoever spoils a signature is convicted by its own signed words, and everybody is shown them.
 
-use mpc_core::{
+use quorate_core::{
     Fault,
     envelope::{Header, Kind, Recipient},
     evidence::{self, Evidence},
@@ -20,8 +20,9 @@ fn two_faced(committee: &Committee, index: u16, session: u8) -> Vec<u8> {
         to: Recipient::Everyone,
     };
     let seal = |body: &[u8]| {
-        let bytes = mpc_core::envelope::Envelope::seal(committee.identity(index), &header, body);
-        mpc_core::envelope::Envelope::open(&committee.roster, &bytes).expect("genuine")
+        let bytes =
+            quorate_core::envelope::Envelope::seal(committee.identity(index), &header, body);
+        quorate_core::envelope::Envelope::open(&committee.roster, &bytes).expect("genuine")
     };
     Evidence::equivocation(&seal(b"one"), &seal(b"two")).encode()
 }
@@ -123,7 +124,7 @@ async fn evidence_from_a_node_is_judged_kept_once_and_shown_to_the_others() {
         let more = two_faced(committee, 2, session);
         nodes[2].say.send(say(more)).await.expect("open");
     }
-    wait_shown(&nodes[0], proto::evidence_files::PER_NODE).await;
+    wait_shown(&nodes[0], quorate_proto::evidence_files::PER_NODE).await;
     // Who only cries wolf is not listened to any more.
     for number in 0..64 {
         nodes[0].say.send(say(vec![number; 8])).await.expect("open");
@@ -140,7 +141,7 @@ async fn evidence_from_a_node_is_judged_kept_once_and_shown_to_the_others() {
     drop(nodes);
     running.stop().await;
     let rows = cluster.store().evidence().await.expect("reads");
-    assert_eq!(rows.len(), proto::evidence_files::PER_NODE);
+    assert_eq!(rows.len(), quorate_proto::evidence_files::PER_NODE);
     assert!(rows.iter().all(|row| row.node == 2));
 }
 

@@ -1,13 +1,13 @@
 //! What the API does for those whom it admits.
 
 use ed25519_dalek::{Signature, VerifyingKey};
-use policy::{
+use quorate_policy::{
     approval::Decision,
     document::PolicyHash,
     intent::Intent,
     statement::{KeyRef, PolicyConsent, Retire, Retirement, Statement, Suspend, Unfreeze},
 };
-use proto::{
+use quorate_proto::{
     channel::identity::Role,
     v1::{self, operator_client::OperatorClient},
 };

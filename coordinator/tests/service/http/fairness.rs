@@ -8,7 +8,7 @@ use std::{
 
 use coordinator::store::{Decision, Judge, Judgement, RequestId, Sqlite, Store as _};
 use futures_util::future::join_all;
-use policy::{
+use quorate_policy::{
     credential::CredentialKey,
     passkey::SoftwareAuthenticator,
     token::{Call, Token},

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use proto::channel::{
+use quorate_proto::channel::{
     config::{provider, read_leaf},
     identity::Role,
     pki::Validity,

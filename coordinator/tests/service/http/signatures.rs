@@ -1,6 +1,6 @@
 //! Only the initiator of a request and operators receive its signatures.
 
-use proto::v1::{self, audit_client::AuditClient, quorate_client::QuorateClient};
+use quorate_proto::v1::{self, audit_client::AuditClient, quorate_client::QuorateClient};
 
 use super::{MACHINE, serve, submission};
 use crate::{

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use audit::{Cursor, export::Format};
 use clap::{ArgGroup, Args, Subcommand, builder::TypedValueParser as _};
+use quorate_audit::{Cursor, export::Format};
 
 /// The verb of `quorate`.
 #[derive(Debug, Subcommand)]

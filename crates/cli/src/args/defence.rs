@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
-use policy::{
+use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Kind, Misspelt},
     id::{CredentialId, MachineId, PrincipalId, RuleId, WalletId},

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, str::FromStr};
 
 use clap::{ArgGroup, Args, Subcommand};
-use policy::{
+use quorate_policy::{
     id::{CredentialId, PersonId},
     time::{Period, parse_utc},
 };
@@ -79,11 +79,11 @@ impl FromStr for Moment {
 
 /// One line that shows as what it is.
 fn line(text: &str) -> Result<String, String> {
-    let text = policy::text::composed(text.trim());
+    let text = quorate_policy::text::composed(text.trim());
     if text.is_empty() || text.len() > MAX_TEXT {
         return Err(format!("it must have 1 to {MAX_TEXT} bytes"));
     }
-    policy::text::check_line(&text).map_err(|e| e.to_string())?;
+    quorate_policy::text::check_line(&text).map_err(|e| e.to_string())?;
     Ok(text)
 }
 

@@ -117,7 +117,7 @@ pub struct NonceAccountCreateArgs {
     #[command(flatten)]
     pub account: NonceSeedArgs,
     /// What to put in, in lamports: at least the rent of 80 bytes
-    #[arg(long, default_value_t = policy::solana::build::NONCE_ACCOUNT_LAMPORTS)]
+    #[arg(long, default_value_t = quorate_policy::solana::build::NONCE_ACCOUNT_LAMPORTS)]
     pub lamports: u64,
     /// What becomes of the message
     #[command(flatten)]
@@ -154,7 +154,7 @@ pub struct NonceAccountCloseArgs {
     #[command(flatten)]
     pub account: NonceAccountArgs,
     /// What it holds, in lamports, as `quorate nonce-account show` prints it: only all of it ends the account
-    #[arg(long, default_value_t = policy::solana::build::NONCE_ACCOUNT_LAMPORTS)]
+    #[arg(long, default_value_t = quorate_policy::solana::build::NONCE_ACCOUNT_LAMPORTS)]
     pub lamports: u64,
     /// What becomes of the message
     #[command(flatten)]

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
-use policy::id::{CredentialId, PrincipalId};
+use quorate_policy::id::{CredentialId, PrincipalId};
 
 use super::Place;
 
@@ -49,7 +49,7 @@ pub(crate) struct PersonKeygenArgs {
     #[arg(value_name = "NAME")]
     pub(crate) name: PrincipalId,
     /// What the key is called among the person's credentials
-    #[arg(long, value_name = "ID", default_value = policy::statement::MACHINE_CREDENTIAL)]
+    #[arg(long, value_name = "ID", default_value = quorate_policy::statement::MACHINE_CREDENTIAL)]
     pub(crate) credential: CredentialId,
     /// The holder is a backend or another service
     #[arg(long, conflicts_with = "credential")]

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, FromArgMatches as _, Subcommand};
-use keystore::Curve;
+use quorate_keystore::Curve;
 
 /// Further verbs of `quorate node`.
 #[derive(Debug, Subcommand)]

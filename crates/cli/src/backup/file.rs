@@ -6,17 +6,17 @@
 use std::fmt::Write as _;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use mpc_core::{
+use quorate_core::{
     backup::{Backup, NodeKeys, open_node_keys, seal_node_keys},
     id::PartyIndex,
     identity::{ExchangeKey, IdentityKey, IdentityPublic},
     keys::{KeyShare, PublicKeyPackage},
 };
-use policy::{cluster::ClusterFile, time};
+use quorate_policy::{cluster::ClusterFile, time};
+use quorate_signer_node::backup::{Held, Secrets};
 use rand_core::UnwrapErr;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
-use signer_node::backup::{Held, Secrets};
 
 use super::Problem;
 
@@ -101,7 +101,7 @@ impl BackupFile {
                 let failed = |why| Problem::Unproven { recovery: hex::encode(recovery), why };
                 let keys = seal_node_keys(&secrets.identity, &secrets.exchange, recovery, &mut rng)
                     .map_err(failed)?;
-                let share = mpc_core::backup::create(&held.share, recovery, &mut rng)
+                let share = quorate_core::backup::create(&held.share, recovery, &mut rng)
                     .map_err(failed)?
                     .encode();
                 Ok(Recipient {

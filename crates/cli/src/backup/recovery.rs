@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use mpc_core::identity::ExchangeKey;
-use serde::Deserialize;
-use signer_node::{
+use quorate_core::identity::ExchangeKey;
+use quorate_signer_node::{
     config::Unlock,
     seal::{Effort, Owner, SealError, Secret, unwrap_key, wrap_key},
 };
+use serde::Deserialize;
 use zeroize::{Zeroize as _, Zeroizing};
 
 use super::{Problem, words};
@@ -68,7 +68,7 @@ fn secret_of(passphrase: &Path) -> Result<Secret, Fail> {
 /// # Errors
 /// The file cannot be read, or is not a recovery key; [`Problem::WrongPassphrase`], [`Problem::PassphraseMissing`].
 pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail> {
-    proto::settings::check_secret_file(path).map_err(Fail::invalid)?;
+    quorate_proto::settings::check_secret_file(path).map_err(Fail::invalid)?;
     let text = Zeroizing::new(std::fs::read_to_string(path).map_err(|e| Fail::read(path, &e))?);
     let bad = |what: &str| Problem::NoRecoveryKey(format!("{}: {what}", path.display()));
     let file: File = toml::from_str(&text).map_err(|e| bad(e.message()))?;
@@ -118,6 +118,6 @@ pub fn join(files: &[std::path::PathBuf]) -> Result<ExchangeKey, Fail> {
         })?;
         parts.push(part);
     }
-    let key = mpc_core::backup::join(&parts).map_err(words::PartProblem::from);
+    let key = quorate_core::backup::join(&parts).map_err(words::PartProblem::from);
     Ok(key.map_err(Problem::Part)?)
 }

@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use policy::{cluster::ClusterFile, time};
+use quorate_policy::{cluster::ClusterFile, time};
 
 use super::{Problem, file::BackupFile};
 use crate::{disk, fail::Fail};
@@ -37,7 +37,7 @@ pub fn put(folder: &Path, name: &str, text: &str) -> Result<PathBuf, Fail> {
         file.write_all(text.as_bytes())?;
         file.as_file().sync_all()?;
         file.persist_noclobber(&path).map_err(|error| error.error)?;
-        proto::settings::sync_folder_of(&path)
+        quorate_proto::settings::sync_folder_of(&path)
     };
     write().map_err(|e| Fail::write(&path, &e))?;
     Ok(path)

@@ -3,10 +3,10 @@
 //! A part is 45 bytes; with 36 bits of a hash they are 36 words of the English list of BIP 39, whose words differ in their
 //! first four letters. One wrong word, or two neighbours exchanged, is not only noticed but named: of all the texts that
 //! differ in so little, only the right one has the right hash. Parts of different keys, or the same part twice, are told
-//! apart by what is in the bytes (see [`mpc_core::backup::RecoveryPart`]).
+//! apart by what is in the bytes (see [`quorate_core::backup::RecoveryPart`]).
 
 use bip39::Language;
-use mpc_core::backup::{PART_BYTES, PartsError, RecoveryPart};
+use quorate_core::backup::{PART_BYTES, PartsError, RecoveryPart};
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
@@ -223,7 +223,7 @@ fn distance(a: &str, b: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use mpc_core::{
+    use quorate_core::{
         backup::{join, split},
         id::Params,
         identity::ExchangeKey,

@@ -7,7 +7,6 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use client::{Options, Prepared, Status};
 use ed25519_dalek::SigningKey;
 use http_body_util::BodyExt as _;
 use hyper::{
@@ -16,12 +15,13 @@ use hyper::{
     header,
 };
 use hyper_util::rt::TokioIo;
-use policy::{
+use prost::bytes::Bytes;
+use quorate_client::{Options, Prepared, Status};
+use quorate_policy::{
     intent::SignedIntent,
     token::{self, Call, Token},
 };
-use prost::bytes::Bytes;
-use proto::{
+use quorate_proto::{
     channel::{
         config::{client_config, now},
         identity::{RoleKind, SpkiPin},

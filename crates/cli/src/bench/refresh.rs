@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use client::Client;
-use client::ceremony::{self, Change};
-use policy::governance::Matter;
-use policy::statement::reshare::MAX_KEYS;
-use proto::v1::KeyInfo;
+use quorate_client::Client;
+use quorate_client::ceremony::{self, Change};
+use quorate_policy::governance::Matter;
+use quorate_policy::statement::reshare::MAX_KEYS;
+use quorate_proto::v1::KeyInfo;
 use serde_json::json;
 
 use super::rate;

@@ -1,11 +1,11 @@
 //! What an installation shows, by requirement.
 
-use audit::{Kind, Query, Reader};
-use policy::{
+use quorate_audit::{Kind, Query, Reader};
+use quorate_policy::{
     document::{Destinations, Document, Effect, Requirement},
     time::format_utc,
 };
-use proto::v1;
+use quorate_proto::v1;
 
 use crate::{configuration::Configuration, output::printable};
 
@@ -260,7 +260,7 @@ impl Facts {
 
     fn backups(&self, to: &mut Found) {
         for log in &self.logs {
-            let audit::Party::Node(node) = log.origin().party() else {
+            let quorate_audit::Party::Node(node) = log.origin().party() else {
                 continue;
             };
             let mut query = Query::default();

@@ -5,8 +5,8 @@ mod payments;
 
 use std::time::Duration;
 
-use client::RequestId;
-use policy::credential::CredentialKey;
+use quorate_client::RequestId;
+use quorate_policy::credential::CredentialKey;
 use serde_json::json;
 
 use self::colleague::Colleague;

@@ -9,8 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use client::{Client, Error, Fix, Order, Released};
 use ed25519_dalek::SigningKey;
+use quorate_client::{Client, Error, Fix, Order, Released};
 
 use super::report::{CHAIN, Report};
 use crate::{

@@ -10,9 +10,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use client::{Client, Order, ceremony::Change};
 use ed25519_dalek::SigningKey;
-use mpc_core::{id::Params, identity::ExchangeKey};
+use quorate_client::{Client, Order, ceremony::Change};
+use quorate_core::{id::Params, identity::ExchangeKey};
 use rand_core::UnwrapErr;
 use serde_json::json;
 
@@ -139,7 +139,7 @@ impl Life<'_> {
                 .iter()
                 .find(|info| info.key_id[..] == key.id[..])
                 .ok_or_else(|| Fail::failed(format_args!("key {} is not listed", key.name)))?;
-            let now = client::PublicKey::decode(&info.public_package)?;
+            let now = quorate_client::PublicKey::decode(&info.public_package)?;
             let committee: Vec<u16> = committee(&cluster, info)?.into_iter().collect();
             same = same
                 && now.bytes() == key.public.bytes()
@@ -350,7 +350,7 @@ impl Life<'_> {
         let mut rng = UnwrapErr(getrandom::SysRng);
         let recovery = ExchangeKey::generate(&mut rng);
         let params = Params::new(2, 3).map_err(Fail::failed)?;
-        let parts = mpc_core::backup::split(&recovery, params, &mut rng);
+        let parts = quorate_core::backup::split(&recovery, params, &mut rng);
         let cluster = self.cluster.read()?;
         let mut files = Vec::new();
         for node in NODES {
@@ -363,7 +363,7 @@ impl Life<'_> {
             let file = BackupFile::parse(text.as_bytes())?;
             let verified = file.verify(&cluster)?;
             for info in &infos {
-                let known = client::PublicKey::decode(&info.public_package)?;
+                let known = quorate_client::PublicKey::decode(&info.public_package)?;
                 if compare(verified.package(), known.package()).is_ok() {
                     good = good.saturating_add(1);
                 }
@@ -392,7 +392,7 @@ impl Life<'_> {
             .map(|part| words::read(&words::print(part).join(" ")))
             .collect::<Result<Vec<_>, _>>()
             .map_err(Fail::failed)?;
-        let recovery = mpc_core::backup::join(&typed).map_err(Fail::failed)?;
+        let recovery = quorate_core::backup::join(&typed).map_err(Fail::failed)?;
         let started = Instant::now();
         for node in NODES {
             let mine: Vec<String> =
@@ -425,7 +425,7 @@ impl Life<'_> {
         let verified = stale.verify(&cluster)?;
         let mut outdated = false;
         for info in self.operator.keys().await? {
-            let known = client::PublicKey::decode(&info.public_package)?;
+            let known = quorate_client::PublicKey::decode(&info.public_package)?;
             outdated = outdated
                 || matches!(
                     compare(verified.package(), known.package()),

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Instant};
 
-use client::{Error, Fix, Prepared, Released, admin::Wallet};
+use quorate_client::{Error, Fix, Prepared, Released, admin::Wallet};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -14,8 +14,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use policy::{id::ClusterId, statement::SignedStatement};
-use proto::{
+use quorate_policy::{id::ClusterId, statement::SignedStatement};
+use quorate_proto::{
     channel::{
         acceptor::{self, Options},
         config::Files,

@@ -5,7 +5,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use policy::{
+use quorate_policy::{
     credential::CredentialKey,
     statement::{Signature, SignedStatement, Statement},
 };

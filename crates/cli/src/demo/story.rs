@@ -8,9 +8,9 @@ mod takeover;
 
 use std::time::{Duration, Instant};
 
-use client::{Ask, Client, Error, Order, Prepared, Released, Retry, State};
 use ed25519_dalek::SigningKey;
-use policy::{
+use quorate_client::{Ask, Client, Error, Order, Prepared, Released, Retry, State};
+use quorate_policy::{
     approval::Decision,
     chain::Asset,
     document::PolicyHash,
@@ -156,7 +156,7 @@ pub(super) async fn install(
 
 impl Story<'_> {
     /// Shows what approvers see.
-    async fn review(&self, prepared: &Prepared) -> Result<client::Review, Fail> {
+    async fn review(&self, prepared: &Prepared) -> Result<quorate_client::Review, Fail> {
         let review = self.client.review_with_readings(prepared.id()).await?;
         if let Some(readings) = review.readings() {
             self.report.say(&readings.summary());
@@ -250,7 +250,7 @@ impl Story<'_> {
         &self,
         person: &str,
         credential: &str,
-        review: &client::Review,
+        review: &quorate_client::Review,
     ) -> Result<Statement, Fail> {
         let common = people::common(self.cluster.id(), person, credential)?;
         Ok(review.statement(common, Decision::Approve))
@@ -259,7 +259,7 @@ impl Story<'_> {
     /// Carol's approval: by `ssh-keygen` where there is one.
     fn second_approval(
         &self,
-        review: &client::Review,
+        review: &quorate_client::Review,
     ) -> Result<(SignedStatement, &'static str), Fail> {
         match &self.ssh {
             Some(ssh) => {
@@ -361,7 +361,7 @@ impl Story<'_> {
         Ok(())
     }
 
-    fn approvals(&self, review: &client::Review) -> Result<Vec<SignedStatement>, Fail> {
+    fn approvals(&self, review: &quorate_client::Review) -> Result<Vec<SignedStatement>, Fail> {
         ["alice", "bob"]
             .into_iter()
             .map(|person| {

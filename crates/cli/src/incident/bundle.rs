@@ -7,11 +7,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use audit::{Party, Proof, Query, Reader, Trust};
-use client::{Client, RequestId, State, Status, list};
 use ed25519_dalek::SigningKey;
-use policy::{intent::MAX_LIFETIME_MS, time::format_utc};
-use proto::{settings::sync_folder_of, v1};
+use quorate_audit::{Party, Proof, Query, Reader, Trust};
+use quorate_client::{Client, RequestId, State, Status, list};
+use quorate_policy::{intent::MAX_LIFETIME_MS, time::format_utc};
+use quorate_proto::{settings::sync_folder_of, v1};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -446,7 +446,7 @@ impl Bundle {
 
 #[cfg(test)]
 mod tests {
-    use audit::{Entry, Kind, Log, LogKey, Options};
+    use quorate_audit::{Entry, Kind, Log, LogKey, Options};
 
     use super::*;
 

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use audit::{Entry, Origin, Party, Proof, Record, Trust};
+use quorate_audit::{Entry, Origin, Party, Proof, Record, Trust};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 

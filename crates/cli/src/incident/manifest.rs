@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
 
 use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
-use policy::{credential::CredentialKey, sshsig};
+use quorate_policy::{credential::CredentialKey, sshsig};
 use sha2::{Digest as _, Sha256};
 
 use crate::{

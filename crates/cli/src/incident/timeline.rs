@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use audit::{Origin, Query, Trust};
+use quorate_audit::{Origin, Query, Trust};
 use sha2::{Digest as _, Sha256};
 
 use super::{
@@ -58,7 +58,7 @@ fn read_log(
     let log = open_log(dir).map_err(|fail| {
         fail.hint("name a folder bundle-N, or the folder `audit` beside the store of a node or coordinator")
     })?;
-    let damaged = |e: audit::Error| Fail::invalid(format_args!("{}: {e}", dir.display()));
+    let damaged = |e: quorate_audit::Error| Fail::invalid(format_args!("{}: {e}", dir.display()));
     // All that the reader gives is under one root, so a checkpoint that verifies stands for every entry below its size.
     let mut proven_size = 0;
     for record in log.search(query.clone()) {

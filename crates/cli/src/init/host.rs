@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use policy::{
+use quorate_policy::{
     cluster::{ClusterFile, NodeEntry},
     id::ClusterId,
 };
-use proto::{
+use quorate_proto::{
     convert::reshare::roster_of,
     settings::{ConfigError, Reader, read_text},
 };
+use quorate_signer_node::init::create_late_store;
 use serde_json::json;
-use signer_node::init::create_late_store;
 
 use super::{make_store, new_dir, write};
 use crate::{args::install::NodeInitArgs, context::Context, disk, fail::Fail, output::Reply};

@@ -1,6 +1,6 @@
 //! The coordinators of a local cluster, numbered from 1. What names no number is about the first one.
 
-use client::{Client, Options};
+use quorate_client::{Client, Options};
 
 use super::{LocalCluster, Process};
 use crate::{fail::Fail, layout::coordinator_name};

@@ -1,10 +1,10 @@
 //! What happens to keys in a local cluster: reshares that sample people order, backups, restores.
 
-use client::ceremony::{self, Change};
-use mpc_core::identity::ExchangeKey;
-use policy::{cluster::ClusterFile, governance::Matter, time};
-use proto::v1::OrderStatus;
-use signer_node::{Config, backup::Secrets};
+use quorate_client::ceremony::{self, Change};
+use quorate_core::identity::ExchangeKey;
+use quorate_policy::{cluster::ClusterFile, governance::Matter, time};
+use quorate_proto::v1::OrderStatus;
+use quorate_signer_node::{Config, backup::Secrets};
 
 use super::LocalCluster;
 use crate::{backup::file::BackupFile, clock::now_ms, disk, fail::Fail, people, sample};
@@ -102,7 +102,8 @@ impl LocalCluster {
     /// # Errors
     /// Its store cannot be read.
     pub fn back_up(&self, node: u16, recipient: [u8; 32]) -> Result<Vec<String>, Fail> {
-        let secrets = signer_node::backup::export(&self.config(node)?).map_err(Fail::failed)?;
+        let secrets =
+            quorate_signer_node::backup::export(&self.config(node)?).map_err(Fail::failed)?;
         let made = time::format_utc(now_ms()?);
         secrets
             .keys
@@ -133,7 +134,7 @@ impl LocalCluster {
             }
         }
         let secrets = secrets.ok_or_else(|| Fail::failed("no backup of this node"))?;
-        signer_node::backup::restore(&self.config(node)?, &secrets).map_err(Fail::failed)
+        quorate_signer_node::backup::restore(&self.config(node)?, &secrets).map_err(Fail::failed)
     }
 }
 

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use coordinator::store::Postgres;
+use quorate_coordinator::store::Postgres;
 
 use super::free_address;
 use crate::fail::{Exit, Fail};

@@ -53,7 +53,7 @@ impl Process {
             command.arg("--stop-on-eof").stdin(Stdio::piped());
         }
         #[cfg(debug_assertions)]
-        proto::clock::ahead::hand_on(&mut command);
+        quorate_proto::clock::ahead::hand_on(&mut command);
         let mut child = command.spawn().map_err(|e| {
             Fail::failed(format_args!("cannot start {}: {e}", executable.display()))
         })?;

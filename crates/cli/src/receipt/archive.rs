@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use client::RequestId;
+use quorate_client::RequestId;
 use serde::Deserialize;
 
 use super::Hex;

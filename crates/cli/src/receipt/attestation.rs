@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use audit::{Entry, Kind, Origin, Party, Proof, Trust};
+use quorate_audit::{Entry, Kind, Origin, Party, Proof, Trust};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 

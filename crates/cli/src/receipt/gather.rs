@@ -5,10 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use audit::{Kind, Reader};
-use client::{Client, Error, Fix, PublicKey, Released, RequestId, Status};
-use policy::{intent::SignedIntent, statement::SignedStatement};
-use proto::v1;
+use quorate_audit::{Kind, Reader};
+use quorate_client::{Client, Error, Fix, PublicKey, Released, RequestId, Status};
+use quorate_policy::{intent::SignedIntent, statement::SignedStatement};
+use quorate_proto::v1;
 
 use super::{
     Checked, FORMAT, Flaw, Hex, Key, Logged, Receipt, Roster, archive, attestation::Attestation,
@@ -162,7 +162,8 @@ impl Sources<'_> {
     fn proofs(&self, id: RequestId, answer: &v1::RequestProof) -> Result<Vec<String>, Fail> {
         let mut proofs = Vec::from_iter(answer.logs.iter().flat_map(|log| log.proofs.clone()));
         for log in self.logs {
-            let wrong = |e: audit::Error| Fail::invalid(format_args!("{}: {e}", log.origin()));
+            let wrong =
+                |e: quorate_audit::Error| Fail::invalid(format_args!("{}: {e}", log.origin()));
             for record in log.request(id.as_bytes()).map_err(wrong)? {
                 if [Kind::SHARE, Kind::SIGNATURE].contains(&record.entry.kind) {
                     proofs.push(log.prove(record.index).map_err(wrong)?.to_string());

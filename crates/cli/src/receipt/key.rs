@@ -1,12 +1,12 @@
 //! The key of a receipt: exactly what nodes sign of it.
 
-use client::PublicKey;
-use mpc_core::{
+use quorate_client::PublicKey;
+use quorate_core::{
     group::{Ed25519, Point, Secp256k1},
     id::{Attempt, Epoch, KeyId, NodeId, PartyIndex, Purpose, SharingId, Suite},
     keys::{KeyFacts, KeyGroup, PublicKeyPackage, PublicPoints},
 };
-use proto::{link::KeyRecord, v1};
+use quorate_proto::{link::KeyRecord, v1};
 use serde::{Deserialize, Serialize};
 
 use super::{Flaw, Hex, Roster};

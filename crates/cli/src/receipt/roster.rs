@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use audit::Trust;
-use policy::{
+use quorate_audit::Trust;
+use quorate_policy::{
     cluster::{ClusterFile, MAX_NODES, MIN_THRESHOLD},
     id::ClusterId,
 };

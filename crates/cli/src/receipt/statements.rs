@@ -1,6 +1,6 @@
 //! The statements of a receipt, one by one. Whether they are enough is the policy's verdict.
 
-use policy::{
+use quorate_policy::{
     approval::Decision,
     document::{Document, PolicyHash},
     evaluate::late_blockhash,

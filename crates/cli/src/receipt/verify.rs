@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use client::{PublicKey, Released, RequestId, Status, admin::Wallet};
-use policy::{
+use quorate_client::{PublicKey, Released, RequestId, Status, admin::Wallet};
+use quorate_policy::{
     amount::Amount,
     conflict::ConflictKey,
     document::{Document, PolicyHash},
@@ -15,7 +15,7 @@ use policy::{
     reading::Lines,
     statement::SignedStatement,
 };
-use proto::{keys::DerivationPath, v1};
+use quorate_proto::{keys::DerivationPath, v1};
 
 use super::{
     Flaw, Logged, Receipt,

@@ -1,6 +1,6 @@
 //! Transfers of lamports.
 
-use policy::{
+use quorate_policy::{
     chain::Address,
     solana::{
         Version,

@@ -7,7 +7,7 @@ mod verify;
 
 use std::time::Duration;
 
-use audit::{Error, Kind, Query, Reader, Record};
+use quorate_audit::{Error, Kind, Query, Reader, Record};
 use serde_json::json;
 
 use self::source::{Source, fail};

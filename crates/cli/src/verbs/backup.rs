@@ -5,17 +5,17 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use client::PublicKey;
-use mpc_core::{id::Params, identity::ExchangeKey, keys::PublicKeyPackage};
-use policy::{cluster::ClusterFile, time};
-use rand_core::UnwrapErr;
-use serde_json::{Value, json};
-use signer_node::{
+use quorate_client::PublicKey;
+use quorate_core::{id::Params, identity::ExchangeKey, keys::PublicKeyPackage};
+use quorate_policy::{cluster::ClusterFile, time};
+use quorate_signer_node::{
     OpenError,
     backup::{RestoreError, Secrets},
     seal::SealError,
     store::StoreError,
 };
+use rand_core::UnwrapErr;
+use serde_json::{Value, json};
 
 use crate::{
     args::{
@@ -87,7 +87,7 @@ fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
     crate::init::new_dir(&args.out)?;
     let public = hex::encode(key.public());
     let mut files = Vec::new();
-    for part in mpc_core::backup::split(&key, params, &mut UnwrapErr(getrandom::SysRng)) {
+    for part in quorate_core::backup::split(&key, params, &mut UnwrapErr(getrandom::SysRng)) {
         let number = part.index().get();
         let path = args.out.join(format!("part-{number}.txt"));
         let heading = format!(
@@ -137,7 +137,7 @@ fn create(context: &Context, args: &BackupCreateArgs) -> Result<Reply, Fail> {
     recipients.sort_unstable();
     recipients.dedup();
     let cluster = cluster(&config.cluster)?;
-    let secrets = signer_node::backup::export(&config).map_err(opened)?;
+    let secrets = quorate_signer_node::backup::export(&config).map_err(opened)?;
     if let Some(unknown) =
         args.keys.iter().find(|name| !secrets.keys.iter().any(|held| held.name == **name))
     {
@@ -174,7 +174,7 @@ fn create(context: &Context, args: &BackupCreateArgs) -> Result<Reply, Fail> {
         return Err(Fail::invalid("this node has no key to back up yet")
             .hint("`quorate key create` makes one"));
     }
-    if let Err(error) = signer_node::backup::note(&config.store, &saved, made_ms) {
+    if let Err(error) = quorate_signer_node::backup::note(&config.store, &saved, made_ms) {
         context.output.must_see(&format!(
             "warning: the node's metrics will not know of this backup: no note could be written beside {}: {error}",
             config.store.display()
@@ -372,18 +372,18 @@ async fn restore(context: &Context, args: &BackupRestoreArgs) -> Result<Reply, F
         return Ok(reply.reply("opened and checked; nothing was written"));
     }
     let lost = args.lost.iter().copied().collect();
-    let now_ms = proto::clock::wall_ms().map_err(Fail::failed)?;
+    let now_ms = quorate_proto::clock::wall_ms().map_err(Fail::failed)?;
     let _whole = interrupt::defer()?;
-    signer_node::backup::restore_without(&config, &secrets, &lost, now_ms).map_err(|error| {
-        match error {
+    quorate_signer_node::backup::restore_without(&config, &secrets, &lost, now_ms).map_err(
+        |error| match error {
             RestoreError::Open(error) => match &error {
                 OpenError::Store(StoreError::Exists(_)) => Fail::invalid(error)
                     .hint("a store is never overwritten: move it away if it is of no use any more"),
                 _ => opened(error),
             },
             other => Fail::invalid(other),
-        }
-    })?;
+        },
+    )?;
     Ok(reply.reply(&format!(
         "restored to {}\nStart the node: it brings policy, ledger and epoch up to date from its peers before it signs.\n\
          Then replace the shares with `quorate key refresh`, and destroy the old backups.",

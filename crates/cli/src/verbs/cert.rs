@@ -3,8 +3,8 @@
 pub(crate) mod files;
 pub(super) mod holders;
 
-use policy::{cluster::ClusterFile, time};
-use proto::channel::{
+use quorate_policy::{cluster::ClusterFile, time};
+use quorate_proto::channel::{
     identity::{Leaf, Role, Serial},
     pki::{Authority, Issued, Revocations, Validity},
 };

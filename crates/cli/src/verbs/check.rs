@@ -4,13 +4,13 @@ pub(super) mod user;
 
 use std::{fmt::Display, path::Path};
 
-use policy::{cluster::ClusterFile, document::Document};
-use proto::{
+use quorate_policy::{cluster::ClusterFile, document::Document};
+use quorate_proto::{
     channel::{config::now, web::check_certificate},
     settings::{ConfigError, Problem},
 };
+use quorate_signer_node::harden::Missing;
 use serde_json::json;
-use signer_node::harden::Missing;
 
 use self::user::User;
 use crate::{
@@ -78,7 +78,7 @@ pub fn run(args: &CheckConfigArgs) -> Result<Reply, Fail> {
         );
     }
     let mut warnings = Vec::new();
-    if kind == Kind::Node && !signer_node::harden::may_lock_all() {
+    if kind == Kind::Node && !quorate_signer_node::harden::may_lock_all() {
         warnings.push(format!(
             "a node that is started with the limits of this shell cannot lock all of its memory: {}",
             Missing::LaterMemory
@@ -99,7 +99,7 @@ fn said<T, E: Display>(read: Result<T, E>) -> Vec<String> {
 }
 
 fn coordinator(path: &Path, user: &User) -> Vec<String> {
-    let (config, found) = coordinator::Config::examine(path);
+    let (config, found) = quorate_coordinator::Config::examine(path);
     let mut problems = listed(path, found);
     if let Some(config) = config {
         let tls = &config.tls;
@@ -125,14 +125,14 @@ fn coordinator(path: &Path, user: &User) -> Vec<String> {
 }
 
 fn node(path: &Path, user: &User) -> Vec<String> {
-    let (config, found) = signer_node::Config::examine(path);
+    let (config, found) = quorate_signer_node::Config::examine(path);
     let mut problems = listed(path, found);
     if let Some(config) = config {
         let tls = &config.tls;
         let files = [&config.cluster, &tls.ca, &tls.crl, &tls.cert, &tls.key];
         problems.extend(log(path, &config.log).err());
         problems.extend(member(path, &config).err());
-        for seal in signer_node::seal::Seal::all(&config) {
+        for seal in quorate_signer_node::seal::Seal::all(&config) {
             if !config.seals.is_empty() {
                 problems.extend(said(seal.check()));
             }
@@ -153,7 +153,7 @@ fn log(path: &Path, filter: &str) -> Result<(), String> {
 }
 
 /// Whether the cluster has the node that this is the configuration of.
-fn member(path: &Path, config: &signer_node::Config) -> Result<(), String> {
+fn member(path: &Path, config: &quorate_signer_node::Config) -> Result<(), String> {
     let Ok(cluster) = disk::read(&config.cluster) else {
         return Ok(()); // said already
     };

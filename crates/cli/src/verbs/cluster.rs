@@ -4,8 +4,8 @@ pub(crate) mod nagios;
 mod readiness;
 mod upgrade;
 
-use policy::time::format_utc;
-use proto::v1;
+use quorate_policy::time::format_utc;
+use quorate_proto::v1;
 use serde_json::{Value, json};
 
 pub use crate::output::printable;

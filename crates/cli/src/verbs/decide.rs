@@ -2,8 +2,8 @@
 
 mod readings;
 
-use client::{Client, RequestId, Review};
-use policy::{
+use quorate_client::{Client, RequestId, Review};
+use quorate_policy::{
     approval::Decision,
     reading::Readings,
     statement::{SignedStatement, Statement},

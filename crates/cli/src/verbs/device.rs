@@ -3,9 +3,9 @@
 use std::{io::ErrorKind, path::Path};
 
 use ed25519_dalek::SigningKey;
-use keystore::{Curve, Device, DeviceError, DeviceFile, KeyFile};
-use policy::credential::CredentialKey;
-use proto::channel::{identity::SpkiPin, key::seed_of_pem};
+use quorate_keystore::{Curve, Device, DeviceError, DeviceFile, KeyFile};
+use quorate_policy::credential::CredentialKey;
+use quorate_proto::channel::{identity::SpkiPin, key::seed_of_pem};
 use serde_json::json;
 use zeroize::Zeroizing;
 
@@ -75,7 +75,7 @@ fn write(
     }
     let file = DeviceFile::read(&to.device)?;
     allow(file.device(), &to.pin)?;
-    keystore::write_private(&to.out, make(&file)?.as_bytes())?;
+    quorate_keystore::write_private(&to.out, make(&file)?.as_bytes())?;
     Ok(shown(&to.out, &stands_for(&to.out)?))
 }
 

@@ -1,12 +1,12 @@
 //! `quorate evidence`.
 
-use mpc_core::{
+use quorate_core::{
     evidence,
     id::PartyIndex,
     identity::IdentityPublic,
     roster::{Member, Roster},
 };
-use policy::cluster::ClusterFile;
+use quorate_policy::cluster::ClusterFile;
 use serde_json::json;
 
 use crate::{

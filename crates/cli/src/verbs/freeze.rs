@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use client::{Client, Error};
-use policy::{
+use quorate_client::{Client, Error};
+use quorate_policy::{
     records::{Record, RecordId},
     statement::{Common, Freeze, Lift, MAX_LIFTED, SignedStatement, Statement, Unfreeze},
     time::format_utc,
 };
-use proto::v1::{FreezeState, NodeInfo};
+use quorate_proto::v1::{FreezeState, NodeInfo};
 use serde_json::json;
 
 use crate::{

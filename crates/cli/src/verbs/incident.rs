@@ -2,9 +2,9 @@
 
 use std::{path::Path, time::Duration};
 
-use audit::Query;
-use client::RequestId;
-use policy::{
+use quorate_audit::Query;
+use quorate_client::RequestId;
+use quorate_policy::{
     cluster::ClusterFile,
     credential::CredentialKey,
     document::{Document, MAX_DOCUMENT},

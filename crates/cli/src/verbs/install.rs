@@ -13,7 +13,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use proto::settings::sync_folder_of;
+use quorate_proto::settings::sync_folder_of;
 use rustix::fs::OFlags;
 use serde_json::json;
 use tempfile::TempDir;

@@ -7,13 +7,13 @@ mod watch;
 
 use std::time::Duration;
 
-use client::{
+use quorate_client::{
     Client, PublicKey,
     ceremony::{self, Change},
     keys::{self, Child},
 };
-use policy::{cluster::ClusterFile, governance::Matter};
-use proto::v1::KeyInfo;
+use quorate_policy::{cluster::ClusterFile, governance::Matter};
+use quorate_proto::v1::KeyInfo;
 use serde_json::{Value, json};
 
 use self::watch::Watched;

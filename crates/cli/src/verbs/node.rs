@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use client::{
+use quorate_client::{
     Client,
     ceremony::{self, Change},
 };
-use policy::{
+use quorate_policy::{
     cluster::{ClusterFile, MAX_NODES, is_majority},
     governance::Matter,
 };
-use proto::{
+use quorate_proto::{
     channel::pki::{Authority, Validity},
     v1::{KeyHolder, KeyInfo, NodeInfo},
 };

@@ -2,7 +2,7 @@
 
 mod data;
 
-use policy::{
+use quorate_policy::{
     chain::Address,
     solana::{
         OPEN, Version,

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use client::{RequestId, State};
-use policy::{approval::Decision, statement::Statement};
+use quorate_client::{RequestId, State};
+use quorate_policy::{approval::Decision, statement::Statement};
 use serde_json::json;
 
 use super::{decide, freeze, request, suspend};

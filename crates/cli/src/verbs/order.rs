@@ -7,12 +7,12 @@ use std::{
     path::Path,
 };
 
-use client::{Client, ceremony};
-use policy::{
+use quorate_client::{Client, ceremony};
+use quorate_policy::{
     governance::Matter,
     statement::{SignedStatement, Statement},
 };
-use proto::v1::{OrderKey, OrderStatus};
+use quorate_proto::v1::{OrderKey, OrderStatus};
 use serde_json::{Value, json};
 
 use crate::{

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use client::ceremony::{self, Change};
-use mpc_core::keys::PublicKeyPackage;
-use policy::{cluster::ClusterFile, governance::Matter, time::format_utc};
-use proto::v1::{ClusterInfo, KeyInfo, PairState};
+use quorate_client::ceremony::{self, Change};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::{cluster::ClusterFile, governance::Matter, time::format_utc};
+use quorate_proto::v1::{ClusterInfo, KeyInfo, PairState};
 use serde_json::{Value, json};
 
 use super::{node, order};
@@ -205,7 +205,7 @@ async fn renew(context: &Context, args: &PairRenewArgs) -> Result<Reply, Fail> {
 
 #[cfg(test)]
 mod tests {
-    use proto::v1::{NodeInfo, NodeStatus};
+    use quorate_proto::v1::{NodeInfo, NodeStatus};
 
     use super::*;
 

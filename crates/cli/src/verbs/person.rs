@@ -1,6 +1,6 @@
 //! `quorate person keygen` and `code`.
 
-use policy::credential::CredentialKey;
+use quorate_policy::credential::CredentialKey;
 use serde_json::json;
 use zeroize::Zeroizing;
 

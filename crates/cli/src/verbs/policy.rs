@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use client::{Client, Error, Fix};
-use policy::{
+use quorate_client::{Client, Error, Fix};
+use quorate_policy::{
     document::{Document, DocumentError, PolicyHash},
     statement::SignedStatement,
     time::format_utc,
 };
-use proto::v1::{NodePolicy, PolicyInfo};
+use quorate_proto::v1::{NodePolicy, PolicyInfo};
 use serde_json::{Value, json};
 
 use crate::{

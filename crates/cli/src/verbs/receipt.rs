@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use policy::time::format_utc;
+use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 

@@ -1,6 +1,6 @@
 //! `quorate report`.
 
-use policy::{document::Document, time::format_utc};
+use quorate_policy::{document::Document, time::format_utc};
 use serde_json::json;
 
 use crate::{

@@ -7,11 +7,11 @@ mod submit;
 
 use std::{io::Read as _, path::Path, time::Duration};
 
-use client::{
+use quorate_client::{
     Client, Error, Fix, Order, Prepared, Released, RequestId, State, Status, error::NOT_PROOF,
     input,
 };
-use policy::{
+use quorate_policy::{
     chain::Address,
     solana::OPEN,
     statement::{Cancel, Statement},

@@ -2,10 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use mpc_core::{id::Params, identity::ExchangeKey};
-use rand_core::UnwrapErr;
-use serde_json::{Value, json};
-use signer_node::{
+use quorate_core::{id::Params, identity::ExchangeKey};
+use quorate_signer_node::{
     Config, OpenError,
     seal::{
         Seal, UNLOCK,
@@ -13,6 +11,8 @@ use signer_node::{
     },
     store::StoreError,
 };
+use rand_core::UnwrapErr;
+use serde_json::{Value, json};
 
 use crate::{
     args::seal::{NodeConfig, SealAddArgs, SealRemoveArgs, SealTestArgs, SealVerb},
@@ -113,7 +113,7 @@ fn page(folder: &Path, number: u16) -> PathBuf {
 fn print(config: &Config, name: &str, params: Params, folder: &Path) -> Result<(), Fail> {
     let mut rng = UnwrapErr(getrandom::SysRng);
     let key = ExchangeKey::generate(&mut rng);
-    for part in mpc_core::backup::split(&key, params, &mut rng) {
+    for part in quorate_core::backup::split(&key, params, &mut rng) {
         let number = part.index().get();
         let heading = format!(
             "Quorate seal \"{name}\" of node {}, part {number} of {}. Any {} parts open the store of that node; fewer say nothing.\n\

@@ -4,10 +4,10 @@ mod lasting;
 
 use std::{io, path::Path, time::Duration};
 
-use coordinator::store::Sqlite;
-use proto::settings::sync_folder_of;
+use quorate_coordinator::store::Sqlite;
+use quorate_proto::settings::sync_folder_of;
+use quorate_service::systemd::{self, Supervision};
 use serde_json::json;
-use service::systemd::{self, Supervision};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::{
     filter::{LevelFilter, Targets},
@@ -34,7 +34,7 @@ pub async fn node(args: &ServiceRunArgs) -> Result<Reply, Fail> {
     log(&config.log)?;
     let stop = stop(args.stop_on_eof, CLOSING)?;
     let supervision = Supervision::begin();
-    let ended = signer_node::run(config, stop).await;
+    let ended = quorate_signer_node::run(config, stop).await;
     ended.map_err(|error| stopped_by(&error, supervision.is_some() && lasting::of_node(&error)))?;
     Ok(stopped())
 }
@@ -52,7 +52,7 @@ pub async fn coordinator(command: ServiceCommand) -> Result<Reply, Fail> {
     log(&config.log)?;
     let stop = stop(args.stop_on_eof, CLOSING.saturating_add(config.limits.drain))?;
     let supervision = Supervision::begin();
-    let ended = coordinator::run(config, stop).await;
+    let ended = quorate_coordinator::run(config, stop).await;
     ended.map_err(|error| {
         stopped_by(&error, supervision.is_some() && lasting::of_coordinator(&error))
     })?;

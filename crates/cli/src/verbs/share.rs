@@ -1,11 +1,11 @@
 //! `quorate node share`.
 
-use serde_json::{Value, json};
-use signer_node::{
+use quorate_signer_node::{
     Config, OpenError,
     engine::retained::{self, KeySharings, ShareChange, ShareError, SharingSummary},
     store::StoreError,
 };
+use serde_json::{Value, json};
 
 use crate::{
     args::{

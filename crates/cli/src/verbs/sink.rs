@@ -2,12 +2,12 @@
 
 use std::{io::ErrorKind, path::Path};
 
-use audit::{Cursor, Reader};
-use serde_json::{Value, json};
-use service::sinks::{
+use quorate_audit::{Cursor, Reader};
+use quorate_service::sinks::{
     position::{self, Files},
     webhook::Key,
 };
+use serde_json::{Value, json};
 
 use super::audit::source::fail;
 use crate::{

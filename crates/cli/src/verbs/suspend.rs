@@ -4,7 +4,7 @@ mod vetoes;
 
 use std::path::Path;
 
-use policy::{
+use quorate_policy::{
     statement::{SignedStatement, Statement, Suspend},
     time::format_utc,
 };

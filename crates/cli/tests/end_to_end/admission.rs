@@ -6,9 +6,9 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use client::{Client, Error, Fix, Options, Retry};
-use policy::id::ClusterId;
-use proto::{
+use quorate_client::{Client, Error, Fix, Options, Retry};
+use quorate_policy::id::ClusterId;
+use quorate_proto::{
     channel::{
         config::Files,
         dial::{self, Target},
@@ -193,7 +193,8 @@ async fn a72_a_certificate_revoked_while_connected_is_cut_off() {
 
 fn hello(cluster: &cli::local::LocalCluster, index: u16) -> Hello {
     let node = cluster.made().cluster.node(index).expect("a node");
-    let identity = mpc_core::identity::IdentityPublic::from_bytes(&node.identity).expect("a key");
+    let identity =
+        quorate_core::identity::IdentityPublic::from_bytes(&node.identity).expect("a key");
     Hello {
         cluster_id: cluster.id().to_owned(),
         node_id: identity.node_id().as_bytes().to_vec().into(),

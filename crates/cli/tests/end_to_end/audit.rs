@@ -6,9 +6,9 @@ use std::{
     process::{Command, Stdio},
 };
 
-use audit::{Entry, Kind, Log, LogKey, Options, Trust, Witness};
 use ed25519_dalek::{Signer as _, SigningKey};
-use policy::cluster::ClusterFile;
+use quorate_audit::{Entry, Kind, Log, LogKey, Options, Trust, Witness};
+use quorate_policy::cluster::ClusterFile;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -8,7 +8,7 @@ use std::{
 use serde_json::Value;
 
 use cli::sample;
-use client::{Order, ceremony::Change};
+use quorate_client::{Order, ceremony::Change};
 
 use crate::{
     verbs::{ok, quorate},

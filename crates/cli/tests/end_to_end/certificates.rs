@@ -10,7 +10,7 @@ use std::{
 };
 
 use cli::{people, sample, verbs::request::transfer};
-use client::{Client, Error, Options, Order};
+use quorate_client::{Client, Error, Options, Order};
 use serde_json::Value;
 
 use crate::{
@@ -116,7 +116,8 @@ async fn certificates_rotate_while_the_cluster_signs() {
         ("coordinator", &["reloaded", "trust-reloaded", "closed"][..]),
         ("node-2", &["loaded", "reloaded"]),
     ] {
-        crate::record::until_recorded(&dir.join(who), audit::Kind::CERTIFICATE, events).await;
+        crate::record::until_recorded(&dir.join(who), quorate_audit::Kind::CERTIFICATE, events)
+            .await;
     }
 
     stop.store(true, Ordering::Relaxed);

@@ -13,9 +13,9 @@ use cli::{
     sample::{self, SampleAsset, SampleWallet},
     transactions::{TOKEN_GAS, TRANSFER_GAS, erc20_transfer, ethereum, ethereum_at},
 };
-use client::{Client, Error, Fix, Order, Released, keys};
 use ed25519_dalek::SigningKey;
-use policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
+use quorate_client::{Client, Error, Fix, Order, Released, keys};
+use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 use serde_json::json;
 
 use crate::{

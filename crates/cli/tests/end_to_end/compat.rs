@@ -14,15 +14,15 @@ use cli::{
     transactions::{TRANSFER_GAS, ethereum},
     verbs::request::transfer,
 };
-use client::{Client, Error, Fix, Options, Order, Released};
 use ed25519_dalek::SigningKey;
-use mpc_core::{
+use quorate_client::{Client, Error, Fix, Options, Order, Released};
+use quorate_core::{
     frost::{Package, Pool, SigningRequest, Tweak, aggregate, sign},
     id::Purpose,
     verify::bip340_verify,
 };
-use policy::cluster::ClusterFile;
-use proto::v1::ClusterInfo;
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::v1::ClusterInfo;
 use rand_core::UnwrapErr;
 use serde_json::Value;
 

@@ -10,7 +10,7 @@ use cli::{
     people,
     sample::{self, SampleWallet},
 };
-use policy::{
+use quorate_policy::{
     credential::CredentialKey,
     document::PolicyHash,
     passkey::SoftwareAuthenticator,
@@ -175,8 +175,8 @@ async fn the_console_offers_only_what_would_count() {
     assert_eq!(alice.press("reject", &id)["message"], "You have rejected it.");
     faulty.shutdown().await;
     let home = world.cluster.layout().coordinator();
-    crate::record::until_recorded(&home, audit::Kind::SIGN_IN, &["signed-in"]).await;
-    crate::record::until_recorded(&home, audit::Kind::EVIDENCE, &["reading-differs"]).await;
+    crate::record::until_recorded(&home, quorate_audit::Kind::SIGN_IN, &["signed-in"]).await;
+    crate::record::until_recorded(&home, quorate_audit::Kind::EVIDENCE, &["reading-differs"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt as _, path::Path};
 
-use policy::cluster::ClusterFile;
-use proto::channel::identity::Leaf;
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::channel::identity::Leaf;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
 use crate::verbs::{ok, quorate};

@@ -9,8 +9,8 @@ use cli::{
     demo::rogue::{Reaction, Rogue},
     local::LocalCluster,
 };
-use client::{Client, Released, State};
-use proto::v1::FailureCode;
+use quorate_client::{Client, Released, State};
+use quorate_proto::v1::FailureCode;
 use tokio::sync::mpsc;
 
 use crate::world::{PATIENCE, World, bare_with};
@@ -86,7 +86,7 @@ async fn a_key_is_active_everywhere_or_nowhere() {
             let creation = tokio::spawn({
                 let name = name.clone();
                 async move {
-                    let tell = |progress: &proto::v1::DkgProgress| {
+                    let tell = |progress: &quorate_proto::v1::DkgProgress| {
                         let _gone = told.send(progress.stage.clone());
                     };
                     client.create_key(&name, "ed25519", 2, tell).await

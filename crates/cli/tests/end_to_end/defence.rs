@@ -10,9 +10,9 @@ use std::{
 };
 
 use cli::{people, sample, verbs::request::transfer};
-use client::{Order, Prepared, State, Status};
 use ed25519_dalek::{Signer as _, SigningKey};
-use policy::{
+use quorate_client::{Order, Prepared, State, Status};
+use quorate_policy::{
     approval::Decision,
     document::{Document, draft},
     gate::{Answer, Said},
@@ -169,7 +169,7 @@ fn field(bytes: &[u8]) -> Vec<u8> {
 fn restrict_over_http(world: &World, at: SocketAddr, key: &SigningKey, measure: &str) -> String {
     let cluster = world.cluster.id();
     let now_ms = cli::verbs::now_ms().expect("a clock");
-    let [issued, expires] = [now_ms, now_ms + 3_600_000].map(policy::time::format_utc);
+    let [issued, expires] = [now_ms, now_ms + 3_600_000].map(quorate_policy::time::format_utc);
     let document = format!(
         "restriction = 1\npolicy_id = \"treasury\"\ncluster_id = \"{cluster}\"\nissued = \"{issued}\"\n{measure}\n"
     );

@@ -9,7 +9,7 @@ use std::{
 };
 
 use cli::local::LocalCluster;
-use client::Client;
+use quorate_client::Client;
 
 use crate::crashes::{EVERYBODY, Seen, Victim, active_on, record};
 use crate::world::{PATIENCE, World, bare_with};

@@ -9,13 +9,13 @@ use cli::{
     demo::rogue::{Reaction, Rogue},
     people, sample,
 };
-use client::Prepared;
-use policy::{
+use quorate_client::Prepared;
+use quorate_policy::{
     approval::Decision,
     document::{Document, PolicyHash},
     statement::{Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze},
 };
-use proto::v1::{
+use quorate_proto::v1::{
     FailureCode, InstallPolicy, Order, coordinator_frame::Body as Ask, node_frame::Body as Answer,
 };
 
@@ -167,7 +167,7 @@ async fn governance(world: &World, rogue: &Rogue) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a44_the_same_commitments_never_sign_twice() {
-    use proto::v1::{Prepare, Sign};
+    use quorate_proto::v1::{Prepare, Sign};
     let mut world = World::new(1_000_000, 1_000_000).await;
     let first = world.order("first", 1000).await;
     let second = world.order("second", 1001).await;

@@ -6,7 +6,7 @@ use bitcoin::bip32::{DerivationPath, Xpriv};
 use bitcoin::secp256k1::Secp256k1;
 use bitcoin::{Address, KnownHrp};
 use cli::local::LocalCluster;
-use client::keys::path;
+use quorate_client::keys::path;
 
 use crate::verbs::{ok, quorate};
 use crate::world::QUORATE;
@@ -71,7 +71,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     let client = cluster.client("operator").await.expect("an operator");
     let info = client.key("old-1").await.expect("the key");
     assert!(info.imported && info.epoch == 1);
-    let key = client::PublicKey::decode(&info.public_package).expect("a record");
+    let key = quorate_client::PublicKey::decode(&info.public_package).expect("a record");
     let child = key.child(&path("m/7").expect("a path")).expect("a child");
     let seventh =
         account.derive_pub(&curve, &[bitcoin::bip32::ChildNumber::from(7)]).expect("a child");

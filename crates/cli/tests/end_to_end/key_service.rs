@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use cli::sample::INITIATOR;
-use client::initiator::{InitiatorKey, KeyError, Signing};
-use client::{Error, Fix, Signer};
 use ed25519_dalek::{Signer as _, SigningKey};
+use quorate_client::initiator::{InitiatorKey, KeyError, Signing};
+use quorate_client::{Error, Fix, Signer};
 
 use crate::world::{WALLET, World};
 

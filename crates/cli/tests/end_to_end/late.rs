@@ -3,8 +3,8 @@
 use std::{os::unix::fs::PermissionsExt as _, path::PathBuf, process::Output};
 
 use cli::{people, sample, verbs::request::transfer};
-use client::{Error, Fix, Order, Prepared, State, late::Completion};
-use policy::{approval::Decision, solana};
+use quorate_client::{Error, Fix, Order, Prepared, State, late::Completion};
+use quorate_policy::{approval::Decision, solana};
 
 use crate::world::{PATIENCE, PAYEE, QUORATE, WALLET, World};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use client::{State, Status};
+use quorate_client::{State, Status};
 
 use crate::world::{PATIENCE, World};
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use cli::local::LocalCluster;
-use signer_node::host::{self, Submission};
+use quorate_signer_node::host::{self, Submission};
 
 use crate::{verbs::quorate, world::QUORATE};
 

@@ -16,8 +16,8 @@ use cli::{
     local::{LocalCluster, MetricsPorts, free_address},
     people, sample,
 };
-use mpc_core::identity::ExchangeKey;
-use policy::statement::{Freeze, Statement};
+use quorate_core::identity::ExchangeKey;
+use quorate_policy::statement::{Freeze, Statement};
 
 use self::replay::{COSIGNING, Moment, SINK, assert_alerts, assert_all_alerts, promtool};
 use crate::{

@@ -2,7 +2,7 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use cli::sample::SampleWallet;
-use policy::{
+use quorate_policy::{
     chain::{Address, Asset, Kind},
     solana::{Transaction, build, decode},
 };

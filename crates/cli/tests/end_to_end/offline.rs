@@ -200,10 +200,10 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
     run(root, &format!("freeze {}", by("alice")), 0);
     run(root, "policy export --out records", 0);
     let size = root.join("records").metadata().expect("the export").len();
-    assert!(size > proto::limits::REQUEST as u64);
+    assert!(size > quorate_proto::limits::REQUEST as u64);
 
     let recovery =
-        mpc_core::identity::ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
+        quorate_core::identity::ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
     let cluster = &mut world.cluster;
     cluster.crash_coordinator().expect("it ran");
     cluster.lose_coordinator_store().expect("a store");

@@ -3,8 +3,8 @@
 use std::{fs, process::Command};
 
 use cli::{local::LocalCluster, sample::INITIATOR};
-use client::{Error, Fix, Signer, error::NOT_PROOF};
-use policy::chain::Address;
+use quorate_client::{Error, Fix, Signer, error::NOT_PROOF};
+use quorate_policy::chain::Address;
 use serde_json::Value;
 use tokio::task::JoinSet;
 

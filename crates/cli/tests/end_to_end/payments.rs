@@ -12,9 +12,9 @@ use cli::{
     sample::{self, SampleAsset, SampleWallet},
     transactions::{TRANSFER_GAS, Withdrawal, ethereum_at},
 };
-use client::{Client, Order, Released, RequestId, Signer, State, Status};
 use ed25519_dalek::SigningKey;
-use policy::{
+use quorate_client::{Client, Order, Released, RequestId, Signer, State, Status};
+use quorate_policy::{
     approval::Decision,
     chain::{Address, BitcoinAddress, BitcoinScript, Network},
     digest::{Tag, hash},
@@ -164,7 +164,7 @@ impl Treasury {
     async fn logged_other_version(&self, id: RequestId) -> Option<String> {
         // Asking for a proof brings the log up to date.
         self.client.prove_request(id).await.expect("a proof");
-        let log = audit::Reader::open(&self.cluster.layout().coordinator().join("audit"));
+        let log = quorate_audit::Reader::open(&self.cluster.layout().coordinator().join("audit"));
         let records = log.expect("a log").request(id.as_bytes()).expect("entries");
         records.iter().find_map(|one| one.entry.text("other_version")).map(str::to_owned)
     }

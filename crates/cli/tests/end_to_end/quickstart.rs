@@ -9,7 +9,7 @@ use std::{
 };
 
 use cli::local::free_address;
-use policy::document::draft;
+use quorate_policy::document::draft;
 use serde_json::Value;
 
 use crate::{

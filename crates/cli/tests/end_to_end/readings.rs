@@ -6,9 +6,9 @@ pub(crate) mod faulty;
 use std::{process::Command, time::Duration};
 
 use cli::{fail::Exit, people, sample};
-use client::{Error, Prepared, Review, State, Stop};
-use coordinator::store::{Sqlite, Store as _};
-use policy::{
+use quorate_client::{Error, Prepared, Review, State, Stop};
+use quorate_coordinator::store::{Sqlite, Store as _};
+use quorate_policy::{
     approval::{Approval, Decision},
     chain::Address,
     reading::{
@@ -17,7 +17,9 @@ use policy::{
     },
     statement::{SignedStatement, Statement},
 };
-use proto::v1::{self, node_reader_client::NodeReaderClient, readings_client::ReadingsClient};
+use quorate_proto::v1::{
+    self, node_reader_client::NodeReaderClient, readings_client::ReadingsClient,
+};
 use serde_json::Value;
 
 use crate::{
@@ -210,7 +212,8 @@ async fn false_lines_count_nowhere(world: &mut World, request: &Prepared, review
 
 async fn the_trail_has_the_proof(world: &World, request: &Prepared, disputes: usize) {
     let layout = world.cluster.layout();
-    let config = coordinator::Config::load(&layout.coordinator_config()).expect("a configuration");
+    let config =
+        quorate_coordinator::Config::load(&layout.coordinator_config()).expect("a configuration");
     let store = Sqlite::open(&config.store).expect("the store");
     let mut alerts = store.events(0, 1000).await.expect("the trail");
     alerts.retain(|event| event.kind == "reading-differs");

@@ -21,8 +21,8 @@ use cli::{
     transactions::{TRANSFER_GAS, Withdrawal, ethereum},
     verbs::request::transfer,
 };
-use client::{Client, Order, RequestId, keys};
-use policy::{
+use quorate_client::{Client, Order, RequestId, keys};
+use quorate_policy::{
     approval::Decision,
     chain::{Address, BitcoinAddress, BitcoinScript, Network},
     solana,
@@ -129,7 +129,7 @@ impl Desk {
             self.approve(id, person).await;
         }
         if is_open {
-            let completion = client::late::Completion {
+            let completion = quorate_client::late::Completion {
                 initiator: sample::INITIATOR,
                 key: &initiator,
                 recent: || std::future::ready(Ok([6; 32])),

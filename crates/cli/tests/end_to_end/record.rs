@@ -8,14 +8,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use audit::{Entry, Kind, Proof, Reader, Trust};
 use cli::{people, sample};
-use client::Prepared;
-use policy::{
+use quorate_audit::{Entry, Kind, Proof, Reader, Trust};
+use quorate_client::Prepared;
+use quorate_policy::{
     approval::{Approval, Decision},
     statement::Statement,
 };
-use proto::{
+use quorate_proto::{
     channel::{
         config::Files,
         dial::{Target, connect_lazy},
@@ -115,7 +115,7 @@ async fn a_crash_copies_no_row_twice_and_a_store_put_back_is_told(
 ) {
     let home = world.cluster.layout().coordinator();
     let (store, earlier) = (home.join("coordinator.db"), home.join("earlier.db"));
-    coordinator::store::Sqlite::copy(&store, &earlier).expect("a copy");
+    quorate_coordinator::store::Sqlite::copy(&store, &earlier).expect("a copy");
     let (later, ..) = pay(world, "second").await;
     world.cluster.crash_coordinator().expect("it ran");
     world.cluster.start_coordinator().expect("it starts");

@@ -6,9 +6,9 @@ use cli::{
     sample::{self, SampleAsset, SampleWallet},
     transactions::{TRANSFER_GAS, Withdrawal, ethereum},
 };
-use client::{Client, Error, Fix, Order, Prepared, Released, State, error::NOT_PROOF};
 use ed25519_dalek::SigningKey;
-use policy::{
+use quorate_client::{Client, Error, Fix, Order, Prepared, Released, State, error::NOT_PROOF};
+use quorate_policy::{
     approval::Decision,
     chain::{Address, BitcoinAddress, BitcoinScript, Network},
 };

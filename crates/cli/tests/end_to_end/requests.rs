@@ -1,7 +1,7 @@
 //! Exactly once, and never over the limit, through the live service.
 
 use cli::sample;
-use client::{Error, Fix, Order, Prepared, State};
+use quorate_client::{Error, Fix, Order, Prepared, State};
 
 use crate::world::{PATIENCE, WALLET, World};
 

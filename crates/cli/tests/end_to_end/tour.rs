@@ -1,13 +1,13 @@
 //! What the command does by itself: the load generator, and the judge of evidence.
 
-use mpc_core::{
+use quorate_core::{
     envelope::{Envelope, Header, Kind, Recipient},
     evidence::Evidence,
     id::{PartyIndex, SessionId},
     identity::{ExchangeKey, IdentityKey},
     roster::{Member, Roster},
 };
-use policy::cluster::{ClusterFile, NodeEntry};
+use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use rand_core::UnwrapErr;
 use serde_json::Value;
 

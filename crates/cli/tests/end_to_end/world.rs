@@ -8,8 +8,8 @@ use cli::{
     sample::{self, SampleWallet},
     verbs::request::transfer,
 };
-use client::{Client, Order, Prepared, Released};
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
+use quorate_client::{Client, Order, Prepared, Released};
 
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 pub(crate) const WALLET: &str = "hot";

@@ -1,7 +1,7 @@
 //! What the logs of nodes and coordinator say. It is passed on as it came: checkpoints and proofs verify by themselves, with the crate
 //! `quorate-audit`.
 
-use proto::v1::{self, audit_client::AuditClient};
+use quorate_proto::v1::{self, audit_client::AuditClient};
 use tonic::{Code, Status, transport::Channel};
 
 use super::{Client, MAX_ANSWER};

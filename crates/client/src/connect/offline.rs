@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use policy::cluster::ClusterFile;
-use proto::{channel::dial, v1};
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::{channel::dial, v1};
 
 use super::{Client, DEFAULT_TIMEOUT};
 use crate::{

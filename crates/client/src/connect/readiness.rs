@@ -1,6 +1,6 @@
 //! The coordinator's report on whether a payment could be signed now.
 
-use proto::v1::{self, readiness_client::ReadinessClient};
+use quorate_proto::v1::{self, readiness_client::ReadinessClient};
 use tonic::{Code, Response};
 
 use super::Client;

@@ -11,7 +11,7 @@ const MAGIC: &[u8] = b"psbt\xff";
 pub(super) fn recognise(bytes: &[u8]) -> Option<Found> {
     if bytes.starts_with(MAGIC) {
         // Every node gets what decides of it, and not what is most of a large one. What does not decode is refused by the decoder.
-        let raw = policy::bitcoin::slim(bytes).unwrap_or_else(|_| bytes.to_vec());
+        let raw = quorate_policy::bitcoin::slim(bytes).unwrap_or_else(|_| bytes.to_vec());
         return Some(Found::Unsigned(Kind::Psbt, raw));
     }
     let bare: Transaction = consensus::deserialize(bytes).ok()?;

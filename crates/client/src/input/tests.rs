@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use base64::{Engine as _, prelude::*};
-use policy::chain::Family;
-use proto::keys::DerivationPath;
+use quorate_policy::chain::Family;
+use quorate_proto::keys::DerivationPath;
 
 use super::*;
 

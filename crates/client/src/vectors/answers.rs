@@ -1,8 +1,8 @@
 //! Honest and forged answers, each with the verdict that is due and that this client gives.
 
 use bitcoin::secp256k1::{SecretKey, ecdsa};
-use policy::{chain::Chain, intent::SignedIntent, solana, transaction};
-use proto::v1::{self, RequestState};
+use quorate_policy::{chain::Chain, intent::SignedIntent, solana, transaction};
+use quorate_proto::v1::{self, RequestState};
 use serde_json::{Map, Value, json};
 
 use super::{

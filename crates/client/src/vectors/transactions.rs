@@ -11,7 +11,7 @@ use bitcoin::{
     secp256k1::{PublicKey, Secp256k1},
     transaction,
 };
-use policy::{
+use quorate_policy::{
     address,
     chain::Address,
     solana::{OPEN, Version, build},

@@ -9,13 +9,13 @@ use bitcoin::{
     secp256k1::{Message, Secp256k1},
 };
 use ed25519_dalek::{Signer as _, SigningKey};
-use mpc_core::{
+use quorate_core::{
     group::{self, Point},
     id::{Attempt, Epoch, KeyId, NodeId, PartyIndex, Purpose, SharingId},
     keys::{KeyFacts, KeyGroup, PublicKeyPackage, PublicPoints},
 };
-use policy::transaction::{Hash, Scheme, Task};
-use proto::{keys::DerivationPath, v1};
+use quorate_policy::transaction::{Hash, Scheme, Task};
+use quorate_proto::{keys::DerivationPath, v1};
 use serde_json::{Value, json};
 
 use crate::{PublicKey, admin::Wallet};

@@ -11,7 +11,7 @@ use std::{
 };
 
 use hyper::body::Bytes;
-use proto::versions::SOFTWARE;
+use quorate_proto::versions::SOFTWARE;
 use tokio::{net::TcpListener, sync::Mutex, task::spawn_blocking};
 
 use super::{Figure, Scrape, Settings, endpoint, otlp};

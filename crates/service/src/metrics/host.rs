@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use proto::v1::{PairState, PolicyState};
+use quorate_proto::v1::{PairState, PolicyState};
 use x509_parser::{
     certificate::X509Certificate, pem::Pem, prelude::FromDer as _,
     revocation_list::CertificateRevocationList,

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use proto::versions::SOFTWARE;
+use quorate_proto::versions::SOFTWARE;
 use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 

@@ -1,6 +1,6 @@
 //! The figures of a service's own log and its sinks, and of what it has seen of the others' as their witness.
 
-use audit::{Origin, Party};
+use quorate_audit::{Origin, Party};
 
 use super::{Figure, Scrape};
 use crate::record::Recorder;

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, path::Path, time::Duration};
 
-use proto::settings::{Problem, Reader};
+use quorate_proto::settings::{Problem, Reader};
 
 use super::{StartError, otlp};
 use crate::outbound::{Caller, Target};

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use proto::settings::{check_readable, check_secret_file};
+use quorate_proto::settings::{check_readable, check_secret_file};
 use rustls::{
     ClientConfig, RootCertStore,
     crypto::aws_lc_rs,

@@ -7,7 +7,7 @@ use hyper::{
     Uri,
     http::uri::{Authority, PathAndQuery},
 };
-use proto::settings::Reader;
+use quorate_proto::settings::Reader;
 use rustls::pki_types::ServerName;
 
 /// The longest address, in bytes.

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use audit::Kind;
-use proto::channel::{
+use quorate_audit::Kind;
+use quorate_proto::channel::{
     dial::DialError,
     event::{Closed, Event, Part, Refusal},
     identity::Leaf,

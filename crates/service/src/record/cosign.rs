@@ -5,8 +5,8 @@ use std::{
     sync::Arc,
 };
 
-use audit::{Checkpoint, Cosignature, Kind, Offer, Origin, Party, Refusal, Witness};
-use proto::v1::{WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
+use quorate_audit::{Checkpoint, Cosignature, Kind, Offer, Origin, Party, Refusal, Witness};
+use quorate_proto::v1::{WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
 
 use super::{Health, Open, Recorder, lock, prove};
 

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use audit::{Entry, Kind};
+use quorate_audit::{Entry, Kind};
 
 const WINDOW: Duration = Duration::from_secs(60);
 /// Different entries of one class that are written after a quiet time.

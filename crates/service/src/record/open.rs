@@ -10,8 +10,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use audit::{Kind, Log, LogKey, Options, Party, Reader, Trust, Witness};
-use proto::{
+use quorate_audit::{Kind, Log, LogKey, Options, Party, Reader, Trust, Witness};
+use quorate_proto::{
     settings::{check_secret_file, read_text, sync_folder_of},
     versions::SOFTWARE,
 };
@@ -44,23 +44,23 @@ pub enum OpenError {
         /// The folder.
         folder: PathBuf,
         /// What is wrong with it.
-        error: audit::Error,
+        error: quorate_audit::Error,
     },
     /// A sink lacks a key or a certificate.
     #[error(transparent)]
     Sink(#[from] SinkError),
 }
 
-fn next_step(folder: &Path, error: &audit::Error) -> String {
+fn next_step(folder: &Path, error: &quorate_audit::Error) -> String {
     let folder = folder.display();
     match error {
-        audit::Error::Locked(_) => {
+        quorate_audit::Error::Locked(_) => {
             "; stop it, or give each service a folder of its own with audit.folder".to_owned()
         }
-        audit::Error::Io { .. } => {
+        quorate_audit::Error::Io { .. } => {
             format!("; see that this user can write to {folder} and that its disk has room")
         }
-        audit::Error::OtherKey(_) => String::new(),
+        quorate_audit::Error::OtherKey(_) => String::new(),
         _ => format!(
             "; keep {folder} as evidence: rename it and start again. The new log is made known to its witnesses"
         ),
@@ -108,7 +108,9 @@ impl Start<'_> {
         let begun = Instant::now();
         let log = loop {
             match Log::open(&folder, Arc::clone(&self.key), Options::default()) {
-                Err(audit::Error::Locked(_)) if begun.elapsed() < CLOSING => thread::sleep(LOOK),
+                Err(quorate_audit::Error::Locked(_)) if begun.elapsed() < CLOSING => {
+                    thread::sleep(LOOK)
+                }
                 log => break log,
             }
         };

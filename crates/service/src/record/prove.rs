@@ -1,13 +1,17 @@
 //! The entries about one request, each with its proof.
 
-use audit::{Kind, Log};
-use proto::v1::LogProofs;
+use quorate_audit::{Kind, Log};
+use quorate_proto::v1::LogProofs;
 
 /// What the wire takes for a proof beside its text, and more.
 const FRAMING: usize = 8;
 
 /// As many as have room in so many bytes, oldest first. Blocks.
-pub(super) fn request(log: &Log, id: &[u8; 32], room: usize) -> Result<LogProofs, audit::Error> {
+pub(super) fn request(
+    log: &Log,
+    id: &[u8; 32],
+    room: usize,
+) -> Result<LogProofs, quorate_audit::Error> {
     let reader = log.reader()?;
     let mut records = reader.request(id)?;
     let found = records.len();

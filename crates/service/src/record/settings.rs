@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use proto::settings::Reader;
+use quorate_proto::settings::Reader;
 
 use crate::sinks;
 

@@ -7,8 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use audit::{Origin, Record, export::Format};
-use proto::settings::sync_folder_of;
+use quorate_audit::{Origin, Record, export::Format};
+use quorate_proto::settings::sync_folder_of;
 
 use super::Failure;
 

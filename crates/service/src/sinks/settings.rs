@@ -5,8 +5,8 @@ use std::{
     time::Duration,
 };
 
-use audit::{Kind, export::Format};
-use proto::settings::{Problem, Reader};
+use quorate_audit::{Kind, export::Format};
+use quorate_proto::settings::{Problem, Reader};
 
 use super::Outlet;
 use crate::outbound::{Host, Identity, Target};

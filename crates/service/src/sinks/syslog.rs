@@ -5,7 +5,7 @@
 
 use std::{io, time::Duration};
 
-use audit::{
+use quorate_audit::{
     Kind, Origin, Record,
     export::{Format, is_failure},
 };

@@ -3,10 +3,10 @@
 use core::fmt;
 use std::path::{Path, PathBuf};
 
-use audit::{Origin, Record, export::Format};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signer as _, SigningKey};
-use proto::settings::{check_secret_file, read_text};
+use quorate_audit::{Origin, Record, export::Format};
+use quorate_proto::settings::{check_secret_file, read_text};
 use zeroize::Zeroizing;
 
 use super::{Failure, Sink, time_of};

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use audit::{Cursor, Log, Record};
+use quorate_audit::{Cursor, Log, Record};
 
 use super::{
     Failure, Outlet, Sink,
@@ -134,7 +134,7 @@ impl Worker {
         blocking(move || {
             let reader = log.reader()?;
             let records = reader.entries(from).take(most);
-            records.collect::<Result<Vec<Record>, audit::Error>>()
+            records.collect::<Result<Vec<Record>, quorate_audit::Error>>()
         })
         .await
     }

@@ -5,9 +5,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use audit::{Entry, Kind, Log, LogKey, Options};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use proto::settings::Reader;
+use quorate_audit::{Entry, Kind, Log, LogKey, Options};
+use quorate_proto::settings::Reader;
 use rustls::SignatureScheme;
 use serde_json::Value;
 use service::sinks::{Health, Settings, Sinks, position::Files, webhook::Key};

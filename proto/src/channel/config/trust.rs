@@ -1,7 +1,7 @@
 //! Roots and revocation lists.
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use policy::id::ClusterId;
+use quorate_policy::id::ClusterId;
 use rustls::{
     RootCertStore,
     client::{WebPkiServerVerifier, danger::ServerCertVerifier},

@@ -1,7 +1,7 @@
 //! What is asked of a certificate beyond what the web asks: cluster, role and pin.
 use std::sync::Arc;
 
-use policy::id::ClusterId;
+use quorate_policy::id::ClusterId;
 use rustls::{
     DigitallySignedStruct, DistinguishedName, SignatureScheme,
     client::{

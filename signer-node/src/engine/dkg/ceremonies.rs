@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use mpc_core::id::NodeId;
-use mpc_core::session::{Inbound, Outbound};
-use proto::v1::KeyState;
+use quorate_core::id::NodeId;
+use quorate_core::session::{Inbound, Outbound};
+use quorate_proto::v1::KeyState;
 use tokio::sync::mpsc;
 
 use super::{Order, Uncertified};

@@ -1,10 +1,10 @@
 //! What a key generation does with the results of its session.
 
-use mpc_core::dkg::{DkgCertificate, DkgOutput, Session as DkgSession};
-use mpc_core::lineage::Lineage;
-use mpc_core::pair::PairRecord;
-use mpc_core::session::{Effects, Write, WriteKind};
-use proto::v1::{DkgProgress, FailureCode, node_frame};
+use quorate_core::dkg::{DkgCertificate, DkgOutput, Session as DkgSession};
+use quorate_core::lineage::Lineage;
+use quorate_core::pair::PairRecord;
+use quorate_core::session::{Effects, Write, WriteKind};
+use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
 use std::sync::Arc;
 
 use super::record::sealed_digest;

@@ -3,12 +3,12 @@
 //! That is enough: the dealer broadcasts only, what it broadcasts is signed with the key that the announcement names, and the shares
 //! in it are encrypted to the members.
 
-use mpc_core::id::NodeId;
-use mpc_core::identity::IdentityPublic;
-use mpc_core::import::Announcement;
-use mpc_core::session::Inbound;
-use proto::convert::array;
-use proto::v1::{FailureCode, Import, ImportMessage};
+use quorate_core::id::NodeId;
+use quorate_core::identity::IdentityPublic;
+use quorate_core::import::Announcement;
+use quorate_core::session::Inbound;
+use quorate_proto::convert::array;
+use quorate_proto::v1::{FailureCode, Import, ImportMessage};
 
 use super::Early;
 use crate::engine::Engine;

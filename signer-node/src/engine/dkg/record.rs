@@ -1,6 +1,6 @@
 //! What the log of ceremonies says.
 
-use mpc_core::id::Purpose;
+use quorate_core::id::Purpose;
 use sha2::{Digest as _, Sha256};
 
 use super::Order;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use policy::records::RecordId;
+use quorate_policy::records::RecordId;
 
 use super::MAX_RECORDS;
 

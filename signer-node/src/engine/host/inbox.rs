@@ -8,7 +8,7 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use proto::settings::check_secret_file;
+use quorate_proto::settings::check_secret_file;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, fstat, mkdirat, openat, renameat, statat, unlinkat};
 use rustix::io::Errno;
 
@@ -157,7 +157,7 @@ pub(in crate::engine) fn files(folder: &Path, ending: &str) -> Vec<PathBuf> {
 pub(in crate::engine) fn answer(path: &Path, lines: &[String]) {
     let (draft, answer) = (path.with_extension("part"), path.with_extension(ANSWER));
     let write = || {
-        keystore::create_draft(&draft)?.write_all((lines.join("\n") + "\n").as_bytes())?;
+        quorate_keystore::create_draft(&draft)?.write_all((lines.join("\n") + "\n").as_bytes())?;
         fs::rename(&draft, &answer)
     };
     // Removed first, so that a failure to answer does not process the file again at every tick.
@@ -172,7 +172,7 @@ pub(in crate::engine) fn answer(path: &Path, lines: &[String]) {
 pub(in crate::engine) fn read(path: &Path) -> Result<Vec<u8>, String> {
     check_secret_file(path)?;
     let mut options = File::options();
-    let file = options.read(true).custom_flags(keystore::NO_FOLLOW).open(path);
+    let file = options.read(true).custom_flags(quorate_keystore::NO_FOLLOW).open(path);
     file.and_then(read_bounded).map_err(|error| error.to_string())
 }
 

@@ -8,9 +8,9 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use mpc_core::id::NodeId;
-use proto::v1::node_frame;
-use proto::versions::GREETING;
+use quorate_core::id::NodeId;
+use quorate_proto::v1::node_frame;
+use quorate_proto::versions::GREETING;
 use rand_core::Rng as _;
 use tokio::sync::watch;
 

@@ -2,8 +2,8 @@
 
 use core::convert::Infallible;
 
-use mpc_core::identity::IdentityKey;
-use mpc_core::secret::SecretBytes;
+use quorate_core::identity::IdentityKey;
+use quorate_core::secret::SecretBytes;
 use rand_core::{TryCryptoRng, TryRng};
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
@@ -65,7 +65,7 @@ impl TryCryptoRng for Coins {}
 mod tests {
     use std::collections::BTreeSet;
 
-    use mpc_core::testing::rng;
+    use quorate_core::testing::rng;
     use rand_core::Rng as _;
 
     use super::*;

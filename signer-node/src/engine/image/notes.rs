@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use mpc_core::id::NodeId;
+use quorate_core::id::NodeId;
 
 use super::wire::{Note, PAGE, Page};
 use crate::codec::Writer;

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use policy::bookings::{Steps, Totals};
-use policy::meter::Meter;
-use policy::part::Part;
+use quorate_policy::bookings::{Steps, Totals};
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
 
 use super::{LONGEST_MS, Over, totals};
 use crate::codec::Malformed;

@@ -6,14 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::conflict::{self, ConflictKey, is_held};
-use policy::division::{most_believed, own_part};
-use policy::keepers::Keepers;
-use policy::ledger::{Earlier, LedgerView, ScopeKey, unlocks, window_start};
-use policy::meter::{Counted, Meter, Metered, Weighed};
-use policy::part::Part;
-use policy::time::format_utc;
-use proto::link::Voucher;
+use quorate_policy::conflict::{self, ConflictKey, is_held};
+use quorate_policy::division::{most_believed, own_part};
+use quorate_policy::keepers::Keepers;
+use quorate_policy::ledger::{Earlier, LedgerView, ScopeKey, unlocks, window_start};
+use quorate_policy::meter::{Counted, Meter, Metered, Weighed};
+use quorate_policy::part::Part;
+use quorate_policy::time::format_utc;
+use quorate_proto::link::Voucher;
 
 use super::Ledger;
 use crate::clock::Now;
@@ -141,9 +141,9 @@ impl Keeping<'_> {
 }
 
 impl LedgerView for Keeping<'_> {
-    fn sum(&self, _scope: &ScopeKey, _since_ms: u64) -> policy::amount::Amount {
+    fn sum(&self, _scope: &ScopeKey, _since_ms: u64) -> quorate_policy::amount::Amount {
         // Never asked: `weigh` answers for every windowed limit.
-        policy::amount::Amount::MAX
+        quorate_policy::amount::Amount::MAX
     }
 
     fn count(&self, _scope: &ScopeKey, _since_ms: u64) -> u64 {

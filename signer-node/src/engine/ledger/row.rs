@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::bookings::Booking;
-use policy::chain::{Address, Asset, Chain};
-use policy::id::WalletId;
-use policy::ledger::Debit;
-use policy::meter::{Counted, Meter};
-use policy::part::Part;
-use policy::time::Period;
+use quorate_policy::bookings::Booking;
+use quorate_policy::chain::{Address, Asset, Chain};
+use quorate_policy::id::WalletId;
+use quorate_policy::ledger::Debit;
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::engine::sharings::Place;
@@ -311,7 +311,7 @@ fn decode_debit(bytes: &[u8]) -> Result<Debit, Malformed> {
     let destination =
         if to.is_empty() { None } else { Some(Address::parse(&to).map_err(|_| BAD)?) };
     let asset = Asset::parse(&reader.text()?).map_err(|_| BAD)?;
-    let amount = policy::amount::Amount::from_be_bytes(reader.array()?);
+    let amount = quorate_policy::amount::Amount::from_be_bytes(reader.array()?);
     reader.finish()?;
     Ok(Debit { wallet, chain, destination, asset, amount })
 }

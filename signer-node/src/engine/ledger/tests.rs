@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use policy::amount::Amount;
-use policy::chain::{Address, Asset, Chain};
-use policy::id::WalletId;
-use policy::keepers::Keepers;
-use policy::ledger::{Debit, LedgerView, ScopeKey};
-use policy::meter::{Counted, Metered, Weighed};
-use policy::time::Period;
-use proto::link::Voucher;
+use quorate_policy::amount::Amount;
+use quorate_policy::chain::{Address, Asset, Chain};
+use quorate_policy::id::WalletId;
+use quorate_policy::keepers::Keepers;
+use quorate_policy::ledger::{Debit, LedgerView, ScopeKey};
+use quorate_policy::meter::{Counted, Metered, Weighed};
+use quorate_policy::time::Period;
+use quorate_proto::link::Voucher;
 
 use super::row::Whole;
 use super::*;
@@ -279,7 +279,7 @@ fn no_row_has_the_name_of_one_before_also_after_something_was_given_back() {
 fn a96_what_a_request_uses_is_its_own_until_it_has_expired() {
     let (mut ledger, keepers) = (Ledger::default(), three());
     ledger.record(&Row::Booked(signed(1, 7, 1_000, 1)));
-    let end = 1_010 + policy::conflict::MARGIN_MS;
+    let end = 1_010 + quorate_policy::conflict::MARGIN_MS;
     let holder = |ledger: &Ledger, intent: u8, now_ms: u64| {
         keeping(ledger, &keepers, intent, now(0, 0), &[]).holder(&[7; 32], now_ms)
     };
@@ -338,7 +338,7 @@ fn what_is_too_large_to_be_counted_counts_as_spent_without_end() {
 #[test]
 fn equal_bytes_are_duplicates_only_for_the_same_sender() {
     let (mut ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
-    let nonce = |sender: u8| policy::conflict::ConflictKey::Nonce {
+    let nonce = |sender: u8| quorate_policy::conflict::ConflictKey::Nonce {
         chain: Chain::Ethereum(1),
         account: Address::Ethereum([sender; 20]),
         nonce: 0,

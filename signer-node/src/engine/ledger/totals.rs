@@ -1,9 +1,9 @@
 //! How the totals of a scope are stored.
 
-use policy::bookings::{Steps, Totals};
-use policy::meter::{Counted, Meter};
-use policy::part::Part;
-use policy::time::Period;
+use quorate_policy::bookings::{Steps, Totals};
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
 
 use crate::codec::{Malformed, Reader, Writer};
 

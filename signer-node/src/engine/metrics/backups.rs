@@ -9,7 +9,7 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use mpc_core::keys::PublicKeyPackage;
+use quorate_core::keys::PublicKeyPackage;
 use rustix::fs::{Mode, OFlags};
 
 use crate::engine::sharings::place_of;

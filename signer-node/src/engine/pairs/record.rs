@@ -1,6 +1,6 @@
 //! What the log of pairs says.
 
-use mpc_core::id::NodeId;
+use quorate_core::id::NodeId;
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::seal::{Kind, Label};

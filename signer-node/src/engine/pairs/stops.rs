@@ -12,8 +12,8 @@ use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 
-use mpc_core::id::{MAX_PARTIES, NodeId, PartyIndex};
-use mpc_core::roster::Roster;
+use quorate_core::id::{MAX_PARTIES, NodeId, PartyIndex};
+use quorate_core::roster::Roster;
 
 use super::{Pairs, Poison, poison_in_memory};
 use crate::codec::{Malformed, Reader, Writer};
@@ -41,7 +41,7 @@ impl Stops {
     }
 
     fn lay_out(&self) -> io::Result<()> {
-        let mut file = keystore::open_or_create(&self.0)?;
+        let mut file = quorate_keystore::open_or_create(&self.0)?;
         let whole = SLOT.saturating_mul(usize::from(MAX_PARTIES));
         let length = usize::try_from(file.metadata()?.len()).unwrap_or(whole);
         if length >= whole {
@@ -51,7 +51,7 @@ impl Stops {
         // Written, not only made longer: a hole would need room later.
         file.write_all(&vec![0; whole.saturating_sub(length)])?;
         file.sync_all()?;
-        proto::settings::sync_folder_of(&self.0)
+        quorate_proto::settings::sync_folder_of(&self.0)
     }
 
     /// Notes a failure. The peer's number says where.
@@ -74,7 +74,7 @@ impl Stops {
     }
 
     fn write(&self, number: PartyIndex, slot: &[u8]) -> io::Result<()> {
-        let mut file = keystore::open_or_create(&self.0)?;
+        let mut file = quorate_keystore::open_or_create(&self.0)?;
         let before = usize::from(number.get()).saturating_sub(1);
         let place = u64::try_from(before.saturating_mul(SLOT)).unwrap_or(u64::MAX);
         file.seek(SeekFrom::Start(place))?;
@@ -139,7 +139,7 @@ fn decode(slot: &[u8]) -> Result<Poison, Malformed> {
 
 #[cfg(test)]
 mod tests {
-    use mpc_core::testing::Committee;
+    use quorate_core::testing::Committee;
 
     use super::*;
 

@@ -4,11 +4,11 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use mpc_core::Error;
-use mpc_core::ecdsa::{PoolEntry, Preprocessing, Setup};
-use mpc_core::envelope::{Envelope, Kind as Message, Recipient as To};
-use mpc_core::id::{NodeId, PairId, PoolId};
-use mpc_core::session::{Effects, Inbound, Outbound, Ready, Recipient, Session as _, Step};
+use quorate_core::Error;
+use quorate_core::ecdsa::{PoolEntry, Preprocessing, Setup};
+use quorate_core::envelope::{Envelope, Kind as Message, Recipient as To};
+use quorate_core::id::{NodeId, PairId, PoolId};
+use quorate_core::session::{Effects, Inbound, Outbound, Ready, Recipient, Session as _, Step};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use mpc_core::id::{NodeId, Purpose};
+use quorate_core::id::{NodeId, Purpose};
 
 use crate::engine::{State, Who};
 

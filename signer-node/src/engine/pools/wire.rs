@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use mpc_core::id::NodeId;
-use mpc_core::roster::Roster;
+use quorate_core::id::NodeId;
+use quorate_core::roster::Roster;
 
 use crate::codec::{Malformed, Reader, Writer};
 

@@ -1,10 +1,10 @@
 //! Entries about what people have decided.
 
-use audit::{Entry, Kind};
-use policy::document::restriction::Restriction;
-use policy::document::{Document, PolicyHash};
-use policy::records::{Origin, Record};
-use policy::statement::{SignedStatement, StatementKind};
+use quorate_audit::{Entry, Kind};
+use quorate_policy::document::restriction::Restriction;
+use quorate_policy::document::{Document, PolicyHash};
+use quorate_policy::records::{Origin, Record};
+use quorate_policy::statement::{SignedStatement, StatementKind};
 
 use crate::engine::Engine;
 use crate::engine::governance::Source;

@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use audit::{Entry, Kind};
+use quorate_audit::{Entry, Kind};
 
 use crate::clock::Reading;
 use crate::engine::backup::Secrets;

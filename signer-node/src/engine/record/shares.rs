@@ -1,13 +1,13 @@
 //! This node's attestation of a share: what it read, under which policy, and on whose word.
 
-use audit::{Entry, Kind};
-use mpc_core::id::NodeId;
-use policy::evaluate::Approved;
-use policy::intent::SignedIntent;
-use policy::ledger::Debit;
-use policy::statement::{Exportation, SignedStatement};
+use quorate_audit::{Entry, Kind};
+use quorate_core::id::NodeId;
+use quorate_policy::evaluate::Approved;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::ledger::Debit;
+use quorate_policy::statement::{Exportation, SignedStatement};
+use quorate_service::record::Promise;
 use serde_json::{Value, json};
-use service::record::Promise;
 use sha2::{Digest as _, Sha256};
 
 use super::decisions::people;
@@ -23,7 +23,7 @@ pub(in crate::engine) struct Grounds {
     pub(in crate::engine) is_first: bool,
 }
 
-fn unwritable(error: &audit::Error) -> Refusal {
+fn unwritable(error: &quorate_audit::Error) -> Refusal {
     Refusal::unavailable(
         format!("this node's audit log cannot be written: {error}"),
         "look at the disk of its audit folder; no share leaves it until the log takes entries again",

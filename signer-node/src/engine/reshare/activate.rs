@@ -3,14 +3,14 @@
 
 use std::sync::Arc;
 
-use audit::Kind;
-use mpc_core::keys::{KeyShare, PublicKeyPackage};
-use mpc_core::known::Known;
-use mpc_core::lineage::{Activation, Learned, Lineage, Sharing};
-use mpc_core::pair::PairRecord;
-use mpc_core::reshare::{Certificate, Prepared};
-use proto::convert::array;
-use proto::v1::{Activate, FailureCode, ReshareProgress, node_frame};
+use quorate_audit::Kind;
+use quorate_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::known::Known;
+use quorate_core::lineage::{Activation, Learned, Lineage, Sharing};
+use quorate_core::pair::PairRecord;
+use quorate_core::reshare::{Certificate, Prepared};
+use quorate_proto::convert::array;
+use quorate_proto::v1::{Activate, FailureCode, ReshareProgress, node_frame};
 
 use super::Approved;
 use super::lockstep::Gate;
@@ -80,7 +80,7 @@ impl Engine {
         &self,
         key: &[u8; 32],
         bytes: &[u8],
-    ) -> Result<Certificate, mpc_core::Rejection> {
+    ) -> Result<Certificate, quorate_core::Rejection> {
         let packages: Vec<PublicKeyPackage> = {
             let state = self.state();
             let held = state.sharings.get(key).into_iter();
@@ -195,7 +195,7 @@ impl Engine {
             Err(refusal) => {
                 let said = refused(&refusal).with_sharing(active);
                 self.alert_refused(key, &certificate.sharing(), &refusal);
-                let mpc_core::lineage::Refusal::Conflict { one, .. } = refusal else {
+                let quorate_core::lineage::Refusal::Conflict { one, .. } = refusal else {
                     return Err(said);
                 };
                 let one = lineage.certificate_of(&one).map(Certificate::encode);
@@ -229,10 +229,15 @@ impl Engine {
     }
 
     /// Raises an alert if the refused certificate continues the key's history and so was signed by holders of the key, present or former.
-    fn alert_refused(&self, key: &[u8; 32], shown: &Sharing, refusal: &mpc_core::lineage::Refusal) {
+    fn alert_refused(
+        &self,
+        key: &[u8; 32],
+        shown: &Sharing,
+        refusal: &quorate_core::lineage::Refusal,
+    ) {
         let reason = match refusal {
-            mpc_core::lineage::Refusal::Fork { .. } => CertificateRefusal::Fork,
-            mpc_core::lineage::Refusal::Unproven { .. } => CertificateRefusal::Unproven,
+            quorate_core::lineage::Refusal::Fork { .. } => CertificateRefusal::Fork,
+            quorate_core::lineage::Refusal::Unproven { .. } => CertificateRefusal::Unproven,
             _ => return,
         };
         tracing::error!(key = %hex::encode(key), sharing = %shown, %refusal, "alert: reshare certificate refused; follow docs/runbooks/key-fork.md");
@@ -427,8 +432,8 @@ impl Engine {
 }
 
 /// What a caller can do about a certificate that is not taken.
-fn refused(refusal: &mpc_core::lineage::Refusal) -> Refusal {
-    use mpc_core::lineage::Refusal as Why;
+fn refused(refusal: &quorate_core::lineage::Refusal) -> Refusal {
+    use quorate_core::lineage::Refusal as Why;
     let message = refusal.to_string();
     match refusal {
         Why::Gap { .. } => Refusal::new(

@@ -1,11 +1,11 @@
 //! What a reshare does with the results of its session.
 
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::known::Known;
-use mpc_core::lineage::{Lineage, Sharing};
-use mpc_core::reshare::{Output, Prepared, Session};
-use mpc_core::session::{Effects, Write, WriteKind};
-use proto::v1::{ReshareProgress, node_frame};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::known::Known;
+use quorate_core::lineage::{Lineage, Sharing};
+use quorate_core::reshare::{Output, Prepared, Session};
+use quorate_core::session::{Effects, Write, WriteKind};
+use quorate_proto::v1::{ReshareProgress, node_frame};
 
 use super::lockstep::Gate;
 use super::{Approved, progress};
@@ -177,7 +177,7 @@ impl Engine {
         sharing: Sharing,
         holds: bool,
     ) -> Result<Lineage, Refusal> {
-        let denied = |refusal: mpc_core::lineage::Refusal| Refusal::denied(refusal.to_string());
+        let denied = |refusal: quorate_core::lineage::Refusal| Refusal::denied(refusal.to_string());
         let state = self.state();
         let known = state.sharings.get(&approved.key);
         let held = known.or(approved.newcomer.as_ref());

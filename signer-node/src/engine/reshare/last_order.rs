@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use policy::statement::{SignedStatement, StatementError};
+use quorate_policy::statement::{SignedStatement, StatementError};
 use tonic::codegen::Bytes;
 
 #[derive(Default)]
@@ -28,7 +28,7 @@ impl LastOrder {
 
 #[cfg(test)]
 mod tests {
-    use policy::statement::Signature;
+    use quorate_policy::statement::Signature;
 
     use super::*;
 

@@ -7,9 +7,9 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use mpc_core::envelope::sign_drafts;
-use mpc_core::id::NodeId;
-use mpc_core::session::Outbound;
+use quorate_core::envelope::sign_drafts;
+use quorate_core::id::NodeId;
+use quorate_core::session::Outbound;
 use tokio::sync::oneshot;
 
 use super::Approved;

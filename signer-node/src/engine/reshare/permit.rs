@@ -1,12 +1,12 @@
 //! Who has allowed a reshare: people who ordered it, a policy that asks for refreshes, or an import, which is followed by one. Either way this node makes the request by
 //! itself, from its own record of the key and its own cluster file, and compares.
 
-use mpc_core::id::NodeId;
-use mpc_core::reshare::Request;
-use policy::governance::{self, Matter};
-use policy::statement::SignedStatement;
-use proto::convert::reshare::{ordered, standing};
-use proto::v1::{Failure, FailureCode};
+use quorate_core::id::NodeId;
+use quorate_core::reshare::Request;
+use quorate_policy::governance::{self, Matter};
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::convert::reshare::{ordered, standing};
+use quorate_proto::v1::{Failure, FailureCode};
 
 use super::super::{Engine, State};
 use crate::clock::Now;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use mpc_core::lineage::Lineage;
+use quorate_core::lineage::Lineage;
 
 use super::{
     Held, Origin, Place, Record, Sharings, Stop, Stored, lineage_label, place_in_order, place_of,

@@ -1,10 +1,10 @@
 //! Explaining a response: once, only after a failure, and only what this node has signed.
 
-use mpc_core::ecdsa::blame::blame;
-use mpc_core::envelope::{Envelope, Header, Kind, Recipient as To};
-use mpc_core::evidence::{self, Evidence};
-use mpc_core::{Error, Fault};
-use proto::v1::FailureCode;
+use quorate_core::ecdsa::blame::blame;
+use quorate_core::envelope::{Envelope, Header, Kind, Recipient as To};
+use quorate_core::evidence::{self, Evidence};
+use quorate_core::{Error, Fault};
+use quorate_proto::v1::FailureCode;
 
 use super::hostile::spoil;
 use super::*;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use mpc_core::ecdsa::{Preprocessing, Setup};
-use mpc_core::envelope::{Envelope, Header};
-use mpc_core::id::PoolId;
-use mpc_core::identity::IdentityKey;
-use mpc_core::pair::PairRecord;
-use mpc_core::session::{Ready, Recipient};
-use proto::channel::nested::{Tunnel, TunnelIdentity};
+use quorate_core::ecdsa::{Preprocessing, Setup};
+use quorate_core::envelope::{Envelope, Header};
+use quorate_core::id::PoolId;
+use quorate_core::identity::IdentityKey;
+use quorate_core::pair::PairRecord;
+use quorate_core::session::{Ready, Recipient};
+use quorate_proto::channel::nested::{Tunnel, TunnelIdentity};
 use signer_node::engine::FRAME_VERSION;
 use signer_node::seal::{Kind, Label};
 
@@ -31,7 +31,7 @@ fn first_round(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Ve
         pool_id: PoolId::from_bytes(POOL),
         pairs: [1, 2].map(pair).into(),
     };
-    let rng = &mut mpc_core::testing::rng(1);
+    let rng = &mut quorate_core::testing::rng(1);
     let (run, step) = Preprocessing::start(setup, Arc::clone(identity), rng, 0, 1).unwrap();
     let Ready::AfterWrite(write, held) = step.split() else { panic!("a write is due") };
     let mut sent = held.release(write.stored()).unwrap().send;
@@ -100,7 +100,7 @@ async fn say(cluster: &Cluster, identity: &IdentityKey, messages: &[Vec<u8>]) {
     };
     let mut bytes = tunnel.feed(&last.data).unwrap().send;
     bytes.extend(messages.iter().flat_map(|message| tunnel.send(message).unwrap()));
-    for (seq, data) in (1..).zip(bytes.chunks(proto::limits::TUNNEL_DATA)) {
+    for (seq, data) in (1..).zip(bytes.chunks(quorate_proto::limits::TUNNEL_DATA)) {
         post(&last.connection, seq, data).await;
     }
 }

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use mpc_core::ecdsa::{Preprocessing, Setup};
-use mpc_core::envelope::Envelope;
-use mpc_core::id::PoolId;
-use mpc_core::identity::IdentityKey;
-use mpc_core::pair::PairRecord;
-use mpc_core::session::{Ready, Recipient};
-use proto::v1::FailureCode;
+use quorate_core::ecdsa::{Preprocessing, Setup};
+use quorate_core::envelope::Envelope;
+use quorate_core::id::PoolId;
+use quorate_core::identity::IdentityKey;
+use quorate_core::pair::PairRecord;
+use quorate_core::session::{Ready, Recipient};
+use quorate_proto::v1::FailureCode;
 use signer_node::config::Unlock;
 use signer_node::seal::{Kind, Label, Owner, Secret, Vault};
 use signer_node::store::{Change, Contents, Store};

@@ -1,7 +1,7 @@
 //! Pairs that have failed and work again: because people want it, and for no other reason.
 
-use policy::governance::Matter;
-use proto::v1::FailureCode;
+use quorate_policy::governance::Matter;
+use quorate_proto::v1::FailureCode;
 
 use super::hostile::spoil;
 use super::*;

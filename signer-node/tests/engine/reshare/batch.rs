@@ -1,8 +1,8 @@
 //! Many keys under one signature of each node: when it is done, and what becomes of such keys.
 
-use mpc_core::reshare::Certificate;
 use prost::bytes::Bytes;
-use proto::versions::BATCHES;
+use quorate_core::reshare::Certificate;
+use quorate_proto::versions::BATCHES;
 
 use super::many::{KEYS, NODES, with_keys};
 use super::*;

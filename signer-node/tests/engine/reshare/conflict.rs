@@ -1,6 +1,6 @@
 //! Two sharings certified for one place, which needs every member to have signed twice: the key stops until an operator resumes it.
 
-use proto::v1::FailureCode;
+use quorate_proto::v1::FailureCode;
 
 use super::{Wish, ready};
 use crate::cluster::*;

@@ -1,13 +1,13 @@
 //! Certificates forged with the identity keys of former holders, and an operator's recovery from them.
 
-use mpc_core::group::{Ed25519, Point, Scalar};
-use mpc_core::id::{Attempt, Epoch, PartyIndex, RequestId, SharingId};
-use mpc_core::keys::{KeyFacts, PublicKeyPackage, PublicPoints};
-use mpc_core::reshare::{Certificate, Proposal, Request};
-use mpc_core::roster::Roster;
-use mpc_core::transcript::{self, Tag};
-use proto::v1::FailureCode;
-use proto::versions::POSSESSION_PROOFS;
+use quorate_core::group::{Ed25519, Point, Scalar};
+use quorate_core::id::{Attempt, Epoch, PartyIndex, RequestId, SharingId};
+use quorate_core::keys::{KeyFacts, PublicKeyPackage, PublicPoints};
+use quorate_core::reshare::{Certificate, Proposal, Request};
+use quorate_core::roster::Roster;
+use quorate_core::transcript::{self, Tag};
+use quorate_proto::v1::FailureCode;
+use quorate_proto::versions::POSSESSION_PROOFS;
 use signer_node::engine::retained::{self, ShareError, SharingSummary};
 use signer_node::seal::{Kind, Label};
 use signer_node::store::StoreError;

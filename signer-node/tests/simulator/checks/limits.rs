@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use policy::amount::Amount;
-use policy::ledger::window_start;
-use policy::part::Part;
-use policy::time::Period;
-use proto::link::Voucher;
+use quorate_policy::amount::Amount;
+use quorate_policy::ledger::window_start;
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
+use quorate_proto::link::Voucher;
 
 use super::{Broken, Checks};
 use crate::disk::Image;

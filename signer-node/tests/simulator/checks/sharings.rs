@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use mpc_core::id::{Attempt, Epoch, KeyId};
-use mpc_core::keys::{KeyShare, PublicKeyPackage};
-use mpc_core::lineage::{Lineage, Sharing};
+use quorate_core::id::{Attempt, Epoch, KeyId};
+use quorate_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::lineage::{Lineage, Sharing};
 
 use super::{Broken, Checks, is_certificate, kind_of};
 use crate::coordinator::reshare::sharing_of;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use policy::amount::Amount;
-use policy::division::{Quorum, Rooms, divide};
-use policy::part::Part;
+use quorate_policy::amount::Amount;
+use quorate_policy::division::{Quorum, Rooms, divide};
+use quorate_policy::part::Part;
 
 use super::{Context, Coordinator, Outcome, PATIENCE_MS, SIGN_PATIENCE_MS};
 use crate::wire::{Body, VouchCall};

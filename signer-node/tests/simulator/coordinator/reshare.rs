@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mpc_core::id::{Attempt, KeyId, NodeId, RequestId};
-use mpc_core::keys::PublicKeyPackage;
-use mpc_core::lineage::{Learned, Lineage, Sharing};
-use mpc_core::reshare::{Certificate, Proposal, Request};
+use quorate_core::id::{Attempt, KeyId, NodeId, RequestId};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::lineage::{Learned, Lineage, Sharing};
+use quorate_core::reshare::{Certificate, Proposal, Request};
 
 use super::{Context, Coordinator, Outcome};
 use crate::dice::Dice;
@@ -360,7 +360,7 @@ pub(crate) fn sharing_of(request: &Request, part: &[u8]) -> Option<Sharing> {
     Some(Sharing {
         epoch: request.epoch(),
         attempt: request.attempt(),
-        id: mpc_core::id::SharingId::from_bytes(id),
+        id: quorate_core::id::SharingId::from_bytes(id),
     })
 }
 

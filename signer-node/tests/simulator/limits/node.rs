@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::amount::Amount;
-use policy::bookings::Booking;
-use policy::division::{most_believed, own_part};
-use policy::meter::Meter;
-use policy::part::Part;
-use proto::link::Voucher;
+use quorate_policy::amount::Amount;
+use quorate_policy::bookings::Booking;
+use quorate_policy::division::{most_believed, own_part};
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
+use quorate_proto::link::Voucher;
 
 use super::rule::Rule;
 use super::{KEEP_MS, NONCE_MS, SKEW_MS, VOUCHER_MS};
@@ -105,7 +105,7 @@ impl Node {
     /// The disk was lost; what a backup had is of no use for limits.
     pub(super) fn restore(&mut self, now_ms: u64) {
         self.notes.clear();
-        self.keeper.bookings = policy::bookings::Bookings::default();
+        self.keeper.bookings = quorate_policy::bookings::Bookings::default();
         if self.keeps(Rule::Return) {
             self.keeper.blind_ms = now_ms + self.ahead_ms;
         }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use policy::amount::Amount;
-use policy::division::{Quorum, Rooms, divide, passes};
-use policy::meter::{Counted, Meter};
-use policy::part::Part;
-use policy::time::Period;
-use proto::link::Voucher;
+use quorate_policy::amount::Amount;
+use quorate_policy::division::{Quorum, Rooms, divide, passes};
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
+use quorate_proto::link::Voucher;
 
 use super::node::{Case, Key, Node, Request};
 use super::{START_MS, WINDOW_MS};

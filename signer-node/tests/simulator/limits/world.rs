@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use policy::amount::Amount;
-use policy::meter::{Counted, Meter};
-use policy::part::Part;
-use policy::time::Period;
-use proto::link::Voucher;
+use quorate_policy::amount::Amount;
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
+use quorate_proto::link::Voucher;
 
 use super::node::{Case, Key, Node, Request, voucher};
 use super::rule::Rule;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::keepers::Keepers;
+use quorate_policy::keepers::Keepers;
 
 use super::NAMES_MS;
 use super::rule::Rule;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use mpc_core::dkg::{self, DkgOutput, Pending, Setup};
-use mpc_core::id::{Attempt, KeyId, Params, RequestId};
-use mpc_core::keys::KeyShare;
-use mpc_core::lineage::Lineage;
-use mpc_core::session::{Effects, Held, Ready, Step, Write, WriteKind};
-use mpc_core::{Error, Rejection};
+use quorate_core::dkg::{self, DkgOutput, Pending, Setup};
+use quorate_core::id::{Attempt, KeyId, Params, RequestId};
+use quorate_core::keys::KeyShare;
+use quorate_core::lineage::Lineage;
+use quorate_core::session::{Effects, Held, Ready, Step, Write, WriteKind};
+use quorate_core::{Error, Rejection};
 use zeroize::Zeroizing;
 
 use super::{Context, Key, Made, Node, ROUND_MS, Session, Then, post};

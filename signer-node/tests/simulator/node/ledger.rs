@@ -3,15 +3,15 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use policy::amount::Amount;
-use policy::bookings::Booking;
-use policy::conflict::ConflictKey;
-use policy::division::{most_believed, own_part};
-use policy::ledger::{LedgerView, ScopeKey};
-use policy::meter::{Counted, Meter, Metered, Weighed};
-use policy::part::Part;
-use policy::time::Period;
-use proto::link::Voucher;
+use quorate_policy::amount::Amount;
+use quorate_policy::bookings::Booking;
+use quorate_policy::conflict::ConflictKey;
+use quorate_policy::division::{most_believed, own_part};
+use quorate_policy::ledger::{LedgerView, ScopeKey};
+use quorate_policy::meter::{Counted, Meter, Metered, Weighed};
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
+use quorate_proto::link::Voucher;
 
 use super::Memory;
 use crate::bug::Bug;

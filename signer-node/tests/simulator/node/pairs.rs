@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use mpc_core::dkg::PairStatus;
-use mpc_core::id::NodeId;
+use quorate_core::dkg::PairStatus;
+use quorate_core::id::NodeId;
 
 /// What a node has with its peers.
 #[derive(Default)]

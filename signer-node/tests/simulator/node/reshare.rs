@@ -5,13 +5,13 @@ use std::collections::btree_map::Entry;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use mpc_core::Error;
-use mpc_core::frost::Pool;
-use mpc_core::id::{KeyId, NodeId};
-use mpc_core::keys::KeyShare;
-use mpc_core::lineage::{Learned, Lineage, Refusal, Sharing};
-use mpc_core::reshare::{self, Certificate, Output, Prepared, Request, Setup};
-use mpc_core::session::{Effects, Held, Ready, Step, Write, WriteKind};
+use quorate_core::Error;
+use quorate_core::frost::Pool;
+use quorate_core::id::{KeyId, NodeId};
+use quorate_core::keys::KeyShare;
+use quorate_core::lineage::{Learned, Lineage, Refusal, Sharing};
+use quorate_core::reshare::{self, Certificate, Output, Prepared, Request, Setup};
+use quorate_core::session::{Effects, Held, Ready, Step, Write, WriteKind};
 use zeroize::Zeroizing;
 
 use super::{Context, Key, Made, Memory, Node, ROUND_MS, Session, Then};
@@ -189,7 +189,7 @@ impl Node {
         key.unconfirmed = false;
         let mut changes = vec![key.change()];
         for old in &activation.erase {
-            if old.place() == (mpc_core::id::Epoch(0), mpc_core::id::Attempt(0)) {
+            if old.place() == (quorate_core::id::Epoch(0), quorate_core::id::Attempt(0)) {
                 changes.push(Change::Erase(Table::Pending, key.request.to_vec()));
             }
             changes.push(Change::Erase(Table::Shares, row_of(&key_id, old)));

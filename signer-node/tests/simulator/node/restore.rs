@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use mpc_core::id::KeyId;
-use mpc_core::lineage::Sharing;
+use quorate_core::id::KeyId;
+use quorate_core::lineage::Sharing;
 
 use super::reshare::row_of;
 use super::{Context, Memory, Node, Out, Then};
@@ -22,7 +22,7 @@ pub(crate) fn backup(disk: &Image) -> Image {
             continue;
         };
         let pending =
-            mpc_core::dkg::Pending::dangerous_from_bytes(bytes).expect("what was written");
+            quorate_core::dkg::Pending::dangerous_from_bytes(bytes).expect("what was written");
         let key = pending.key_id();
         let is_active = disk
             .get(Table::Lineage, key.as_bytes())
@@ -31,7 +31,7 @@ pub(crate) fn backup(disk: &Image) -> Image {
             continue;
         }
         let share = memo::born(bytes, certificate);
-        let lineage = mpc_core::lineage::Lineage::new(share.public().clone(), true);
+        let lineage = quorate_core::lineage::Lineage::new(share.public().clone(), true);
         let mut row = request.to_vec();
         row.push(1);
         row.extend(lineage.encode());
@@ -119,7 +119,7 @@ impl Node {
         let active = key.lineage.active();
         key.said.insert(peer, sharing);
         let own = Sharing::of(active);
-        let agree = |said: &(&mpc_core::id::NodeId, &Sharing)| {
+        let agree = |said: &(&quorate_core::id::NodeId, &Sharing)| {
             *said.1 == own && active.index_of(said.0).is_some()
         };
         let agreeing: BTreeSet<_> = key.said.iter().filter(agree).map(|(node, _)| *node).collect();

@@ -1,10 +1,10 @@
 //! Parts of requests that this node books for signers to rely on, and what it believes of those that others have booked.
 
-use mpc_core::id::NodeId;
-use mpc_core::lineage::Sharing;
-use policy::amount::Amount;
-use policy::evaluate::MAX_SKEW_MS;
-use proto::link::Voucher;
+use quorate_core::id::NodeId;
+use quorate_core::lineage::Sharing;
+use quorate_policy::amount::Amount;
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_proto::link::Voucher;
 
 use super::ledger::{self, Role};
 use super::sign::{Question, Refusal};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use policy::governance::Phase;
-use policy::records::{Moment, RecordId};
+use quorate_policy::governance::Phase;
+use quorate_policy::records::{Moment, RecordId};
 
 use super::SKEW_MS;
 use super::facts::{Facts, What};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::records::{Origin, RecordId};
+use quorate_policy::records::{Origin, RecordId};
 
 use super::facts::What;
 use super::people::{self, Draft, GOVERNORS};

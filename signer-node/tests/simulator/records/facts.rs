@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::records::{Record, RecordId};
+use quorate_policy::records::{Record, RecordId};
 
 use super::people::Draft;
 

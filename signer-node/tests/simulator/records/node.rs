@@ -3,11 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::cluster::ClusterFile;
-use policy::governance::Matter;
-use policy::records::{Acceptance, Book, Moment, Origin, Record, RecordId, Role, Testimony};
-use policy::statement::StatementKind;
-use proto::clock::{Clock, ClockLimits, Now, Reading, Witnesses};
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::governance::Matter;
+use quorate_policy::records::{
+    Acceptance, Book, Moment, Origin, Record, RecordId, Role, Testimony,
+};
+use quorate_policy::statement::StatementKind;
+use quorate_proto::clock::{Clock, ClockLimits, Now, Reading, Witnesses};
 
 use super::rule::Rule;
 

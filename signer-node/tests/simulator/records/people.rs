@@ -1,13 +1,13 @@
 //! People who govern a policy, and what they sign.
 
 use ed25519_dalek::SigningKey;
-use policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
-use policy::credential::CredentialKey;
-use policy::document::PolicyHash;
-use policy::governance::SignedDocument;
-use policy::id::{ClusterId, CredentialId, PersonId};
-use policy::records::{Record, RecordId};
-use policy::statement::{
+use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
+use quorate_policy::credential::CredentialKey;
+use quorate_policy::document::PolicyHash;
+use quorate_policy::governance::SignedDocument;
+use quorate_policy::id::{ClusterId, CredentialId, PersonId};
+use quorate_policy::records::{Record, RecordId};
+use quorate_policy::statement::{
     Common, Freeze, KeyRef, Lift, PolicyConsent, Retire, Retirement, SignedStatement, Statement,
     Suspend, Unfreeze,
 };

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::records::{Moment, Origin, Record, RecordId, Testimony};
-use proto::versions::{GREETING, RECORDS, Versions};
+use quorate_policy::records::{Moment, Origin, Record, RecordId, Testimony};
+use quorate_proto::versions::{GREETING, RECORDS, Versions};
 
 use super::checks;
 use super::facts::{Facts, What};

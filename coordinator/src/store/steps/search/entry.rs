@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use policy::{
+use prost::{Message as _, bytes::Bytes};
+use quorate_policy::{
     chain::Chain,
     conflict::exclusive_keys,
     document::Document,
@@ -10,8 +11,7 @@ use policy::{
     intent::{Intent, SignedIntent},
     transaction::{self, Transaction, Transfer},
 };
-use prost::{Message as _, bytes::Bytes};
-use proto::v1;
+use quorate_proto::v1;
 
 use crate::store::{
     RequestId, StoreError,

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::{
+use prost::{Message as _, bytes::Bytes};
+use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Family, Kind},
     transaction_hash::transaction_hash,
 };
-use prost::{Message as _, bytes::Bytes};
-use proto::v1;
+use quorate_proto::v1;
 
 use super::shown::for_each_row;
 use crate::store::{

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use policy::chain::{Address, Asset, Chain, Kind};
+use quorate_policy::chain::{Address, Asset, Chain, Kind};
 
 use crate::{
     state::State,

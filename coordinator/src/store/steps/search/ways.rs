@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use policy::{
+use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Misspelt},
     solana::{TokenProgram, associated_token_account},

@@ -3,7 +3,7 @@
 use http_body_util::BodyExt as _;
 use hyper::{Method, Request, StatusCode, client::conn::http1, header};
 use hyper_util::rt::TokioIo;
-use policy::{
+use quorate_policy::{
     passkey::{Passkey, SoftwareAuthenticator},
     statement::signed_hash,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Client, Order, RequestId, State};
+use quorate_client::{Client, Order, RequestId, State};
 
 use crate::{
     demo::{

@@ -1,6 +1,6 @@
 //! In builds with debug assertions months may lie between the policy and the scenarios: `QUORATE_CLOCK_AHEAD` says how long.
 
-use proto::clock::ahead;
+use quorate_proto::clock::ahead;
 
 use super::Report;
 use crate::{fail::Fail, local::LocalCluster};

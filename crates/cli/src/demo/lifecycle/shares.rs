@@ -1,12 +1,12 @@
 //! What somebody sees who copies a node's store together with the file that opens it.
 
-use mpc_core::{
+use quorate_core::{
     group::{Ed25519, Group, Scalar, Secp256k1},
     id::{PartyIndex, Suite},
     keys::{KeyGroup, KeyShare},
     polynomial::lagrange_at_zero,
 };
-use signer_node::backup::{Held, export};
+use quorate_signer_node::backup::{Held, export};
 
 use crate::{
     fail::Fail,
@@ -72,6 +72,6 @@ fn key_on<G: KeyGroup + Group>(shares: &[&KeyShare]) -> Result<Vec<u8>, Fail> {
     let terms: Option<Vec<Scalar<G>>> = shares.iter().map(term).collect();
     let terms = terms.ok_or_else(|| Fail::failed("shares of two curves"))?;
     let sum: Scalar<G> = terms.into_iter().sum();
-    let point = mpc_core::secret::SecretScalar::<G>::new(sum).mul_base();
+    let point = quorate_core::secret::SecretScalar::<G>::new(sum).mul_base();
     Ok(point.encode().as_slice().to_vec())
 }

@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
-use client::{Order, Prepared, State};
-use policy::{
+use quorate_client::{Order, Prepared, State};
+use quorate_policy::{
     chain::{Address, BitcoinAddress, BitcoinScript, Network},
     statement::SignedStatement,
 };

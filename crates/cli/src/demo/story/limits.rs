@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use client::State;
+use quorate_client::State;
 
 use super::{EXCHANGE, LARGE, PATIENCE, SOL, Story};
 use crate::{

@@ -1,7 +1,7 @@
 //! A Solana wallet that pays suppliers: after days of approvals, and in a token that the payee has never held.
 
-use client::Order;
-use policy::{
+use quorate_client::Order;
+use quorate_policy::{
     chain::Address,
     solana::{
         TokenProgram, Version, associated_token_account,

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use client::Prepared;
 use ed25519_dalek::SigningKey;
-use policy::intent::{Intent, SignedIntent};
+use quorate_client::Prepared;
+use quorate_policy::intent::{Intent, SignedIntent};
 
 use super::{EXCHANGE, LOCK, PATIENCE, SOL, Story};
 use crate::{

@@ -7,8 +7,8 @@ use std::{
     path::Path,
 };
 
-use audit::{Cursor, Query, Reader, export::Format};
-use proto::settings::sync_folder_of;
+use quorate_audit::{Cursor, Query, Reader, export::Format};
+use quorate_proto::settings::sync_folder_of;
 use serde_json::{Value, json};
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write as _};
 
-use audit::{Cursor, Reader, Record, export};
+use quorate_audit::{Cursor, Reader, Record, export};
 use serde_json::{Value, json};
 
 use super::{

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use audit::{Error, MAX_PROOF, Reader};
+use quorate_audit::{Error, MAX_PROOF, Reader};
 
 use crate::{
     args::audit::LogArgs,
@@ -48,7 +48,7 @@ pub(super) fn read_saved(path: &Path) -> Result<String, Fail> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MOST).read_to_end(&mut bytes));
     read.map_err(|e| Fail::read(path, &e))?;
-    let text = client::input::text(&bytes).unwrap_or_default();
+    let text = quorate_client::input::text(&bytes).unwrap_or_default();
     Ok(text.trim().lines().flat_map(|line| [line.trim_end(), "\n"]).collect())
 }
 

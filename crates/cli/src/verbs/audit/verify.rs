@@ -5,8 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use audit::{Checkpoint, Cosigned, Cosigner, Held, Invalid, Party, Proof, Reader, Trust, export};
-use policy::{cluster::ClusterFile, time::format_utc};
+use quorate_audit::{
+    Checkpoint, Cosigned, Cosigner, Held, Invalid, Party, Proof, Reader, Trust, export,
+};
+use quorate_policy::{cluster::ClusterFile, time::format_utc};
 use serde_json::{Value, json};
 
 use super::{

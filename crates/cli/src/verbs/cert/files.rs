@@ -7,13 +7,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use policy::cluster::ClusterFile;
-use proto::channel::{
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::channel::{
     config::{ConfigError, Credential, now},
     identity::{Leaf, Role, SpkiPin},
     pki::{Authority, Issued, Revocations},
 };
-use proto::settings::sync_folder_of;
+use quorate_proto::settings::sync_folder_of;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use zeroize::Zeroizing;
 
@@ -35,7 +35,7 @@ pub(crate) struct Place {
 fn replace(path: &Path, bytes: &[u8], secret: bool) -> Result<(), Fail> {
     let new = path.with_extension("new");
     let write = || {
-        let mut file = keystore::create_draft(&new)?;
+        let mut file = quorate_keystore::create_draft(&new)?;
         if !secret {
             file.set_permissions(fs::Permissions::from_mode(0o644))?;
         }

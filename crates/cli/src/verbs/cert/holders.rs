@@ -5,8 +5,8 @@
 
 use std::{fs, io::ErrorKind, os::unix::fs::DirBuilderExt as _, path::PathBuf};
 
-use policy::id::PrincipalId;
-use proto::channel::{
+use quorate_policy::id::PrincipalId;
+use quorate_proto::channel::{
     identity::Leaf,
     pki::{Issued, Validity},
 };
@@ -120,7 +120,8 @@ pub(super) fn hand_over(
         made.map_err(|e| Fail::write(&folder, &e))?;
     }
     let record = record(place, kind, name);
-    proto::settings::sync_folder_of(&register(place)).map_err(|e| Fail::write(&record, &e))?;
+    quorate_proto::settings::sync_folder_of(&register(place))
+        .map_err(|e| Fail::write(&record, &e))?;
     let earlier = if record.exists() { disk::read(&record)? } else { Vec::new() };
     disk::replace(&record, &[&earlier, issued.cert_pem.as_bytes()].concat())?;
     place.layout().hand_to(&own)?;

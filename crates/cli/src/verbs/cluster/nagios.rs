@@ -1,6 +1,6 @@
 //! `quorate cluster status --nagios`: one line and an exit code as the Monitoring Plugins guidelines have them.
 
-use proto::v1;
+use quorate_proto::v1;
 use serde_json::json;
 
 use super::readiness::{self, Readiness};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use proto::v1;
+use quorate_proto::v1;
 use serde_json::{Value, json};
 
 use crate::{context::Context, fail::Fail, output::printable};

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use policy::evaluate::MAX_SKEW_MS;
-use proto::{
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_proto::{
     v1::{ClusterInfo, KeyInfo, NodeInfo, NodeStatus, OrderStatus},
     versions::{self, SOFTWARE},
 };
@@ -246,7 +246,7 @@ fn paused_without(facts: &Facts, node: &NodeInfo) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use proto::v1::{ClockState, KeyHolder, PairState};
+    use quorate_proto::v1::{ClockState, KeyHolder, PairState};
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Which nodes read the same as this machine, for people and for programs.
 
-use policy::reading::{NodeReading, Readings, SignedReading, Verdict};
+use quorate_policy::reading::{NodeReading, Readings, SignedReading, Verdict};
 use serde_json::{Value, json};
 
 use crate::output::Output;

@@ -67,7 +67,7 @@ pub(super) fn open_folder(path: &Path) -> io::Result<()> {
     }
     fs::create_dir_all(path)?;
     fs::set_permissions(path, Permissions::from_mode(0o755))?;
-    proto::settings::sync_folder_of(path)
+    quorate_proto::settings::sync_folder_of(path)
 }
 
 pub(super) fn closed_folder_in(above: &Path) -> io::Result<TempDir> {

@@ -5,8 +5,8 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-use policy::cluster::ClusterFile;
-use proto::settings::read_text;
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::settings::read_text;
 use zeroize::Zeroizing;
 
 use super::settings;
@@ -62,7 +62,7 @@ impl Paths {
         };
         Ok(match role {
             Role::Node => {
-                let config = signer_node::Config::load(config).map_err(config_error)?;
+                let config = quorate_signer_node::Config::load(config).map_err(config_error)?;
                 Self {
                     index: Some(config.index),
                     store: config.store,
@@ -72,7 +72,7 @@ impl Paths {
                 }
             }
             Role::Coordinator => {
-                let config = coordinator::Config::load(config).map_err(config_error)?;
+                let config = quorate_coordinator::Config::load(config).map_err(config_error)?;
                 let archive = ("retention.archive".to_owned(), config.retention.archive);
                 Self {
                     index: None,
@@ -107,7 +107,7 @@ fn check_public(key: &str, path: &Path) -> Result<(), Fail> {
         .hint("name the cluster file, the authority's certificate and its revocation list, each without any key"))
 }
 
-fn of_log(audit: &service::record::Settings) -> impl Iterator<Item = Named> {
+fn of_log(audit: &quorate_service::record::Settings) -> impl Iterator<Item = Named> {
     let folder = audit.folder.clone();
     let folder = folder.map(|folder| ("audit.folder".to_owned(), folder));
     folder.into_iter().chain(audit.sinks.written())
@@ -167,7 +167,7 @@ impl Plan {
             let is_read = |read: &PathBuf| read.starts_with(&path);
             // A folder that is taken for state by mistake is missed at once; the other way round a service would forget something.
             if name.starts_with(&store)
-                || path == service::record::coordinator_seed_file(&paths.store)
+                || path == quorate_service::record::coordinator_seed_file(&paths.store)
                 || name.ends_with(PIN_TRIES)
                 || moved.iter().any(|(_, inner)| inner.starts_with(&name))
                 || (path.is_dir() && !paths.read.as_ref().is_some_and(is_read))

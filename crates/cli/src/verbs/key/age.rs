@@ -1,7 +1,7 @@
 //! How old the shares of a key are, and when they are replaced next.
 
-use policy::time::format_utc;
-use proto::v1::KeyInfo;
+use quorate_policy::time::format_utc;
+use quorate_proto::v1::KeyInfo;
 use serde_json::{Value, json};
 
 const SECOND: u64 = 1000;

@@ -3,16 +3,16 @@
 
 use std::path::Path;
 
-use client::ceremony;
-use mpc_core::export::{ExportError, RefusedGift, open};
-use mpc_core::identity::IdentityKey;
-use mpc_core::keys::PublicKeyPackage;
-use policy::governance::Matter;
-use policy::statement::{Exportation, SignedStatement};
-use proto::v1::OrderStatus;
+use quorate_client::ceremony;
+use quorate_core::export::{ExportError, RefusedGift, open};
+use quorate_core::identity::IdentityKey;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::governance::Matter;
+use quorate_policy::statement::{Exportation, SignedStatement};
+use quorate_proto::v1::OrderStatus;
+use quorate_signer_node::export::consent_file;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use signer_node::export::consent_file;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -66,10 +66,10 @@ fn exportation(matter: Matter) -> Result<Exportation, Fail> {
 pub(super) async fn consent(context: &Context, args: &KeyExportConsentArgs) -> Result<Reply, Fail> {
     let config = ConfigFile::trusted(&args.config)?.node()?;
     let cluster = read(&config.cluster)?;
-    let cluster = policy::cluster::ClusterFile::parse(&cluster).map_err(Fail::invalid)?;
+    let cluster = quorate_policy::cluster::ClusterFile::parse(&cluster).map_err(Fail::invalid)?;
     let node = cluster.node(config.index);
     let node = node.ok_or_else(|| Fail::invalid("the cluster file has no such node"))?;
-    let node = mpc_core::identity::IdentityPublic::from_bytes(&node.identity)
+    let node = quorate_core::identity::IdentityPublic::from_bytes(&node.identity)
         .map_err(Fail::invalid)?
         .node_id();
     let matter = match &args.statement {

@@ -10,20 +10,20 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::import::Import;
-use client::{Error, Fix, PublicKey};
-use mpc_core::dkg::{DkgCertificate, Setup};
-use mpc_core::envelope::Envelope;
-use mpc_core::group::{Ed25519, Group, Point, Scalar, Secp256k1};
-use mpc_core::id::{Attempt, KeyId, Params, PartyIndex, Purpose, RequestId, Suite};
-use mpc_core::identity::IdentityKey;
-use mpc_core::import::{Announcement, Dealer};
-use mpc_core::roster::{Member, Roster};
-use mpc_core::secret::SecretBytes;
-use mpc_core::session::{Inbound, Ready, Session as _, Step};
-use policy::cluster::ClusterFile;
-use proto::convert::reshare::roster_of;
-use proto::v1;
+use quorate_client::import::Import;
+use quorate_client::{Error, Fix, PublicKey};
+use quorate_core::dkg::{DkgCertificate, Setup};
+use quorate_core::envelope::Envelope;
+use quorate_core::group::{Ed25519, Group, Point, Scalar, Secp256k1};
+use quorate_core::id::{Attempt, KeyId, Params, PartyIndex, Purpose, RequestId, Suite};
+use quorate_core::identity::IdentityKey;
+use quorate_core::import::{Announcement, Dealer};
+use quorate_core::roster::{Member, Roster};
+use quorate_core::secret::SecretBytes;
+use quorate_core::session::{Inbound, Ready, Session as _, Step};
+use quorate_policy::cluster::ClusterFile;
+use quorate_proto::convert::reshare::roster_of;
+use quorate_proto::v1;
 use rand_core::UnwrapErr;
 use serde_json::json;
 
@@ -176,7 +176,7 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
 }
 
 /// Waits until the nodes have replaced the shares, which they do by themselves; false if they have not done it in time.
-async fn refreshed(client: &client::Client, name: &str) -> Result<bool, Fail> {
+async fn refreshed(client: &quorate_client::Client, name: &str) -> Result<bool, Fail> {
     let until = tokio::time::Instant::now()
         .checked_add(Duration::from_millis(ROUND_MS))
         .unwrap_or_else(tokio::time::Instant::now);
@@ -208,7 +208,7 @@ fn checked(
     Ok(key)
 }
 
-fn broken(error: &mpc_core::Error) -> Fail {
+fn broken(error: &quorate_core::Error) -> Fail {
     Fail::new(Exit::Unavailable, format!("the import failed: {error}"))
 }
 
@@ -243,7 +243,7 @@ fn heard(
     let from = envelope.header().from;
     match dealer.handle(Inbound { from, bytes }, now_ms) {
         Ok(step) => Ok(Some(step)),
-        Err(mpc_core::Error::Rejected(_)) => Ok(None),
+        Err(quorate_core::Error::Rejected(_)) => Ok(None),
         Err(error) => Err(broken(&error)),
     }
 }

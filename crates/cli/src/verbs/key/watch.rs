@@ -1,8 +1,8 @@
 //! How other wallet software watches a Bitcoin wallet of a key; docs/reference/chains/bitcoin.md says what to do with it.
 
-use client::PublicKey;
-use policy::descriptor::Descriptors;
-use proto::keys::DerivationPath;
+use quorate_client::PublicKey;
+use quorate_policy::descriptor::Descriptors;
+use quorate_proto::keys::DerivationPath;
 use serde_json::{Value, json};
 
 /// The network on which a wallet is watched unless another one is named.

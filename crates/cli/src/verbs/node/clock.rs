@@ -1,13 +1,13 @@
 //! `quorate node clock`: what a node makes of its host's clock, and settling that this clock is right. Also how a status speaks of a clock.
 
-use policy::time::format_utc;
-use proto::v1::ClockState;
-use serde_json::{Value, json};
-use signer_node::{
+use quorate_policy::time::format_utc;
+use quorate_proto::v1::ClockState;
+use quorate_signer_node::{
     Config,
     clock::{Clock, Reading, Settlement},
     engine::clock::look,
 };
+use serde_json::{Value, json};
 
 use crate::{
     args::NodeClockArgs,

@@ -1,9 +1,9 @@
 //! `quorate node order` and `accept`: records for a node on this host, past every coordinator.
 
-use policy::records::Record;
-use proto::v1::{self, Records};
+use quorate_policy::records::Record;
+use quorate_proto::v1::{self, Records};
+use quorate_signer_node::host;
 use serde_json::json;
-use signer_node::host;
 
 use crate::{
     args::NodeRecordArgs,

@@ -3,8 +3,8 @@
 use std::{io::Read as _, path::Path};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use client::input;
-use policy::{chain::Address, solana::NonceAccount};
+use quorate_client::input;
+use quorate_policy::{chain::Address, solana::NonceAccount};
 use serde_json::Value;
 
 use crate::{

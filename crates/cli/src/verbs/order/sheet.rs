@@ -3,8 +3,8 @@
 //! The words at the end of the text name at most a few keys and no attempts, and nodes by number only. Whoever signs is
 //! therefore shown every field, and the numbers are held against the cluster file on this machine.
 
-use mpc_core::identity::IdentityPublic;
-use policy::{
+use quorate_core::identity::IdentityPublic;
+use quorate_policy::{
     cluster::ClusterFile,
     governance::Matter,
     statement::{Common, KeyRef, Statement, reshare::Seat},

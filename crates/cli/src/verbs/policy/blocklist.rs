@@ -4,8 +4,8 @@ mod file;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use client::restrictions::Listed;
-use policy::{
+use quorate_client::restrictions::Listed;
+use quorate_policy::{
     chain::Address,
     document::restriction::{BlockList, MAX_ADDRESSES},
     id::RuleId,

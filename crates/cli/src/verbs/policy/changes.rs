@@ -1,6 +1,6 @@
 //! A comparison of two documents, as `policy edit` and `policy sign` show it.
 
-use policy::{
+use quorate_policy::{
     document::{
         Document,
         compare::{Comparison, Difference, Signers},

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use policy::{
+use quorate_policy::{
     cluster::ClusterFile,
     document::{Document, PolicyHash},
     governance::{GovernanceError, check_keepers},

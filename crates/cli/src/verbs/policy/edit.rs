@@ -2,7 +2,7 @@
 
 use std::{ffi::OsString, path::Path};
 
-use policy::{
+use quorate_policy::{
     document::{Document, PolicyHash, compare::compare, draft},
     time::format_utc,
 };

@@ -1,6 +1,6 @@
 //! `quorate policy eval`: what a document would decide, on this machine, with nothing spent yet.
 
-use policy::{
+use quorate_policy::{
     document::PolicyHash,
     evaluate::{Explanation, Facts, Fraction, Reason, explain},
     intent::SignedIntent,

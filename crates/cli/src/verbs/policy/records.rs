@@ -2,9 +2,9 @@
 
 use std::{path::Path, time::Duration};
 
-use policy::records::Record;
 use prost::{Message as _, bytes::Bytes};
-use proto::v1::Records;
+use quorate_policy::records::Record;
+use quorate_proto::v1::Records;
 use serde_json::json;
 
 use super::told;

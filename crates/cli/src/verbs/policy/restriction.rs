@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use client::{Client, restrictions::Listed};
-use policy::{
+use quorate_client::{Client, restrictions::Listed};
+use quorate_policy::{
     document::{
         Document,
         restriction::{FIRST_LINE, MAX_LABEL, Restriction},

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use policy::{
+use quorate_policy::{
     document::{
         Document, PolicyHash,
         compare::{Difference, compare, describe},

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use client::restrictions::Listed;
-use policy::{
+use quorate_client::restrictions::Listed;
+use quorate_policy::{
     chain::Asset,
     document::{Document, PolicyHash, draft},
     records::RecordId,

@@ -1,7 +1,7 @@
 //! What signers are to make sure of with other people, as `policy edit` and `policy sign` say it.
 
-use client::restrictions::Listed;
-use policy::{
+use quorate_client::restrictions::Listed;
+use quorate_policy::{
     document::{
         Document,
         compare::{NewKey, cautions},
@@ -9,7 +9,7 @@ use policy::{
     id::{CredentialId, PrincipalId},
     records::RecordId,
 };
-use proto::v1::Suspended;
+use quorate_proto::v1::Suspended;
 
 use super::{check, restriction::words, sign::PATIENCE};
 use crate::context::Context;

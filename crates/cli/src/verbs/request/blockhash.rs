@@ -2,8 +2,8 @@
 
 use std::{path::Path, process::Stdio, time::Duration};
 
-use client::{Client, RequestId, Status, late::Completion};
-use policy::initiator::InitiatorKey;
+use quorate_client::{Client, RequestId, Status, late::Completion};
+use quorate_policy::initiator::InitiatorKey;
 use tokio::{process::Command, time::timeout};
 
 use super::{Reply, address, failed, parse_id, released};

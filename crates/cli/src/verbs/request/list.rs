@@ -1,7 +1,7 @@
 //! `quorate request list`.
 
-use client::{Status, list::Query};
-use policy::time::{Period, parse_utc};
+use quorate_client::{Status, list::Query};
+use quorate_policy::time::{Period, parse_utc};
 use serde_json::json;
 
 use super::object;

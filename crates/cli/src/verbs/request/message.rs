@@ -1,6 +1,6 @@
 //! A text that is signed as a message.
 
-use client::{Client, input};
+use quorate_client::{Client, input};
 
 use crate::{args::MessageArgs, context::Context, disk, fail::Fail};
 

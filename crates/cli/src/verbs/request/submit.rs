@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use client::{Client, Error, Prepared, RequestId};
+use quorate_client::{Client, Error, Prepared, RequestId};
 
 use super::{current, described, failed, parse_id, prepared, wait};
 use crate::{args::SubmitArgs, context::Context, disk, fail::Fail, output::Reply};

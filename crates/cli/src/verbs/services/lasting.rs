@@ -4,13 +4,13 @@
 
 use std::io::ErrorKind;
 
-use keystore::Cause;
-use proto::clock::ClockFault;
-use service::record;
-use signer_node::{OpenError, seal::SealError};
+use quorate_keystore::Cause;
+use quorate_proto::clock::ClockFault;
+use quorate_service::record;
+use quorate_signer_node::{OpenError, seal::SealError};
 
-pub(super) fn of_node(error: &signer_node::RunError) -> bool {
-    use signer_node::{RunError, store::StoreError};
+pub(super) fn of_node(error: &quorate_signer_node::RunError) -> bool {
+    use quorate_signer_node::{RunError, store::StoreError};
     match error {
         RunError::Open(OpenError::Clock(fault)) => of_clock(fault),
         RunError::Open(OpenError::Cluster { .. }) | RunError::Link(_) => true,
@@ -24,8 +24,8 @@ pub(super) fn of_node(error: &signer_node::RunError) -> bool {
     }
 }
 
-pub(super) fn of_coordinator(error: &coordinator::RunError) -> bool {
-    use coordinator::{RunError, store::StoreError};
+pub(super) fn of_coordinator(error: &quorate_coordinator::RunError) -> bool {
+    use quorate_coordinator::{RunError, store::StoreError};
     match error {
         RunError::Clock(fault) => of_clock(fault),
         RunError::Record(error) => of_log(error),
@@ -57,7 +57,7 @@ fn of_seal(error: &SealError) -> bool {
 }
 
 const fn of_log(error: &record::OpenError) -> bool {
-    use audit::Error::{Damaged, OtherKey};
+    use quorate_audit::Error::{Damaged, OtherKey};
     matches!(error, record::OpenError::Log { error: Damaged { .. } | OtherKey(_), .. })
 }
 

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use client::Client;
-use policy::{
+use quorate_client::Client;
+use quorate_policy::{
     document::Document,
     governance::{Change, classify},
     records::Record,
     time::format_utc,
 };
-use proto::convert::waiting::WaitingChange;
+use quorate_proto::convert::waiting::WaitingChange;
 use serde_json::{Value, json};
 
 use crate::{

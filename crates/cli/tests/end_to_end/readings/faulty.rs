@@ -3,9 +3,9 @@
 use std::{process::Command, sync::Arc};
 
 use cli::local::LocalCluster;
-use mpc_core::identity::{IdentityKey, IdentityPublic};
-use policy::reading::Reading;
-use proto::{
+use quorate_core::identity::{IdentityKey, IdentityPublic};
+use quorate_policy::reading::Reading;
+use quorate_proto::{
     channel::{
         config::Files,
         dial::{Target, connect},
@@ -16,7 +16,7 @@ use proto::{
         node_reader_client::NodeReaderClient,
     },
 };
-use signer_node::{
+use quorate_signer_node::{
     Config, Engine, clock,
     seal::{Kind, Label, Owner, Secret},
     store::Store,

@@ -11,7 +11,7 @@ use base64::{
 };
 use cli::sample::{CREDENTIAL, SamplePerson};
 use ed25519_dalek::{Signer as _, SigningKey};
-use policy::{
+use quorate_policy::{
     credential::CredentialKey,
     passkey::{Assertion, Passkey, SoftwareAuthenticator},
     statement::{Signature, SignedStatement, signed_hash},

@@ -202,10 +202,10 @@ impl Rig {
 
     /// Event and seal of the entries about seals in the audit log of a node that has stopped.
     pub(super) fn events(&self, node: u16) -> Vec<String> {
-        let log = audit::Reader::open(&self.path(&format!("c/node-{node}/audit")));
+        let log = quorate_audit::Reader::open(&self.path(&format!("c/node-{node}/audit")));
         let log = log.expect("a log");
         let entries = log.entries(0).map(|record| record.expect("an entry").entry);
-        let of_seals = entries.filter(|entry| entry.kind == audit::Kind::SEAL);
+        let of_seals = entries.filter(|entry| entry.kind == quorate_audit::Kind::SEAL);
         of_seals
             .map(|entry| ["event", "seal"].map(|key| entry.text(key).unwrap_or_default()).join(" "))
             .collect()

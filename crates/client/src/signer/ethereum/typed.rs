@@ -64,7 +64,7 @@ fn plain(value: &DynSolValue) -> Value {
 mod tests {
     use alloy_primitives::{Address, U256, keccak256};
     use alloy_sol_types::{eip712_domain, sol};
-    use policy::{
+    use quorate_policy::{
         chain::Chain,
         transaction::{RootKey, Scheme, decode},
     };

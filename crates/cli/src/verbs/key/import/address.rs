@@ -5,8 +5,8 @@ use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use bitcoin::NetworkKind;
 use bitcoin::bip32::{ChainCode, ChildNumber, Fingerprint, Xpub};
 use bitcoin::secp256k1::{PublicKey, Secp256k1};
-use mpc_core::id::Purpose;
-use policy::address;
+use quorate_core::id::Purpose;
+use quorate_policy::address;
 use serde_json::{Value, json};
 
 use crate::fail::{Exit, Fail};

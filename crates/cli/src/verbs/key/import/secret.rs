@@ -12,8 +12,8 @@ use bitcoin::PrivateKey;
 use bitcoin::bip32::{DerivationPath, Xpriv};
 use ed25519_dalek::SigningKey;
 use ed25519_dalek::hazmat::ExpandedSecretKey;
-use mpc_core::id::{Purpose, Suite};
-use mpc_core::secret::SecretBytes;
+use quorate_core::id::{Purpose, Suite};
+use quorate_core::secret::SecretBytes;
 use zeroize::{Zeroize as _, Zeroizing};
 
 use crate::args::KeyImportArgs;
@@ -230,7 +230,7 @@ fn text(file: &Path) -> Result<Zeroizing<String>, Fail> {
         std::fs::File::open(file).and_then(|file| file.take(MAX_FILE).read_to_end(&mut bytes))
     };
     result.map_err(|error| Fail::read(file, &error))?;
-    let text = client::input::text(&bytes).map(Zeroizing::new);
+    let text = quorate_client::input::text(&bytes).map(Zeroizing::new);
     text.ok_or_else(|| Fail::invalid(format_args!("{} is no text", file.display())))
 }
 
@@ -244,7 +244,7 @@ mod tests {
 
     fn public(brought: &Brought) -> String {
         hex::encode(
-            super::super::public_key::<mpc_core::group::Ed25519>(&brought.secret)
+            super::super::public_key::<quorate_core::group::Ed25519>(&brought.secret)
                 .expect("a scalar"),
         )
     }
@@ -295,7 +295,8 @@ mod tests {
         let scalar = hex::encode(brought.secret.expose_secret());
         for text in [&scalar, &format!("0x{}", scalar.to_uppercase())] {
             let brought = secp256k1(text).expect("a key");
-            let public = super::super::public_key::<mpc_core::group::Secp256k1>(&brought.secret);
+            let public =
+                super::super::public_key::<quorate_core::group::Secp256k1>(&brought.secret);
             assert_eq!(hex::encode(public.expect("a scalar")), known);
         }
         // A test of rust-bitcoin: it belongs to addresses with uncompressed keys.

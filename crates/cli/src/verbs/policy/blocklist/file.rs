@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, fs::File, io::Read as _, path::Path};
 
-use policy::chain::{Address, Misspelt};
+use quorate_policy::chain::{Address, Misspelt};
 
 use crate::fail::Fail;
 
@@ -52,7 +52,7 @@ pub(super) fn read(path: &Path, column: Option<&str>) -> Result<Found, Fail> {
         return Err(wrong(format!("it has more than {} MiB", MAX_FILE >> 20)));
     }
     // Spreadsheets save names in the code page of their country. Addresses are ASCII in all of them.
-    let text = client::input::text(&bytes);
+    let text = quorate_client::input::text(&bytes);
     let text = text.unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned());
     if text.contains('\0') {
         return Err(wrong("it is no text".to_owned()).hint("unpack it, or save it as CSV"));
