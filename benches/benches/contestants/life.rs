@@ -33,6 +33,8 @@ pub(crate) struct Life {
     shares: BTreeMap<NodeId, Arc<KeyShare>>,
     pairs: BTreeMap<NodeId, BTreeMap<NodeId, PairStatus>>,
     runs: u64,
+    /// On as in nodes, unless `QUORATE_NO_PROOFS` is set.
+    possession_proofs: bool,
 }
 
 impl Life {
@@ -61,7 +63,8 @@ impl Life {
                 nodes.push((Arc::clone(identity), member));
             }
         }
-        Self { threshold, parties, nodes, active, shares, pairs, runs: 0 }
+        let possession_proofs = std::env::var_os("QUORATE_NO_PROOFS").is_none();
+        Self { threshold, parties, nodes, active, shares, pairs, runs: 0, possession_proofs }
     }
 
     /// New shares for the same nodes; says how many bytes were sent.
@@ -124,6 +127,7 @@ impl Life {
             fresh_pairs: pairs == Pairs::Fresh,
             request_id: RequestId::from_bytes(request_id),
         };
-        Request::new(proposal).expect("a proposal")
+        let request = Request::new(proposal).expect("a proposal");
+        if self.possession_proofs { request.with_possession_proofs() } else { request }
     }
 }
