@@ -3,11 +3,11 @@
 //! Each node takes one blockhash for a request. That bounds the whole key as long as any two sets of signers share a node that knows
 //! which one it was.
 
-use mpc_core::keys::PublicKeyPackage;
-use policy::chain::{Chain, Family};
-use policy::evaluate::{Approved, MAX_SKEW_MS};
-use policy::solana;
-use proto::v1::FailureCode;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::chain::{Chain, Family};
+use quorate_policy::evaluate::{Approved, MAX_SKEW_MS};
+use quorate_policy::solana;
+use quorate_proto::v1::FailureCode;
 
 use super::State;
 use crate::failure::Refusal;
