@@ -56,16 +56,39 @@ against_releases() {
   for release in "$api"/releases/*; do
     breaks "$release" | LC_ALL=C sort >"$work/breaks"
     if ! diff -N -U0 "$release/known.txt" "$work/breaks"; then
-      echo "+ breaks programs written against $(basename "$release"); - is mended, take it out of known.txt" >&2
+      echo "+ breaks programs written against $(basename "$release"); - is fixed, remove it from known.txt" >&2
       exit 1
     fi
     echo "$(basename "$release"): $(wc -l <"$work/breaks") known findings and no other"
   done
 }
 
+# Prints the API lines that the crates with a frozen API have gained since the release in the folder $1.
+additions() {
+  local crate name
+  for crate in "$work"/now/*; do
+    name=$(basename "$crate" .json)
+    case $name in mpc-core | client | proto) continue ;; esac
+    : >"$work/released"
+    if [ -e "$1/$name.json.gz" ]; then gzip -dc "$1/$name.json.gz" | python3 "$api/snapshot.py" >"$work/released"; fi
+    python3 "$api/snapshot.py" <"$crate" | LC_ALL=C sort | LC_ALL=C comm -13 <(LC_ALL=C sort "$work/released") - | sed -n "s/./$name &/p"
+  done
+}
+
+# Only the core, the client and the wire types may grow.
+refuse_growth() {
+  local release=$api/releases/69b2c29
+  additions "$release" >"$work/added"
+  if ! diff -U0 "$release/added.txt" "$work/added"; then
+    echo "the public API of this crate is frozen: make the + items private, or export them from its hidden module \`internal\`" >&2
+    exit 1
+  fi
+}
+
 case ${1:-check} in
   check)
     describe
+    refuse_growth
     snapshots "$work/snapshots"
     if ! diff -ru -F '^[a-z]' "$api/snapshots" "$work/snapshots"; then
       echo "the public API has changed; if that is meant, run: .ci/api.sh write" >&2
@@ -76,6 +99,7 @@ case ${1:-check} in
     ;;
   write)
     describe
+    refuse_growth
     snapshots "$api/snapshots"
     ;;
   tool) tool ;;

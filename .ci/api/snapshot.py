@@ -8,6 +8,8 @@ import sys
 
 # What the compiler implements and no program on a stable compiler can ask for, or what cargo-semver-checks is enough for.
 UNSHOWN = {"Freeze", "RefUnwindSafe", "StructuralPartialEq", "TrivialClone", "Unpin", "UnsafeUnpin", "UnwindSafe"}
+# Modules of this name hold what the workspace's crates need from each other. They are not public API.
+INTERNAL = "internal"
 
 
 def variant(value):
@@ -115,7 +117,8 @@ class Crate:
                     self.walk(item, path)
                     continue
             if "module" in item["inner"]:
-                self.walk(item, (*path, name))
+                if name != INTERNAL:
+                    self.walk(item, (*path, name))
             else:
                 self.paths.setdefault(item["id"], []).append((*path, name))
 
