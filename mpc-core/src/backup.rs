@@ -1,10 +1,11 @@
-//! Backups of a share that everybody can check and only the owner of the recovery key can open.
+//! Publicly verifiable encrypted backups of a key share. Only the recovery key decrypts them.
 //!
 //! # Protocol
-//! (Specification, 9.6.) Cut and choose with 128 rows. Each row splits the share into two halves and encrypts both
-//! under the recovery key; a hash over all rows decides which half of each row is opened. Whoever wanted to hide a wrong
-//! share behind a valid-looking backup would have to guess all 128 decisions. A row can be put together again from the opened
-//! half and the encrypted one, so a single honest row is enough to restore.
+//! (Specification, 9.6.) Cut-and-choose with 128 rows. Each row splits the share into two additive
+//! halves and encrypts both under the recovery key. A hash over all rows is the challenge that
+//! selects which half of each row is opened. To pass verification with a wrong share, the prover
+//! would have to guess all 128 challenge bits. The opened half and the decrypted half of a row add
+//! up to the share, so one honest row is enough to restore it.
 //!
 //! ```text
 //! row r     x_0 = Hs("pve/x"; a_0, label, r)    x_1 = s - x_0    e_b = Hs("pve/r"; a_b, label, r)    a_0, a_1 random
@@ -12,14 +13,15 @@
 //! label     key id, epoch, index, S
 //! backup    1 | challenge 16 | 128 times: a_b 32 | c_(1-b) 96 | x_1 32 if b = 1
 //! ```
-//! The backup names neither the key nor the recipient; both are given to [`Backup::verify`] and [`Backup::restore`], and a
-//! backup that was made for others does not verify.
+//! The backup identifies neither the key nor the recipient. Both are arguments of
+//! [`Backup::verify`] and [`Backup::restore`], and a backup made for another key or recipient does
+//! not verify.
 //!
 //! # Security
-//! Whoever has the public key package can verify a backup, and should before relying on it: no protocol does so by itself.
-//! Nothing proves
-//! that somebody still has the recovery key: only a restore does. A backup undoes a refresh for whoever opens it; destroy the
-//! backups of an epoch together with its shares.
+//! Anyone with the public key package can verify a backup, and should do so before relying on it:
+//! no protocol verifies it automatically. Verification does not show that the recovery key still
+//! exists; only a restore does. A backup defeats a refresh for anyone who can decrypt it, so
+//! destroy the backups of an epoch together with its shares.
 
 mod encryption;
 mod node_keys;
@@ -48,7 +50,7 @@ const VERSION: u8 = 1;
 /// Longest encoded backup in bytes: every row opened on the side that also carries a half.
 pub const MAX_BACKUP: usize = 17 + ROWS * (32 + encryption::BYTES + 32);
 
-/// What a backup belongs to. Every hash of it contains these.
+/// Identifies the share that a backup is for. Included in every hash of the backup.
 struct Label<'a, G: KeyGroup> {
     package: &'a PublicKeyPackage,
     index: PartyIndex,
@@ -78,38 +80,39 @@ impl<'a, G: KeyGroup> Label<'a, G> {
     }
 }
 
-/// Why a backup was refused.
+/// Error of creating, verifying or restoring a backup.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
     /// The bytes are not a backup.
-    #[error("not a backup: {0}; use the file as it was written")]
+    #[error("malformed backup: {0}; use the unmodified backup file")]
     Malformed(#[from] DecodeError),
-    /// It is not a backup of this share of this key for this recovery key, or it was changed.
+    /// The backup is for another share, key or recovery key, or it was modified.
     #[error(
         "the backup does not prove that it holds this share for this recovery key; check key, epoch, index and recipient"
     )]
     Unproven,
-    /// It verifies, but the recovery key does not open it.
+    /// The backup verifies, but the recovery key does not decrypt it.
     #[error("the recovery key does not open the backup; use the one that it was made for")]
     WrongRecoveryKey,
-    /// The arguments do not belong together.
+    /// The arguments are inconsistent.
     #[error("misuse: {0}")]
     Misuse(#[from] Misuse),
 }
 
-/// An encrypted share with the proof that it is one. Public bytes, at most [`MAX_BACKUP`].
+/// An encrypted share with a proof of correct encryption. Public; at most [`MAX_BACKUP`] bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
     challenge: Challenge,
     rows: Vec<Opened>,
 }
 
-/// Which half of each row is opened: bit `r` for row `r`, least significant bit of the first byte first.
+/// The cut-and-choose challenge. Bit `r` selects the opened half of row `r`, starting at the least
+/// significant bit of the first byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Challenge([u8; ROWS / 8]);
 
 impl Challenge {
-    /// Hashes what was fixed before the decision.
+    /// Derives the challenge from the label, the recipient and all committed rows.
     fn of<G: KeyGroup>(label: &Label<'_, G>, recipient: &Recipient, rows: &[Pair<G>]) -> Self {
         let start =
             transcript::hash(Tag::PVE_CHALLENGE).field(recipient.encoded()).point(&label.share);
@@ -120,13 +123,14 @@ impl Challenge {
         Self(bits)
     }
 
-    /// The decision for every row, in order.
+    /// The challenge bit of every row, in order.
     fn sides(self) -> impl Iterator<Item = bool> {
         self.0.into_iter().flat_map(|byte| (0..8).map(move |bit| (byte >> bit) & 1 == 1))
     }
 }
 
-/// Encrypts `share` to the recovery key whose public half is `recipient` (32 bytes, as [`ExchangeKey::public`] gives it).
+/// Encrypts `share` to the public recovery key `recipient` (32 bytes, from
+/// [`ExchangeKey::public`]).
 ///
 /// Constant time in the share. The rows are hedged with the share and the recipient: two backups with
 /// the same rows and different challenges would reveal the share.
@@ -186,7 +190,8 @@ fn prove<G: KeyGroup>(
 }
 
 impl Backup {
-    /// Checks that whoever has the recovery key `recipient` can restore share `index` of `package`. Public values only.
+    /// Verifies that the holder of the recovery key `recipient` can restore share `index` of
+    /// `package`. Uses public values only.
     ///
     /// # Errors
     /// [`BackupError::Unproven`], or [`BackupError::Malformed`] if `recipient` is not a key.
@@ -220,7 +225,7 @@ impl Backup {
         proven.then_some(()).ok_or(BackupError::Unproven)
     }
 
-    /// Verifies and opens the backup.
+    /// Verifies and decrypts the backup.
     ///
     /// # Errors
     /// Those of [`Self::verify`], and [`BackupError::WrongRecoveryKey`].
@@ -261,7 +266,7 @@ impl Backup {
             .map(|(at, (side, opened))| (row_number(at), side, opened))
     }
 
-    /// The one encoding.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::with_capacity(MAX_BACKUP);
@@ -272,7 +277,7 @@ impl Backup {
         out.finish()
     }
 
-    /// Decodes a backup without judging it.
+    /// Decodes a backup without verifying it.
     ///
     /// # Errors
     /// The first field that is wrong.

@@ -1,7 +1,8 @@
-//! The three rounds in which dealers deal and a committee certifies a sharing (specification, 4.1).
+//! The three-round dealing protocol that produces a certified sharing (specification, 4.1).
 //!
-//! Key generation, import and reshare all run them. Each says in a [`Plan`] who deals what, and as a [`Front`] how the result is stored;
-//! nothing here knows which of them it works for.
+//! Key generation, import and reshare all use it. Each supplies a [`Plan`], which assigns dealers
+//! and receivers, and a [`Front`], which encodes the result for storage. This module does not know
+//! which of the three it runs.
 
 pub(crate) mod certificate;
 mod coins;
@@ -37,18 +38,19 @@ use crate::secret::SecretBytes;
 use crate::session::{Effects, Inbound, Step, Write, WriteKind};
 use crate::{Error, Misuse};
 
-/// What a participant brings.
+/// A participant's local inputs.
 pub(crate) struct Start {
     pub(crate) me: NodeId,
     pub(crate) identity: Arc<IdentityKey>,
-    /// The constant term of a dealer of an existing key: the encoding of a scalar.
+    /// The encoded constant term, for a dealer of an existing key.
     pub(crate) constant: Option<SecretBytes<32>>,
     pub(crate) pairs: BTreeMap<NodeId, PairStatus>,
     /// All the randomness of the session.
     pub(crate) fresh: SecretBytes<32>,
     pub(crate) now_ms: u64,
     pub(crate) timeout_ms: u64,
-    /// Whether the messages of the rounds are given out as drafts, to be signed with those of other sessions.
+    /// Whether round messages are emitted as unsigned drafts, to be batch-signed with those of
+    /// other sessions.
     pub(crate) batched: bool,
 }
 
@@ -65,7 +67,7 @@ enum Curve {
     Secp256k1(Box<Machine<Secp256k1>>),
 }
 
-/// The same on either curve.
+/// Applies an expression to the state machine of either curve.
 macro_rules! on_curve {
     ($curve:expr, $machine:ident => $action:expr) => {
         match $curve {
@@ -147,7 +149,7 @@ impl<F: Front> Ceremony<F> {
         on_curve!(&self.machine, machine => machine.waiting_for())
     }
 
-    /// Puts the messages of a turn behind the write of its milestone.
+    /// Converts a transition into a step whose messages are held until its milestone is durable.
     fn step(&self, Turn { send, milestone }: Turn) -> Result<Step<F::Output>, Error> {
         let mut effects = Effects { send, output: None };
         let write = match milestone {

@@ -1,11 +1,12 @@
-//! Evidence as data, which errors carry and every protocol makes. [`crate::evidence`] judges it.
+//! The evidence format, produced by every protocol and carried in errors. [`crate::evidence`]
+//! verifies it.
 
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::{Envelope, MAX_ENVELOPE, Recipient};
 use crate::id::NodeId;
 use crate::{Fault, Rejection};
 
-/// Who did what, or why nothing is proven.
+/// The culprit and its fault, or the reason why the evidence proves nothing.
 pub(crate) type Judgement = Result<(NodeId, Fault), EvidenceError>;
 
 const VERSION: u8 = 1;
@@ -18,7 +19,7 @@ pub const MAX_EVIDENCE: usize = 8 << 20;
 
 macro_rules! claims {
     ($($(#[$doc:meta])* $name:ident = $code:literal;)*) => {
-        /// What the evidence says happened, which fixes what it contains.
+        /// The fault that evidence alleges. Determines the evidence's context and messages.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum Claim {
@@ -43,17 +44,18 @@ macro_rules! claims {
 }
 
 claims! {
-    /// Two different broadcasts of one sender for one place. Context: empty. Messages: the two.
+    /// Two different broadcasts with the same header. Context: empty. Messages: both.
     Equivocation = 1;
     /// A message of round 1 of a key generation. Messages: the accused one.
     DkgRound1 = 2;
     /// A message of round 2. Messages: all of round 1, then the accused one.
     DkgRound2 = 3;
-    /// A message of round 3: a malformed one, a wrong certificate, or a complaint, which convicts one of two parties.
-    /// Messages: all of round 1, all of round 2 (not for a malformed one), then the message.
+    /// A round 3 message: malformed, an invalid certificate, or a complaint, which blames the
+    /// accuser or the accused. Messages: all of round 1, all of round 2 (except for a malformed
+    /// message), then the message.
     DkgRound3 = 4;
-    /// An echo that its author's originals do not give. Messages: all of round 1 if the echo is of round 2, the one with the
-    /// echo, the one with the originals.
+    /// An echo that does not match its author's originals. Messages: all of round 1 (for an echo of
+    /// round 2 only), the message with the echo, the originals.
     DkgEcho = 5;
     /// A message of threshold ECDSA that does not decode. Context: the signers. Messages: the accused one.
     EcdsaMalformed = 8;
@@ -66,7 +68,7 @@ claims! {
     /// A response of threshold ECDSA that its author's own explanation proves wrong. Context: the public values that the explanation is
     /// about. Messages: the openings of all, the responses of all, then the explanation.
     EcdsaBlame = 11;
-    /// A signed nonce commitment that is none. Context: empty. Messages: the commitment.
+    /// A signed nonce commitment that is invalid. Context: empty. Messages: the commitment.
     FrostCommitment = 16;
     /// A signature share that its own statement proves wrong. Context: the statement. Messages: the share.
     FrostShare = 17;
@@ -80,7 +82,7 @@ pub struct Evidence {
     messages: Vec<Vec<u8>>,
 }
 
-/// Why evidence proves nothing.
+/// The reason why evidence proves no fault.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EvidenceError {
@@ -88,7 +90,7 @@ pub enum EvidenceError {
     #[error("the evidence does not decode: {0}")]
     Malformed(#[from] DecodeError),
     /// One of the messages is not a signed message of a member.
-    #[error("a message of the evidence is refused: {0}")]
+    #[error("a message in the evidence was rejected: {0}")]
     Message(#[from] Rejection),
     /// The messages are genuine and do not show a fault.
     #[error("the evidence does not prove a fault: {0}")]
@@ -96,19 +98,19 @@ pub enum EvidenceError {
 }
 
 impl Evidence {
-    /// Puts evidence together. `messages` are encoded envelopes.
+    /// Creates evidence. `messages` are encoded envelopes.
     pub(crate) const fn new(claim: Claim, context: Vec<u8>, messages: Vec<Vec<u8>>) -> Self {
         Self { claim, context, messages }
     }
 
-    /// Two different broadcasts for one place.
+    /// Creates evidence of two different broadcasts with the same header.
     #[must_use]
     pub fn equivocation(first: &Envelope, second: &Envelope) -> Self {
         let messages = [first, second].map(|envelope| envelope.as_bytes().to_vec());
         Self::new(Claim::Equivocation, Vec::new(), messages.into())
     }
 
-    /// What it claims.
+    /// The alleged fault.
     #[must_use]
     pub const fn claim(&self) -> Claim {
         self.claim
@@ -119,7 +121,7 @@ impl Evidence {
         self.messages.iter().map(Vec::as_slice)
     }
 
-    /// The bytes to hand to others.
+    /// Encodes the evidence for a third party.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
@@ -156,12 +158,12 @@ impl Evidence {
         Ok(Self { claim, context, messages })
     }
 
-    /// What the accuser says about the session.
+    /// The accuser's description of the session.
     pub(crate) fn context(&self) -> &[u8] {
         &self.context
     }
 
-    /// The messages, if `open` knows who has signed each.
+    /// Authenticates every message with `open`.
     pub(crate) fn opened(
         &self,
         open: impl Fn(&[u8]) -> Result<Envelope, Rejection>,
@@ -170,7 +172,7 @@ impl Evidence {
     }
 }
 
-/// Judges [`Claim::Equivocation`], which is the same in every protocol.
+/// Verifies [`Claim::Equivocation`], which is the same in every protocol.
 pub(crate) fn judge_equivocation(context: &[u8], messages: &[Envelope]) -> Judgement {
     let [first, second] = messages else {
         return Err(EvidenceError::NotProven("two messages are needed"));
@@ -179,7 +181,7 @@ pub(crate) fn judge_equivocation(context: &[u8], messages: &[Envelope]) -> Judge
         return Err(EvidenceError::NotProven("the context is not empty"));
     }
     if first.header() != second.header() || first.header().to != Recipient::Everyone {
-        return Err(EvidenceError::NotProven("the messages are not broadcasts for the same place"));
+        return Err(EvidenceError::NotProven("the messages are not broadcasts with the same header"));
     }
     if first.says_the_same(second) {
         return Err(EvidenceError::NotProven("the messages have the same body"));

@@ -1,13 +1,13 @@
-//! **Unstable.** Bounded binary reading and writing: the only way bytes become values and back.
+//! **Unstable.** The bounded binary reader and writer used by all encodings.
 //!
-//! Integers are big-endian and of fixed width. A length never comes from the sender where the parameters of the session
-//! imply it; where it must, the reader is given a maximum. Every reader ends with [`Reader::finish`], which refuses
-//! trailing bytes. (Specification, 2.)
+//! Integers are big-endian and of fixed width. A length that follows from the session's parameters
+//! is never taken from the sender; any other length has a maximum. Every decoder ends with
+//! [`Reader::finish`], which rejects trailing bytes. (Specification, 2.)
 
 use core::fmt;
 use core::ops::Range;
 
-/// Why a field of a message was refused.
+/// The reason why a field was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Problem {
@@ -15,7 +15,8 @@ pub enum Problem {
     Identity,
     /// Fewer or more bytes or items than the parameters imply.
     Length,
-    /// A second spelling of a value (scalar at or above the order, field element at or above the modulus).
+    /// A non-canonical encoding (scalar at or above the order, field element at or above the
+    /// modulus).
     NotCanonical,
     /// Not the encoding of any point of the curve.
     NotOnCurve,
@@ -44,18 +45,18 @@ impl fmt::Display for Problem {
     }
 }
 
-/// A refused field: which one and why. Carries no byte of the input.
+/// A rejected field and the reason. Contains no input bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("field `{field}` {problem}")]
 pub struct DecodeError {
     /// Name of the field in the format's definition.
     pub field: &'static str,
-    /// What is wrong with it.
+    /// The defect of the field.
     pub problem: Problem,
 }
 
 impl DecodeError {
-    /// Names `field` as refused because of `problem`.
+    /// Creates an error for `field`.
     #[must_use]
     pub const fn new(field: &'static str, problem: Problem) -> Self {
         Self { field, problem }
@@ -91,7 +92,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Whether everything has been read.
+    /// Returns whether all input has been read.
     pub(crate) const fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
@@ -166,12 +167,12 @@ impl<'a> Reader<'a> {
         self.bytes(field, len)
     }
 
-    /// Everything that is left.
+    /// Returns the unread bytes.
     pub(crate) const fn rest(self) -> &'a [u8] {
         self.rest
     }
 
-    /// Ends the reading.
+    /// Checks that all input has been read.
     ///
     /// # Errors
     /// [`Problem::Trailing`] when bytes are left; `field` names the message as a whole.
@@ -219,14 +220,15 @@ impl Writer {
         self.bytes(&value.to_be_bytes())
     }
 
-    /// Appends a 32-bit length and the bytes. Input above 4 GiB is cut at the longest length that the prefix can say,
-    /// which no reader accepts.
+    /// Appends a 32-bit length and the bytes. For input above 4 GiB the length saturates, and no
+    /// reader accepts the result.
     pub fn var(&mut self, bytes: &[u8]) -> &mut Self {
         let len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         self.u32(len).bytes(bytes)
     }
 
-    /// Appends a 32-bit length and what `write` appends, without a copy of it. Returns where that is.
+    /// Appends a 32-bit length and the bytes that `write` appends, without copying them. Returns
+    /// their range.
     pub(crate) fn var_with(&mut self, write: impl FnOnce(&mut Self)) -> Range<usize> {
         self.u32(0);
         let start = self.out.len();
@@ -240,7 +242,7 @@ impl Writer {
         body
     }
 
-    /// What has been written at `range`; nothing if there is no such place.
+    /// The bytes written at `range`; empty if it is out of bounds.
     pub(crate) fn written(&self, range: Range<usize>) -> &[u8] {
         self.out.get(range).unwrap_or_default()
     }

@@ -7,10 +7,10 @@
 //!    share of every party encrypted under its one-time key, all as one broadcast.
 //! 3. Round 3 ([`Kind::DkgRound3`]): a signature over everything that was agreed, or a complaint about a share.
 //!
-//! A key exists when all parties have signed the same transcript; the signatures are its [`DkgCertificate`], and a party
-//! that misses one of them finishes later from its [`Pending`] share. Every round carries an echo of the round before, so
-//! parties that were told different things find out before anything depends on it, exchange what they hold
-//! ([`Kind::DkgOriginals`]), and convict whoever signed two versions.
+//! A key exists once all parties have signed the same transcript. The signatures form its [`DkgCertificate`]; a party
+//! that misses one of them finishes later from its [`Pending`] share. Every round carries an echo of the previous round, so
+//! equivocation is detected before anything depends on it. The parties then exchange the signed messages
+//! ([`Kind::DkgOriginals`]) and blame the party that signed two versions.
 //!
 //! ```text
 //! DKG/R1    n 32 | D 32 | com 32
@@ -21,8 +21,8 @@
 //! ```
 //! # Pair setups
 //! (Specification, 6.1.) Keys for Ed25519 and BIP 340 need nothing pairwise. With ECDSA keys every pair of nodes also makes a
-//! setup, or goes on with the live one: round 1 then has 37 bytes more for every peer, in ascending order of the peers, three more
-//! messages go to each peer without a live setup, and the certificate has the name of the setup with every peer before its signature.
+//! setup, or reuses the live one: round 1 then has 37 bytes more for every peer, in ascending order of the peers, three more
+//! messages go to each peer without a live setup, and the certificate lists the pair id for every peer before its signature.
 //!
 //! ```text
 //! DKG/R1    .. | n - 1 times (last generation 4 | reuse 1 | A 32, zero with reuse)
@@ -31,19 +31,19 @@
 //! DKG/T2    E_1 32 | multiplication 73792            to one peer: the answer
 //! DKG/R3    1 | E_2 32 | T 32 | epoch 4 | attempt 4 | n - 1 times pid 32 | signature 64
 //! ```
-//! If the two flags of any pair differ, every party stops at the end of round 1 and nobody is accused. A trial that fails is said only
-//! when the echoes of round 1 are known to be the same, so that it hides no equivocation; the setup is discarded and nobody is
-//! poisoned, because its secret was never used. New setups are stored together with the share, before the certificate leaves, and
-//! are active with the certificate.
+//! If the two reuse flags of any pair differ, every party aborts after round 1 without blame. A failed trial is reported only
+//! once the round 1 echoes are known to match, so that it cannot hide an equivocation. The setup is discarded but not
+//! poisoned, because its secret was never used. New setups are stored together with the share, before this node's vote is sent, and
+//! become active with the certificate.
 //!
 //! A party whose setup fails, or is overdue, broadcasts a [`Kind::PairReport`]. The others then end with
 //! [`Fault::PairFailureReported`](crate::Fault::PairFailureReported), which names the pair and accuses neither node. An overdue setup is
 //! reported after half the timeout, so tick the session at every deadline that it gives.
 //!
 //! # Security
-//! Secure against any number of corrupted parties below the threshold as to secrecy, and against all but one as to
-//! correctness. A run never goes on without an accused party. A fault in a broadcast names its author; a fault in a
-//! pair setup names the pair.
+//! Secrecy holds against fewer corrupted parties than the threshold, and correctness against all but
+//! one. A run never continues after excluding a blamed party. A fault in a broadcast identifies its author; a fault in a
+//! pair setup identifies the pair.
 
 mod pending;
 pub(crate) mod plan;
@@ -62,23 +62,24 @@ use crate::keys::KeyShare;
 use crate::pair::PairRecord;
 use crate::roster::Roster;
 
-/// What a key generation is to make, and with whom. All parties must use the same values, except `me`.
+/// The parameters of a key generation. All parties must use the same values, except `me` and
+/// `pairs`.
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// The parties.
     pub roster: Roster,
     /// This node.
     pub me: NodeId,
-    /// What the key is for.
+    /// The purpose of the key.
     pub purpose: Purpose,
     /// Threshold and number of parties.
     pub params: Params,
     /// 32 fresh bytes chosen for this key, never used before.
     pub request_id: RequestId,
-    /// Which try for this request it is.
+    /// The attempt number of this request.
     pub attempt: Attempt,
-    /// What this node has with its peers. Read for ECDSA keys only: nodes with a live setup go on with it, others make one. A peer
-    /// that is not mentioned has none and never had one.
+    /// This node's pair setups, by peer. Used for ECDSA keys only: a live setup is reused,
+    /// otherwise a new one is created. An absent peer is treated as never having had one.
     pub pairs: BTreeMap<NodeId, PairStatus>,
 }
 
@@ -89,6 +90,6 @@ pub struct DkgOutput {
     pub share: KeyShare,
     /// The signatures of all parties.
     pub certificate: DkgCertificate,
-    /// The pair setups that were made on the way, to be active from now on. Secret.
+    /// The pair setups created in this session, now active. Secret.
     pub pairs: Vec<PairRecord>,
 }

@@ -1,4 +1,4 @@
-//! Carries a session to its end over the caller's channels and disk, on any asynchronous runtime.
+//! Runs a session to completion over the caller's transport and store, on any async runtime.
 
 use crate::session::{Inbound, Outbound, PoisonFlag, Ready, Session, Step, Write};
 use crate::{Error, Misuse};
@@ -7,63 +7,65 @@ use crate::{Error, Misuse};
 ///
 /// Channels must be authenticated and private: some messages for a single receiver carry secrets.
 pub trait Transport {
-    /// Why no channel can be used any more.
+    /// A fatal transport error.
     type Error;
 
     /// Milliseconds on the clock by which the session was started.
     fn now_ms(&self) -> u64;
 
-    /// Sends to one participant, or to all others, without waiting for them to read it. One that cannot be reached is no error: the
-    /// session names it when its time is up.
+    /// Sends to one participant or to all others, without waiting for delivery. An unreachable
+    /// participant is not an error: the session lists it when it times out.
     fn send(&mut self, message: Outbound) -> impl Future<Output = Result<(), Self::Error>>;
 
-    /// The next message, or none once the clock shows `deadline_ms`.
+    /// Returns the next message, or `None` once the clock reaches `deadline_ms`.
     fn receive(
         &mut self,
         deadline_ms: u64,
     ) -> impl Future<Output = Result<Option<Inbound>, Self::Error>>;
 }
 
-/// Where this node keeps what a restart must not undo.
+/// Durable storage for a session's writes.
 pub trait Store {
-    /// Why something was not stored.
+    /// A storage error.
     type Error;
 
-    /// Returns when the write is synced. Its [kind](crate::session::WriteKind) says whether it is secret. Store it under
-    /// [`Write::key`], which says when it has to be refused.
+    /// Stores the write under [`Write::key`] and returns once it is synced. That method also says
+    /// when a write must be refused; its [kind](crate::session::WriteKind) says whether it is
+    /// secret.
     fn commit(&mut self, write: &Write) -> impl Future<Output = Result<(), Self::Error>>;
 }
 
-/// Why a session gave no result. Whatever it has stored must be kept: others may have finished.
+/// Error of [`drive`]. Keep whatever the session has stored: other parties may have finished.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DriveError<T, S> {
-    /// The protocol has ended it. After an abort look at [`crate::Abort::poisons`] first.
+    /// The protocol failed. After an abort, check [`crate::Abort::poisons`] first.
     #[error(transparent)]
     Protocol(#[from] Error),
     /// The transport has failed.
     #[error("the transport failed: {0}")]
     Transport(T),
-    /// The store has failed or refused; what waited for the write was not sent.
+    /// The store failed or refused a write; the messages that depended on it were not sent.
     #[error("the store failed: {0}")]
     Store(S),
 }
 
-/// Runs what a protocol's `start` has returned until there is a result. Nothing is sent before the write that it waits for is stored.
-/// Messages that the session refuses are dropped, those of the next session included.
+/// Runs the result of a protocol's `start` to completion. No message is sent before the write that
+/// it depends on is stored. Messages that the session rejects are dropped, including those of the
+/// next session.
 ///
 /// `examples/three_nodes.rs` generates a key this way.
 ///
 /// # Security
 /// **Prefer [`Party`](crate::party::Party)**, which does all of the following. This function leaves it to the caller.
 /// * A reshare (specification, 9.2): ask [`Lineage::admit`](crate::lineage::Lineage::admit) before it starts, and have the store refuse the
-///   share unless [`Lineage::prepare`](crate::lineage::Lineage::prepare) agrees. Otherwise this node may sign two sharings for one place.
+///   share unless [`Lineage::prepare`](crate::lineage::Lineage::prepare) agrees. Otherwise this node may sign two sharings for one epoch and attempt.
 /// * ECDSA (specification, 6.4): a pair setup that an abort [poisons](crate::Abort::poisons) is marked durably, and its other sessions are
 ///   stopped, before the peer learns of it. This function refuses that [`PairRecord`](crate::pair::PairRecord) from then on, but only
 ///   the value in memory: one that is decoded from a store again is accepted.
 /// * So that a crash cannot hide such an abort, [`Transport::receive`] stores a peer's two first-round messages of preprocessing before it
-///   gives them out, for [`recheck`](crate::ecdsa::preprocess::recheck) at the next start: the first ones that verify and are of this
-///   session, round and receiver, and no others in their place.
+///   returns them, for [`recheck`](crate::ecdsa::preprocess::recheck) at the next start: the first ones that verify and are of this
+///   session, round and receiver, never replaced by later ones.
 /// * An old share is erased when the lineage no longer holds it: see [`Write::share_key`].
 /// * The session is owned here, so nobody can call [`redraw`](crate::ecdsa::Preprocessing::redraw). Do not run preprocessing this way in
 ///   a process whose memory may be resumed twice.
@@ -101,7 +103,7 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
         }
         let deadline_ms = session.deadline_ms();
         let deadline_ms =
-            deadline_ms.ok_or(Error::Unreachable("a session ended without a word"))?;
+            deadline_ms.ok_or(Error::Unreachable("a session ended without output or error"))?;
         let input = if transport.now_ms() < deadline_ms {
             transport.receive(deadline_ms).await.map_err(DriveError::Transport)?
         } else {
@@ -119,7 +121,7 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
     }
 }
 
-/// Gives a session a message, or the time if there is none. A refused message changes nothing.
+/// Passes a message to the session, or ticks it if there is none. A rejected message is ignored.
 pub(crate) fn advance<P: Session>(
     session: &mut P,
     input: Option<Inbound>,

@@ -1,16 +1,16 @@
 //! Threshold ECDSA over secp256k1.
 //!
 //! # Protocol
-//! (Specification, 7.) Two rounds that need neither key nor message run ahead and fill a pool; two small rounds turn an entry
+//! (Specification, 7.) Two preprocessing rounds, independent of key and message, fill a pool of presignatures; two small online rounds turn an entry
 //! of the pool and a request into a signature.
-//! 1. [`preprocess`]: a set of exactly `t` nodes draws shares of a nonce and multiplies with every other ([`crate::pair`]). Each keeps a
+//! 1. [`preprocess`]: a set of exactly `t` nodes draws shares of a nonce and runs pairwise multiplications ([`crate::pair`]). Each keeps a
 //!    [`PoolEntry`].
 //! 2. [`open`]: a node that approves a request consumes its entry and opens its part of the nonce, together with its key share and
 //!    nonce masked by the products ("S1").
-//! 3. [`Opened::respond`]: after checking what all others opened, each sends its share of numerator and denominator ("S2").
-//! 4. [`combine`] divides, verifies, and only then gives the signature out. It needs no secret; a coordinator does it.
+//! 3. [`Opened::respond`]: after checking all openings, each sends its share of numerator and denominator ("S2").
+//! 4. [`combine`] divides, verifies, and only then returns the signature. It needs no secret; a coordinator does it.
 //!
-//! When every check passes and the signature does not verify all the same, [`blame`] finds out whose response is wrong.
+//! If every check passes but the signature does not verify, [`blame`] identifies the signer whose response is wrong.
 //! Two signers without a pool need three messages each instead of four: [`fused`].
 //!
 //! The nonce point is unknown to everybody until all signers have fixed the request, derivation path included.
@@ -23,12 +23,12 @@
 //! SIG/S2    u 32 | w 32 | echo of S1 32 | R 33                                             to all
 //! SIG/BLAME echo of S2 32 | facts 32 | Phi 33 | Kk 33 | Kx 33 | proof 131 | per peer: B 33, Ek 33, Ex 33, proof 131    to all
 //! ```
-//! Brackets: for three or more signers. Lists per peer are in ascending order of the node names, the sender left out.
+//! Brackets: for three or more signers. Lists per peer are in ascending order of node id and omit the sender.
 //!
 //! # Security
-//! Secure with abort against all but one of the signers. Failed checks of extension, multiplication and products leak a bit of a secret:
+//! Secure with abort against all but one of the signers. A failed OT extension, multiplication or product check leaks a bit of a secret:
 //! [`crate::Abort::poisons`] says which pair setup must never be used again, and that has to be durable before anything else happens.
-//! Nobody can make two honest nodes fail such a check with each other: all that enters it is signed by one of the two.
+//! A third party cannot make such a check fail between two honest nodes: every input is signed by one of the two.
 //!
 //! # Randomness
 //! Every secret value is hedged (specification, 4.2). A generator that others can predict reveals
@@ -82,10 +82,10 @@ type PointBytes = crate::group::PointBytes<Secp256k1>;
 type Scalar = crate::group::Scalar<Secp256k1>;
 type SecretScalar = crate::secret::SecretScalar<Secp256k1>;
 
-/// The name of protocol and parameters in the names of sessions.
+/// The protocol and parameter name that is hashed into session ids.
 const SUITE: &str = "ECDSA-secp256k1-DKLs-AsharovII-v1";
 
-/// Everybody of `signers` except `me`, in ascending order.
+/// All signers except `me`, in ascending order.
 fn peers<'a>(
     signers: &'a BTreeSet<NodeId>,
     me: &'a NodeId,
@@ -93,7 +93,8 @@ fn peers<'a>(
     signers.iter().filter(move |node| *node != me).copied()
 }
 
-/// Whether zero shares and masks of the common factor are needed: with two signers there is nobody to hide them from.
+/// Returns whether zero shares and masks of the common factor are needed. With two signers there is
+/// no third party to hide anything from.
 fn has_zero_shares(signers: &BTreeSet<NodeId>) -> bool {
     signers.len() > 2
 }

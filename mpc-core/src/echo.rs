@@ -1,5 +1,5 @@
-//! The echo of a broadcast round: what every later message of its receivers repeats, so that parties that were told different
-//! things find out before a secret depends on it. (Specification, 3.1.)
+//! Echo broadcast: a hash of a broadcast round that its receivers repeat in later messages, so that
+//! equivocation is detected before a secret depends on it. (Specification, 3.1.)
 
 use std::collections::BTreeMap;
 

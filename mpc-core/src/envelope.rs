@@ -1,4 +1,4 @@
-//! The envelope of every message: who says what to whom in which session, signed.
+//! The signed envelope of every message: kind, session, round, sender, recipient and body.
 //!
 //! ```text
 //! u8 version = 1 | u8 kind length | kind | session 32 | u8 round | from 32 | to 32 | u32be body length | body | signature 64
@@ -25,7 +25,8 @@ use crate::transcript::{self, Tag};
 /// Version of the protocol in every envelope.
 pub const VERSION: u8 = 1;
 
-/// In the place of [`VERSION`]: a seal stands in the place of the signature. Older builds take it for another version.
+/// The version byte of an envelope with a batch seal instead of a signature. Older builds see an
+/// unknown version.
 const BATCHED: u8 = 0x80 | VERSION;
 
 /// Longest body in bytes.
@@ -38,7 +39,7 @@ const BROADCAST: [u8; 32] = [0xFF; 32];
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $name:ident = $text:literal;)*) => {
-        /// What a message is.
+        /// The type of a message.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum Kind {
@@ -46,7 +47,7 @@ macro_rules! kinds {
         }
 
         impl Kind {
-            /// Every kind there is.
+            /// All kinds.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
             /// The name that is signed.
@@ -63,7 +64,7 @@ macro_rules! kinds {
 kinds! {
     /// Key generation: signed originals, after an echo did not match.
     DkgOriginals = "DKG/ORIG";
-    /// Key generation: reply to an offer of base transfers, for one node.
+    /// Key generation: reply to a base OT offer, for one node.
     DkgReply = "DKG/R2P";
     /// Key generation, round 1: commitment.
     DkgRound1 = "DKG/R1";
@@ -79,7 +80,7 @@ kinds! {
     EcdsaExplain = "SIG/BLAME";
     /// Threshold ECDSA, preprocessing round 1: commitments.
     EcdsaCommit = "SIG/P1B";
-    /// Threshold ECDSA, preprocessing round 1: extension of base transfers, for one node.
+    /// Threshold ECDSA, preprocessing round 1: OT extension, for one node.
     EcdsaExtend = "SIG/P1P";
     /// Threshold ECDSA, preprocessing round 2: multiplication, for one node.
     EcdsaMultiply = "SIG/P2";
@@ -89,7 +90,7 @@ kinds! {
     EcdsaRespond = "SIG/S2";
     /// Reshare: signed originals, after an echo did not match.
     ReshareOriginals = "RESHARE/ORIG";
-    /// Reshare: reply to an offer of base transfers, for one node.
+    /// Reshare: reply to a base OT offer, for one node.
     ReshareReply = "RESHARE/R2P";
     /// Reshare, round 1: commitment.
     ReshareRound1 = "RESHARE/R1";
@@ -116,7 +117,7 @@ impl Kind {
         Self::ALL.iter().copied().find(|kind| kind.as_str().as_bytes() == name)
     }
 
-    /// Whether a message of this kind that begins with this byte can be read here.
+    /// Returns whether this build accepts the version byte for this kind.
     pub(crate) const fn has_version(self, version: u8) -> bool {
         let is_batchable =
             matches!(self, Self::ReshareRound1 | Self::ReshareRound2 | Self::ReshareRound3);
@@ -130,7 +131,7 @@ impl fmt::Display for Kind {
     }
 }
 
-/// For whom a message is.
+/// The recipient of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Recipient {
     /// A broadcast.
@@ -155,7 +156,7 @@ impl Recipient {
 /// Everything of an envelope except body and signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// What the message is.
+    /// The type of the message.
     pub kind: Kind,
     /// The session it belongs to.
     pub session: SessionId,
@@ -200,11 +201,12 @@ pub struct Envelope {
     digest: [u8; 32],
     body: core::ops::Range<usize>,
     bytes: Vec<u8>,
-    /// Of this node's own message whose `bytes` are a draft.
+    /// Set for this node's own message while `bytes` is an unsigned draft.
     unsigned: Option<Arc<Unsigned>>,
 }
 
-/// A draft is signed with others on its way out. The copy that its session keeps is signed, by itself, only if it has to be shown.
+/// Signs a draft on demand. The outgoing draft is batch-signed; the session's own copy is signed
+/// separately, and only if it must be shown to others.
 struct Unsigned {
     identity: Arc<IdentityKey>,
     signed: OnceLock<Vec<u8>>,
@@ -225,14 +227,14 @@ impl Envelope {
         Self::sealed(identity, *header, body).bytes
     }
 
-    /// As [`Self::seal`], as a value.
+    /// As [`Self::seal`], returning an `Envelope`.
     pub(crate) fn sealed(identity: &IdentityKey, header: Header, body: &[u8]) -> Self {
         Self::sealed_with(identity, header, body.len(), |out| {
             out.bytes(body);
         })
     }
 
-    /// As [`Self::sealed`], with a body of about `size` bytes that is written into its place.
+    /// As [`Self::sealed`], with a body of about `size` bytes that is written in place.
     pub(crate) fn sealed_with(
         identity: &IdentityKey,
         header: Header,
@@ -247,7 +249,7 @@ impl Envelope {
         Self { header, digest, body, bytes: out.finish(), unsigned: None }
     }
 
-    /// A message for [`sign_drafts`]: all of it but the seal.
+    /// Creates a draft for [`sign_drafts`]: a batched envelope without its seal.
     pub(crate) fn draft(identity: &Arc<IdentityKey>, header: Header, body: &[u8]) -> Self {
         let mut out = Writer::default();
         header.write(BATCHED, &mut out);
@@ -264,7 +266,7 @@ impl Envelope {
         }
     }
 
-    /// Whether these bytes still wait for [`sign_drafts`].
+    /// Returns whether these bytes are a draft that [`sign_drafts`] has yet to sign.
     pub(crate) fn is_draft(bytes: &[u8]) -> bool {
         Parsed::read_draft(bytes).is_some()
     }
@@ -300,7 +302,8 @@ impl Envelope {
         Ok(Self { header, digest, body, bytes, unsigned: None })
     }
 
-    /// Decodes an envelope whose signed value somebody else vouches for; its signature is not looked at.
+    /// Decodes an envelope without verifying its signature. The caller must authenticate it by
+    /// other means.
     pub(crate) fn vouched(bytes: &[u8]) -> Result<Self, Rejection> {
         let (parsed, _) = Parsed::read(bytes)?;
         Ok(Self {
@@ -343,17 +346,18 @@ impl Envelope {
         })
     }
 
-    /// This node's own message as its session gives it out: a draft stays one.
+    /// The bytes that the session emits for this node's own message; a draft stays unsigned.
     pub(crate) fn outgoing(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Whether it is signed in a batch, be it one of a single message.
+    /// Returns whether the envelope is batch-signed, even in a batch of one.
     pub(crate) fn is_batched(&self) -> bool {
         self.bytes.first() == Some(&BATCHED)
     }
 
-    /// Whether two messages for one place are the same but for their signatures. The form counts: echoes cover it.
+    /// Returns whether two messages with the same header differ only in their signatures. Batched
+    /// and unbatched messages count as different, because echoes cover the version byte.
     pub(crate) fn says_the_same(&self, other: &Self) -> bool {
         self.is_batched() == other.is_batched() && self.body() == other.body()
     }
@@ -390,7 +394,8 @@ struct Parsed<'a> {
 }
 
 impl<'a> Parsed<'a> {
-    /// What stands before the body besides the name of the kind: version, two lengths, session, round, sender and receiver.
+    /// Length of the fields before the body, excluding the kind: version, two lengths, session,
+    /// round, sender and receiver.
     const FIXED: usize = 1 + 1 + 4 + 32 + 1 + 32 + 32;
 
     fn read(bytes: &'a [u8]) -> Result<(Self, Signature), Rejection> {
@@ -402,7 +407,7 @@ impl<'a> Parsed<'a> {
         };
         let signature = signature.map_err(Rejection::Malformed)?;
         reader.finish("envelope").map_err(Rejection::Malformed)?;
-        // Evidence could not carry it.
+        // A longer envelope would not fit into evidence.
         if bytes.len() > MAX_ENVELOPE {
             let long = DecodeError::new("envelope", Problem::Length);
             return Err(Rejection::Malformed(long));
@@ -444,7 +449,7 @@ impl<'a> Parsed<'a> {
         self.header.digest(self.version, self.body)
     }
 
-    /// Where the body is.
+    /// The byte range of the body.
     fn place(&self) -> core::ops::Range<usize> {
         let start = Self::FIXED.saturating_add(self.header.kind.as_str().len());
         start..start.saturating_add(self.body.len())

@@ -1,4 +1,4 @@
-//! Errors, sorted by what the caller does next.
+//! Protocol errors, classified by what the caller should do next.
 
 use std::collections::BTreeSet;
 
@@ -8,34 +8,35 @@ use crate::envelope::Kind;
 use crate::id::{NodeId, Purpose};
 use crate::keys::Sharing;
 
-/// The outcome of a refused or failed protocol step.
+/// Error of a protocol step.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// A party broke the protocol. The session is dead; start anew only by an operator's decision.
+    /// A party violated the protocol. The session has ended; start a new one only on an operator's
+    /// decision.
     #[error("session aborted: {0}")]
     Aborted(Abort),
-    /// The calling code asked for something it must not. The session is unchanged.
+    /// The caller used the API incorrectly. The session is unchanged.
     #[error("misuse: {0}")]
     Misuse(Misuse),
     /// The random source failed. Nothing was sent.
     #[error("no randomness: the random source failed, nothing was sent")]
     RandomnessUnavailable,
-    /// This one input was refused. The session is unchanged and nobody is accused.
+    /// This input was rejected. The session is unchanged and nobody is blamed.
     #[error("input refused: {0}")]
     Rejected(Rejection),
-    /// Parties stayed silent past the deadline. The session is dead; silence is not called malice.
+    /// The deadline passed. The session has ended; silence is not treated as a fault.
     #[error("timed out waiting for {} parties", missing.len())]
     TimedOut {
-        /// Who did not send what the session waited for.
+        /// The parties whose messages are missing.
         missing: BTreeSet<NodeId>,
     },
-    /// A state this library says it cannot be in: a bug of ours.
+    /// An internal invariant was violated: a bug in this library.
     #[error("internal error, please report it: {0}")]
     Unreachable(&'static str),
 }
 
 impl Error {
-    /// The parties this error accuses. Silence, refusal and our own bugs accuse nobody.
+    /// The parties that this error blames. Empty except for aborts.
     #[must_use]
     pub fn culprits(&self) -> Vec<NodeId> {
         match self {
@@ -50,8 +51,9 @@ impl Error {
 }
 
 impl Error {
-    /// Says that anybody can check a fault only if `judge` has just found it proven. Otherwise this node alone has seen it: whoever shows
-    /// others evidence that proves nothing is not listened to.
+    /// Checks an abort's evidence with `judge`. If it does not prove the accusation, drops it and
+    /// downgrades the accusation to [`Strength::Local`], so that this node never publishes evidence
+    /// that third parties would reject.
     pub(crate) fn weighed(
         mut self,
         judge: impl FnOnce(&Evidence) -> Result<(NodeId, Fault), EvidenceError>,
@@ -90,42 +92,44 @@ impl From<Rejection> for Error {
     }
 }
 
-/// How far an accusation carries.
+/// Describes who can verify an accusation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strength {
-    /// Only this node has seen the fault; others have to take its word.
+    /// Only this node observed the fault; others cannot verify it.
     Local,
-    /// Anybody with the roster can check it from the evidence.
+    /// Anyone with the roster can verify it from the evidence.
     Transferable,
 }
 
-/// A broken protocol run: what was done, by whom, and the proof where there is one.
+/// An aborted protocol run: the fault, the culprits if identified, and any evidence.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{fault} ({} accused)", culprits.len())]
 pub struct Abort {
-    /// What was done.
+    /// The fault.
     pub fault: Fault,
-    /// By whom, and how well that is known. Empty when the fault has no author.
+    /// The blamed parties, with the strength of each accusation. Empty if the fault is
+    /// unattributed.
     pub culprits: Vec<(NodeId, Strength)>,
-    /// Bytes that prove it to anybody who has the roster; see [`crate::evidence::verify`].
+    /// Proof for anyone who has the roster; see [`crate::evidence::verify`].
     pub evidence: Option<Evidence>,
 }
 
 impl Abort {
-    /// A fault that `evidence` proves to anybody.
+    /// Creates an abort that `evidence` proves to any third party.
     #[must_use]
     pub fn proven(culprit: NodeId, fault: Fault, evidence: Evidence) -> Self {
         Self { fault, culprits: vec![(culprit, Strength::Transferable)], evidence: Some(evidence) }
     }
 
-    /// A fault that cannot be laid at anybody's door.
+    /// Creates an abort that blames nobody.
     #[must_use]
     pub const fn unattributed(fault: Fault) -> Self {
         Self { fault, culprits: Vec::new(), evidence: None }
     }
 
-    /// The peer whose pair setup must never be used again, because the failed check may have told it a bit of a secret. This has to
-    /// be durable, and every other session with that peer stopped, before anything else happens, an answer included (specification, 6.4).
+    /// The peer whose pair setup must never be used again, because the failed check may have leaked
+    /// a bit of a secret to it. Record this durably and stop every other session with that peer
+    /// before doing anything else, including replying (specification, 6.4).
     #[must_use]
     pub fn poisons(&self) -> Option<NodeId> {
         match self.fault {
@@ -136,118 +140,121 @@ impl Abort {
         }
     }
 
-    /// A fault that only this node has seen.
+    /// Creates an abort for a fault that only this node observed.
     #[must_use]
     pub fn local(culprit: NodeId, fault: Fault) -> Self {
         Self { fault, culprits: vec![(culprit, Strength::Local)], evidence: None }
     }
 }
 
-/// What a party did wrong.
+/// The cause of an abort. "The party" is the culprit, where there is one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fault {
-    /// Its certificate is over another transcript than the one its own messages imply.
+    /// The party certified a different transcript than its own messages imply.
     #[error("the certificate is over another transcript")]
     CertificateMismatch,
-    /// It explains its response by other public values than those of the request.
+    /// The party's explanation uses different public inputs than the request.
     #[error("the explanation is about other public values than the request")]
     ExplanationMismatch,
-    /// What it revealed is not what it had committed to.
+    /// The party's opening does not match its commitment.
     #[error("the opening does not match the commitment")]
     CommitmentMismatch,
-    /// It vouched for a set of messages that it could not show.
+    /// The party's echo does not match the signed originals that it published.
     #[error("the echo of {message} is not backed by signed originals")]
     EchoUnsupported {
         /// The echoed message.
         message: Kind,
     },
-    /// It signed two different messages for one place.
+    /// The party signed two different messages with the same header.
     #[error("two different {message} messages were signed")]
     Equivocated {
-        /// The message that exists twice.
+        /// The kind of the two messages.
         message: Kind,
     },
-    /// Its extension of base transfers is inconsistent.
-    #[error("the check of an extension failed, its pair setup must not be used again")]
+    /// The party's OT extension message failed the consistency check.
+    #[error("the OT extension check failed; the pair setup must not be used again")]
     ExtensionCheck,
-    /// It complained about a share that was right, or with a proof that was wrong.
+    /// The party complained about a valid share, or its complaint has an invalid proof.
     #[error("the complaint is false")]
     FalseComplaint,
-    /// The group key, or a party's public share, came out as the identity. Has no author.
+    /// The group key or a verifying share is the identity. Unattributed.
     #[error("the result contains the identity point, run the session again")]
     IdentityResult,
     /// A proof of knowledge does not verify.
     #[error("the proof `{proof}` number {number} does not verify")]
     InvalidProof {
-        /// Which kind of proof.
+        /// The type of proof.
         proof: &'static str,
         /// Its position, from 0.
         number: u16,
     },
-    /// The share it dealt does not lie on the polynomial it committed to.
+    /// A share that the party dealt does not lie on its committed polynomial.
     #[error("a dealt share does not match the dealer's commitment")]
     InvalidShare,
-    /// The combined signature does not verify, although every check before passed. Has no author without a blame round.
-    #[error("the signature does not verify, nobody can be named")]
+    /// The combined signature does not verify, although all earlier checks passed. Unattributed
+    /// without a blame round.
+    #[error("the signature does not verify; no culprit was identified")]
     InvalidSignature,
-    /// Its share of a signature does not verify.
+    /// The party's signature share does not verify.
     #[error("a signature share does not verify")]
     InvalidSignatureShare,
-    /// A signed message of it does not decode.
+    /// A message that the party signed does not decode.
     #[error("{message} does not decode: {error}")]
     Malformed {
-        /// Which message.
+        /// The kind of the message.
         message: Kind,
-        /// The field and what is wrong with it.
+        /// The decoding error.
         error: DecodeError,
     },
-    /// Its multiplication message is inconsistent.
-    #[error("the check of a multiplication failed, its pair setup must not be used again")]
+    /// The party's multiplication message failed the consistency check.
+    #[error("the multiplication check failed; the pair setup must not be used again")]
     MultiplicationCheck,
-    /// It found another nonce point than the one that the openings give.
-    #[error("a response names another nonce point")]
+    /// The party's response has a different nonce point than the sum of the openings.
+    #[error("a response has the wrong nonce point")]
     NonceMismatch,
-    /// A new pair setup does not work. It is discarded; either of the two nodes may be at fault.
-    #[error("the new pair setup with {peer} does not work and was discarded, start again")]
+    /// A new pair setup failed its trial and was discarded. Either node may be at fault.
+    #[error("the new pair setup with {peer} failed and was discarded; start again")]
     PairSetupFailed {
         /// The other node; not accused of anything.
         peer: NodeId,
     },
-    /// What it multiplied is not what it had committed to.
-    #[error("the check of a product failed at `{value}`, its pair setup must not be used again")]
+    /// The party's multiplication input does not match its commitment.
+    #[error("the product check failed at `{value}`; the pair setup must not be used again")]
     ProductCheck {
         /// The value in question.
         value: &'static str,
     },
-    /// A signer answers to another request, or another entry. It may have been asked for another one.
-    #[error("a signer works on another request")]
+    /// A signer's message is for another request or pool entry. It may honestly have been given
+    /// another one.
+    #[error("a signer is signing a different request")]
     RequestMismatch {
         /// The signer; not accused of anything.
         node: NodeId,
     },
     /// The two nodes hold different pair setups. They need a new one.
-    #[error("the pair setup with {peer} is not the one it holds, make a new one")]
+    #[error("{peer} holds a different pair setup than this node; create a new one")]
     StalePair {
         /// The other node; not accused of anything.
         peer: NodeId,
     },
     /// Two other nodes hold different pair setups, so no key can be made with both. They need a new one.
-    #[error("{} and {} hold different pair setups, they have to make a new one", .pair.0, .pair.1)]
+    #[error("{} and {} hold different pair setups; they must create a new one", .pair.0, .pair.1)]
     PairsDiffer {
         /// The two, in ascending order; not accused of anything.
         pair: Box<(NodeId, NodeId)>,
     },
-    /// Parties were shown different messages of a round. Nobody is accused without two signed originals.
+    /// Parties received different messages in a round. Nobody is blamed without two signed
+    /// originals.
     #[error("the parties have seen different {message} messages")]
     ViewsDiffer {
         /// The message.
         message: Kind,
     },
-    /// The constant term that it dealt is not the one its part of the key implies: it would change the key.
+    /// The dealer's constant term does not match its part of the key, so it would change the key.
     #[error("the dealt constant term is not the dealer's part of the key")]
     WrongConstant,
-    /// The zero share that it gave is not the one that it had committed to.
+    /// The party's zero share does not match its commitment.
     #[error("a zero share does not match its commitment")]
     ZeroShareMismatch,
     /// Another node reports that its new pair setup failed. Either of the two, or the link between them, may be at fault.
@@ -258,20 +265,20 @@ pub enum Fault {
     },
 }
 
-/// Why an input was refused without consequence. It could be spoofed, late, or meant for somebody else.
+/// The reason why an input was ignored without blame. It may be spoofed, late or misdirected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Rejection {
     /// The signature on the envelope does not verify under the sender's identity key.
     #[error("the envelope's signature does not verify")]
     BadSignature,
-    /// No more messages of this sender are kept until the session has moved on.
+    /// The buffer for this sender's early messages is full until the session advances.
     #[error("too many early messages from this sender")]
     BufferFull,
     /// The session has ended.
     #[error("the session has ended")]
     Finished,
-    /// Not the certificate of the key in question.
+    /// The certificate is invalid or belongs to another key.
     #[error("the certificate is refused: {0}")]
     InvalidCertificate(&'static str),
     /// The envelope itself does not decode.
@@ -280,33 +287,33 @@ pub enum Rejection {
     /// A message for an earlier point of the protocol, or one that this protocol does not have.
     #[error("{kind} is not expected here")]
     Unexpected {
-        /// What arrived.
+        /// The kind of the message.
         kind: Kind,
     },
-    /// Seen before.
-    #[error("this was received before")]
+    /// The message was received before.
+    #[error("duplicate message")]
     Replayed,
     /// The sender is not in the roster.
     #[error("the sender is not in the roster")]
     UnknownSender,
-    /// Another version of the protocol. Upgrade the older side.
+    /// The message uses another protocol version. Upgrade the older side.
     #[error("protocol version {got} is not {ours}", ours = crate::envelope::VERSION)]
     VersionMismatch {
         /// The version in the envelope.
         got: u8,
     },
-    /// Addressed to somebody else.
+    /// The message is addressed to another node.
     #[error("the envelope is addressed to another node")]
     WrongRecipient,
-    /// The envelope names another sender than the channel it came through.
+    /// The envelope's sender is not the peer of the channel.
     #[error("the envelope's sender is not the peer of the channel")]
     WrongSender,
-    /// Belongs to another session.
+    /// The message belongs to another session.
     #[error("the envelope belongs to another session")]
     WrongSession,
 }
 
-/// Our own side asked for something it must not.
+/// Incorrect use of the API by the local caller.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Misuse {
@@ -319,30 +326,30 @@ pub enum Misuse {
         /// The refused number.
         index: u16,
     },
-    /// Key material that contradicts itself.
+    /// Inconsistent key material.
     #[error("the key record is inconsistent: {0}")]
     InvalidKey(&'static str),
     /// Thresholds outside `2 <= t <= n <= 32`.
     #[error("threshold {threshold} of {parties} is outside 2 <= t <= n <= 32")]
     InvalidParams {
-        /// How many should sign.
+        /// The requested threshold.
         threshold: u16,
-        /// How many should hold shares.
+        /// The requested number of parties.
         parties: u16,
     },
     /// A signing request that no key could fulfil.
     #[error("the signing request is invalid: {0}")]
     InvalidRequest(&'static str),
-    /// A roster that cannot be.
+    /// An invalid roster.
     #[error("the roster is invalid: {0}")]
     InvalidRoster(&'static str),
     /// A set of signers that cannot sign.
     #[error("the set of signers is invalid: {0}")]
     InvalidSigners(&'static str),
-    /// Evidence was asked for where nobody did anything wrong.
+    /// Evidence was requested, but there is no fault.
     #[error("there is no fault to prove")]
     NoFault,
-    /// The package has another commitment for this signer than the one that belongs to the nonces.
+    /// The package's commitment for this signer does not match the nonces.
     #[error("the package does not contain the commitment to these nonces")]
     NonceMismatch,
     /// The caller is not in the roster.
@@ -365,17 +372,18 @@ pub enum Misuse {
     TweakUndefined,
     /// Nonces, share and package belong to different keys or epochs. A share of another sharing of
     /// the same key gives [`Self::SharingMismatch`] instead.
-    #[error("nonces, share and package are not of one key and epoch")]
+    #[error("nonces, share and package do not belong to the same key and epoch")]
     WrongKey,
-    /// A key is asked for something it is not for.
+    /// The request's purpose is not the key's.
     #[error("the key is for {key}, the request is for {request}")]
     WrongPurpose {
-        /// What the key is for.
+        /// The key's purpose.
         key: Purpose,
-        /// What was asked.
+        /// The request's purpose.
         request: Purpose,
     },
-    /// A receipt for another write than the one that is waiting.
-    #[error("the receipt belongs to another write")]
+    /// The commit token ([`crate::session::Durable`]) belongs to a different write than the pending
+    /// one.
+    #[error("the commit token belongs to another write")]
     WrongReceipt,
 }

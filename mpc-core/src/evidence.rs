@@ -6,11 +6,11 @@
 //! ```text
 //! u8 version = 1 | u8 claim | u32be length | context | u16be count | for each message: u32be length | envelope
 //! ```
-//! Each [`Claim`] defines its context and its messages; the protocol that the claim belongs to judges them. The context of
-//! a key generation names purpose, threshold, attempt, request and committee, from which a judge derives the session.
+//! Each [`Claim`] defines its context and its messages; the protocol that the claim belongs to verifies them. The context of
+//! a key generation names purpose, threshold, attempt, request and committee, from which the verifier derives the session id.
 //!
-//! A session calls a fault transferable only after the judge that is called here has convicted (specification, 3.2). For a reshare give a
-//! roster that has the accused: the old one, if it is a dealer that leaves.
+//! A session reports a fault as transferable only after the same verifier has accepted its evidence (specification, 3.2). For a reshare pass a
+//! roster that contains the accused: the old roster, for a dealer that leaves the committee.
 
 use crate::ceremony::plan::Plan;
 use crate::claim::judge_equivocation;
@@ -22,7 +22,7 @@ use crate::roster::Roster;
 use crate::{Fault, ceremony, dkg, ecdsa, frost, import, reshare};
 
 impl Evidence {
-    /// Checks the claim: who did what.
+    /// Verifies the evidence and returns the culprit and its fault.
     ///
     /// # Errors
     /// [`EvidenceError`] when nothing is proven.
@@ -44,7 +44,8 @@ impl Evidence {
     }
 }
 
-/// Decodes and checks evidence: who did what. Needs nothing but the roster of the key.
+/// Decodes and verifies evidence, and returns the culprit and its fault. Needs only the key's
+/// roster.
 ///
 /// # Errors
 /// [`EvidenceError`] when nothing is proven.
@@ -52,7 +53,8 @@ pub fn verify(roster: &Roster, bytes: &[u8]) -> Result<(NodeId, Fault), Evidence
     Evidence::decode(bytes)?.judge(roster)
 }
 
-/// The plan that a context names. It begins with the name of its protocol; that of a key generation with the purpose.
+/// Rebuilds the plan from a context, which starts with the protocol name or, for a key generation,
+/// the purpose.
 fn plan(roster: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     let name = Reader::new(context).var("purpose", ceremony::plan::MAX_NAME)?;
     if name == reshare::plan::PROTOCOL.as_bytes() {

@@ -1,8 +1,10 @@
-//! Export: the emergency exit. Holders give their shares to one recipient, who puts the key together.
+//! Emergency key export: holders encrypt their shares to one recipient, who reconstructs the key.
+//! The API calls such an encrypted share a *gift*.
 //!
-//! After it the key is known in one place, for ever; move the funds. Whether an export may happen is decided by people at every node;
-//! this module only makes sure that nobody but the recipient can read what a holder gives, and that a holder that gives something else
-//! is named. (Specification, 9.3.)
+//! Afterwards the whole key has been in one place and must be treated as exposed; move the funds.
+//! Approvers authorise an export at every node. This module only ensures that nobody but the
+//! recipient can decrypt a share, and that a holder that sends a wrong one is identified.
+//! (Specification, 9.3.)
 //!
 //! ```text
 //! u8 1 | key id 32 | sharing 32 | u16 index | E 32 | ct 32
@@ -28,61 +30,63 @@ use crate::transcript::{self, Tag};
 
 const VERSION: u8 = 1;
 
-/// Why an export gives no key.
+/// Error of an export.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ExportError {
-    /// The recipient's key is no ristretto255 point, or the share is not of the curve of its record.
+    /// The recipient's key is not a ristretto255 point, or the share's curve does not match its
+    /// record.
     #[error("the recipient or the share does not decode: {0}")]
     Malformed(#[from] DecodeError),
-    /// Fewer different holders than the threshold have given their share.
-    #[error("{got} shares, {needed} are needed; {} gifts were refused", refused.len())]
+    /// Fewer than a threshold of distinct holders supplied a valid share.
+    #[error("{got} shares, {needed} are needed; {} encrypted shares were rejected", refused.len())]
     TooFew {
-        /// How many shares there are.
+        /// The number of valid shares.
         got: usize,
         /// The threshold.
         needed: u16,
-        /// What was refused.
+        /// The rejected shares.
         refused: Vec<RefusedGift>,
     },
 }
 
-/// Something that a holder gave and that is not its share. The others count without it.
+/// An encrypted share that was rejected. The others still count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedGift {
-    /// Its position among the gifts, from 0.
+    /// Its position in the input, from 0.
     pub position: usize,
-    /// Whose share it claims to be, as far as that can be read.
+    /// The claimed holder, if that can be decoded.
     pub node: Option<NodeId>,
-    /// What is wrong with it.
+    /// The reason for the rejection.
     pub why: GiftFault,
 }
 
-/// What is wrong with a gift.
+/// The reason why an encrypted share was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GiftFault {
     /// It does not decode.
     #[error("does not decode: {0}")]
     Malformed(#[from] DecodeError),
-    /// It is about another key or sharing, or about an index that is not a member's.
-    #[error("is about another key or sharing")]
+    /// It belongs to another key or sharing, or its index is not a member's.
+    #[error("belongs to another key or sharing")]
     OtherSharing,
     /// It is not the share, or was made for another recipient or reason.
-    #[error("is not the share, or was given for another recipient or reason")]
+    #[error("is not the share, or was encrypted for another recipient or reason")]
     WrongShare,
 }
 
-/// A key that was put together.
+/// A reconstructed key.
 #[derive(Debug)]
 pub struct Opened {
     /// The canonical encoding of its scalar (secp256k1 big-endian, Ed25519 little-endian).
     pub secret: SecretBytes<32>,
-    /// What was refused on the way.
+    /// The encrypted shares that were rejected.
     pub refused: Vec<RefusedGift>,
 }
 
-/// Encrypts this node's share for the recipient. `reason` is 32 bytes that say what was approved, the digest of the order.
+/// Encrypts this node's share to the recipient. `reason` binds it to the approval: the 32-byte
+/// digest of the key operation.
 ///
 /// 131 bytes. Constant time in the share. The ephemeral key is hedged with the share.
 ///
@@ -140,10 +144,11 @@ fn seal_on<G: KeyGroup>(
     Ok(out.finish())
 }
 
-/// Opens what holders gave and puts the key together, which is checked against the public key. One bad gift does not spoil the others.
+/// Decrypts the holders' shares, reconstructs the key and checks it against the public key. Invalid
+/// shares are skipped.
 ///
 /// # Errors
-/// [`ExportError::TooFew`] with what was refused.
+/// [`ExportError::TooFew`], with the rejected shares.
 pub fn open<T: AsRef<[u8]>>(
     gifts: impl IntoIterator<Item = T>,
     recipient: &ExchangeKey,
@@ -219,7 +224,7 @@ fn open_one<G: KeyGroup>(
     }
 }
 
-/// What one gift is about: everything that its pad is bound to.
+/// The values that the pad of one encrypted share is bound to.
 struct Lane<'a> {
     key: KeyId,
     sharing: SharingId,

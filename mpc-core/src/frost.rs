@@ -5,9 +5,9 @@
 //!    [`commit_for_session`], or ahead of time a [`Pool`] of them.
 //! 2. *Round two.* From `threshold` or more commitments, one [`SigningRequest`] and its own record of the key, each signer builds
 //!    the [`Package`] and answers with a [`SignatureShare`]: [`sign`].
-//! 3. Anybody adds the shares up: [`aggregate`] returns a verified [`Signature`] or the names of those whose share is wrong.
+//! 3. *Aggregation.* [`aggregate`] needs no secret, and returns a verified [`Signature`] or identifies the invalid shares.
 //!
-//! [`robust`] drives this so that silent or lying signers cannot stop it; [`wire`] has the signed forms in which commitments and
+//! [`robust`] drives this so that unresponsive or malicious signers cannot stop it; [`wire`] has the signed forms in which commitments and
 //! shares travel, so that a wrong share is evidence against its author.
 //!
 //! # Security
@@ -64,7 +64,7 @@ pub use pool::Pool;
 pub use request::{MAX_MESSAGE, SigningRequest, Tweak};
 pub use sign::{SignatureShare, sign};
 
-/// A value that exists for each of the suites that keys sign with.
+/// A value for either of the two signing ciphersuites.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Erased<E, T> {
     Ed25519(E),

@@ -1,6 +1,7 @@
-//! The groups that keys, commitments and share encryption live in. The curve libraries end here.
+//! The groups used for keys, commitments and share encryption. No other module sees the curve
+//! libraries' types.
 //!
-//! [`Scalar`] and [`Point`] are thin wrappers with one meaning for every curve. Decoding is strict: one spelling for each
+//! [`Scalar`] and [`Point`] are thin wrappers with the same interface for every curve. Decoding is strict: one encoding for each
 //! value, never the identity, never a point outside the prime-order subgroup (specification, 2). What has been
 //! decoded need not be checked again.
 //!
@@ -34,7 +35,7 @@ use crate::secret::SecretScalar;
 /// Longest point encoding, in bytes.
 const MAX_POINT_LEN: usize = 33;
 
-/// 32 bytes with a zero behind, at compile time.
+/// Appends a zero byte, at compile time.
 const fn padded(bytes: &[u8; 32]) -> [u8; MAX_POINT_LEN] {
     let mut out = [0; MAX_POINT_LEN];
     let (head, _) = out.split_at_mut(32);
@@ -51,8 +52,8 @@ mod raw {
 
     use crate::codec::Problem;
 
-    /// What a curve library has to provide. Reachable only inside this module, so no other module can depend on a
-    /// curve library's types.
+    /// The operations required of a curve library. Private to this module, so no other module can
+    /// depend on a curve library's types.
     pub trait Curve: Copy + fmt::Debug + PartialEq + Eq + Send + Sync + 'static {
         type Scalar: Copy
             + Send
@@ -74,7 +75,7 @@ mod raw {
 
         const POINT_LEN: usize;
 
-        /// Those of this process.
+        /// The process-wide precomputed tables.
         fn tables() -> &'static super::table::Tables<Self>
         where
             Self: super::Group;
@@ -97,7 +98,8 @@ mod raw {
         fn point_decode(bytes: &[u8]) -> Result<Self::Point, Problem>;
         /// Writes exactly `POINT_LEN` bytes to the front of `out`.
         fn point_encode(point: &Self::Point, out: &mut [u8; super::MAX_POINT_LEN]);
-        /// As [`Self::point_encode`] for as many points as `out` has places, with one field inversion where the encoding allows it.
+        /// As [`Self::point_encode`] for `out.len()` points, with one field inversion where the
+        /// encoding allows it.
         fn point_encode_all(points: &[Self::Point], out: &mut [[u8; super::MAX_POINT_LEN]]);
         fn point_is_identity(point: &Self::Point) -> bool;
         fn point_mul(point: &Self::Point, scalar: &Self::Scalar) -> Self::Point;
@@ -321,7 +323,8 @@ impl<G: Group> Point<G> {
         }
     }
 
-    /// The fixed-length encoding. The identity of secp256k1 is written as 33 zero bytes, which nobody accepts.
+    /// The fixed-length encoding. The identity of secp256k1 is written as 33 zero bytes, which
+    /// decoding rejects.
     #[must_use]
     pub fn encode(&self) -> PointBytes<G> {
         let mut bytes = [0; MAX_POINT_LEN];
@@ -364,7 +367,8 @@ impl<G: Group> Point<G> {
     /// The sum of `scalar * point` over all terms, for public values.
     #[must_use]
     pub fn multi_mul_vartime(terms: &[(Scalar<G>, Self)]) -> Self {
-        // The Lagrange coefficients of neighbouring indices are small integers, for which the libraries would double all the way.
+        // Lagrange coefficients of adjacent indices are small integers, for which the libraries
+        // would still do all 256 doublings.
         let small = |(scalar, point): &(Scalar<G>, Self)| match scalar.small_vartime() {
             Some(factor) => Some(point.mul_small_vartime(factor)),
             None => Some(-point.mul_small_vartime((-*scalar).small_vartime()?)),
@@ -443,7 +447,7 @@ pub struct PointBytes<G: Group> {
 }
 
 impl<G: Group> PointBytes<G> {
-    /// Takes bytes of the right length without asking whether they are a point.
+    /// Wraps bytes of the right length without checking that they encode a point.
     ///
     /// # Errors
     /// `Length` unless there are exactly [`Point::BYTES`] bytes.

@@ -23,19 +23,20 @@ use crate::keys::{KeyGroup, PublicKeyPackage};
 use crate::transcript::ciphersuite::hmac_sha512;
 use crate::transcript::{self, Tag};
 
-/// The most steps of a path.
+/// The maximum depth of a path.
 pub const MAX_DEPTH: usize = 16;
 
 /// The first index that BIP 32 calls hardened.
 const HARDENED: u32 = 1 << 31;
 
-/// Where a child key is, seen from the stored key: at most [`MAX_DEPTH`] indices below 2^31. Empty for the stored key itself.
+/// The path from the stored key to a child key: at most [`MAX_DEPTH`] indices below 2^31. Empty for
+/// the stored key itself.
 ///
 /// Written `m/0/5`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DerivationPath(Vec<u32>);
 
-/// Why there is no such child key.
+/// Error of parsing a path or deriving a child key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HdError {
@@ -119,16 +120,16 @@ pub struct ChildKey {
 /// A child of a key of one curve.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Child<G: Derive> {
-    /// `tau`: what is added to the secret key.
+    /// `tau`: the scalar added to the secret key.
     pub(crate) tweak: Scalar<G>,
     /// The child's public key.
     pub(crate) point: Point<G>,
     pub(crate) chain_code: [u8; 32],
 }
 
-/// A curve with a rule for one step.
+/// A curve that supports public child derivation.
 pub(crate) trait Derive: KeyGroup {
-    /// What is added to the key, and the next chain code; `None` if the rule gives none.
+    /// Returns the tweak and the chain code of one step; `None` if the index has no child.
     fn step(
         key: &Point<Self>,
         chain_code: &[u8; 32],

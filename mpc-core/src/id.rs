@@ -1,4 +1,4 @@
-//! Names: of nodes, parties, keys, sessions and requests, and the parameters of a key.
+//! Identifiers of nodes, parties, keys, sessions and requests, and the parameters of a key.
 
 use core::fmt;
 use core::num::NonZeroU16;
@@ -16,7 +16,7 @@ macro_rules! name32 {
         pub struct $name([u8; 32]);
 
         impl $name {
-            /// Takes the 32 bytes as they are.
+            /// Wraps 32 bytes.
             #[must_use]
             pub const fn from_bytes(bytes: [u8; 32]) -> Self {
                 Self(bytes)
@@ -50,38 +50,42 @@ macro_rules! name32 {
 }
 
 name32!(
-    /// A node: the tagged hash of its identity key. One node holds at most one index of a key.
+    /// Identifies a node: the tagged hash of its identity key. A node holds at most one index of a
+    /// key.
     NodeId
 );
 name32!(
-    /// A key: the tagged hash of the transcript of the session that made it.
+    /// Identifies a key: the tagged hash of the transcript of the session that created it.
     KeyId
 );
 name32!(
-    /// A session of a protocol, or its name before every party has contributed to it (specification, 3.1).
+    /// Identifies a protocol session: the final `ssid`, or the initial `ssid0` that is used until
+    /// every party has contributed (specification, 3.1).
     SessionId
 );
 name32!(
-    /// A pair setup: the tagged hash of the base transfers that two nodes ran with each other. Two nodes that hold
-    /// different seeds hold different names.
+    /// Identifies a pair setup: the tagged hash of the base OTs between two nodes. Nodes with
+    /// different seeds have different ids.
     PairId
 );
 name32!(
-    /// One sharing of a key: the hash of everything that the session that dealt it agreed on. Every epoch has its own.
+    /// Identifies one sharing of a key: the transcript hash of the session that dealt it. It
+    /// changes with every epoch.
     SharingId
 );
 name32!(
-    /// What a preprocessing session is run for: 32 fresh bytes, never used twice.
+    /// Identifies a preprocessing run: 32 fresh bytes, never reused.
     PoolId
 );
 name32!(
-    /// What a session is run for: 32 fresh bytes chosen by whoever asks, never used twice.
+    /// Identifies the request for a session: 32 fresh bytes chosen by the requester, never reused.
     RequestId
 );
 
 impl RequestId {
-    /// `H("key/rq"; request id, name)`: the request for a key, bound to the name that every later order about the key repeats. Nodes that
-    /// were told different names make no key together.
+    /// Binds a key generation request to the key's name, which all later operations on the key
+    /// repeat: `H("key/rq"; request id, name)`. Nodes that were given different names cannot
+    /// generate a key together.
     #[must_use]
     pub fn named(&self, name: &str) -> Self {
         let digest = transcript::hash(Tag::KEY_REQUEST).field(self).field(name.as_bytes()).digest();
@@ -137,11 +141,11 @@ macro_rules! counter {
 }
 
 counter!(
-    /// How often the shares of a key have been replaced; 0 after key generation.
+    /// The number of times that a key's shares have been replaced; 0 after key generation.
     Epoch
 );
 counter!(
-    /// Which try at the same thing this is, from 0.
+    /// The attempt number of an operation, from 0.
     Attempt
 );
 
@@ -165,7 +169,7 @@ impl Suite {
     }
 }
 
-/// The one thing a key is for. Fixed when the key is made; a request of another purpose is refused.
+/// The single use of a key. Fixed at creation; requests with another purpose are refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Purpose {
     /// Schnorr signatures of BIP 340, spending as BIP 341 key path.
@@ -198,7 +202,7 @@ impl Purpose {
             .find(|purpose| purpose.as_str() == name)
     }
 
-    /// Whether the nodes that sign with keys of this purpose need setups with each other.
+    /// Returns whether signing with keys of this purpose needs pair setups.
     #[must_use]
     pub const fn needs_pairs(self) -> bool {
         matches!(self, Self::Ecdsa | Self::EcdsaRaw)
@@ -220,7 +224,7 @@ impl fmt::Display for Purpose {
     }
 }
 
-/// How many parties there are and how many must sign. Valid by construction.
+/// The threshold and the number of parties. Valid by construction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Params {
     threshold: u16,
@@ -238,13 +242,13 @@ impl Params {
         }
     }
 
-    /// How many must sign.
+    /// The number of parties required to sign.
     #[must_use]
     pub const fn threshold(self) -> u16 {
         self.threshold
     }
 
-    /// How many hold a share.
+    /// The number of parties that hold a share.
     #[must_use]
     pub const fn parties(self) -> u16 {
         self.parties

@@ -44,7 +44,7 @@ impl IdentityKey {
         Zeroizing::new(self.0.to_bytes())
     }
 
-    /// The public half.
+    /// The public key.
     #[must_use]
     pub fn public(&self) -> IdentityPublic {
         IdentityPublic(self.0.verifying_key())
@@ -92,7 +92,7 @@ impl IdentityPublic {
         self.0.as_bytes()
     }
 
-    /// The name of the node that has this key.
+    /// The id of the node with this key.
     #[must_use]
     pub fn node_id(&self) -> NodeId {
         NodeId::from_bytes(transcript::hash(Tag::NODE).field(self.as_bytes()).digest())
@@ -107,7 +107,8 @@ impl IdentityPublic {
         signed.verify(|| Some(*self))
     }
 
-    /// The verdict of the curve library, without a table and without memory.
+    /// Verifies with the curve library directly, without a precomputed table or the signature
+    /// cache.
     pub(crate) fn verify_afresh(&self, message: &[u8], signature: &[u8; 64]) -> bool {
         self.0.verify_strict(message, &Signature::from_bytes(signature)).is_ok()
     }
@@ -121,7 +122,8 @@ impl fmt::Debug for IdentityPublic {
     }
 }
 
-/// The secret export key of a node: exports and backups are encrypted to its public half, key generation never is.
+/// A node's secret export key. Exports and backups are encrypted to its public key; key generation
+/// never uses it.
 #[derive(Debug)]
 pub struct ExchangeKey(SecretScalar<Ristretto255>);
 
@@ -146,7 +148,7 @@ impl ExchangeKey {
         self.0.dangerous_to_bytes()
     }
 
-    /// The public half, an encoded ristretto255 point, as a roster names it.
+    /// The public key: an encoded ristretto255 point, as listed in a roster.
     #[must_use]
     pub fn public(&self) -> [u8; 32] {
         let mut bytes = [0; 32];
@@ -160,7 +162,7 @@ impl ExchangeKey {
 }
 
 impl ExchangeKey {
-    /// The key as a secret of its group, for protocols on it.
+    /// The secret scalar.
     pub(crate) const fn secret(&self) -> &SecretScalar<Ristretto255> {
         &self.0
     }
@@ -173,12 +175,12 @@ impl ExchangeKey {
 
 impl ZeroizeOnDrop for ExchangeKey {}
 
-/// Decodes the public half of an export key.
+/// Decodes a public export key.
 pub(crate) fn exchange_point(bytes: &[u8; 32]) -> Result<Point<Ristretto255>, DecodeError> {
     Point::decode("exchange", bytes)
 }
 
-/// Checks the public half of an export key.
+/// Validates a public export key.
 pub(crate) fn check_exchange(bytes: &[u8; 32]) -> Result<(), DecodeError> {
     exchange_point(bytes).map(|_| ())
 }

@@ -1,11 +1,13 @@
-//! Import: shares of a key that somebody knows already.
+//! Import of an existing private key into threshold shares.
 //!
-//! A dealer with the secret deals it to the members and to nobody else, in a session that is a key generation in every other respect:
-//! commitments, encrypted shares, complaints, echoes, pair setups and certificates. The operators have told the members which key to
-//! expect, so a dealer cannot bring another one.
+//! One dealer that knows the secret deals it to the members. In every other respect the session is
+//! a key generation: commitments, encrypted shares, complaints, echoes, pair setups and
+//! certificates. The operators tell the members which public key to expect, so the dealer cannot
+//! substitute another.
 //!
-//! An imported key is never as good as one that nobody has seen: whoever kept a copy can sign alone, for ever. Refresh it at once and
-//! move the funds to a generated key as soon as that can be done. (Specification, 9.3.)
+//! An imported key is weaker than a generated one: anyone who kept a copy can sign alone,
+//! permanently. Refresh it at once and move the funds to a generated key as soon as possible.
+//! (Specification, 9.3.)
 
 pub(crate) mod plan;
 #[cfg(test)]
@@ -59,7 +61,7 @@ impl Dealer {
     /// `identity` is the one-time key of the announcement, and `setup.me` is its node. It makes no pair setups.
     ///
     /// # Errors
-    /// [`Misuse`] when the setup contradicts itself, or the secret is not that of the announced key.
+    /// [`Misuse`] if the setup is inconsistent, or the secret is not that of the announced key.
     pub fn start(
         setup: Setup,
         announcement: Announcement,
@@ -88,25 +90,26 @@ impl Dealer {
         Ok((Self(ceremony), step.without_write()))
     }
 
-    /// The name of the session before round 1 is complete.
+    /// The initial session id (`ssid0`).
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
         self.0.first_name()
     }
 }
 
-/// Whether this is the secret of the announced key: the members would convict a dealer that has merely taken the wrong file.
+/// Checks that the secret matches the announced key. Otherwise the members would blame a dealer
+/// that merely used the wrong file.
 fn check<G: Group>(secret: &SecretBytes<32>, announcement: &Announcement) -> Result<(), Misuse> {
     let secret = SecretScalar::<G>::decode("secret", secret.expose_secret());
-    let secret = secret.map_err(|_| Misuse::InvalidKey("the secret is no scalar"))?;
+    let secret = secret.map_err(|_| Misuse::InvalidKey("the secret is not a valid scalar"))?;
     if secret.mul_base().encode().as_slice() == announcement.public_key {
         Ok(())
     } else {
-        Err(Misuse::InvalidKey("the secret is not that of the key"))
+        Err(Misuse::InvalidKey("the secret does not match the announced public key"))
     }
 }
 
-/// A participant that keeps nothing.
+/// The importing dealer, which stores nothing.
 #[derive(Debug)]
 struct Guest;
 

@@ -1,6 +1,6 @@
 //! Keys: the public record that every member holds, and one member's share.
 //!
-//! The curve is erased at the surface, because a node holds keys of several curves; protocols get the typed inside with
+//! The types are not generic over the curve, because a node holds keys of several curves; protocols get the typed values with
 //! [`PublicKeyPackage::view`] and [`KeyShare::view`]. A value of these types is consistent by construction.
 
 mod sharing;
@@ -88,7 +88,7 @@ key_group!(Secp256k1);
 /// The points of a key: the group key and the verifying share of every member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicPoints<G: Group> {
-    /// `X`: what signatures verify under.
+    /// `X`: the group public key.
     pub group_key: Point<G>,
     /// `S_i = s_i * g` for every member.
     pub verifying_shares: BTreeMap<PartyIndex, Point<G>>,
@@ -105,26 +105,26 @@ impl<G: Group> PublicPoints<G> {
     }
 }
 
-/// The facts about a key that go with its points.
+/// The metadata of a key and its current sharing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyFacts {
-    /// The name of the key; the same in every epoch.
+    /// The id of the key; the same in every epoch.
     pub key_id: KeyId,
-    /// The sharing that the shares are of; another one in every epoch.
+    /// The id of the sharing; different in every epoch.
     pub sharing: SharingId,
-    /// What the key is for.
+    /// The purpose of the key.
     pub purpose: Purpose,
-    /// How often its shares have been replaced.
+    /// The number of times that its shares have been replaced.
     pub epoch: Epoch,
-    /// Which try of that epoch the sharing is; 0 for the sharing of a key generation.
+    /// The attempt within the epoch; 0 for the sharing of a key generation.
     pub attempt: Attempt,
-    /// How many members must sign.
+    /// The number of members required to sign.
     pub threshold: u16,
     /// BIP 32 chain code, public inside the group.
     pub chain_code: [u8; 32],
 }
 
-/// One member of a key, as others see it.
+/// The public data of one member of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyMember {
     /// Its Shamir coordinate.
@@ -153,7 +153,7 @@ pub struct PublicKeyPackage {
 }
 
 impl PublicKeyPackage {
-    /// Puts a package together and checks its invariants.
+    /// Creates a package and checks its invariants.
     ///
     /// # Errors
     /// [`Misuse::InvalidParams`] or [`Misuse::InvalidKey`].
@@ -198,31 +198,31 @@ impl PublicKeyPackage {
         })
     }
 
-    /// The name of the key.
+    /// The id of the key.
     #[must_use]
     pub const fn key_id(&self) -> KeyId {
         self.facts.key_id
     }
 
-    /// The sharing that the shares are of.
+    /// The id of the sharing.
     #[must_use]
     pub const fn sharing(&self) -> SharingId {
         self.facts.sharing
     }
 
-    /// What the key is for.
+    /// The purpose of the key.
     #[must_use]
     pub const fn purpose(&self) -> Purpose {
         self.facts.purpose
     }
 
-    /// How often its shares have been replaced.
+    /// The number of times that its shares have been replaced.
     #[must_use]
     pub const fn epoch(&self) -> Epoch {
         self.facts.epoch
     }
 
-    /// Which try of its epoch the sharing is.
+    /// The attempt of the sharing within its epoch.
     #[must_use]
     pub const fn attempt(&self) -> Attempt {
         self.facts.attempt
@@ -240,13 +240,13 @@ impl PublicKeyPackage {
         &self.facts.chain_code
     }
 
-    /// The facts that go with the points.
+    /// The key's metadata.
     #[must_use]
     pub const fn facts(&self) -> &KeyFacts {
         &self.facts
     }
 
-    /// Which node holds which index.
+    /// The member nodes, by index.
     #[must_use]
     pub const fn nodes(&self) -> &BTreeMap<PartyIndex, NodeId> {
         &self.nodes
@@ -282,7 +282,7 @@ impl PublicKeyPackage {
         self.public_key.clone()
     }
 
-    /// What [`PublicPoints::encode`] gives, at no cost.
+    /// The cached result of [`PublicPoints::encode`].
     pub(crate) fn encoded_points(&self) -> (&[u8], &[Vec<u8>]) {
         (&self.public_key, &self.encoded_shares)
     }
@@ -299,7 +299,7 @@ impl PublicKeyPackage {
         G::points(&self.points)
     }
 
-    /// The one encoding of this package:
+    /// The canonical encoding of this package:
     /// `u8 2 | key id 32 | sharing 32 | u8 purpose | u32 epoch | u32 attempt | u16 t | u16 n | chain code 32 | X | n times (u16 i, nid 32, S_i)`.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
@@ -337,7 +337,8 @@ impl PublicKeyPackage {
         }
     }
 
-    /// The key that an encoded record is about, for whoever looks up what it knows of that key. Nothing else is read.
+    /// Reads only the key id of an encoded package, so that the caller can look up its cached
+    /// records.
     pub(crate) fn key_of(bytes: &[u8]) -> Result<KeyId, DecodeError> {
         Self::read_key_id(&mut Reader::new(bytes))
     }
@@ -442,7 +443,7 @@ pub struct KeyShare {
 }
 
 impl KeyShare {
-    /// Puts a share together and checks its invariant.
+    /// Creates a share and checks its invariant.
     ///
     /// # Errors
     /// [`Misuse::InvalidKey`] when the secret is not the one that the package has a verifying share for.
@@ -475,7 +476,7 @@ impl KeyShare {
         &self.public
     }
 
-    /// The typed inside for a protocol; `None` if the key is of the other curve.
+    /// The typed points and secret; `None` if the key is on the other curve.
     #[must_use]
     pub fn view<G: KeyGroup>(&self) -> Option<(&PublicPoints<G>, &SecretScalar<G>)> {
         Some((self.public.view()?, G::secret(&self.secret)?))

@@ -1,14 +1,16 @@
-//! What the reader of an encoding has read before.
+//! A set of already validated records, which decoders need not validate again.
 //!
-//! To decode a public record is to check its points, and most of the cost of a refresh would be to check the same ones again: those of the
-//! sharing that it starts from and the keys of its members, in the request, in what is prepared and in the certificate. An encoding is
-//! unique, so bytes that are those of a record at hand are that record, and nothing has to be checked of them.
+//! Decoding a public record validates its points. Most of the cost of a refresh would go into
+//! revalidating the same ones: the previous sharing and its members' keys appear in the request,
+//! the prepared record and the certificate. Encodings are canonical, so bytes equal to those of a
+//! validated record are that record.
 
 use crate::identity::IdentityPublic;
 use crate::keys::PublicKeyPackage;
 use crate::roster::Roster;
 
-/// Public records at hand, which were checked when they were made or decoded. Whatever else is read is checked as always.
+/// Public records that were validated when they were created or decoded. Any other input is
+/// validated as usual.
 #[derive(Clone, Debug, Default)]
 pub struct Known<'a> {
     packages: Vec<(Vec<u8>, &'a PublicKeyPackage)>,
@@ -16,17 +18,17 @@ pub struct Known<'a> {
 }
 
 impl<'a> Known<'a> {
-    /// Nothing is known.
+    /// The empty set.
     pub const NOTHING: Self = Self { packages: Vec::new(), rosters: Vec::new() };
 
-    /// The members of this roster are known, with their keys.
+    /// Adds the keys of a roster's members.
     #[must_use]
     pub fn roster(mut self, roster: &'a Roster) -> Self {
         self.rosters.push(roster);
         self
     }
 
-    /// This record of a sharing is known.
+    /// Adds a public key package.
     #[must_use]
     pub fn package(mut self, package: &'a PublicKeyPackage) -> Self {
         self.packages.push((package.encode(), package));

@@ -1,9 +1,10 @@
-//! The sharings of one key as one node knows them, and the rules by which it moves from one to the next.
+//! One node's history of the sharings of a key, and the rules for activating a sharing and erasing
+//! old shares.
 //!
 //! A pure state machine without secrets: a node stores it whole, and changes it in the same durable
 //! write as the shares it describes. (Specification, 9.2.)
 //!
-//! * A sharing counts with its certificate, and the highest certified one is active. Certificates
+//! * A sharing is valid once certified, and the highest certified one is active. Certificates
 //!   only ever move a node upward.
 //! * A node signs at most one sharing for an epoch and attempt, and none for an epoch of which it
 //!   holds a certificate.
@@ -26,17 +27,19 @@ use crate::reshare::{Certificate, Request};
 pub use crate::sharing::Sharing;
 use crate::sharing::key_id;
 
-/// How many certificates beside the chain are kept. Each is of another attempt that all its members and dealers have signed.
+/// Maximum number of side-branch certificates kept. Each is for another attempt that all its
+/// members and dealers have signed.
 const MAX_BESIDE: usize = 32;
 
-/// Why a node refuses a request or a certificate. Nothing changes with a refusal.
+/// The reason why a lineage refuses a request or a certificate. A refusal changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// It is about another key.
-    #[error("it is about another key")]
+    /// The request or certificate is for another key.
+    #[error("the request or certificate is for another key")]
     OtherKey,
-    /// The epoch asked for has a certified sharing already. Show the certificate to whoever asks, and ask for the epoch after it.
+    /// The requested epoch already has a certified sharing. Send the requester the certificate; it
+    /// should request the next epoch.
     #[error("the epoch has the certified sharing {certified} already")]
     Passed {
         /// The active sharing.
@@ -50,9 +53,9 @@ pub enum Refusal {
         /// The highest attempt that this node has signed.
         attempt: Attempt,
     },
-    /// It continues a sharing that this node does not know. Show it the certificates in between, lowest first.
+    /// The parent sharing is unknown to this node. Supply the missing certificates, lowest first.
     #[error(
-        "it continues a sharing that is not known here, certificates after {active} are missing"
+        "the parent sharing is unknown; certificates after {active} are missing"
     )]
     Gap {
         /// The highest sharing known here.
@@ -60,32 +63,32 @@ pub enum Refusal {
     },
     /// It has no proofs of possession, this node has not signed it, and it leaves the chain more than one epoch below the active sharing.
     /// Alert an operator: former holders may have been compromised.
-    #[error("it forks off from the history of the key below {active}")]
+    #[error("the certificate forks from the key's history below {active}")]
     Fork {
         /// The active sharing.
         active: Sharing,
     },
-    /// Two sharings are certified for one place: more holders than the protocol can bear have broken it. Stop using the key, keep both
-    /// certificates as evidence.
-    #[error("two sharings are certified for one place: {one} and {other}")]
+    /// Two sharings are certified for one epoch and attempt, so more holders are corrupt than the
+    /// protocol tolerates. Stop using the key and keep both certificates as evidence.
+    #[error("two sharings are certified for the same epoch and attempt: {one} and {other}")]
     Conflict {
         /// The one that is active here.
         one: Sharing,
-        /// The one that was shown.
+        /// The one that was received.
         other: Sharing,
     },
-    /// This node is to deal and holds no share of the active sharing.
+    /// This node is a dealer but holds no share of the active sharing.
     #[error("this node holds no share of {active} to deal")]
     ShareLost {
         /// The active sharing.
         active: Sharing,
     },
-    /// The chain does not start at the making of the key.
-    #[error("the chain does not start where the key was made")]
+    /// The chain does not start at the key's first sharing.
+    #[error("the chain does not start at the key's first sharing")]
     NoOrigin,
     /// It has no proofs of possession, which this key requires. Such a certificate may be forged: alert an operator.
     #[error(
-        "it has no proofs of possession, which are required for this key; {active} stays active"
+        "proofs of possession are missing but required for this key; {active} stays active"
     )]
     Unproven {
         /// The active sharing.
@@ -102,21 +105,21 @@ pub enum Refusal {
     },
 }
 
-/// What a certificate changed.
+/// The effect of a certificate on the lineage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Learned {
-    /// Nothing: it is in the history of the active sharing.
+    /// No change: the certificate is already known.
     Known,
-    /// Nothing: a higher sharing is active. Show whoever sent it the certificate of that one.
+    /// No change: a higher sharing is active. Send its certificate to the sender.
     Behind,
-    /// The active sharing stays, but this is a lower one that others may have gone on from: store the
-    /// lineage, and show whoever sent it the certificate of the active one.
+    /// The active sharing stays, but this lower one is recorded because others may have continued
+    /// from it. Store the lineage, and send the active certificate to the sender.
     Noted,
     /// The sharing that it certifies is active from now on.
     Activated(Activation),
 }
 
-/// A change of the active sharing. Take it into effect after the new state of the lineage is durable.
+/// A change of the active sharing. Apply it only after the new lineage is durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Activation {
     /// The sharing that is active now.
@@ -135,14 +138,15 @@ pub struct Lineage {
     base: PublicKeyPackage,
     /// From the first sharing to the active one.
     chain: Vec<Certificate>,
-    /// Certified sharings below the active one that are not on the chain, lowest first.
+    /// Side branches: certified sharings below the active one that are not on the chain, lowest
+    /// first.
     beside: BTreeMap<Sharing, Certificate>,
     active: PublicKeyPackage,
-    /// The names of all sharings on the chain.
+    /// All sharings on the chain.
     history: BTreeSet<Sharing>,
     /// Sharings, certified or not, that this node has a share of.
     held: BTreeSet<Sharing>,
-    /// What this node has signed for each place.
+    /// The sharing that this node has signed for each epoch and attempt.
     signed: BTreeMap<(Epoch, Attempt), SharingId>,
     /// Set at the latest when this node signs or activates a reshare with proofs of possession.
     proofs_required: bool,
@@ -152,7 +156,7 @@ pub struct Lineage {
 struct Path {
     /// The number of them that are on the chain.
     on_chain: usize,
-    /// Those beside the chain that follow, lowest first.
+    /// The side-branch certificates that follow, lowest first.
     beside: Vec<Sharing>,
 }
 
@@ -173,8 +177,9 @@ impl Lineage {
         }
     }
 
-    /// The lineage of an existing key at a node that never had a share of it: what it is shown before it becomes a member. The chain
-    /// proves that nothing was slipped in between; that the key is the right one, the operators of this node say.
+    /// Builds the lineage of an existing key at a node that is about to become a member. The chain
+    /// proves that the history is unbroken; this node's operators must confirm that the key is the
+    /// intended one.
     ///
     /// # Errors
     /// [`Refusal::NoOrigin`], or as [`Self::learn`].
@@ -207,13 +212,14 @@ impl Lineage {
         &self.base
     }
 
-    /// The certificates from the first sharing to the active one: what a node that is behind, or a new member, has to be shown.
+    /// The certificates from the first sharing to the active one, which a lagging node or a new
+    /// member needs.
     #[must_use]
     pub fn chain(&self) -> &[Certificate] {
         &self.chain
     }
 
-    /// The certificate of a sharing that is on the chain or beside it.
+    /// The certificate of a sharing on the chain or on a side branch.
     #[must_use]
     pub fn certificate_of(&self, sharing: &Sharing) -> Option<&Certificate> {
         let mut chain = self.chain.iter();
@@ -228,7 +234,7 @@ impl Lineage {
         &self.active
     }
 
-    /// The name of the active sharing.
+    /// The identifier of the active sharing.
     #[must_use]
     pub const fn sharing(&self) -> Sharing {
         Sharing::of(&self.active)
@@ -270,10 +276,11 @@ impl Lineage {
         self
     }
 
-    /// Whether this node may enter a reshare. Look before the session starts, and again with [`Self::prepare`] before it signs.
+    /// Checks whether this node may join a reshare. Call it before the session starts;
+    /// [`Self::prepare`] checks again before signing.
     ///
     /// # Errors
-    /// The [`Refusal`] that says what to do instead.
+    /// A [`Refusal`], whose documentation gives the remedy.
     pub fn admit(&self, request: &Request, me: &NodeId) -> Result<(), Refusal> {
         let active = self.sharing();
         if request.key_id() != self.key_id() {
@@ -305,8 +312,8 @@ impl Lineage {
         Ok(())
     }
 
-    /// Notes that this node is about to sign `sharing`, and whether it has a share of it. Store the result together with the share,
-    /// before the signature leaves.
+    /// Records that this node is about to sign `sharing`, and whether it holds a share of it. Store
+    /// the lineage together with the share, before the signature is sent.
     ///
     /// # Errors
     /// As [`Self::admit`]; [`Refusal::OtherKey`] also for a sharing that the request is not about.
@@ -329,8 +336,8 @@ impl Lineage {
         Ok(())
     }
 
-    /// Takes a certificate from anybody. To bring a node from another branch, show it the chain
-    /// from the lowest certificate.
+    /// Applies a certificate from any source. To bring a node over from another branch, supply the
+    /// chain from its lowest certificate.
     ///
     /// # Errors
     /// [`Refusal::OtherKey`], [`Refusal::Gap`], [`Refusal::Unproven`], [`Refusal::Fork`] or
@@ -372,7 +379,8 @@ impl Lineage {
         if is_old && !is_genuine {
             return Ok(Learned::Behind);
         }
-        // Anybody can certify a successor of a made-up record, so that is evidence of nothing.
+        // Anyone can certify a successor of an invented record, so an unknown parent proves
+        // nothing.
         let Some(path) = self.path_to(certificate.request().active()) else {
             return match now.place() < active.place() {
                 true => Ok(Learned::Behind),
@@ -416,15 +424,15 @@ impl Lineage {
         }))
     }
 
-    /// Gives up the shares that the active sharing replaces. A node signs only after it has checked
-    /// that the dealers know the key, so a certificate that it `has_signed` replaces all lower ones.
+    /// Releases the shares that the active sharing replaces. A node signs only after checking that
+    /// the dealers know the key, so a certificate that it `has_signed` replaces all lower ones.
     fn release_shares(&mut self, has_signed: bool) -> Vec<Sharing> {
         let now = self.sharing().place();
         let is_replaced =
             |held: &Sharing| held.place() < now && (has_signed || self.history.contains(held));
         let erase: Vec<Sharing> = self.held.iter().copied().filter(is_replaced).collect();
         self.held.retain(|held| !erase.contains(held));
-        // After `resume`, the places that this node has signed must still count as used.
+        // After `resume`, the attempts that this node has signed must still count as used.
         let is_genuine = has_signed || self.chain.last().is_some_and(has_proofs);
         if is_genuine && self.retained().is_empty() {
             self.signed.retain(|place, _| *place > now);
@@ -432,7 +440,7 @@ impl Lineage {
         erase
     }
 
-    /// Finds a sharing on the chain or beside it. `None` unless exactly this record and all its
+    /// Finds a sharing on the chain or a side branch. `None` unless exactly this record and all its
     /// ancestors are known.
     fn path_to(&self, package: &PublicKeyPackage) -> Option<Path> {
         let (mut package, mut beside) = (package, Vec::new());
@@ -449,7 +457,8 @@ impl Lineage {
         same.then_some(Path { on_chain, beside })
     }
 
-    /// How many certificates of the chain lead to this sharing, and whether the record is the one known here.
+    /// Returns the number of chain certificates that lead to this sharing, and whether `package`
+    /// equals the stored record.
     fn place_on_chain(&self, package: &PublicKeyPackage) -> Option<(usize, bool)> {
         let name = Sharing::of(package);
         if name == Sharing::of(&self.base) {
@@ -468,7 +477,7 @@ impl Lineage {
         self.settle();
     }
 
-    /// Makes `path` the chain. Certificates that leave the chain are kept beside it.
+    /// Makes `path` the chain. Certificates that leave the chain are kept as side branches.
     fn follow(&mut self, path: &Path) {
         let left = self.chain.drain(path.on_chain..);
         self.beside.extend(left.map(|left| (left.sharing(), left)));
@@ -477,13 +486,13 @@ impl Lineage {
         self.chain.extend(joining);
     }
 
-    /// Updates what follows from the chain.
+    /// Recomputes the active sharing and the history from the chain, and prunes side branches.
     fn settle(&mut self) {
         let last = self.chain.last();
         self.active = last.map_or(&self.base, Certificate::package).clone();
         self.history = self.chain.iter().map(Certificate::sharing).collect();
         self.history.insert(Sharing::of(&self.base));
-        // Others may have gone on from recent attempts, and an operator may resume a held one.
+        // Others may have continued from recent attempts, and an operator may resume a held one.
         let least = self.active.epoch().0.saturating_sub(1);
         let mut needed = self.held.clone();
         for (sharing, certificate) in self.beside.iter().rev() {
@@ -495,8 +504,8 @@ impl Lineage {
         self.limit_beside(&[]);
     }
 
-    /// Drops the lowest certificates beside the chain that exceed the bound. Those of `branch`, of
-    /// held shares and of their ancestors go last, so that forged ones cannot displace them.
+    /// Drops the lowest side-branch certificates that exceed the limit. Those of `branch`, of held
+    /// shares and of their ancestors go last, so that forged ones cannot displace them.
     fn limit_beside(&mut self, branch: &[Sharing]) {
         let excess = self.beside.len().saturating_sub(MAX_BESIDE);
         if excess == 0 {
@@ -512,13 +521,13 @@ impl Lineage {
         }
     }
 
-    /// Forgets the certificates beside the chain, which [`Self::adopt`] cannot check: for a lineage that was stored where others may have
-    /// written. Whoever went on from one of them shows it again.
+    /// Drops the side-branch certificates, which [`Self::adopt`] cannot check. Use it on a lineage
+    /// from untrusted storage. A node that continued from one of them will send it again.
     pub fn keep_chain(&mut self) {
         self.beside.clear();
     }
 
-    /// Notes that the share of a sharing is gone: the disk was lost, or an operator had it erased.
+    /// Records that the share of a sharing is gone, through disk loss or an operator's erasure.
     pub fn lose(&mut self, sharing: &Sharing) {
         self.held.remove(sharing);
     }

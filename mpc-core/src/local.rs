@@ -1,7 +1,9 @@
-//! A whole committee in one process, for tests and first steps. The [crate's first page](crate) has examples.
+//! A whole committee in one process, for tests and experiments. The [crate documentation](crate)
+//! has examples.
 //!
-//! It runs the same sessions as nodes do, with signed messages. But all shares are in one memory and none is stored, so it protects nothing:
-//! a key that holds funds needs a process for each member, see [`crate::party`].
+//! It runs the same sessions as real nodes, with signed messages. But all shares are in one process
+//! and none is stored, so it offers no protection. A key that holds funds needs one process per
+//! member: see [`crate::party`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -47,7 +49,7 @@ impl Holder {
         Self { identity, share: Arc::new(share), pairs: pairs.collect() }
     }
 
-    /// What it has with the members of a committee.
+    /// This holder's pair setups with the members of `roster`.
     fn pairs_with(&self, roster: &Roster) -> BTreeMap<NodeId, PairStatus> {
         let status = |peer| {
             let pair = self.pairs.get(&peer)?;
@@ -59,7 +61,8 @@ impl Holder {
     }
 }
 
-/// What a set of signers has computed ahead for one ECDSA signature. Secret; used up by [`Committee::sign_ecdsa`].
+/// The presignatures of a signer set for one ECDSA signature. Secret; consumed by
+/// [`Committee::sign_ecdsa`].
 #[derive(Debug)]
 pub struct Preprocessed(BTreeMap<NodeId, PoolEntry>);
 
@@ -125,7 +128,7 @@ impl Committee {
     /// Signs with an Ed25519 or BIP 340 key.
     ///
     /// # Errors
-    /// [`Misuse`] for too few signers, and for a request that the key is not for.
+    /// [`Misuse`] for too few signers, or a request with another purpose than the key's.
     pub fn sign(
         &self,
         signers: &[u16],
@@ -162,7 +165,7 @@ impl Committee {
             return Err(Misuse::WrongPurpose { key, request }.into());
         }
         if signers.len() != usize::from(self.public.params().threshold()) {
-            return Err(Misuse::InvalidSigners("exactly the threshold signs").into());
+            return Err(Misuse::InvalidSigners("the number of signers must equal the threshold").into());
         }
         let mut identities = self.identities();
         identities.retain(|node, _| signers.contains(node));
@@ -186,7 +189,7 @@ impl Committee {
     /// Signs with the child at `path` of an ECDSA key.
     ///
     /// # Errors
-    /// [`Misuse`] for a payload that the key is not for, and if those who preprocessed cannot sign with the active sharing.
+    /// [`Misuse`] for a payload that does not fit the key's purpose, or if the preprocessing signers cannot sign with the active sharing.
     pub fn sign_ecdsa(
         &self,
         preprocessed: Preprocessed,
@@ -221,7 +224,8 @@ impl Committee {
         self.reshare(params.threshold(), params.parties(), rng)
     }
 
-    /// Shares the same key anew, `threshold` of `members`. Members keep their numbers; those with the highest ones come or go.
+    /// Reshares the key as `threshold` of `members`. Members keep their numbers; the highest
+    /// numbers are added or removed.
     ///
     /// # Errors
     /// [`Misuse::InvalidParams`] unless `2 <= threshold <= members <= 32`.
@@ -287,7 +291,7 @@ impl Committee {
 }
 
 type Identities = BTreeMap<NodeId, Arc<IdentityKey>>;
-/// What each participant of a session has got.
+/// The output of each participant of a session.
 type Outputs<O> = Vec<(Arc<IdentityKey>, O)>;
 
 fn fresh(rng: &mut impl CryptoRng) -> [u8; 32] {
@@ -315,7 +319,7 @@ fn enrol(
     Roster::new(members)
 }
 
-/// Starts a session at every node and hands messages over until there are none.
+/// Starts a session at every node and delivers messages until none is left.
 fn run<S: Session>(
     nodes: Identities,
     mut start: impl FnMut(NodeId, Arc<IdentityKey>) -> Result<(S, Step<S::Output>), Error>,

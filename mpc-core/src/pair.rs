@@ -1,8 +1,8 @@
-//! What two nodes share with each other so that they can multiply secrets: the pair setup.
+//! Pair setups: the base oblivious transfers (OTs) that let two nodes multiply secrets.
 //!
-//! A setup is made once and used for every signature of every key that the two nodes have in common. Each of them is
-//! receiver of oblivious transfers towards the other and sender of the other direction, so it keeps both kinds of seeds.
-//! (Specification, 6.)
+//! A setup is created once and used for every signature of every key that the two nodes have in
+//! common. Each node is OT receiver in one direction and OT sender in the other, so it keeps both
+//! kinds of seeds. (Specification, 6.)
 
 pub(crate) mod base_ot;
 pub mod extension;
@@ -18,18 +18,18 @@ use crate::secret::Place;
 
 pub use record::{PairRecord, RECORD_BYTES};
 
-/// Number of base transfers of a setup, and of columns of an extended one.
+/// Number of base OTs of a setup, and of columns of an OT extension.
 pub const COLUMNS: usize = 128;
 
 /// Length of a seed in bytes.
 pub const SEED_BYTES: usize = 16;
 
-/// Both seeds of every base transfer: what the receiver of extended transfers keeps. 4096 bytes, secret.
+/// The OT extension receiver's state: both seeds of every base OT. 4096 bytes, secret.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct ReceiverSeeds(Box<[[[u8; SEED_BYTES]; 2]; COLUMNS]>);
 
 impl ReceiverSeeds {
-    /// Takes the seeds: for every column the one of choice 0, then the one of choice 1.
+    /// Wraps the seeds: for every column that of choice 0, then that of choice 1.
     #[must_use]
     pub const fn new(seeds: Box<[[[u8; SEED_BYTES]; 2]; COLUMNS]>) -> Self {
         Self(seeds)
@@ -48,7 +48,8 @@ impl core::fmt::Debug for ReceiverSeeds {
     }
 }
 
-/// One seed of every base transfer and the choices: what the sender of extended transfers keeps. 2064 bytes, secret.
+/// The OT extension sender's state: the choice bits and the chosen seed of every base OT. 2064
+/// bytes, secret.
 ///
 /// `delta` is the secret that a selective failure would leak bit by bit. Bit `l` (lowest first in every byte) is the choice
 /// of column `l`.
@@ -59,13 +60,13 @@ pub struct SenderSeeds {
 }
 
 impl SenderSeeds {
-    /// Takes the choices and the seed of each choice.
+    /// Wraps the choice bits and the chosen seeds.
     #[must_use]
     pub const fn new(delta: [u8; COLUMNS / 8], seeds: Box<[[u8; SEED_BYTES]; COLUMNS]>) -> Self {
         Self { delta: Place::Inside(delta), seeds }
     }
 
-    /// As [`Self::new`], with the choices in a place of their own.
+    /// As [`Self::new`], with the choice bits on the heap.
     pub(crate) fn keep(delta: &[u8; COLUMNS / 8], seeds: Box<[[u8; SEED_BYTES]; COLUMNS]>) -> Self {
         Self { delta: Place::own(*delta), seeds }
     }

@@ -72,7 +72,7 @@ impl<G: Group> SecretPolynomial<G> {
 pub struct Commitment<G: Group>(Vec<EncodedPoint<G>>);
 
 impl<G: Group> Commitment<G> {
-    /// Takes the points as they are; their number is the caller's to check.
+    /// Wraps the points. The caller must check their number.
     #[must_use]
     pub const fn new(points: Vec<EncodedPoint<G>>) -> Self {
         Self(points)
@@ -84,7 +84,7 @@ impl<G: Group> Commitment<G> {
         &self.0
     }
 
-    /// The points side by side, in their fixed encoding.
+    /// The concatenated encodings of the points.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         self.0.iter().flat_map(EncodedPoint::as_slice).copied().collect()

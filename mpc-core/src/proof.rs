@@ -19,18 +19,18 @@ use crate::id::{NodeId, PartyIndex};
 use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag};
 
-/// What a proof is bound to.
+/// The context that a proof is bound to.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a, P: Prover = PartyIndex> {
     /// The statement's tag.
     pub tag: Tag,
     /// Further fields: session, position. Their number is fixed by the tag.
     pub fields: &'a [&'a [u8]],
-    /// Who proves.
+    /// The prover.
     pub prover: P,
 }
 
-/// What names a prover: an index among the holders of a key, or a node.
+/// A prover's identifier: a party index or a node id.
 pub trait Prover {
     /// The field that is hashed.
     fn field(&self) -> Vec<u8>;

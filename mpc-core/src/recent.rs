@@ -1,4 +1,4 @@
-//! A map of bounded size for results that can be computed again, shared by the threads of a process.
+//! A bounded first-in, first-out cache, shared by the threads of a process.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
@@ -17,7 +17,7 @@ impl<K: Ord + Copy, V: Clone, const MOST: usize> Recent<K, V, MOST> {
         values.get(key).cloned()
     }
 
-    /// A key that is there already keeps its age.
+    /// Inserts a value. An existing key keeps its position in the eviction order.
     pub(crate) fn insert(&self, key: K, value: V) {
         let (values, order) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if values.insert(key, value).is_some() {

@@ -1,9 +1,9 @@
 //! Refresh and reshare: new shares of an existing key, for the same committee or another one, with the same or another threshold.
 //!
 //! # Protocol
-//! (Specification, 9.1 and 9.2.) It is a key generation with other seats. Dealers, at least as many holders of the active
+//! (Specification, 9.1 and 9.2.) The protocol is that of key generation, with different roles. Dealers, at least as many holders of the active
 //! sharing as its threshold, deal polynomials whose constant terms are their weighted shares; since everybody knows the verifying
-//! shares, a dealer that would change the key is convicted. The members of the new committee add up what they get. Nobody needs to be
+//! shares, a dealer that would change the key is identified. The members of the new committee sum the subshares that they receive. Nobody needs to be
 //! online but the dealers and the new members.
 //!
 //! ```text
@@ -19,8 +19,8 @@
 //! [`Resharing::start_batched`]. (Specification, 9.1.1.)
 //!
 //! # Activation
-//! A new sharing counts with its [`Certificate`]: the signatures of all new members, each given after its share was durable, and of all
-//! dealers, each given after it had checked the request. Until then the old sharing stays what it is; a holder erases its share only
+//! A new sharing becomes valid with its [`Certificate`]: the signatures of all new members, each given after its share was durable, and of all
+//! dealers, each given after it had checked the request. Until then the old sharing stays active; a holder erases its share only
 //! when it durably holds a certificate that it has signed, or that descends from that share. [`crate::lineage`] has these rules.
 //!
 //! # Security
@@ -59,40 +59,40 @@ use crate::secret::SecretBytes;
 use crate::session::{self, Inbound, Step};
 use crate::{Error, Misuse};
 
-/// A reshare, as one node enters it.
+/// One node's inputs to a reshare.
 #[derive(Debug)]
 pub struct Setup {
-    /// What is to be done; the same at everybody.
+    /// The request, equal at all participants.
     pub request: Request,
     /// This node.
     pub me: NodeId,
     /// Its share of the active sharing, if it deals.
     pub share: Option<Arc<KeyShare>>,
-    /// What this node has with the other members of the new committee, as in [`crate::dkg::Setup::pairs`]. Live setups are left aside if
-    /// the request is for fresh ones.
+    /// This node's pair setups with the other members of the new committee, as in
+    /// [`crate::dkg::Setup::pairs`]. Live setups are not reused if the request asks for fresh ones.
     pub pairs: BTreeMap<NodeId, PairStatus>,
 }
 
-/// What a reshare made.
+/// The result of a reshare.
 #[derive(Debug)]
 pub struct Output {
-    /// Activates the new sharing wherever it is shown.
+    /// Activates the new sharing at any node that receives it.
     pub certificate: Certificate,
     /// This node's new share; none at a dealer that is not a member of the new committee. Secret.
     pub share: Option<KeyShare>,
-    /// The pair setups that were made on the way, to be active with the certificate. Secret.
+    /// The pair setups created in this session, active with the certificate. Secret.
     pub pairs: Vec<PairRecord>,
 }
 
-/// A reshare of one node.
+/// One node's session of a reshare.
 #[derive(Debug)]
 pub struct Resharing(Ceremony<Participant>);
 
 impl Resharing {
-    /// Starts a reshare. The first step waits for the write of the session's name, as in a key generation
+    /// Starts a reshare. The first step waits for the write of the initial session id, as in a key generation
     /// ([`crate::dkg::KeyGeneration::start`]). Every round may take `timeout_ms`. All randomness is drawn here.
     ///
-    /// The request must have been approved at this node, by its operator or its policy, before it is given in here.
+    /// The request must have been approved at this node, by its operator or its policy, before this call.
     ///
     /// # Errors
     /// [`Misuse`] when the setup contradicts the request; [`Misuse::SharingMismatch`] if a dealer's
@@ -108,11 +108,11 @@ impl Resharing {
     }
 
     /// As [`Self::start`], for one of many reshares that go through their rounds together. Its messages are drafts: pass all that such
-    /// sessions have released through [`crate::envelope::sign_drafts`] at once, send them, and show each session its vote with
+    /// sessions have released through [`crate::envelope::sign_drafts`] at once, send them, and pass each session its signed vote with
     /// [`Self::note_sent`].
     ///
-    /// If every participant starts so, the certificate has a form that older builds of this crate cannot read, and it stays in the key's
-    /// chain for ever. If one does not, the certificate is that of [`Self::start`]; older builds still cannot read this session's messages.
+    /// If every participant starts a batched session, the certificate has a form that older builds of this crate cannot read, and it stays in the key's
+    /// chain permanently. If one does not, the certificate is that of [`Self::start`]; older builds still cannot read this session's messages.
     ///
     /// # Errors
     /// As [`Self::start`].
@@ -165,32 +165,34 @@ impl Resharing {
         Ok((Self(ceremony), step))
     }
 
-    /// The name of the session before round 1 is complete: what the replay cache holds.
+    /// The initial session id (`ssid0`), which the replay cache stores.
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
         self.0.first_name()
     }
 
-    /// The name of the session once round 1 is complete.
+    /// The final session id (`ssid`), once round 1 is complete.
     #[must_use]
     pub const fn name(&self) -> Option<SessionId> {
         self.0.name()
     }
 
-    /// The public record of the new sharing, from the write of its share until its certificate is complete. It does not count yet.
+    /// The public record of the new sharing, from the write of its share until its certificate is
+    /// complete. It is not valid yet.
     #[must_use]
     pub fn candidate(&self) -> Option<&PublicKeyPackage> {
         self.0.candidate()
     }
 
-    /// Takes this node's message of round 3 as it was signed in its batch; any other changes nothing. Without it the session signs its
-    /// vote once more, and its copy of the certificate differs from the others' in that signature.
+    /// Records this node's round 3 message as signed in its batch; other messages are ignored.
+    /// Without this call the session signs its vote again, and its copy of the certificate differs
+    /// from the others' in that signature.
     pub fn note_sent(&mut self, message: &[u8]) {
         self.0.note_sent(message);
     }
 }
 
-/// A dealer or a new member, with what it has approved.
+/// A dealer or a new member, with the request that it approved.
 #[derive(Debug)]
 struct Participant(Box<Request>);
 

@@ -1,7 +1,7 @@
-//! The roster: which nodes hold the shares of a key, under which index, with which keys.
+//! The roster: the nodes that hold shares of a key, with their indices and public keys.
 //!
-//! It is agreed by people before any protocol starts ([`Roster::params_hash`] is what they compare), and it is the only
-//! source of indices and identity keys. Nothing a peer sends can change it.
+//! Operators agree on it before any protocol starts, by comparing [`Roster::params_hash`]. It is
+//! the only source of indices and identity keys; nothing that a peer sends can change it.
 
 use std::collections::BTreeMap;
 
@@ -83,7 +83,7 @@ impl Roster {
         self.members.get(node)
     }
 
-    /// The entries in ascending order of their names.
+    /// The entries in ascending order of node id.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         self.members.values()
     }
@@ -95,13 +95,13 @@ impl Roster {
         self.members.len()
     }
 
-    /// The members in ascending order of their names.
+    /// The node ids in ascending order.
     #[must_use]
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = NodeId> + Clone {
         self.members.keys().copied()
     }
 
-    /// Indices and names in ascending order of the indices.
+    /// Indices and node ids in ascending order of index.
     #[must_use]
     pub fn by_index(&self) -> impl ExactSizeIterator<Item = (PartyIndex, NodeId)> + Clone {
         self.by_index.iter().map(|(index, node)| (*index, *node))
@@ -164,7 +164,8 @@ impl Roster {
         Self::with_known(members, known).map_err(|_| DecodeError::new("members", Problem::Unknown))
     }
 
-    /// What people compare before a key is made: roster, purpose and threshold in 32 bytes.
+    /// The 32-byte hash of roster, purpose and threshold that operators compare before a key is
+    /// generated.
     ///
     /// `H("roster"; suite, purpose, u16 t, u16 n, (u16 i || IK_i || EK_i) list by index)`
     #[must_use]

@@ -1,9 +1,12 @@
-//! Values that must not leak: no copy, no clone, no printing, no comparison in variable time, wiped when dropped.
+//! Secret values: they cannot be copied, cloned, printed or compared in variable time, and are
+//! wiped when dropped.
 //!
-//! Whoever moves a value copies its bytes and leaves the old ones behind, in a box that is freed or in a map that grows. So a secret has a place of
-//! its own on the heap, where it stays until it is wiped; only its address is moved.
+//! Moving a value copies its bytes and leaves the old ones behind, for example in a freed box or a
+//! map that grows. A secret therefore has its own heap allocation, where it stays until it is
+//! wiped; only the pointer moves.
 //!
-//! Wiping is best effort all the same: the compiler may have spilled copies to the stack, and arithmetic passes values in registers.
+//! Wiping is still best effort: the compiler may spill copies to the stack, and arithmetic passes
+//! values in registers.
 
 pub(crate) mod hedge;
 
@@ -19,16 +22,16 @@ use crate::group::{Group, Point, Scalar};
 /// A scalar that is a secret. 32 bytes, wiped when dropped.
 pub struct SecretScalar<G: Group>(Place<Scalar<G>>);
 
-/// Where a secret lies.
+/// The storage of a secret.
 pub(crate) enum Place<T> {
-    /// Wherever its owner has it: it is copied when it is moved. For what can be made in constants, as by [`SecretScalar::new`].
+    /// Inline, so a move copies it. For `const` constructors such as [`SecretScalar::new`].
     Inside(T),
-    /// In a place of its own.
+    /// In its own heap allocation.
     Own(Box<T>),
 }
 
 impl<T> Place<T> {
-    /// A place of its own.
+    /// Moves `value` to the heap.
     pub(crate) fn own(value: T) -> Self {
         Self::Own(Box::new(value))
     }
@@ -59,13 +62,13 @@ impl<G: Group> SecretScalar<G> {
         secret
     }
 
-    /// The result of a computation on secrets. It is copied wherever it is moved: see [`Self::take`].
+    /// Wraps a scalar inline, so every move copies it: see [`Self::take`].
     #[must_use]
     pub const fn new(value: Scalar<G>) -> Self {
         Self(Place::Inside(value))
     }
 
-    /// The result of a computation on secrets, from now on in a place of its own.
+    /// Wraps a scalar in its own heap allocation.
     pub(crate) fn keep(value: Scalar<G>) -> Self {
         Self(Place::own(value))
     }

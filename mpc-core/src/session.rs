@@ -1,7 +1,7 @@
 //! Protocols as state machines without I/O, and the rule "write before you send" as types.
 //!
-//! A driver hands a session what arrived and what time it is; the session answers with a [`Step`]. If something has to be
-//! durable before the step may take effect, the messages are inside a [`Held`] that opens only with the receipt of exactly
+//! A driver passes incoming messages and the time to a session, which returns a [`Step`]. If something has to be
+//! durable before the step may take effect, the messages are inside a [`Held`] that opens only with the commit token of exactly
 //! that write:
 //! ```
 //! # use quorate_core::{Error, session::{Effects, Ready, Step, Write, Durable}};
@@ -13,7 +13,7 @@
 //! };
 //! # Ok(effects) }
 //! ```
-//! [`Durable`] is an attestation, not magic: it puts the promise at one call that can be reviewed.
+//! The commit token, [`Durable`], does not prove durability. It confines the caller's promise to one call that can be reviewed.
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ use crate::id::{NodeId, SessionId, SharingId};
 use crate::transcript;
 use crate::{Error, Misuse};
 
-/// Bytes that arrived. `from` is the authenticated peer of the channel, never read from the bytes.
+/// An incoming message. `from` is the authenticated peer of the channel, never read from the bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Inbound {
     /// The peer.
@@ -42,10 +42,10 @@ impl fmt::Debug for Inbound {
     }
 }
 
-/// Bytes to send. A broadcast goes to every other member, not to this node itself.
+/// An outgoing message. A broadcast goes to every other member, not to this node itself.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Outbound {
-    /// For whom.
+    /// The recipient.
     pub to: Recipient,
     /// An encoded envelope.
     pub bytes: Vec<u8>,
@@ -59,25 +59,27 @@ impl fmt::Debug for Outbound {
 
 /// A protocol run of one node. After `Aborted` or `TimedOut` every call answers with the same error.
 pub trait Session {
-    /// What the run is for.
+    /// The result of the run.
     type Output;
 
-    /// Takes one message.
+    /// Handles one message.
     ///
     /// # Errors
     /// `Rejected` leaves the session as it was; `Aborted` and `TimedOut` end it.
     fn handle(&mut self, input: Inbound, now_ms: u64) -> Result<Step<Self::Output>, Error>;
 
-    /// Tells the time. Call it at [`Self::deadline_ms`] or later.
+    /// Advances the clock. Call it at [`Self::deadline_ms`] or later.
     ///
     /// # Errors
-    /// `TimedOut` when the deadline has passed, `Aborted` when the session had to send its last words first.
+    /// `TimedOut` if the deadline has passed; `Aborted` if the session deferred an abort to send
+    /// its final messages first.
     fn tick(&mut self, now_ms: u64) -> Result<Step<Self::Output>, Error>;
 
-    /// When to call [`Self::tick`] next, in Unix milliseconds; `None` once there is nothing to wait for.
+    /// The time of the next [`Self::tick`], in Unix milliseconds; `None` once there is nothing to
+    /// wait for.
     fn deadline_ms(&self) -> Option<u64>;
 
-    /// Whose message the session is waiting for.
+    /// The parties whose messages the session is waiting for.
     fn waiting_for(&self) -> BTreeSet<NodeId>;
 
     /// The flags of the pair setups that a new session uses, by peer. For [`crate::drive()`].
@@ -102,7 +104,7 @@ impl PoisonFlag {
     }
 }
 
-/// What follows from an input: perhaps a write, then effects.
+/// The result of an input: an optional write, then effects.
 #[must_use = "a step that is not split sends nothing"]
 #[derive(Debug)]
 pub struct Step<O> {
@@ -126,17 +128,17 @@ impl<O> Step<O> {
         Self { write: Some(write), effects }
     }
 
-    /// The same step of a session around this one. What this one gives out is not passed on.
+    /// Converts the step for an enclosing session, dropping the output.
     pub(crate) fn without_output<P>(self) -> Step<P> {
         Step { write: self.write, effects: Effects { send: self.effects.send, output: None } }
     }
 
-    /// The same step of a party that keeps nothing: there is nothing to lose, so nothing has to be durable.
+    /// Drops the write, for a party that keeps no state.
     pub(crate) fn without_write(self) -> Self {
         Self::now(self.effects)
     }
 
-    /// Takes the step apart.
+    /// Splits the step into its write, if any, and its effects.
     pub fn split(self) -> Ready<O> {
         match self.write {
             None => Ready::Now(self.effects),
@@ -153,28 +155,29 @@ impl<O> Step<O> {
 pub enum Ready<O> {
     /// Nothing has to be stored first.
     Now(Effects<O>),
-    /// Store the write, then release the effects with its receipt.
+    /// Store the write, then release the effects with its commit token.
     AfterWrite(Write, Held<Effects<O>>),
 }
 
 /// Messages to send, and the result once there is one.
 #[derive(Debug)]
 pub struct Effects<O> {
-    /// In this order.
+    /// The messages, to be sent in this order.
     pub send: Vec<Outbound>,
     /// The result; at most once per session.
     pub output: Option<O>,
 }
 
-/// What a write is, so that a store can put it in its place.
+/// The type of a write, which tells a store how to treat it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum WriteKind {
     /// The certificate of a key: the pending share it belongs to may be used from now on. Public.
     Certificate,
-    /// The name of an entry of preprocessing and of the request it is spent on: refuse the write if the entry is there already. Public.
+    /// The id of a pool entry and the hash of the request that spends it. Refuse the write if the
+    /// entry id is already stored. Public.
     Entry,
-    /// The name of a session that this node joins: refuse the write if it is there already.
+    /// The initial id of a session that this node joins. Refuse the write if it is already stored.
     Replay,
     /// A share that is not certified yet. Secret. Keep it whatever happens to the session. Erase it, under [`Write::share_key`], when a
     /// stored [`Lineage`](crate::lineage::Lineage) no longer holds its sharing: otherwise old shares outlive every refresh.
@@ -206,7 +209,7 @@ impl Write {
         Self { kind, id: WriteId(tagged), subject, bytes }
     }
 
-    /// Names the sharing of a share or certificate.
+    /// Sets the sharing that a share or certificate belongs to.
     pub(crate) const fn about(mut self, sharing: [u8; 32]) -> Self {
         self.subject = sharing;
         self
@@ -241,13 +244,13 @@ impl Write {
         format!("share.{sharing}")
     }
 
-    /// What it is.
+    /// The type of the write.
     #[must_use]
     pub const fn kind(&self) -> WriteKind {
         self.kind
     }
 
-    /// What to store.
+    /// The bytes to store.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
@@ -270,8 +273,8 @@ impl fmt::Debug for Write {
     }
 }
 
-/// The receipt of one write.
-#[must_use = "a receipt is there to release what waits for it"]
+/// The commit token of one write.
+#[must_use = "the commit token releases the effects that wait for the write"]
 #[derive(Debug)]
 pub struct Durable(WriteId);
 
@@ -283,11 +286,11 @@ pub struct Held<T> {
 }
 
 impl<T> Held<T> {
-    /// Gives the value for the receipt of its write.
+    /// Returns the value in exchange for the commit token of its write.
     ///
     /// # Errors
-    /// [`Misuse::WrongReceipt`] for the receipt of another write; the value is lost with it.
-    #[expect(clippy::needless_pass_by_value, reason = "a receipt is good for one release")]
+    /// [`Misuse::WrongReceipt`] for the token of another write; the value is then lost.
+    #[expect(clippy::needless_pass_by_value, reason = "a commit token allows one release")]
     pub fn release(self, receipt: Durable) -> Result<T, Error> {
         if receipt.0 == self.id { Ok(self.value) } else { Err(Misuse::WrongReceipt.into()) }
     }

@@ -1,4 +1,5 @@
-//! What sharings and keys are called, and what is signed to certify a sharing (specification, 4.1 and 9.1).
+//! Key ids, sharing transcripts, and the digests that participants sign to certify a sharing
+//! (specification, 4.1 and 9.1).
 
 use std::collections::BTreeMap;
 
@@ -13,12 +14,12 @@ pub(crate) fn key_id(transcript: &[u8; 32]) -> KeyId {
     KeyId::from_bytes(transcript::hash(Tag::KEY).field(transcript).digest())
 }
 
-/// How a sharing follows the one before it.
+/// The link from a sharing to its predecessor.
 #[derive(Clone, Debug)]
 pub(crate) struct Succession {
     /// The sharing that is replaced.
     pub(crate) previous: KeyFacts,
-    /// Digest of what was asked for.
+    /// Digest of the reshare request.
     pub(crate) request: [u8; 32],
     pub(crate) epoch: Epoch,
     pub(crate) attempt: Attempt,
@@ -57,13 +58,13 @@ impl Succession {
             .digest()
     }
 
-    /// What is signed of the new sharing.
+    /// The outcome that participants sign for the new sharing.
     pub(crate) const fn outcome(&self, transcript: [u8; 32]) -> Outcome {
         Outcome { form: "reshare", transcript, epoch: self.epoch, attempt: self.attempt }
     }
 }
 
-/// What receivers and dealers sign at the end: which sharing came out.
+/// The statement that receivers and dealers sign at the end; identifies the resulting sharing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Outcome {
     /// First field of a receiver's certificate: `dkg` or `reshare`.
@@ -75,7 +76,7 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    /// That of the first sharing of a key, which has no other attempt.
+    /// The outcome for a key's first sharing, whose epoch and attempt are 0.
     pub(crate) const fn first(transcript: [u8; 32]) -> Self {
         Self { form: "dkg", transcript, epoch: Epoch(0), attempt: Attempt(0) }
     }
@@ -109,10 +110,10 @@ impl Outcome {
     }
 }
 
-/// What a receiver signs.
+/// A receiver's signature that it holds its share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Holding {
-    /// The names of the setups with all peers, in ascending order of the peers; empty without pair setups.
+    /// The pair id for every peer, in ascending peer order; empty without pair setups.
     pub(crate) pairs: Vec<PairId>,
     pub(crate) signature: [u8; 64],
 }
@@ -126,7 +127,7 @@ impl Holding {
     }
 }
 
-/// Which of the names that a member has given is that of its setup with a peer.
+/// Picks the pair id for `peer` from the list that `author` has signed.
 pub(crate) fn named_pair(
     roster: &Roster,
     (author, pairs): (&NodeId, &[PairId]),
@@ -137,7 +138,8 @@ pub(crate) fn named_pair(
     named.find_map(|(node, name)| (node == *peer).then_some(*name))
 }
 
-/// Two members that do not name the same setup for their pair. Who is no member names none, and is named by none.
+/// Finds two members that list different ids for their pair. Non-members list none and are listed
+/// by none.
 pub(crate) fn disagreeing_pair(
     roster: &Roster,
     named: &BTreeMap<NodeId, &[PairId]>,

@@ -27,10 +27,10 @@ use crate::identity::{ExchangeKey, IdentityKey};
 use crate::pair::{COLUMNS, PairRecord, ReceiverSeeds, SEED_BYTES, SenderSeeds};
 use crate::roster::{Member, Roster};
 
-/// How long a round may take in a simulation.
+/// The round timeout in a simulation.
 pub const TIMEOUT_MS: u64 = 1000;
 
-/// A generator with a seed that is a number.
+/// A deterministic generator from a numeric seed.
 #[must_use]
 pub fn rng(seed: u64) -> ChaCha20Rng {
     let mut bytes = [0; 32];
@@ -86,7 +86,7 @@ impl TryRng for Script {
 
 impl TryCryptoRng for Script {}
 
-/// The seeds of one direction between two nodes, as if a trusted dealer had run the base transfers.
+/// The seeds of one direction between two nodes, as if a trusted dealer had run the base OTs.
 #[must_use]
 pub fn deal_seeds(rng: &mut impl CryptoRng) -> (ReceiverSeeds, SenderSeeds) {
     let mut both = Box::new([[[0; SEED_BYTES]; 2]; COLUMNS]);
@@ -118,7 +118,7 @@ impl PairRecord {
     }
 }
 
-/// `len` bytes that depend on a number.
+/// `len` pseudorandom bytes from a numeric seed.
 #[must_use]
 pub fn bytes(seed: u64, len: usize) -> Vec<u8> {
     let mut bytes = vec![0; len];
@@ -214,7 +214,7 @@ impl Simulator {
         Self::start_paired(committee, purpose, threshold, seed, BTreeMap::new())
     }
 
-    /// As [`Self::start_with`], for nodes that have pair setups with each other: by node, what it has with its peers.
+    /// As [`Self::start_with`], with existing pair setups, by node and peer.
     #[must_use]
     pub fn start_paired(
         committee: Committee,
@@ -250,7 +250,8 @@ impl Simulator {
         simulator
     }
 
-    /// Delivers everything in order, passing each message through `adversary` first, until nothing is under way.
+    /// Delivers all messages in order, passing each through `adversary` first, until none is in
+    /// flight.
     pub fn run_with(&mut self, mut adversary: impl FnMut(&Committee, Flight) -> Vec<Flight>) {
         let Self { committee, stage } = self;
         stage.run_with(|flight| adversary(committee, flight));

@@ -1,4 +1,4 @@
-//! The one way to hash: tagged, with an encoding of fields that two different inputs cannot share.
+//! Domain-separated hashing with an injective encoding of fields. All protocol hashes use it.
 //!
 //! ```text
 //! H(tag; f1, .., fk) = SHA256(tagh || tagh || for each field: u32be(length) || bytes)    tagh = SHA256("TS1/v1/" || tag)
@@ -23,7 +23,7 @@ use crate::group::{Group, Point, Ristretto255, Scalar};
 /// Version prefix of every tag.
 const PREFIX: &[u8] = b"TS1/v1/";
 
-/// A hash in the making. `LANES` is 1 for a 32-byte digest, 2 for 64 bytes.
+/// An incremental tagged hash. `LANES` is 1 for a 32-byte digest, 2 for 64 bytes.
 #[derive(Clone, Debug)]
 pub struct Transcript<const LANES: usize> {
     lanes: [Sha256; LANES],
@@ -63,7 +63,7 @@ impl<const LANES: usize> Transcript<LANES> {
     }
 
     fn absorb_field(&mut self, bytes: &[u8]) {
-        // A field of 4 GiB cannot be built from bounded messages; it would hash as its own class.
+        // Bounded messages cannot produce a field of 4 GiB; its length prefix would saturate.
         let len = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         self.absorb(&len.to_be_bytes());
         self.absorb(bytes);
@@ -144,7 +144,7 @@ impl Transcript<1> {
 }
 
 impl Transcript<2> {
-    /// The two digests side by side.
+    /// The two digests, concatenated.
     #[must_use]
     pub fn digest(self) -> [u8; 64] {
         let [zero, one] = self.lanes;

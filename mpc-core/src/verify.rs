@@ -1,4 +1,5 @@
-//! Verification of finished signatures: by the curve libraries alone, but for [`ed25519_verify_recurring`].
+//! Verification of finished signatures. Uses only the curve libraries, except for
+//! [`ed25519_verify_recurring`].
 
 use k256::ecdsa::signature::hazmat::PrehashVerifier;
 use k256::ecdsa::{Signature as EcdsaSignature, VerifyingKey as EcdsaKey};
@@ -14,7 +15,7 @@ pub fn ed25519_verify_strict(public_key: &[u8; 32], message: &[u8], signature: &
     IdentityPublic::from_bytes(public_key).is_ok_and(|key| key.verify_afresh(message, signature))
 }
 
-/// The verdict of [`ed25519_verify_strict`], sooner for a key that this process meets often.
+/// As [`ed25519_verify_strict`], but faster for a key that this process sees often.
 ///
 /// After 64 uses a key gets a table of 640 KiB. The process keeps the last 48 tables.
 #[must_use]
@@ -27,13 +28,16 @@ pub fn ed25519_verify_recurring(
     signed.verify(|| IdentityPublic::from_bytes(public_key).ok())
 }
 
-/// From now on this process remembers the last 8,192 signatures that [`ed25519_verify_recurring`] or [`IdentityPublic::verify`] found valid,
-/// and does not verify them again. No verdict changes.
+/// Enables a process-wide cache of the last 8,192 signatures that [`ed25519_verify_recurring`] or
+/// [`IdentityPublic::verify`] found valid, so that they are not verified again. Results do not
+/// change.
 ///
-/// For a process that is one party. A benchmark of several parties in one process would charge only one of them.
+/// Intended for a process that runs one party. A benchmark of several parties in one process would
+/// charge the verification to only one of them.
 ///
 /// # Timing
-/// Whoever has a valid signature can tell from the time of the answer whether the process has met it lately.
+/// Anyone with a valid signature can tell from the response time whether the process has seen it
+/// recently.
 pub fn remember_valid_signatures() {
     recurring::start_remembering();
 }

@@ -1,4 +1,5 @@
-//! Encryption of a scalar to a recovery key, deterministic in its coins so that a judge can repeat it.
+//! Encryption of a scalar to a recovery key. The randomness is an argument, so a verifier can
+//! recompute a ciphertext.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -14,10 +15,10 @@ use crate::keys::KeyGroup;
 use crate::secret::SecretScalar;
 use crate::transcript::{self, Tag};
 
-/// Length of a ciphertext: sending key, padded scalar, authenticator.
+/// Length of a ciphertext: ephemeral public key, padded scalar, MAC.
 pub(super) const BYTES: usize = 96;
 
-/// The public half of a recovery key.
+/// A public recovery key.
 pub(super) struct Recipient(EncodedPoint<Ristretto255>);
 
 impl Recipient {
@@ -29,7 +30,7 @@ impl Recipient {
         self.0.as_slice()
     }
 
-    /// Encrypts `value` with the sending key `coins`. Constant time in both.
+    /// Encrypts `value` with the ephemeral secret key `coins`. Constant time in both.
     pub(super) fn encrypt<G: KeyGroup>(
         &self,
         label: &Label<'_, G>,
@@ -43,7 +44,7 @@ impl Recipient {
         Ciphertext { sent, padded, mac }
     }
 
-    /// Opens a ciphertext; `None` if it was not made for this key, label and value.
+    /// Decrypts a ciphertext. Returns `None` if it was modified or made for another key or label.
     pub(super) fn decrypt<G: KeyGroup>(
         &self,
         label: &Label<'_, G>,
@@ -107,7 +108,7 @@ impl Ciphertext {
         out.bytes(&self.encode());
     }
 
-    /// Reads what a backup carries. Whether it can be decrypted is for the owner of the key to see.
+    /// Reads a ciphertext. Only the holder of the recovery key can tell whether it decrypts.
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
             sent: PointBytes::from_slice("sent", reader.bytes("sent", 32)?)?,

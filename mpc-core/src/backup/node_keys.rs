@@ -1,7 +1,7 @@
-//! The two secret keys of a node under a recovery key: what a backup of a share is of no use without.
+//! Encryption of a node's identity key and exchange key to a recovery key.
 //!
-//! A share restored on a machine that cannot prove to be the node of the committee could neither sign nor hand the key on, so
-//! the identity travels with it. Nothing here can be verified without the recovery key; whoever opens it compares both keys
+//! A restored share can sign or be reshared only on a machine that authenticates as the committee member, so
+//! the node's keys are backed up with it. This ciphertext is not publicly verifiable; decryption compares both keys
 //! with the public ones.
 //!
 //! ```text
@@ -28,7 +28,7 @@ use crate::transcript::{self, Tag};
 /// Length of the sealed keys of a node in bytes.
 pub const NODE_KEYS_BYTES: usize = 128;
 
-/// The public halves of a node's keys.
+/// A node's public keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeKeys {
     /// Identity key.
@@ -37,7 +37,7 @@ pub struct NodeKeys {
     pub exchange: [u8; 32],
 }
 
-/// What both sides of one sealing know.
+/// The values that sender and recipient derive the pad and the MAC from.
 struct Shared<'a> {
     recipient: EncodedPoint<Ristretto255>,
     sent: PointBytes<Ristretto255>,
@@ -68,12 +68,12 @@ impl Shared<'_> {
     }
 }
 
-/// Adds the pad, or takes it off.
+/// XORs `bytes` with the pad.
 fn mask(bytes: &mut [u8], pad: &[u8; 64]) {
     bytes.iter_mut().zip(pad).for_each(|(byte, pad)| *byte ^= pad);
 }
 
-/// Encrypts a node's keys to the recovery key whose public half is `recipient`. Constant time in the keys.
+/// Encrypts a node's keys to the public recovery key `recipient`. Constant time in the keys.
 ///
 /// # Errors
 /// [`BackupError::Malformed`] if `recipient` is not a key.
@@ -102,7 +102,7 @@ pub fn seal_node_keys(
     Ok([shared.sent.as_slice(), &padded, &mac].concat())
 }
 
-/// Opens what [`seal_node_keys`] made for the node with these public keys.
+/// Decrypts the output of [`seal_node_keys`] for the node with the public keys `context`.
 ///
 /// # Errors
 /// [`BackupError::Malformed`], [`BackupError::WrongRecoveryKey`] if it was made for another recovery key or node or was changed.

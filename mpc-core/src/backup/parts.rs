@@ -1,7 +1,7 @@
-//! A recovery key in several parts, of which some number are needed: for paper in several safes.
+//! M-of-N splitting of a recovery key, for example for paper copies in separate safes.
 //!
-//! Shamir's sharing over the scalars of ristretto255. The parts of one key carry a name that is a hash of the public key, so
-//! that parts of different keys, or a part with a changed byte, cannot silently give a wrong key.
+//! Uses Shamir sharing over the scalars of ristretto255. Every part carries a set id, a hash of the
+//! public key, so mixed or corrupted parts cannot silently yield a wrong key.
 //!
 //! ```text
 //! part   1 | set 8 | threshold 2 | index 2 | value 32
@@ -40,18 +40,18 @@ pub struct RecoveryPart {
     value: SecretScalar<Ristretto255>,
 }
 
-/// Why parts do not give a recovery key.
+/// Error of reconstructing a recovery key from its parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PartsError {
-    /// Fewer than needed.
+    /// Fewer parts than the threshold.
     #[error("{have} different parts given, {need} are needed")]
     TooFew {
-        /// How many different ones there are.
+        /// Number of distinct parts given.
         have: usize,
-        /// How many it takes.
+        /// Number of parts required.
         need: usize,
     },
-    /// They were not made together.
+    /// The parts belong to different sets.
     #[error("part {index} belongs to another recovery key; keep only the parts of one set")]
     Mixed {
         /// The part that differs from the first one.
@@ -59,12 +59,12 @@ pub enum PartsError {
     },
     /// The result is not the key that was split.
     #[error(
-        "the parts give another key than the one that was split; at least one part was changed or misread"
+        "the parts do not reconstruct the original key; at least one part was changed or misread"
     )]
     Wrong,
 }
 
-/// The name of the parts of a key.
+/// The set id shared by all parts of `key`.
 fn set_name(key: &ExchangeKey) -> [u8; 8] {
     let digest = transcript::hash(Tag::PVE_PARTS).field(key.public()).digest();
     let mut name = [0; 8];
@@ -72,7 +72,8 @@ fn set_name(key: &ExchangeKey) -> [u8; 8] {
     name
 }
 
-/// Splits a recovery key so that any `params.threshold()` of `params.parties()` parts give it back and fewer say nothing.
+/// Splits a recovery key into `params.parties()` parts. Any `params.threshold()` of them
+/// reconstruct it; fewer reveal nothing.
 #[must_use]
 pub fn split(key: &ExchangeKey, params: Params, rng: &mut impl CryptoRng) -> Vec<RecoveryPart> {
     let set = set_name(key);
@@ -92,7 +93,7 @@ pub fn split(key: &ExchangeKey, params: Params, rng: &mut impl CryptoRng) -> Vec
         .collect()
 }
 
-/// Puts a recovery key together again, from as many parts as are needed, lowest index first.
+/// Reconstructs a recovery key from a threshold of parts, using those with the lowest indices.
 ///
 /// # Errors
 /// [`PartsError`]; the order of the parts does not matter and a part given twice counts once.
@@ -119,13 +120,13 @@ pub fn join(parts: &[RecoveryPart]) -> Result<ExchangeKey, PartsError> {
 }
 
 impl RecoveryPart {
-    /// Its number, from 1.
+    /// The index of the part, starting at 1.
     #[must_use]
     pub const fn index(&self) -> PartyIndex {
         self.index
     }
 
-    /// How many parts are needed.
+    /// The number of parts required to reconstruct the key.
     #[must_use]
     pub const fn threshold(&self) -> u16 {
         self.threshold

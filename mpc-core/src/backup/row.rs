@@ -15,13 +15,13 @@ use crate::keys::KeyGroup;
 use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag, Transcript};
 
-/// `x_0`, which everybody can compute who knows its seed.
+/// Derives `x_0` from its seed.
 fn first_half<G: KeyGroup>(label: &Label<'_, G>, row: u8, seed: &[u8; 32]) -> SecretScalar<G> {
     let hash = label.absorb(transcript::wide(Tag::PVE_HALF).field(seed));
     SecretScalar::keep(hash.u8(row).scalar())
 }
 
-/// The sending key of a half.
+/// Derives the ephemeral encryption key of a half from its seed.
 fn coins<G: KeyGroup>(
     label: &Label<'_, G>,
     row: u8,
@@ -65,7 +65,8 @@ impl<G: KeyGroup> Halves<G> {
         }
     }
 
-    /// The opened row. `side` is public by now; the other half stays secret.
+    /// Opens one half. The challenge bit `side` is public at this point; the other half stays
+    /// secret.
     pub(super) fn open(&self, side: bool, pair: &Pair<G>) -> Opened {
         let ([seed_0, seed_1], [_, second]) = (&self.seeds, &self.values);
         let [sealed_0, sealed_1] = pair.sealed;
@@ -81,7 +82,7 @@ impl<G: KeyGroup> Halves<G> {
     }
 }
 
-/// What is fixed of a row before the decision.
+/// The ciphertexts and commitments of a row, fixed before the challenge.
 pub(super) struct Pair<G: KeyGroup> {
     sealed: [Ciphertext; 2],
     commitments: [Point<G>; 2],
@@ -94,7 +95,8 @@ impl<G: KeyGroup> Pair<G> {
     }
 }
 
-/// A row as a backup carries it: the seed of the opened side, the other ciphertext, and the half itself on side 1.
+/// A row as stored in a backup: the seed of the opened side, the other ciphertext and, for side 1,
+/// the opened half itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Opened {
     seed: [u8; 32],
@@ -119,7 +121,7 @@ impl Opened {
         })
     }
 
-    /// The half that is open.
+    /// The opened half.
     fn opened<G: KeyGroup>(&self, label: &Label<'_, G>, row: u8) -> Option<Scalar<G>> {
         match &self.half {
             Some(half) => Scalar::decode("half", half).ok(),
@@ -127,7 +129,8 @@ impl Opened {
         }
     }
 
-    /// The row as it was before the decision, with the opened half encrypted again. `None` if it cannot have been one.
+    /// Recomputes the committed row by re-encrypting the opened half. Returns `None` if that half
+    /// is not a scalar.
     pub(super) fn rebuild<G: KeyGroup>(
         &self,
         label: &Label<'_, G>,
@@ -146,7 +149,8 @@ impl Opened {
         })
     }
 
-    /// The share, from the open half and the encrypted one. Whether it is the right one is for the caller to check.
+    /// Adds the opened half and the decrypted half. The caller must check the result against the
+    /// verifying share.
     pub(super) fn join<G: KeyGroup>(
         &self,
         label: &Label<'_, G>,
@@ -169,7 +173,7 @@ mod tests {
     use crate::identity::exchange_point;
     use crate::testing::{Signers, rng};
 
-    /// Every row is encrypted by the rules. Only the commitments tie its halves to the share.
+    /// Every row is encrypted correctly; only the commitments bind its halves to the share.
     #[test]
     fn a_faultless_backup_of_another_secret_is_unproven() {
         let (key, rng) = (Signers::deal(Purpose::Bip340, 2, 2, 1), &mut rng(2));

@@ -1,4 +1,4 @@
-//! What a backup promises, and everything that must not pass as one.
+//! Tests of backup round trips and of the rejection of invalid backups.
 
 use super::*;
 use crate::dkg::DkgOutput;
@@ -61,7 +61,7 @@ fn a_backup_for_another_recipient_index_or_key_is_unproven() {
     assert!(matches!(backup.verify(public, index(1), &[0; 32]), Err(BackupError::Malformed(_))));
 }
 
-/// The last byte of every row of a backup and everything before the rows: any change is noticed.
+/// Changes each of the first 40 bytes, then every 97th byte.
 #[test]
 fn no_changed_byte_passes() {
     let run = key(Purpose::Bip340);
@@ -87,7 +87,7 @@ fn no_changed_byte_passes() {
     assert_eq!(Backup::decode(&longer), Err(DecodeError::new("backup", Problem::Trailing)));
 }
 
-/// A dealer of false backups encrypts noise on one side of every row: half of the rows give it away.
+/// A cheating prover substitutes rows of another backup; the challenge no longer matches.
 #[test]
 fn a_backup_with_worthless_halves_is_unproven() {
     let run = key(Purpose::Ed25519);

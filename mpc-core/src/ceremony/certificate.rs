@@ -1,5 +1,5 @@
-//! Round 3: what participants sign at the end, or the complaint they send instead.
-#![expect(clippy::arithmetic_side_effects, reason = "lengths of a few small numbers")]
+//! Round 3 messages: a participant's signatures over the outcome, or a complaint.
+#![expect(clippy::arithmetic_side_effects, reason = "sums of a few small lengths cannot overflow")]
 
 use super::complaint::Complaint;
 use super::plan::{Plan, Seat, Slot};
@@ -15,17 +15,17 @@ const FORM_CERTIFICATE: u8 = 1;
 const FORM_COMPLAINT: u8 = 2;
 const FORM_BARE: u8 = 3;
 
-/// Signatures of one participant over the outcome: of a receiver that it holds its share, of a dealer of an existing key that it
-/// approves.
+/// One participant's signatures over the outcome. A receiver attests that it holds its share; a
+/// dealer of an existing key approves the outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Certificate {
     /// `T`.
     pub(crate) transcript: [u8; 32],
     pub(crate) holding: Option<Holding>,
     pub(crate) dealing: Option<[u8; 64]>,
-    /// In the place of both signatures, where the seal of the message stands for them: the names of its author's setups.
+    /// The author's pair ids, in a bare certificate: one whose batch seal replaces both signatures.
     pub(crate) bare: Option<Box<[PairId]>>,
-    /// A receiver's proof, if the request asks for proofs.
+    /// A receiver's proof of possession, if the request asks for proofs.
     pub(crate) possession: Option<PossessionProof>,
 }
 
@@ -40,7 +40,7 @@ impl Certificate {
         }
     }
 
-    /// The names of its author's setups.
+    /// The ids of the author's pair setups.
     pub(super) fn pairs(&self) -> &[PairId] {
         let signed = self.holding.as_ref().map(|holding| &holding.pairs[..]);
         signed.or(self.bare.as_deref()).unwrap_or_default()
@@ -69,7 +69,7 @@ impl Certificate {
         }
     }
 
-    /// Whether `node` has signed everything that is in it.
+    /// Returns whether every signature present is a valid signature of `node`.
     pub(super) fn verify(&self, plan: &Plan, node: &NodeId) -> bool {
         let outcome = plan.outcome(self.transcript);
         let holds = |holding: &Holding| holding.verify(&outcome, &plan.roster, node);
@@ -81,24 +81,25 @@ impl Certificate {
     }
 }
 
-/// What a party says in round 3.
+/// The content of a party's round 3 vote.
 #[derive(Clone, Debug)]
 pub(crate) enum Verdict {
     Certificate(Box<Certificate>),
     Complaint(Box<Complaint>),
 }
 
-/// What a certificate of one author contains.
+/// The fields expected in a given author's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Form {
     pub(super) epoch: Epoch,
     pub(super) attempt: Attempt,
-    /// Of how many peers a receiver speaks; `None` for who gets no share.
+    /// Number of pair ids that a receiver lists; `None` for a party that gets no share.
     pub(super) holding: Option<usize>,
     pub(super) dealing: bool,
     /// The curve of the proof of possession, if there is one.
     possession: Option<Suite>,
-    /// Whether it may be bare. Older judges would take that for malformed, so it stands only in envelopes that they cannot open.
+    /// Whether the certificate may be bare. Older verifiers would treat a bare one as malformed, so
+    /// it is allowed only in batched envelopes, which they cannot open.
     batched: bool,
 }
 
@@ -118,7 +119,7 @@ impl Form {
         }
     }
 
-    /// That of a member of a new key; `pairs` is the number of peers it speaks of.
+    /// The layout for a member of a new key that lists `pairs` pair ids.
     pub(crate) const fn of_new_key(pairs: usize) -> Self {
         Self {
             epoch: Epoch(0),
@@ -144,8 +145,11 @@ impl Form {
     }
 }
 
-/// `form || E_2 || ..`: 137 bytes for a certificate, and 32 more per peer for keys with pair setups; 193 for a complaint. A dealer's
-/// signature is 64 bytes more, or takes the place of a receiver's. A bare certificate has no signatures. A proof of possession comes last.
+/// A round 3 message, `form || E_2 || ..`.
+///
+/// A certificate takes 137 bytes, plus 32 per peer for keys with pair setups; a complaint
+/// takes 193. A dealer's signature adds 64 bytes, or replaces the receiver's if the dealer gets no
+/// share. A bare certificate has no signatures. A proof of possession comes last.
 #[derive(Clone, Debug)]
 pub(crate) struct Vote {
     /// `E_2`: echo of round 2.
@@ -187,7 +191,7 @@ impl Vote {
         out.finish()
     }
 
-    /// `form` is what a certificate of the author contains.
+    /// Decodes a vote. `expected` is the layout of its author's certificate.
     pub(crate) fn decode(expected: Form, bytes: &[u8]) -> Result<Self, DecodeError> {
         let len = match bytes.first() {
             Some(&FORM_CERTIFICATE) => expected.len(),
@@ -256,7 +260,7 @@ fn read_certificate(
     Ok(Certificate { transcript, holding, dealing, bare: None, possession: None })
 }
 
-/// What a certificate keeps of a bare vote.
+/// The parts of a bare vote that an activation certificate stores.
 #[derive(Clone, Debug)]
 pub(crate) struct BareVote {
     pub(crate) session: SessionId,
@@ -266,7 +270,7 @@ pub(crate) struct BareVote {
 }
 
 impl BareVote {
-    /// That of a message of round 3 that has this in it, if it is bare.
+    /// Extracts the bare vote from a round 3 message and its certificate; `None` if it is not bare.
     pub(crate) fn of(message: &Envelope, certificate: &Certificate) -> Option<Self> {
         Some(Self {
             pairs: certificate.bare.as_deref()?.to_vec(),
@@ -277,7 +281,8 @@ impl BareVote {
     }
 }
 
-/// Opens a participant's signed message of round 3. The signatures inside are not checked.
+/// Authenticates and decodes a participant's round 3 message. The inner signatures are not
+/// verified.
 pub(crate) fn open_part(plan: &Plan, bytes: &[u8]) -> Result<(Envelope, Certificate), Rejection> {
     let envelope = plan.open(bytes)?;
     let header = *envelope.header();

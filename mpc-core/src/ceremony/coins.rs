@@ -1,7 +1,8 @@
-//! Everything that a participant draws, hedged with what it keeps secret anyway (specification, 4.2).
+//! A participant's session randomness, hedged with its long-term secrets (specification, 4.2).
 //!
-//! Shares travel in a broadcast. Whoever can guess the one-time keys reads them, and whoever can guess the higher coefficients of a reshare
-//! learns the dealer's share from a single one. So a generator that fails must not be all that they depend on.
+//! Encrypted shares are broadcast. An attacker who guesses the one-time keys can decrypt them, and
+//! one who guesses the higher coefficients of a reshare learns the dealer's share from a single
+//! subshare. These values must therefore not depend on the random generator alone.
 
 use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
@@ -11,8 +12,10 @@ use crate::transcript::{self, Tag};
 
 /// Creates the generator of one participant in one session.
 ///
-/// `constant` is what the dealer of an existing key deals: the identity key of an import is no better than the generator. `live` are the
-/// peers for which nothing is drawn: with others, a block that is published here would be a secret.
+/// `constant` is the secret that a dealer of an existing key deals. It is mixed in because an
+/// importer's one-time identity key is only as strong as the generator. `live` lists the peers
+/// whose pair setup is reused, for which nothing is drawn. It is mixed in because it shifts the
+/// stream: a block that is published with one list would be a secret with another.
 pub(super) fn session_rng(
     fresh: &SecretBytes<32>,
     identity: &IdentityKey,

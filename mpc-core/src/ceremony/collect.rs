@@ -1,4 +1,4 @@
-//! Exactly one message of every participant: the only way from single messages to a full round.
+//! Collects exactly one message per participant. A complete round can be obtained only here.
 
 use std::collections::BTreeMap;
 
@@ -23,16 +23,16 @@ pub(super) struct Collect<M> {
     expected: usize,
 }
 
-/// What a new message was.
+/// The result of inserting a message.
 #[derive(Debug)]
 pub(super) enum Insert {
-    /// The first of its sender.
+    /// The sender's first message.
     New,
-    /// The one already held, again.
+    /// A duplicate of the stored message.
     Same,
-    /// Another body for the same place; holds the first message.
+    /// A different message from the same sender; holds the first one.
     Conflict(Envelope),
-    /// It does not decode.
+    /// The body does not decode.
     Malformed(DecodeError),
 }
 
@@ -41,7 +41,7 @@ impl<M> Collect<M> {
         Self { slots: BTreeMap::new(), expected }
     }
 
-    /// Keeps the message of a sender that has none yet.
+    /// Stores a message if it is the sender's first.
     pub(super) fn insert(
         &mut self,
         envelope: Envelope,
@@ -71,13 +71,13 @@ impl<M> Collect<M> {
         self.slots.len() == self.expected
     }
 
-    /// Whether all that are held are signed in batches.
+    /// Returns whether all stored messages are batch-signed.
     pub(super) fn is_batched(&self) -> bool {
         let mut held = self.slots.values();
         held.all(|signed| signed.envelope.is_batched())
     }
 
-    /// Takes another copy of a message that is held, with another signature.
+    /// Replaces a stored message by a copy that differs only in its signature.
     pub(super) fn exchange(&mut self, envelope: Envelope) {
         let held = self.slots.get_mut(&envelope.header().from);
         if let Some(held) = held.filter(|held| held.envelope.digest() == envelope.digest()) {
@@ -95,7 +95,7 @@ impl<M> Collect<M> {
         self.slots.values().map(|signed| signed.envelope.as_bytes().to_vec()).collect()
     }
 
-    /// The full round.
+    /// Returns the complete round.
     pub(super) fn complete(&self, plan: &Plan) -> Result<Complete<'_, M>, Error> {
         let entry = |(node, seat): (&NodeId, &Seat)| {
             self.slots.get(node).map(|signed| Entry { node: *node, seat: *seat, signed })
@@ -107,7 +107,7 @@ impl<M> Collect<M> {
     }
 }
 
-/// One participant's message in a full round.
+/// One participant's message in a complete round.
 #[derive(Debug)]
 pub(super) struct Entry<'a, M> {
     pub(super) node: NodeId,
@@ -121,7 +121,7 @@ impl<'a, M> Entry<'a, M> {
     }
 }
 
-/// A full round. Only [`Collect::complete`] builds it.
+/// A complete round. Only [`Collect::complete`] builds it.
 #[derive(Debug)]
 pub(super) struct Complete<'a, M> {
     entries: Vec<Entry<'a, M>>,
@@ -138,18 +138,18 @@ impl<'a, M> Complete<'a, M> {
         Self { dealers: by(|seat| seat.dealer), receivers: by(|seat| seat.receiver), entries }
     }
 
-    /// Everybody's, by node.
+    /// All entries, in node order.
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = &Entry<'a, M>> + Clone {
         self.entries.iter()
     }
 
-    /// Those of the dealers, by their index as dealers.
+    /// The dealers' entries, in order of dealer index.
     pub(super) fn dealers(&self) -> impl Iterator<Item = (PartyIndex, &Entry<'a, M>)> + Clone {
         let entry = |(index, at): (&PartyIndex, &usize)| Some((*index, self.entries.get(*at)?));
         self.dealers.iter().filter_map(entry)
     }
 
-    /// Those of the receivers, by their index as receivers.
+    /// The receivers' entries, in order of receiver index.
     pub(super) fn receivers(&self) -> impl Iterator<Item = (PartyIndex, &Entry<'a, M>)> + Clone {
         let entry = |(index, at): (&PartyIndex, &usize)| Some((*index, self.entries.get(*at)?));
         self.receivers.iter().filter_map(entry)

@@ -1,7 +1,8 @@
-//! Complaints: a receiver shows everybody the one pad with which a dealer encrypted a wrong share.
+//! Complaints: a receiver publishes the pad with which a dealer encrypted an invalid share.
 //!
-//! The pad comes from one-time keys of this session, so showing it reveals nothing but the share in question, which the
-//! dealer knows anyway. Everybody can check both sides: the proof that the pad is right, and the share under it.
+//! The pad is derived from one-time keys of this session, so it reveals only the disputed share,
+//! which the dealer already knows. Anyone can verify both the proof that the pad is correct and the
+//! share that it decrypts.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -24,7 +25,7 @@ pub(crate) struct Complaint {
     pub(super) accused: NodeId,
     /// `K = d_j * E_i`.
     shared: Point<Ristretto255>,
-    /// `(B_r, D_j)` and `(E_i, K)` have the same logarithm.
+    /// Proof that `(B_r, D_j)` and `(E_i, K)` have the same discrete logarithm.
     proof: EqualityProof<Ristretto255>,
 }
 
@@ -38,7 +39,7 @@ impl Complaint {
         dealt: &Dealt<G>,
     ) -> Result<Self, Error> {
         let receiving = dealt.receiving.as_ref();
-        let receiving = receiving.ok_or(Error::Unreachable("a complaint of one without a key"))?;
+        let receiving = receiving.ok_or(Error::Unreachable("complaint by a party without a receiving key"))?;
         let shared = *lane.sending_key.point() * receiving.expose_secret();
         let fields: [&[u8]; 2] = [session.as_bytes(), accused.as_bytes()];
         let statement = statement(lane, &shared);
@@ -59,7 +60,7 @@ impl Complaint {
         Ok(Self { accused, shared, proof: EqualityProof::read("complaint_proof", reader)? })
     }
 
-    /// Who is at fault, the accused or the accuser.
+    /// Evaluates the complaint and returns the party at fault: the accused or the accuser.
     pub(super) fn judge<G: Group>(
         &self,
         plan: &Plan,
@@ -69,7 +70,7 @@ impl Complaint {
         second: &Complete<'_, round2::Reveal<G>>,
     ) -> Result<(NodeId, Fault), Error> {
         let accuser_is_wrong = (accuser, Fault::FalseComplaint);
-        // Only who gets a share can complain, and only about another who deals.
+        // Only a receiver can complain, and only about a dealer other than itself.
         let seat = plan.seats.get(&self.accused);
         let dealer = seat.and_then(|seat| seat.dealer);
         let (Some(receiver), Some(dealer)) = (plan.seat(&accuser)?.receiver, dealer) else {

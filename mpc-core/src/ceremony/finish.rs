@@ -1,4 +1,4 @@
-//! What becomes of a fresh key before it is stored.
+//! Curve-specific adjustment of a newly generated key before it is stored.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -12,7 +12,7 @@ use crate::keys::{KeyGroup, PublicPoints};
 use crate::secret::SecretScalar;
 use crate::transcript::ciphersuite;
 
-/// What becomes of every share of a fresh key before it is stored: `s -> +-s + t`.
+/// The map `s -> +-s + t` applied to every share of a new key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Shift<G: KeyGroup> {
     negate: bool,
@@ -35,9 +35,9 @@ impl<G: KeyGroup> Shift<G> {
     }
 }
 
-/// What a curve does to a fresh key before it is stored.
+/// The adjustment that a curve applies to a new key.
 pub(super) trait Finish: KeyGroup {
-    /// The stored form of the points, and what to do to the shares.
+    /// Returns the adjusted points and the matching map for the shares.
     fn finish(
         points: PublicPoints<Self>,
         purpose: Purpose,
@@ -54,9 +54,12 @@ impl Finish for Ed25519 {
 }
 
 impl Finish for Secp256k1 {
-    /// A BIP 340 key commits to an empty script tree (BIP 341), so that no dealer can have hidden a script path in it:
-    /// take the even-y form of `X`, then add `t0 = int(TapTweak hash of x(X))` to key and shares. Once, after the
-    /// key generation; a key that is imported is known to its dealer anyway, and keeps its addresses.
+    /// Commits a BIP 340 key to an empty script tree (BIP 341), so that no dealer can hide a script
+    /// path in it: takes the even-y form of `X`, then adds `t0 = int(TapTweak hash of x(X))` to the
+    /// key and the shares.
+    ///
+    /// Applied once, after key generation. An imported key is not tweaked: its dealer knows it
+    /// anyway, and it must keep its addresses.
     fn finish(
         mut points: PublicPoints<Self>,
         purpose: Purpose,

@@ -1,4 +1,5 @@
-//! What a ceremony hands to the protocol that runs it, which alone knows how that is stored.
+//! The interface between a ceremony and the protocol that runs it, which defines the stored
+//! formats.
 
 use std::collections::BTreeMap;
 
@@ -11,18 +12,18 @@ use crate::keys::{KeyShare, PublicKeyPackage};
 use crate::pair::PairRecord;
 use crate::roster::Roster;
 
-/// The records and the result of one kind of ceremony.
+/// Builds the stored records and the output of one kind of ceremony.
 pub(crate) trait Front {
     type Output;
 
-    /// What has to be durable before this node's signature leaves.
+    /// Encodes the record that must be durable before this node's signature is sent.
     fn record(&self, uncertified: &Uncertified<'_>) -> Result<Zeroizing<Vec<u8>>, Error>;
 
-    /// The encoded certificate, and what is given out when that is durable.
+    /// Returns the encoded certificate, and the output to release once that is durable.
     fn finish(&self, certified: Certified) -> Result<(Vec<u8>, Self::Output), Error>;
 }
 
-/// A sharing that counts once everybody has signed it.
+/// A sharing that becomes valid once all participants have signed it.
 #[derive(Debug)]
 pub(crate) struct Candidate {
     pub(crate) package: PublicKeyPackage,
@@ -30,7 +31,7 @@ pub(crate) struct Candidate {
     pub(crate) share: Option<KeyShare>,
     /// `T`.
     pub(crate) transcript: [u8; 32],
-    /// Digest of the messages that made it.
+    /// Digest of the protocol messages that produced it.
     pub(crate) messages: [u8; 32],
 }
 
@@ -40,16 +41,16 @@ pub(crate) struct Uncertified<'a> {
     pub(crate) candidate: &'a Candidate,
     /// This node's message of round 3.
     pub(crate) part: &'a [u8],
-    /// The pair setups that were made on the way.
+    /// The pair setups created in this session.
     pub(crate) pairs: Vec<&'a PairRecord>,
 }
 
-/// A sharing that everybody has signed.
+/// A sharing that all participants have signed.
 #[derive(Debug)]
 pub(crate) struct Certified {
     pub(crate) candidate: Candidate,
-    /// Every participant's message of round 3, and the signatures in it, which have been checked.
+    /// Every participant's round 3 message with its verified signatures.
     pub(crate) parts: BTreeMap<NodeId, (Vec<u8>, Certificate)>,
-    /// The pair setups that were made on the way.
+    /// The pair setups created in this session.
     pub(crate) pairs: Vec<PairRecord>,
 }

@@ -1,7 +1,9 @@
-//! What evidence of a key generation proves. A judge has the roster and the messages, nothing else.
+//! Construction and third-party verification of ceremony evidence. The verifier has only the roster
+//! and the signed messages.
 //!
-//! A judge never mixes sessions: the context gives `ssid0` together with the roster, the first-round messages give `ssid`,
-//! and the echo inside the accused message says which messages its author had seen.
+//! The verifier never mixes sessions: the context and the roster determine `ssid0`, the round 1
+//! messages determine `ssid`, and the echo in the accused message identifies the messages that its
+//! author had seen.
 
 use super::certificate::{Certificate, Form, Verdict};
 use super::collect::{Collect, Complete, Insert};
@@ -21,7 +23,8 @@ const fn not_proven(why: &'static str) -> EvidenceError {
     EvidenceError::NotProven(why)
 }
 
-/// Judges a claim about the session with this plan, which is the one that the context of the evidence names.
+/// Verifies a claim about the session with this plan, which must be the one that the evidence's
+/// context describes.
 pub(crate) fn judge(plan: &Plan, evidence: &Evidence) -> Judgement {
     let messages = evidence.opened(|bytes| plan.open(bytes))?;
     match plan.purpose.suite() {
@@ -30,7 +33,7 @@ pub(crate) fn judge(plan: &Plan, evidence: &Evidence) -> Judgement {
     }
 }
 
-/// What somebody who has not taken part will say of evidence that a participant has made.
+/// Verifies a participant's own evidence as a third party would.
 pub(super) fn as_outsider(plan: &Plan, evidence: &Evidence) -> Judgement {
     if evidence.claim() != Claim::Equivocation {
         return judge(&(plan.context.read)(&plan.roster, evidence.context())?, evidence);
@@ -59,12 +62,12 @@ fn judge_in<G: Finish>(claim: Claim, plan: &Plan, messages: &[Envelope]) -> Judg
     }
 }
 
-/// Evidence about a message of round 1.
+/// Evidence against a round 1 message.
 pub(super) fn round1_evidence(plan: &Plan, accused: &Envelope) -> Evidence {
     Evidence::new(Claim::DkgRound1, plan.context.bytes.clone(), vec![accused.as_bytes().to_vec()])
 }
 
-/// Evidence about a message of round 2: all of round 1, then the message.
+/// Evidence against a round 2 message: all of round 1, then the message.
 pub(super) fn round2_evidence(
     plan: &Plan,
     first: &Collect<round1::Commit>,
@@ -75,7 +78,8 @@ pub(super) fn round2_evidence(
     Evidence::new(Claim::DkgRound2, plan.context.bytes.clone(), messages)
 }
 
-/// Evidence about a message of round 3: all of round 1, all of round 2 if that is complete, then the message.
+/// Evidence against a round 3 message: all of round 1, all of round 2 if complete, then the
+/// message.
 pub(super) fn round3_evidence<M>(
     plan: &Plan,
     first: &Collect<round1::Commit>,
@@ -88,8 +92,8 @@ pub(super) fn round3_evidence<M>(
     Evidence::new(Claim::DkgRound3, plan.context.bytes.clone(), messages)
 }
 
-/// Evidence that an echo is not backed: all of round 1 if the echo is of round 2, the message with the echo, and the
-/// originals its author showed.
+/// Evidence that an echo does not match its author's originals: all of round 1 (for an echo of
+/// round 2 only), the message with the echo, and the originals.
 pub(super) fn echo_evidence(
     plan: &Plan,
     first: &Collect<round1::Commit>,
@@ -115,7 +119,7 @@ fn expect(
     if header.as_ref() == Some(envelope.header()) {
         Ok(())
     } else {
-        Err(not_proven("a message is not of the round and session that the claim is about"))
+        Err(not_proven("a message belongs to another round or session than the claim"))
     }
 }
 
@@ -133,7 +137,7 @@ fn collect<M>(
         match round_messages.insert(envelope.clone(), |body| decode(plan, &from, body)) {
             Insert::New => {}
             Insert::Same | Insert::Conflict(_) | Insert::Malformed(_) => {
-                return Err(not_proven("a supporting message is doubled or does not decode"));
+                return Err(not_proven("a supporting message is duplicated or does not decode"));
             }
         }
     }
@@ -164,7 +168,7 @@ fn judge_round1(plan: &Plan, messages: &[Envelope]) -> Judgement {
     }
 }
 
-/// Splits off all of round 1 and the accused message; what is left is in between.
+/// Splits evidence into the complete round 1, the messages in between, and the accused message.
 fn open_round1<'a>(
     plan: &Plan,
     messages: &'a [Envelope],
@@ -197,7 +201,7 @@ fn judge_round2<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
         .find(|entry| entry.node == culprit)
         .ok_or_else(|| not_proven("the accused is missing"))?;
     match message.check(plan, session, &culprit, &entry.seat, entry.message()) {
-        Ok(()) => Err(not_proven("the message is right")),
+        Ok(()) => Err(not_proven("the message is valid")),
         Err(fault) => Ok((culprit, fault)),
     }
 }
@@ -218,8 +222,8 @@ fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
     if message.echo != second.echo(session, 2) {
         return Err(not_proven("the accused had seen another round 2"));
     }
-    // The name of the session covers the nonces of round 1 and nothing else of it. What a party computed from round 1 may be
-    // held against it only if its own message of round 2 echoes the round 1 that is shown here.
+    // The session id covers only the nonces of round 1. A party can be blamed for what it computed
+    // from round 1 only if its own round 2 message echoes the round 1 in this evidence.
     let echo = first.echo(session, 1);
     let saw_another = |node: &NodeId| {
         let entry = second.iter().find(|entry| entry.node == *node);
@@ -243,13 +247,14 @@ fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
             let agreed = (&sharing.transcript, &sharing.points);
             check_certificate(plan, culprit, certificate, agreed, is_batched).map_or_else(
                 |fault| Ok((culprit, fault)),
-                |()| Err(not_proven("the certificate is right")),
+                |()| Err(not_proven("the certificate is valid")),
             )
         }
     }
 }
 
-/// Checks the certificate of a party against the transcript. It is bare if and only if all of round 1 was signed in batches.
+/// Checks a party's certificate against the transcript. It must be bare if and only if all of round
+/// 1 was batch-signed.
 pub(super) fn check_certificate<G: Finish>(
     plan: &Plan,
     node: NodeId,
@@ -264,7 +269,7 @@ pub(super) fn check_certificate<G: Finish>(
     if !certificate.verify(plan, &node) {
         return invalid("certificate");
     }
-    // The form of the vote says whether there is a proof.
+    // The vote's layout has already determined whether a proof is present.
     if let (Some(proof), Some(index)) = (&certificate.possession, plan.roster.index(&node))
         && !proof.verify(transcript, index, points)
     {
@@ -288,8 +293,9 @@ fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {
     if *shown.header() != expected {
         return Err(not_proven("the originals are of another sender, round or session"));
     }
-    // Only a message that names this plan's session may be judged by this plan's roster: honest originals of a larger committee
-    // would not decode. Originals of round 1 name ssid0; for those of round 2, round 1 leads from ssid0 to their session.
+    // This plan's roster applies only to messages of this plan's session: honest originals of a
+    // larger committee would not decode. Originals of round 1 carry ssid0; for those of round 2,
+    // the round 1 messages link ssid0 to their session.
     let of_plan = if round == 1 {
         others.is_empty()
     } else {
@@ -301,7 +307,8 @@ fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {
     }
     let claimed = originals::claimed_echo(plan, claim)
         .ok_or_else(|| not_proven("the first message carries no echo"))?;
-    // The shown session links the two messages; without it, messages of two sessions could be held against each other.
+    // The session id in the originals links the two messages. Without this check, messages of two
+    // sessions could be combined to frame their author.
     if shown.body().first_chunk() != Some(session.as_bytes()) {
         return Err(not_proven("the originals are of another session"));
     }

@@ -1,4 +1,5 @@
-//! The machine: routes messages to rounds, keeps deadlines, and turns faults into evidence.
+//! The ceremony state machine: routes messages to rounds, tracks deadlines and turns faults into
+//! evidence.
 
 mod compare;
 mod reports;
@@ -29,42 +30,44 @@ use crate::secret::{SecretBytes, SecretScalar};
 use crate::session::{Inbound, Outbound};
 use crate::{Abort, Error, Fault, Misuse, Rejection};
 
-/// How many messages of one sender are kept while the session they name is not known yet.
+/// Maximum number of messages buffered per sender until the session id is known.
 const MAX_EARLY: usize = 9;
 
-/// How many bytes of such messages of one sender are kept: several times what the largest committee's round takes.
+/// Maximum bytes buffered per sender: several times a round of the largest committee.
 const MAX_EARLY_BYTES: usize = 1 << 18;
 
-/// How many of them one party may pass on of others: both versions of what a third has said in a round.
+/// Maximum number of forwarded messages buffered per forwarder: enough for both versions of an
+/// equivocated broadcast.
 const MAX_PASSED_ON: usize = 2;
 
-/// This node's part in the session.
+/// This node's identity, role and settings in the session.
 #[derive(Debug)]
 pub(super) struct Party {
     pub(super) me: NodeId,
     pub(super) seat: Seat,
     pub(super) identity: Arc<IdentityKey>,
     pub(super) timeout_ms: u64,
-    /// Whether it gives out the messages of its rounds as drafts.
+    /// Whether round messages are emitted as drafts.
     pub(super) batched: bool,
 }
 
-/// Where the session is. The state of a round is consumed by going on.
+/// The session's phase. Advancing consumes the state of the previous round.
 #[derive(Debug)]
 enum Phase<G: Finish> {
-    /// Round 1 is out.
+    /// Round 1 has been sent.
     Committed(Box<round1::Committed<G>>),
-    /// Round 2 is out.
+    /// Round 2 has been sent.
     Dealt(Box<Dealt<G>>),
-    /// All shares are right; the new pair setups are being tried. What was made, and the echo of round 2.
+    /// All shares are valid and the new pair setups are being tested. Holds the result and the echo
+    /// of round 2.
     Prepared(Box<SummedShare<G>>, [u8; 32]),
-    /// Round 3 is out, the share is stored.
+    /// Round 3 has been sent and the share is stored.
     Signed(Box<Candidate>),
     /// The echoes of a round differ: waiting for the originals of these parties.
     Comparing(BTreeSet<NodeId>),
-    /// Over: the error that every call answers with.
+    /// Failed; every further call returns this error.
     Failed(Error),
-    /// Over: the output is out.
+    /// Finished; the output has been returned.
     Finished,
 }
 
@@ -76,25 +79,25 @@ pub(super) struct Machine<G: Finish> {
     first: Collect<round1::Commit>,
     second: Collect<round2::Reveal<G>>,
     third: Collect<certificate::Vote>,
-    /// What others have shown, for round 1 and round 2.
+    /// The originals published by other parties, for rounds 1 and 2.
     shown: [Collect<()>; 2],
-    /// Whether this node has shown its originals of round 1 and round 2.
+    /// Whether this node has published its originals of rounds 1 and 2.
     has_shown: [bool; 2],
     /// What this node offers its peers for pair setups, until round 1 is complete.
     offers: Option<Offers>,
-    /// The pair setups in the making, from then on.
+    /// The pair setups in progress, after round 1.
     pairing: Option<Pairing>,
     reports: Reports,
-    /// Authenticated messages for a session whose name is not known yet.
+    /// Authenticated messages received before the session id was known.
     early: Vec<Envelope>,
-    /// The same of others' messages, by who has passed them on: the first few from each.
+    /// Early messages forwarded by another party: the first few of each forwarder.
     passed_on: BTreeMap<NodeId, Vec<Envelope>>,
     /// Parties whose part of the certificate has been checked.
     accepted: BTreeSet<NodeId>,
     phase: Phase<G>,
     deadline: u64,
     outbox: Vec<Outbound>,
-    /// There is something to do that needs no further message.
+    /// Whether the machine can advance without a further message.
     due: bool,
 }
 
@@ -213,7 +216,8 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// Ends the session because of silence. The secrets of the round are wiped with its state; a stored share stays.
+    /// Ends the session on a timeout. The round's secrets are wiped with its state; a stored share
+    /// is kept.
     fn time_out(&mut self) -> Result<Turn, Error> {
         let error = self.timeout_error();
         self.outbox.clear();
@@ -228,8 +232,8 @@ impl<G: Finish> Machine<G> {
         self.phase = Phase::Failed(error);
     }
 
-    /// Turns the result of an input into a step. An error that ends the session is reported at once, or, if there are last
-    /// words to be sent, at the next tick, which is due at once.
+    /// Converts the result of an input into a transition. A fatal error is returned at once unless
+    /// final messages must be sent first; then the next tick, due immediately, returns it.
     fn conclude(&mut self, result: Result<Option<Milestone>, Error>) -> Result<Turn, Error> {
         match result {
             Ok(milestone) => Ok(self.turn(milestone)),
@@ -251,7 +255,7 @@ impl<G: Finish> Machine<G> {
         Turn { send: mem::take(&mut self.outbox), milestone }
     }
 
-    /// Keeps this node's vote as it has left, so that the certificate is the same at everybody.
+    /// Records this node's vote as it was sent, so that all parties build the same certificate.
     pub(super) fn note_sent(&mut self, bytes: &[u8]) {
         let is_own = |sent: &Envelope| sent.header().from == self.party.me;
         if self.party.batched
@@ -264,7 +268,7 @@ impl<G: Finish> Machine<G> {
     /// Signs or drafts a broadcast, queues it, and returns it as received by this node itself.
     fn broadcast(&mut self, session: SessionId, round: u8, body: &[u8]) -> Result<Envelope, Error> {
         let header = originals::header(&self.plan, session, round, self.party.me);
-        let header = header.ok_or(Error::Unreachable("a round that does not exist"))?;
+        let header = header.ok_or(Error::Unreachable("invalid round number"))?;
         let own = if self.party.batched {
             Envelope::draft(&self.party.identity, header, body)
         } else {
@@ -274,7 +278,7 @@ impl<G: Finish> Machine<G> {
         Ok(own)
     }
 
-    /// Passes on what the accused has said to everybody, as far as the evidence has it.
+    /// Forwards the accused's broadcasts that the evidence contains to all parties.
     fn show_accused(&mut self, error: &Error) {
         let Error::Aborted(abort) = error else { return };
         let messages = abort.evidence.iter().flat_map(Evidence::messages);
@@ -290,7 +294,8 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// A message is its sender's, or a broadcast that another party passes on.
+    /// Authenticates a message. It must come from its sender, or be a broadcast forwarded by
+    /// another participant.
     fn authenticate(&self, input: &Inbound) -> Result<Envelope, Error> {
         let envelope = self.plan.open(&input.bytes)?;
         let header = envelope.header();
@@ -306,7 +311,7 @@ impl<G: Finish> Machine<G> {
         Ok(envelope)
     }
 
-    /// Puts a message into its place.
+    /// Checks a message's session and round, then buffers or stores it.
     fn accept(&mut self, channel: &NodeId, envelope: Envelope) -> Result<(), Error> {
         let header = *envelope.header();
         if header.kind == Kind::PairReport {
@@ -356,7 +361,7 @@ impl<G: Finish> Machine<G> {
             } else if header.to == Recipient::Everyone {
                 Err(equivocated(first, &envelope))
             } else {
-                // Only this node has seen the two, so they are no evidence of anything.
+                // Only this node has seen these two messages, so they are not evidence.
                 Err(Rejection::Replayed.into())
             };
         }
@@ -369,7 +374,7 @@ impl<G: Finish> Machine<G> {
         Ok(())
     }
 
-    /// Puts a message of this session into its place, and judges what can be judged from it alone.
+    /// Stores a message of this session and runs the checks that need no other message.
     fn place(&mut self, envelope: Envelope) -> Result<(), Error> {
         let plan = &self.plan;
         let accused = envelope.clone();
@@ -397,7 +402,7 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// A message about the setup with one peer. What it says is between the two, so a fault in it is seen by this node only.
+    /// Handles a direct message about a pair setup. Only this node can observe a fault in it.
     fn place_pairwise(&mut self, envelope: &Envelope, slot: Slot) -> Result<(), Error> {
         let (from, kind) = (envelope.header().from, envelope.header().kind);
         let pairing = self.pairing.as_mut().filter(|pairing| pairing.makes(&from));
@@ -421,7 +426,7 @@ impl<G: Finish> Machine<G> {
     /// This node's own echo of a complete round.
     fn echo(&self, round: u8) -> Result<[u8; 32], Error> {
         let session =
-            self.session.ok_or(Error::Unreachable("an echo before the session has a name"))?;
+            self.session.ok_or(Error::Unreachable("echo requested before the session id is known"))?;
         if round == 1 {
             Ok(self.first.complete(&self.plan)?.echo(session, 1))
         } else {
@@ -429,14 +434,15 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// Goes on as far as the messages held allow, and stops at a write.
+    /// Advances as far as the stored messages allow, stopping at the next write.
     fn advance(&mut self, now_ms: u64) -> Result<Option<Milestone>, Error> {
         loop {
             if let Some(pairing) = &mut self.pairing {
                 let letters = pairing.advance()?;
                 self.tell(letters)?;
             }
-            // While a transition runs the session counts as failed, so that none can be half done and go on.
+            // The phase is `Failed` during a transition, so an interrupted one cannot continue half
+            // done.
             let between = Phase::Failed(Error::Unreachable("a transition was interrupted"));
             match mem::replace(&mut self.phase, between) {
                 Phase::Committed(committed) if self.first.is_complete() => {
@@ -472,27 +478,28 @@ impl<G: Finish> Machine<G> {
     }
 }
 
-/// What follows from an input.
+/// The messages and milestone that result from one input.
 #[derive(Debug, Default)]
 pub(super) struct Turn {
     pub(super) send: Vec<Outbound>,
-    /// What has to be durable before anything of `send` leaves.
+    /// The milestone that must be durable before any message of `send` is sent.
     pub(super) milestone: Option<Milestone>,
 }
 
 /// A point of the session that a restart must not undo.
 #[derive(Debug)]
 pub(super) enum Milestone {
-    /// This node takes part.
+    /// This node has joined the session.
     Joined,
-    /// It has signed the sharing: see [`Machine::uncertified`].
+    /// This node has signed the sharing: see [`Machine::uncertified`].
     Signed,
-    /// Everybody has.
+    /// All participants have signed it.
     Certified(Box<Certified>),
 }
 
-/// Shows everybody a message in which a fault was found, as last words. A party that told the others something else is seen to have said two
-/// things; without this they would wait for this node, and take it for the silent one.
+/// Forwards a faulty message to all parties before this node aborts. If its author sent them a
+/// different version, they detect the equivocation; otherwise they would time out and list this
+/// node as silent.
 fn pass_on(outbox: &mut Vec<Outbound>, accused: &Envelope) {
     outbox.push(Outbound { to: Recipient::Everyone, bytes: accused.as_bytes().to_vec() });
 }

@@ -1,7 +1,7 @@
-//! After an echo that does not match: everybody shows the signed messages its echo was taken over.
+//! Originals: the signed messages behind an echo, which every party publishes after a mismatch.
 //!
-//! Two different originals of one sender convict that sender. A party whose originals do not give the echo it had sent
-//! convicts itself.
+//! Two different originals of one sender prove that it equivocated. A party whose originals do not
+//! hash to the echo that it sent is blamed itself.
 
 use super::collect::Collect;
 use super::plan::{Plan, Slot};
@@ -43,15 +43,15 @@ impl Originals {
         Ok(Self { session, envelopes })
     }
 
-    /// Whether one of them is in another version of the protocol. What such originals give cannot be said here, so nothing is held
-    /// against whoever shows them; it is waited for like somebody who shows none.
+    /// Returns whether an original uses another protocol version. This build cannot evaluate such
+    /// originals, so their publisher is not blamed and is treated as if it had sent none.
     pub(super) fn are_foreign(&self, plan: &Plan) -> bool {
         let kind = plan.kind(Slot::Round1);
         let mut versions = self.envelopes.iter().filter_map(|bytes| bytes.first());
         versions.any(|version| !kind.has_version(*version))
     }
 
-    /// The messages, if every one is what it should be: signed by its sender, for this round and session.
+    /// Returns the messages if each is signed by the expected sender for this round and session.
     pub(super) fn open(&self, plan: &Plan, round: u8) -> Option<Vec<Envelope>> {
         let open = |(node, bytes): (NodeId, &Vec<u8>)| {
             let envelope = plan.open(bytes).ok()?;
@@ -60,7 +60,7 @@ impl Originals {
         plan.nodes().zip(&self.envelopes).map(open).collect()
     }
 
-    /// The echo that the shown messages give; `None` if they cannot give any.
+    /// The echo of the originals; `None` if one of them is invalid.
     pub(super) fn echo(&self, plan: &Plan, round: u8) -> Option<[u8; 32]> {
         let digests = self
             .open(plan, round)?
@@ -70,7 +70,7 @@ impl Originals {
     }
 }
 
-/// The header that a broadcast of `round` by `from` has.
+/// The expected header of the broadcast of `from` in `round`.
 pub(super) fn header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -> Option<Header> {
     let (slot, session) = match round {
         1 => (Slot::Round1, plan.ssid0),
@@ -90,8 +90,8 @@ pub(super) fn claimed_echo(plan: &Plan, claim: &Envelope) -> Option<[u8; 32]> {
     reader.array("echo").ok()
 }
 
-/// The header that the originals of `round`, shown by `from`, have. Those of round 1 are shown under `ssid0`, because
-/// parties that saw different nonces do not agree on `ssid`.
+/// The expected header of the originals of `round` published by `from`. Those of round 1 use
+/// `ssid0`, because parties that saw different nonces disagree on `ssid`.
 pub(super) fn shown_header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -> Header {
     let session = if round == 1 { plan.ssid0 } else { session };
     Header { kind: plan.kind(Slot::Originals), session, round, from, to: Recipient::Everyone }

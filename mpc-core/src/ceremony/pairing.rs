@@ -1,8 +1,9 @@
-//! Pair setups inside a key generation: base transfers with every peer that there is no live setup with, tried out before they count.
+//! Pair setups within a ceremony: runs base OTs with every peer that has no live setup, and tests
+//! each new setup before it is certified.
 //!
-//! Runs beside the rounds, in messages for one peer each. They are named after the session, so the contributions of all parties are
-//! in every hash. A setup that fails its trial is discarded with the session: its `delta` was never used, so nothing is poisoned.
-//! (Specification, 6.1.)
+//! Runs alongside the rounds, in direct messages. These are bound to the session id, so every hash
+//! includes all parties' contributions. A setup that fails its trial is discarded with the session:
+//! its `delta` was never used, so nothing is poisoned. (Specification, 6.1.)
 //!
 //! ```text
 //! DKG/R2P   phi 8192                                the base receiver's reply to the offer in round 1
@@ -26,16 +27,16 @@ use crate::pair::vole::VoleError;
 use crate::pair::{PairRecord, SenderSeeds, vole};
 use crate::{Abort, Error, Fault, Misuse};
 
-/// What a node has with a peer before a key generation.
+/// The state of this node's pair setup with one peer before a ceremony.
 #[derive(Clone, Debug, Default)]
 pub struct PairStatus {
-    /// The generation of the last setup of the two that this node has stored, 0 if there was none.
+    /// The generation of the last setup stored for this peer; 0 if there was none.
     pub last_generation: u32,
-    /// The setup to go on with, if it is active and not poisoned.
+    /// The setup to reuse, if it is active and not poisoned.
     pub live: Option<Arc<PairRecord>>,
 }
 
-/// What was drawn for one peer.
+/// The randomness of a new setup with one peer.
 #[derive(Debug)]
 struct Fresh {
     offer: Offer,
@@ -50,12 +51,12 @@ enum Kept {
     Fresh(Box<Fresh>),
 }
 
-/// What this node offers its peers in round 1.
+/// This node's round 1 offers, by peer.
 #[derive(Debug)]
 pub(super) struct Offers(BTreeMap<NodeId, (u32, Kept)>);
 
 impl Offers {
-    /// Draws what every peer without a live setup needs, peers in ascending order.
+    /// Draws the randomness for every peer without a live setup, in ascending peer order.
     pub(super) fn draw(
         mut pairs: BTreeMap<NodeId, PairStatus>,
         peers: impl Iterator<Item = NodeId>,
@@ -67,7 +68,7 @@ impl Offers {
             let entry = match live {
                 Some(record) if record.peer() != peer || record.generation() != last_generation => {
                     return Err(Misuse::InvalidRoster(
-                        "a pair setup is not of the peer it is given for",
+                        "a pair setup does not match its peer or generation",
                     ));
                 }
                 Some(record) => Kept::Live(record),
@@ -87,7 +88,7 @@ impl Offers {
         }
     }
 
-    /// What round 1 says about them, peers in ascending order.
+    /// The public offers for round 1, in ascending peer order.
     pub(super) fn public(&self) -> Vec<PairOffer> {
         let offer = |(generation, kept): &(u32, Kept)| PairOffer {
             generation: *generation,
@@ -100,7 +101,7 @@ impl Offers {
     }
 }
 
-/// A setup in the making.
+/// A pair setup in progress.
 #[derive(Debug)]
 struct Making {
     fresh: Fresh,
@@ -114,8 +115,8 @@ struct Making {
     trial: Option<(PairId, extension::Extension)>,
     multiplication: Option<([u8; 32], vole::Multiplication<'static>)>,
     done: bool,
-    /// Why this setup cannot count. Said when the rounds have shown that everybody saw the same: a party that told others something
-    /// else is convicted before.
+    /// The failure of this setup. Reported only after the echoes have matched, so that a party that
+    /// equivocated is blamed first.
     failed: Option<Abort>,
 }
 
@@ -126,11 +127,11 @@ pub(super) struct Letter {
     pub(super) body: Vec<u8>,
 }
 
-/// The pair setups of a session, from its name on.
+/// The pair setups of a session, once its id is known.
 #[derive(Debug)]
 pub(super) struct Pairing {
     me: NodeId,
-    /// How the messages are called that a peer may be accused of.
+    /// The message kinds to name in a fault.
     round1: Kind,
     multiply: Kind,
     session: SessionId,
@@ -141,7 +142,8 @@ pub(super) struct Pairing {
 }
 
 impl Pairing {
-    /// Answers the offers of all peers. `theirs` is what each peer's round 1 said about this node; `nonces` everybody's contribution.
+    /// Replies to the offers of all peers. `theirs` holds each peer's round 1 offer to this node,
+    /// `nonces` every party's contribution to the session id.
     pub(super) fn start(
         plan: &Plan,
         me: NodeId,
@@ -178,7 +180,7 @@ impl Pairing {
                     let generation = last
                         .max(theirs.generation)
                         .checked_add(1)
-                        .ok_or(Error::Unreachable("a generation after the last"))?;
+                        .ok_or(Error::Unreachable("pair generation overflow"))?;
                     let making = Making {
                         fresh,
                         generation,
@@ -211,7 +213,7 @@ impl Pairing {
         }
     }
 
-    /// Goes on with every peer as far as its messages allow.
+    /// Advances the setup with every peer as far as its messages allow.
     pub(super) fn advance(&mut self) -> Result<Vec<Letter>, Error> {
         let mut letters = Vec::new();
         let (me, session, echo) = (self.me, self.session, self.echo);
@@ -298,22 +300,23 @@ impl Pairing {
         Ok(letters)
     }
 
-    /// The first peer whose new setup has failed, and why. Look at it when the echoes of round 1 are known to be the same.
+    /// The first peer whose new setup failed, with the abort. Use it only once the round 1 echoes
+    /// are known to match.
     pub(super) fn failure(&self) -> Option<(NodeId, &Abort)> {
         self.making.iter().find_map(|(peer, making)| Some((*peer, making.failed.as_ref()?)))
     }
 
-    /// Whether a new setup with this peer is made.
+    /// Returns whether this session creates a new setup with `peer`.
     pub(super) fn makes(&self, peer: &NodeId) -> bool {
         self.making.contains_key(peer)
     }
 
-    /// Whether every new setup has been tried.
+    /// Returns whether every new setup has passed its trial.
     pub(super) fn is_done(&self) -> bool {
         self.waiting_for().is_empty()
     }
 
-    /// Peers with which the setup is not tried out yet.
+    /// The peers whose setup has not completed its trial.
     pub(super) fn waiting_for(&self) -> BTreeSet<NodeId> {
         let waits = |(peer, making): (&NodeId, &Making)| {
             (!(making.done && making.answered)).then_some(*peer)
@@ -321,7 +324,7 @@ impl Pairing {
         self.making.iter().filter_map(waits).collect()
     }
 
-    /// The name of the setup with every peer, in ascending order of the peers; empty without pair setups.
+    /// The pair id for every peer, in ascending peer order; empty without pair setups.
     pub(super) fn names(&self) -> Vec<PairId> {
         let made = self
             .making
@@ -337,14 +340,15 @@ impl Pairing {
         self.making.into_values().filter_map(|making| making.record).collect()
     }
 
-    /// The new setups, while the session still needs this.
+    /// The new setups, borrowed.
     pub(super) fn records(&self) -> impl Iterator<Item = &PairRecord> {
         self.making.values().filter_map(|making| making.record.as_ref())
     }
 }
 
 impl Making {
-    /// Later messages of a kind are not read: they must not fail a setup that this node has voted for.
+    /// Stores the first message of each kind. Later ones are ignored: they must not fail a setup
+    /// that this node has voted for.
     fn accept(&mut self, slot: Slot, body: &[u8]) -> Result<(), DecodeError> {
         let mut reader = Reader::new(body);
         match slot {

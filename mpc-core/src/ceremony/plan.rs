@@ -1,7 +1,7 @@
-//! What a session is to make and who does what in it: everything public that is fixed before the first message.
+//! The public parameters and roles of a ceremony, fixed before the first message.
 //!
-//! A key generation, an import and a reshare are one protocol with other seats: dealers deal polynomials, receivers get shares. In a
-//! key generation everybody does both.
+//! Key generation, import and reshare are one protocol with different role assignments: dealers
+//! deal polynomials, receivers get shares. In a key generation every party has both roles.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,9 +19,9 @@ use crate::{Error, Misuse, Rejection};
 /// Longest name of a protocol or a purpose in a [`Context`].
 pub(crate) const MAX_NAME: usize = 16;
 
-/// What a plan is made from.
+/// The inputs from which a [`Plan`] is built.
 pub(crate) struct Terms {
-    /// First field of the name of the session.
+    /// Protocol name; the first field hashed into `ssid0`.
     pub(crate) protocol: &'static str,
     pub(crate) kinds: Kinds,
     pub(crate) purpose: Purpose,
@@ -29,16 +29,17 @@ pub(crate) struct Terms {
     pub(crate) roster: Roster,
     pub(crate) threshold: u16,
     pub(crate) attempt: Attempt,
-    /// Last field of the name of the session: stands for all that was asked for.
+    /// Identifies the whole request; the last field hashed into `ssid0`.
     pub(crate) request: [u8; 32],
-    /// Without one, every member deals what it draws.
+    /// The key to share. If `None`, every member deals a random secret.
     pub(crate) key: Option<ExistingKey>,
-    /// Without one, the sharing is the first of its key.
+    /// The link to the previous sharing. If `None`, this is the key's first sharing.
     pub(crate) succession: Option<Succession>,
     pub(crate) context: Context,
 }
 
-/// A key that is there before the session. Its dealers are not free in what they deal, and sign the result as dealers.
+/// A key that exists before the session. Its dealers have prescribed constant terms and sign the
+/// result as dealers.
 #[derive(Clone, Debug)]
 pub(crate) struct ExistingKey {
     pub(crate) public_key: Vec<u8>,
@@ -53,21 +54,21 @@ pub(crate) struct ExistingKey {
 pub(crate) struct Dealer {
     pub(crate) identity: IdentityPublic,
     pub(crate) index: PartyIndex,
-    /// What its constant term has to be, encoded.
+    /// The encoded point that its constant term must commit to.
     pub(crate) constant: Vec<u8>,
-    /// Whether its identity key was made for this session, and so is in nobody's roster.
+    /// Whether its identity key was generated for this session and so is in no roster.
     pub(crate) is_guest: bool,
 }
 
-/// What evidence says about a session.
+/// The description of a session that evidence carries.
 #[derive(Clone, Debug)]
 pub(crate) struct Context {
     pub(crate) bytes: Vec<u8>,
-    /// How a judge with a roster gets the plan back.
+    /// Rebuilds the plan from a verifier's roster and the context bytes.
     pub(crate) read: fn(&Roster, &[u8]) -> Result<Plan, DecodeError>,
 }
 
-/// What the messages of a session are called.
+/// The envelope kinds that a session uses for its messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Kinds {
     pub(crate) round1: Kind,
@@ -79,18 +80,18 @@ pub(crate) struct Kinds {
     pub(crate) trial_multiply: Kind,
 }
 
-/// What a node does in a session.
+/// A node's role in a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Seat {
-    /// Signs its messages.
+    /// The key that signs its messages.
     pub(crate) identity: IdentityPublic,
-    /// Its coordinate as a dealer; in a reshare that of the active sharing.
+    /// Its index as a dealer; in a reshare, its index in the active sharing.
     pub(crate) dealer: Option<PartyIndex>,
-    /// Its coordinate as a holder of what is made.
+    /// Its index in the new sharing.
     pub(crate) receiver: Option<PartyIndex>,
 }
 
-/// A message of the protocol, whatever its session calls it.
+/// A protocol message type, independent of the session's envelope kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Slot {
     Round1,
@@ -113,13 +114,13 @@ impl Slot {
         Self::TrialMultiply,
     ];
 
-    /// Whether such a message is for one node: it is about the setup of a pair.
+    /// Returns whether this is a direct message of a pair setup.
     pub(crate) const fn is_pairwise(self) -> bool {
         matches!(self, Self::Reply | Self::TrialExtension | Self::TrialMultiply)
     }
 }
 
-/// Everything public that is fixed before the first message: what all parties and every later judge agree on.
+/// The public parameters of a session, on which all parties and any later verifier agree.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     kinds: Kinds,
@@ -133,7 +134,7 @@ pub(crate) struct Plan {
     pub(super) succession: Option<Succession>,
     pub(super) context: Context,
     pub(super) params_hash: [u8; 32],
-    /// Name of the session before round 1 has been collected.
+    /// The initial session id, used until round 1 is complete.
     pub(super) ssid0: SessionId,
 }
 
@@ -198,7 +199,7 @@ impl Plan {
         })
     }
 
-    /// How a message is called in this session.
+    /// The envelope kind of a message type in this session.
     pub(crate) const fn kind(&self, slot: Slot) -> Kind {
         match slot {
             Slot::Round1 => self.kinds.round1,
@@ -211,7 +212,7 @@ impl Plan {
         }
     }
 
-    /// Which message of this session a kind is.
+    /// The message type of an envelope kind in this session.
     pub(crate) fn slot(&self, kind: Kind) -> Option<Slot> {
         Slot::ALL.into_iter().find(|slot| self.kind(*slot) == kind)
     }
@@ -223,15 +224,15 @@ impl Plan {
 
     pub(super) fn seat(&self, node: &NodeId) -> Result<Seat, Error> {
         let seat = self.seats.get(node).copied();
-        seat.ok_or(Error::Unreachable("a participant without a seat"))
+        seat.ok_or(Error::Unreachable("a participant without a role"))
     }
 
-    /// Everybody who takes part, in ascending order.
+    /// All participants, in ascending order.
     pub(super) fn nodes(&self) -> impl ExactSizeIterator<Item = NodeId> + Clone {
         self.seats.keys().copied()
     }
 
-    /// How many take part.
+    /// The number of participants.
     pub(super) fn participants(&self) -> usize {
         self.seats.len()
     }
@@ -241,7 +242,8 @@ impl Plan {
         self.key.as_ref()?.dealers.get(node)
     }
 
-    /// The constant term that was computed for a dealer, if `bytes` are its encoding: they need no check then.
+    /// The precomputed constant term of a dealer, if `bytes` are its encoding; they then need no
+    /// validation.
     pub(super) fn known_constant<G: KeyGroup>(
         &self,
         node: &NodeId,
@@ -252,7 +254,8 @@ impl Plan {
         Some(EncodedPoint::new(*constants.verifying_shares.get(&dealer.index)?))
     }
 
-    /// Of how many peers a party speaks in rounds 1 and 3: none without pair setups, and none if it gets no share.
+    /// The number of pair setups that a party lists in rounds 1 and 3: 0 if the key needs none or
+    /// the party gets no share.
     pub(super) fn paired_peers(&self, node: &NodeId) -> usize {
         if self.purpose.needs_pairs() && self.roster.get(node).is_some() {
             self.parties().saturating_sub(1)
@@ -265,22 +268,22 @@ impl Plan {
         self.params.threshold() as usize
     }
 
-    /// How many get shares.
+    /// The number of receivers.
     pub(super) const fn parties(&self) -> usize {
         self.params.parties() as usize
     }
 
-    /// The epoch of what is made.
+    /// The epoch of the new sharing.
     pub(super) fn epoch(&self) -> Epoch {
         self.succession.as_ref().map_or(Epoch(0), |next| next.epoch)
     }
 
-    /// The attempt that certificates name. The first sharing of a key has no other.
+    /// The attempt that certificates carry; always 0 for a key's first sharing.
     pub(super) fn certified_attempt(&self) -> Attempt {
         self.succession.as_ref().map_or(Attempt(0), |next| next.attempt)
     }
 
-    /// What participants sign of the sharing with this transcript.
+    /// The outcome that participants sign for the sharing with this transcript.
     pub(super) const fn outcome(&self, transcript: [u8; 32]) -> Outcome {
         match &self.succession {
             Some(succession) => succession.outcome(transcript),
@@ -299,7 +302,7 @@ impl Plan {
         self.key.is_none()
     }
 
-    /// Participants that a round still misses.
+    /// The participants whose message of a round is missing.
     pub(super) fn missing(&self, has: impl Fn(&NodeId) -> bool) -> BTreeSet<NodeId> {
         self.nodes().filter(|node| !has(node)).collect()
     }

@@ -96,7 +96,7 @@ impl<G: Finish> Run<G> {
             entry
                 .message()
                 .check(&self.plan, self.session, &entry.node, &entry.seat, first.of(&entry.node)?)
-                .map_err(|_| Error::Unreachable("a rigged dealer keeps to the protocol"))?;
+                .map_err(|_| Error::Unreachable("a test dealer violated the protocol"))?;
         }
         let receiver = Receiver {
             plan: &self.plan,
@@ -117,7 +117,7 @@ impl<G: Finish> Run<G> {
         self.dealt.get(usize::from(number) - 1).unwrap()
     }
 
-    /// The complaint of one party against another, with a right proof.
+    /// One party's complaint against another, with a valid proof.
     fn complain(&self, accuser: u16, accused: u16) -> Complaint {
         let (dealer, receiver) =
             (PartyIndex::new(accused).unwrap(), PartyIndex::new(accuser).unwrap());
@@ -171,7 +171,7 @@ fn a_dealer_whose_share_is_zero<G: Finish>(purpose: Purpose) {
     let run = Run::<G>::new(purpose, vec![random(1), random(2), zero_at_two]);
     for number in 1..=3 {
         let Received::Certify(summed) = run.receive(number).unwrap() else {
-            panic!("a share of zero is a share")
+            panic!("a zero share must be accepted")
         };
         let share = run.share(*summed, number);
         assert_eq!(share.index().get(), number);
@@ -216,7 +216,7 @@ fn a4_cancelling_leading_coefficients_of_two_dealers_do_not_lower_the_threshold(
     let run = Run::<Ed25519>::new(Purpose::Ed25519, vec![one, two, random(3)]);
     for number in 1..=3 {
         let Received::Certify(summed) = run.receive(number).unwrap() else {
-            panic!("all shares are right")
+            panic!("all shares are valid")
         };
         let share = run.share(*summed, number);
         assert_eq!(share.public().params().threshold(), 2);

@@ -1,4 +1,5 @@
-//! Round 1: dealers draw everything and commit to it, receivers say under which one-time key shares may be sent.
+//! Round 1: dealers draw their secrets and commit to them; receivers publish a one-time encryption
+//! key for their shares.
 
 use rand_core::CryptoRng;
 
@@ -13,12 +14,12 @@ use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag};
 use crate::{Error, Misuse};
 
-/// What a party says in round 1 about its pair setup with one peer.
+/// A party's round 1 offer for its pair setup with one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PairOffer {
     /// `gen_ij`: generation of the last setup it has stored, 0 for none.
     pub(super) generation: u32,
-    /// `A_ij`: its offer of base transfers; none if it wants to go on with the live setup.
+    /// `A_ij`: its base OT offer; `None` to reuse the live setup.
     pub(super) offer: Option<EncodedPoint<Ristretto255>>,
 }
 
@@ -47,22 +48,23 @@ impl PairOffer {
     }
 }
 
-/// What a party says that gets a share.
+/// The receiver's fields of a round 1 message.
 #[derive(Clone, Debug)]
 pub(super) struct Receiving {
     /// `D_i`: one-time key that shares for this party are encrypted to.
     pub(super) key: EncodedPoint<Ristretto255>,
-    /// About every peer that gets a share, in ascending order; empty for keys without pair setups.
+    /// One offer per other receiver, in ascending order; empty for keys without pair setups.
     pub(super) pairs: Vec<PairOffer>,
 }
 
-/// `n_i || D_i || com_i`, 96 bytes; for keys with pair setups 37 bytes more per peer, in ascending order of the nodes. Who does not deal
-/// leaves out `com_i`; who gets no share leaves out `D_i` and the peers.
+/// A round 1 message: `n_i || D_i || com_i`, 96 bytes, plus 37 bytes per peer in ascending node
+/// order for keys with pair setups. A non-dealer omits `com_i`; a non-receiver omits `D_i` and the
+/// offers.
 #[derive(Clone, Debug)]
 pub(super) struct Commit {
-    /// `n_i`: contribution to the name of the session.
+    /// `n_i`: contribution to the session id.
     pub(super) nonce: [u8; 32],
-    /// Of a receiver.
+    /// Present for a receiver.
     pub(super) receiving: Option<Receiving>,
     /// `com_i`: a dealer's commitment to round 2.
     pub(super) commitment: Option<[u8; 32]>,
@@ -131,7 +133,7 @@ pub(super) fn session_id(plan: &Plan, round: &Complete<'_, Commit>) -> SessionId
     SessionId::from_bytes(transcript::hash(Tag::SSID).field(plan.ssid0).list(&items).digest())
 }
 
-/// What a dealer reveals in round 2 and has committed to in round 1.
+/// The values that a dealer commits to in round 1 and reveals in round 2.
 #[derive(Debug)]
 pub(super) struct Opening<'a, G: Group> {
     pub(super) commitment: &'a Commitment<G>,
@@ -210,8 +212,8 @@ pub(super) struct Committed<G: Group> {
 }
 
 impl<G: Group> Committed<G> {
-    /// Draws polynomial, one-time keys and coins, and commits to them. All randomness of the session is drawn here. A dealer that is
-    /// not free in its constant term brings it.
+    /// Draws the polynomial, the one-time keys and all remaining randomness of the session, and
+    /// commits to them. A dealer of an existing key supplies `constant`.
     pub(super) fn start(
         plan: &Plan,
         seat: Seat,
@@ -227,7 +229,7 @@ impl<G: Group> Committed<G> {
                 Some(SecretPolynomial::with_constant(constant, threshold, rng))
             }
             _ => {
-                let why = "a dealer of an existing key brings its share, nobody else does";
+                let why = "a share must be supplied by the dealers of an existing key, and only by them";
                 return Err(Misuse::InvalidKey(why).into());
             }
         };

@@ -17,27 +17,27 @@ use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag};
 use crate::{Error, Fault};
 
-/// What a dealer reveals. `t*P + 64 + t*(P + 32) + 64 + 32n` bytes, where `P` is the length of a point, and 32 more for the chain code
-/// where a new one is made.
+/// A dealer's round 2 values: `t*P + 64 + t*(P + 32) + 64 + 32n` bytes, where `P` is the length of
+/// a point, plus 32 if a new chain code is generated.
 #[derive(Clone, Debug)]
 pub(super) struct Deal<G: Group> {
     /// `C_i`: exactly `t` points.
     pub(super) commitment: Commitment<G>,
-    /// `E_i`: one-time key that the shares are encrypted from.
+    /// `E_i`: the dealer's one-time key for encrypting shares.
     pub(super) sending_key: EncodedPoint<Ristretto255>,
-    /// `cc_i`: contribution to the chain code; zeros, and not sent, where there is one already.
+    /// `cc_i`: contribution to the chain code; zero and not sent if the key already has one.
     pub(super) chain_code: [u8; 32],
     /// `rho_i`: blinds the commitment of round 1.
     pub(super) blind: [u8; 32],
-    /// `pop_ik`: knowledge of every coefficient.
+    /// `pop_ik`: a proof of knowledge for every coefficient.
     pub(super) coefficient_proofs: Vec<LogProof<G>>,
-    /// `poe_i`: knowledge of the sending key.
+    /// `poe_i`: proof of knowledge of the sending key.
     pub(super) sending_proof: LogProof<Ristretto255>,
     /// `ct_ij`: the encrypted share of every receiver, by index.
     pub(super) shares: Vec<Scalar<G>>,
 }
 
-/// The echo of round 1, and of a dealer what it reveals.
+/// A round 2 message: the echo of round 1 and, from a dealer, its deal.
 #[derive(Clone, Debug)]
 pub(super) struct Reveal<G: Group> {
     /// `E_1`: echo of round 1.
@@ -84,7 +84,8 @@ impl<G: Group> Reveal<G> {
         let seat = plan.seats.get(from);
         let seat = seat.ok_or_else(|| DecodeError::new("body", Problem::Unknown))?;
         let deals = seat.dealer.is_some();
-        // Every length follows from t and n: the body is measured before anything in it is evaluated.
+        // All lengths follow from t and n, so the total length is checked before anything is
+        // parsed.
         let mut reader = Reader::measured("body", bytes, Self::length(plan, deals))?;
         let echo = reader.array("echo")?;
         if !deals {
@@ -130,14 +131,14 @@ impl<G: Group> Reveal<G> {
         Ok(Self { echo, deal: Some(deal) })
     }
 
-    /// What a dealer revealed.
+    /// The deal of a dealer's message.
     pub(super) fn deal(&self) -> Result<&Deal<G>, Error> {
         let deal = self.deal.as_ref();
-        deal.ok_or(Error::Unreachable("a dealer that reveals nothing"))
+        deal.ok_or(Error::Unreachable("a dealer's message has no deal"))
     }
 
-    /// Checks what every party can check of a participant: of a dealer the opening of its commitment, its constant term if that is not
-    /// free, and all its proofs.
+    /// Runs the publicly verifiable checks on a dealer: the opening of its commitment, its constant
+    /// term if prescribed, and all its proofs.
     pub(super) fn check(
         &self,
         plan: &Plan,
@@ -223,7 +224,7 @@ const fn sending_context<'a>(fields: &'a [&'a [u8]; 1], prover: PartyIndex) -> C
     Context { tag: Tag::DKG_EPH, fields, prover }
 }
 
-/// Who sends a share to whom, under which one-time keys.
+/// The dealer, the receiver and the one-time keys of one encrypted share.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lane<'a> {
     pub(super) session: SessionId,
@@ -244,7 +245,7 @@ impl Lane<'_> {
     }
 }
 
-/// Everything a dealer needs to build what it reveals.
+/// The inputs from which a dealer builds its [`Deal`].
 pub(super) struct Dealer<'a, G: Group> {
     pub(super) session: SessionId,
     pub(super) index: PartyIndex,
@@ -302,13 +303,14 @@ impl<G: Group> Dealer<'_, G> {
     }
 }
 
-/// State between rounds 2 and 3. Secret; wiped when dropped. The polynomial is gone already.
+/// State between rounds 2 and 3. Secret; wiped when dropped. The polynomial has already been
+/// erased.
 #[derive(Debug)]
 pub(super) struct Dealt<G: Group> {
     /// `d_i` of a receiver.
     pub(super) receiving: Option<SecretScalar<Ristretto255>>,
     /// Randomness for the proof of a complaint.
     pub(super) hedge: SecretBytes<32>,
-    /// What this party dealt to itself, if it deals and gets a share.
+    /// The share that this party dealt to itself, if it is both dealer and receiver.
     pub(super) own: Option<SecretScalar<G>>,
 }

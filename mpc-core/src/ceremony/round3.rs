@@ -1,4 +1,4 @@
-//! Round 3: check what everybody dealt, and add it up; or complain.
+//! Round 3: verify and sum the dealt shares, or complain.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -22,7 +22,7 @@ use crate::sharing::key_id;
 use crate::transcript::{self, Tag};
 use crate::{Abort, Error, Fault};
 
-/// What the session agreed on, from public messages alone.
+/// The resulting sharing, computed from public messages alone.
 #[derive(Debug)]
 pub(super) struct PublicSharing<G: KeyGroup> {
     /// `T`.
@@ -33,10 +33,11 @@ pub(super) struct PublicSharing<G: KeyGroup> {
     pub(super) points: PublicPoints<G>,
 }
 
-/// Adds up what all dealers have revealed. Every message has been checked by itself.
+/// Sums the dealers' commitments and computes the transcript. Each message has already been
+/// verified.
 ///
 /// # Errors
-/// `IdentityResult`, which has no author, when a sum is the identity.
+/// An unattributed `IdentityResult` if a sum is the identity.
 pub(super) fn agree<G: KeyGroup>(
     plan: &Plan,
     session: SessionId,
@@ -69,7 +70,7 @@ pub(super) fn agree<G: KeyGroup>(
     let (group_key, shares) = points.encode();
     let chain_code = match &plan.key {
         Some(key) if key.public_key != group_key => {
-            return Err(Error::Unreachable("right constant terms give another key"));
+            return Err(Error::Unreachable("valid constant terms sum to a different key"));
         }
         Some(key) => key.chain_code,
         None => transcript::hash(Tag::DKG_CC)
@@ -90,16 +91,16 @@ pub(super) fn agree<G: KeyGroup>(
     Ok(PublicSharing { transcript, messages, chain_code, points })
 }
 
-/// How round 3 starts for this party.
+/// The result of verifying this party's shares.
 #[derive(Debug)]
 pub(super) enum Received<G: KeyGroup> {
-    /// All shares are right, or this party gets none.
+    /// All shares are valid, or this party gets none.
     Certify(Box<SummedShare<G>>),
-    /// A share is wrong.
+    /// A share is invalid.
     Complain(Box<Complaint>),
 }
 
-/// What came out, and this party's share of it.
+/// The resulting sharing and this party's share of it.
 #[derive(Debug)]
 pub(super) struct SummedShare<G: KeyGroup> {
     pub(super) sharing: PublicSharing<G>,
@@ -118,7 +119,8 @@ pub(super) struct Receiver<'a, G: KeyGroup> {
 }
 
 impl<G: KeyGroup + Finish> Receiver<'_, G> {
-    /// Decrypts and checks every share, and adds them up. The echo of round 1 and every dealer's proofs hold already.
+    /// Decrypts, verifies and sums the shares. The round 1 echo and the dealers' proofs have
+    /// already been verified.
     pub(super) fn receive(&self, dealt: &Dealt<G>) -> Result<Received<G>, Error> {
         let seat = self.plan.seat(&self.me)?;
         let mut secret = None;
@@ -170,7 +172,7 @@ impl<G: KeyGroup + Finish> Receiver<'_, G> {
 }
 
 impl<G: KeyGroup + Finish> SummedShare<G> {
-    /// The public record of what was made, and this party's share of it if it gets one.
+    /// Returns the public key package and, for a receiver, its key share.
     pub(super) fn finish(
         self,
         plan: &Plan,
@@ -191,7 +193,8 @@ impl<G: KeyGroup + Finish> SummedShare<G> {
         };
         let nodes: BTreeMap<PartyIndex, NodeId> = plan.roster.by_index().collect();
         let (points, shift) = match &plan.key {
-            // A known key keeps its addresses. Its dealer knows all of it, so there is nothing that a tweak could rule out.
+            // An existing key must keep its addresses. An importer knows the whole key, so a tweak
+            // would rule nothing out.
             Some(_) => (sharing.points, Shift::none()),
             None => G::finish(sharing.points, plan.purpose)?,
         };

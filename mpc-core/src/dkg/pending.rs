@@ -1,7 +1,8 @@
-//! A share that waits for its certificate, and the certificate.
+//! The certificate of a key generation, and a stored share that is waiting for it.
 //!
-//! From the moment a party has signed, its share must not be lost until it holds the certificate: another party may hold
-//! all signatures already and use the key. No timeout and no abort deletes a pending share.
+//! Once a party has signed, it must keep its share until it holds the certificate: another party
+//! may already hold all signatures and use the key. Neither a timeout nor an abort deletes a
+//! pending share.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -31,7 +32,7 @@ pub struct DkgCertificate {
 }
 
 impl DkgCertificate {
-    /// Puts the signed round-3 messages of all parties together.
+    /// Assembles a certificate from the signed round 3 messages of all parties.
     ///
     /// # Errors
     /// A [`Rejection`] when a part is not a certificate of a member, parts disagree, or one is missing.
@@ -67,7 +68,7 @@ impl DkgCertificate {
         }
     }
 
-    /// The parts of the members, which a session has checked one by one.
+    /// Builds the certificate from the members' parts, which the session has already verified.
     pub(crate) fn of(certified: &Certified) -> Self {
         let parts = certified.parts.iter();
         let of_members = parts.filter(|(_, (_, signed))| signed.holding.is_some());
@@ -90,7 +91,7 @@ impl DkgCertificate {
         }
     }
 
-    /// The name of the certified key.
+    /// The id of the certified key.
     #[must_use]
     pub fn key_id(&self) -> KeyId {
         key_id(&self.transcript)
@@ -167,7 +168,7 @@ fn signed_certificate(
     }
 }
 
-/// A round-3 message of a key with or without pair setups: which it is, its length says.
+/// Decodes a round 3 message of a key with or without pair setups; its length tells them apart.
 fn decode_any(roster: &Roster, body: &[u8]) -> Result<Vote, DecodeError> {
     let with_pairs = Form::of_new_key(roster.len().saturating_sub(1));
     Vote::decode(Form::of_new_key(0), body).or_else(|_| Vote::decode(with_pairs, body))
@@ -190,7 +191,8 @@ pub struct Pending {
 }
 
 impl Pending {
-    /// Encodes what has to be durable before `part`, this node's signed round-3 message, may leave.
+    /// Encodes the record that must be durable before `part`, this node's signed round 3 message,
+    /// is sent.
     pub(super) fn encode<'a>(
         roster: &Roster,
         transcript: &[u8; 32],
@@ -234,7 +236,8 @@ impl Pending {
             .map(|_| PairRecord::dangerous_from_bytes(reader.bytes("pair", RECORD_BYTES)?))
             .collect::<Result<Vec<_>, _>>()?;
         reader.finish("pending")?;
-        // The certificate that releases the share proves nothing about a share of another key.
+        // The certificate is valid only for this transcript's key, so the share must belong to that
+        // key.
         let public = share.public();
         if public.key_id() != key_id(&transcript)
             || !roster.by_index().eq(public.nodes().iter().map(|(index, node)| (*index, *node)))
@@ -244,13 +247,13 @@ impl Pending {
         Ok(Self { roster, transcript, part, share, pairs })
     }
 
-    /// The pair setups that were made together with the key: prepared, and active with the certificate.
+    /// The pair setups created with the key. They become active with the certificate.
     #[must_use]
     pub fn pairs(&self) -> &[PairRecord] {
         &self.pairs
     }
 
-    /// The key that waits. It must not be shown as usable before [`Self::finish`].
+    /// The id of the pending key. It must not be presented as usable before [`Self::finish`].
     #[must_use]
     pub fn key_id(&self) -> KeyId {
         key_id(&self.transcript)
@@ -262,7 +265,7 @@ impl Pending {
         &self.roster
     }
 
-    /// This node's own part of the certificate, to be sent again to whoever misses it.
+    /// This node's part of the certificate, to be resent to parties that lack it.
     #[must_use]
     pub fn own_part(&self) -> &[u8] {
         &self.part

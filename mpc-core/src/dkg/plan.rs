@@ -22,7 +22,7 @@ const KINDS: Kinds = Kinds {
     trial_multiply: Kind::DkgTrialMultiply,
 };
 
-/// What all participants have in their [`Setup`].
+/// The fields of [`Setup`] that all participants have in common.
 pub(crate) struct NewKey {
     pub(crate) roster: Roster,
     pub(crate) purpose: Purpose,
@@ -42,7 +42,7 @@ impl NewKey {
         }
     }
 
-    /// As [`Self::of`], at a node that gets a share.
+    /// As [`Self::of`], and checks that this node is a member and the roster fits the parameters.
     pub(crate) fn of_member(setup: &Setup) -> Result<Self, Misuse> {
         if usize::from(setup.params.parties()) != setup.roster.len() {
             return Err(Misuse::InvalidRoster("the roster and the parameters differ in size"));
@@ -53,8 +53,9 @@ impl NewKey {
         Ok(Self::of(setup))
     }
 
-    /// Reads the rest of a context. It names its participants itself: the messages are signed under a session that covers them, so another
-    /// committee would prove nothing. They have to be in the judge's roster, which may have more nodes.
+    /// Reads the rest of an evidence context. The context lists the participants itself; the signed
+    /// session id covers them, so a false list proves nothing. They must be in the verifier's
+    /// roster, which may have more nodes.
     pub(crate) fn read(known: &Roster, mut reader: Reader<'_>) -> Result<Self, DecodeError> {
         let refuse = |field| DecodeError::new(field, Problem::Unknown);
         let purpose = core::str::from_utf8(reader.var("purpose", MAX_NAME)?).ok();
@@ -72,7 +73,7 @@ impl NewKey {
         Ok(key)
     }
 
-    /// The terms of its generation.
+    /// The plan inputs for generating this key.
     pub(crate) fn terms(self) -> Terms {
         let mut context = Writer::default();
         context
@@ -96,7 +97,7 @@ impl NewKey {
     }
 }
 
-/// The plan that evidence names.
+/// Rebuilds the plan from an evidence context.
 pub(crate) fn read(known: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     let terms = NewKey::read(known, Reader::new(context))?.terms();
     Plan::new(terms).map_err(|_| DecodeError::new("threshold", Problem::Unknown))

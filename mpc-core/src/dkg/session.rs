@@ -19,18 +19,19 @@ use crate::session::{Inbound, Session, Step};
 #[cfg(doc)]
 use crate::{Misuse, session::WriteKind};
 
-/// A key generation or an import of one node that gets a share of the key.
+/// One receiver's session of a key generation or an import.
 #[derive(Debug)]
 pub struct KeyGeneration(Ceremony<Member>);
 
 impl KeyGeneration {
-    /// Starts a key generation. The first step waits for the write of the session's name ([`WriteKind::Replay`]); a store
-    /// that holds that name already must refuse it, and the session is abandoned.
+    /// Starts a key generation. The first step waits for the write of the initial session id
+    /// ([`WriteKind::Replay`]). A store that already holds that id must refuse the write, and the
+    /// session is then abandoned.
     ///
-    /// Every round may take `timeout_ms`. All randomness is drawn here.
+    /// Each round may take `timeout_ms`. All randomness is drawn here.
     ///
     /// # Errors
-    /// [`Misuse`] when the setup contradicts itself or the purpose is not supported.
+    /// [`Misuse`] if the setup is inconsistent or the purpose is not supported.
     pub fn start(
         setup: Setup,
         identity: Arc<IdentityKey>,
@@ -43,7 +44,7 @@ impl KeyGeneration {
         Self::enter(plan, setup, identity, fresh, now_ms, timeout_ms)
     }
 
-    /// Enters a session that makes the first sharing of a key, without bringing a part of that key.
+    /// Joins a session that creates a key's first sharing, without supplying an existing secret.
     pub(crate) fn enter(
         plan: Plan,
         setup: Setup,
@@ -66,14 +67,13 @@ impl KeyGeneration {
         Ok((Self(ceremony), step))
     }
 
-    /// The name of the session before round 1 is complete: what the replay cache holds, and the session in the headers of
-    /// round 1.
+    /// The initial session id (`ssid0`), which the replay cache stores and round 1 headers carry.
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
         self.0.first_name()
     }
 
-    /// The name of the session once round 1 is complete.
+    /// The final session id (`ssid`), once round 1 is complete.
     #[must_use]
     pub const fn name(&self) -> Option<SessionId> {
         self.0.name()

@@ -1,4 +1,5 @@
-//! Evidence of faults in threshold ECDSA: what a third party can see from signed messages alone.
+//! Construction of threshold ECDSA evidence that a third party can verify from signed messages
+//! alone.
 //!
 //! ```text
 //! context: u16 t | t times nid | pool id, or nothing
@@ -6,8 +7,8 @@
 //! EcdsaZeroShare   messages: commitments and extension of the accused
 //! EcdsaOpening     messages: the commitments of all signers, then the opening of the accused
 //! ```
-//! An accuser writes the context, so a judge believes it only as far as the accused has signed it: the session of a message of round 1 is a
-//! hash of signers and pool id, and that of an opening is one of all commitments. Earlier builds left the pool id out.
+//! The accuser writes the context, so a verifier trusts only what the accused has signed: the session id of a round 1 message is a
+//! hash of signers and pool id, and that of an opening covers all commitments. Evidence from earlier builds has no pool id.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +18,10 @@ use crate::envelope::Envelope;
 use crate::id::{NodeId, PoolId};
 use crate::{Abort, Error, Fault};
 
-/// The run that a claim is about, as the accuser has it.
+/// The accuser's description of the preprocessing run that a claim is about.
 pub(super) struct Run {
     pub(super) signers: BTreeSet<NodeId>,
-    /// What the signers named the run; a coordinator does not know it.
+    /// The pool id of the run; unknown to a coordinator.
     pub(super) pool: Option<PoolId>,
 }
 
@@ -62,7 +63,7 @@ impl Run {
     }
 }
 
-/// A signed message that does not decode.
+/// Blames the sender of a signed message that does not decode.
 pub(super) fn malformed(run: &Run, accused: &Envelope, error: DecodeError) -> Error {
     let messages = vec![accused.as_bytes().to_vec()];
     let evidence = Evidence::new(Claim::EcdsaMalformed, run.encode(), messages);
@@ -70,13 +71,13 @@ pub(super) fn malformed(run: &Run, accused: &Envelope, error: DecodeError) -> Er
     Abort::proven(accused.header().from, fault, evidence).into()
 }
 
-/// A zero share that is not the one committed to.
+/// Evidence of a zero share that does not match its commitment.
 pub(super) fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Evidence {
     let messages = [commit, extend].map(|envelope| envelope.as_bytes().to_vec());
     Evidence::new(Claim::EcdsaZeroShare, run.encode(), messages.into())
 }
 
-/// An opening that is not what was committed to.
+/// Evidence of an opening that does not match its commitment.
 pub(super) fn opening<'a>(
     run: &Run,
     commits: impl Iterator<Item = &'a Envelope>,

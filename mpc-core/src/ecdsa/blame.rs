@@ -1,18 +1,22 @@
-//! Who is to blame for a signature that does not verify although every check before passed.
+//! Identifiable abort for a signature that does not verify although all earlier checks passed.
 //!
-//! Each signer shows its secret factors in the exponent, once, and proves that it used the same ones everywhere:
+//! Each signer reveals its secret factors in the exponent, once, and proves that it used them
+//! consistently. This message is its explanation:
 //! ```text
 //! Phi_i = phi_i*G   Kk_i = phi_i*R_i   Kx_i = phi_i*PX_i      and for each j   B_ij = be_ij*G   Ek_ij = be_ij*R_j   Ex_ij = be_ij*PX_j
 //! ```
-//! Then anybody can check its masks and its response against the signed openings. If all explanations were right the signature would
-//! verify, so at least one is not, and what convicts its author is signed by itself. (Specification, 7.3.)
+//! Anyone can then check the signer's masks and response against the signed openings. If all
+//! explanations were valid the signature would verify, so at least one is invalid, and its author
+//! has signed the evidence against it. (Specification, 7.3.)
 //!
-//! The public values that the equations are about (`lambda_j * S_j`, message, tweak, entry, request) are hashed into the explanation as
-//! `facts`. So a judge who does not know the key convicts nobody over values that its accuser made up: the accused has signed them.
+//! The public inputs of the equations (`lambda_j * S_j`, message, tweak, entry, request) are hashed
+//! into the explanation as `facts`. The accused has thus signed them, and an accuser cannot frame
+//! it with invented values before a verifier that does not know the key.
 //!
 //! # Security
-//! What an explanation reveals are group elements of a session that is spent. It is given at most once, only by a signer whose own
-//! checks all passed, only about responses that it has seen fail, and only if the feature `blame` is built in.
+//! An explanation reveals group elements of a spent session. It is given at most once, only by a
+//! signer whose own checks all passed, only for responses that it has seen fail, and only if the
+//! feature `blame` is enabled.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -44,23 +48,23 @@ use message::{Explanation, Factor};
 type Statement = EqualityStatement<Secp256k1, 3>;
 type Proof = EqualityProof<Secp256k1, 3>;
 
-/// What came of a blame round.
+/// The result of a blame round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// One for every signer that is guilty, with evidence.
+    /// One abort, with evidence, for every signer found at fault.
     pub guilty: Vec<Abort>,
-    /// Who has not explained itself about these messages. Silence is not called malice.
+    /// The signers that sent no explanation for these messages. Silence is not treated as a fault.
     pub unexplained: BTreeSet<NodeId>,
 }
 
-/// Judges the explanations of a failed signature.
+/// Verifies the explanations of a failed signature.
 ///
-/// `openings` and `responses` are the envelopes of all signers, as they were given to [`combine`]; `explanations` are those that came,
+/// `openings` and `responses` are the envelopes of all signers, as they were given to [`combine`]; `explanations` are those received,
 /// from `Responded::explain` of every signer. No secret is involved.
 ///
 /// # Errors
-/// [`Misuse::NoFault`] if the signature verifies; what [`combine`] says if it fails for another reason.
-/// [`Error::Rejected`] for an explanation that nobody has signed.
+/// [`Misuse::NoFault`] if the signature verifies; the error of [`combine`] if it fails for another reason.
+/// [`Error::Rejected`] for an explanation without a valid signature.
 pub fn blame(
     roster: &Roster,
     request: &SigningRequest,
@@ -79,7 +83,8 @@ pub fn blame(
             continue;
         }
         if let Err(fault) = case.check(&envelope) {
-            // That other facts were explained is seen only by whoever knows the key, and no judge does.
+            // An explanation of different public inputs is detectable only with the key, which a
+            // third-party verifier lacks.
             let evidence = case.evidence(&envelope);
             let messages = evidence.opened(|bytes| Envelope::open(roster, bytes))?;
             verdict.guilty.push(match judge(evidence.context(), &messages) {
@@ -89,7 +94,7 @@ pub fn blame(
         }
     }
     if verdict.guilty.is_empty() && verdict.unexplained.is_empty() {
-        return Err(Error::Unreachable("all responses are right and the signature is not"));
+        return Err(Error::Unreachable("all responses are valid but the signature is not"));
     }
     Ok(verdict)
 }
@@ -156,7 +161,7 @@ impl Facts {
     }
 }
 
-/// The openings and responses of one session, with everything that follows from them.
+/// The openings and responses of one session, and the values derived from them.
 struct Case {
     facts: Facts,
     session: SessionId,
@@ -173,7 +178,7 @@ struct Case {
 }
 
 impl Case {
-    /// The case of a signature that does not verify.
+    /// Builds the case after confirming that the signature does not verify.
     fn failed(
         roster: &Roster,
         request: &SigningRequest,
@@ -231,7 +236,7 @@ impl Case {
         header(Kind::EcdsaExplain, self.session, from, Recipient::Everyone)
     }
 
-    /// Whether a message is one of this session and about these responses.
+    /// Returns whether a message belongs to this session and refers to these responses.
     fn is_explained_by(&self, envelope: &Envelope) -> bool {
         let from = envelope.header().from;
         let echo = message::echo_of(envelope.body());
@@ -240,13 +245,14 @@ impl Case {
             && echo.is_none_or(|echo| echo == self.echo)
     }
 
-    /// The proof context of a signer, and what its factor for `about` multiplies: the generator, a nonce and a key.
+    /// The bases that a signer's factor for `about` multiplies: the generator, the nonce point and
+    /// the key point of `about`.
     fn bases(&self, about: &NodeId) -> Option<[Point; 3]> {
         let (nonce, key) = (self.nonces.get(about)?, self.keys.get(about)?);
         Some([Point::generator(), *nonce, *key])
     }
 
-    /// The equations, for one signer.
+    /// Checks one signer's explanation.
     fn check(&self, envelope: &Envelope) -> Result<(), Fault> {
         let from = envelope.header().from;
         let malformed = |error| Fault::Malformed { message: Kind::EcdsaExplain, error };
@@ -265,7 +271,7 @@ impl Case {
         if holds { Ok(()) } else { Err(Fault::InvalidSignatureShare) }
     }
 
-    /// The images of one factor, after their proof was checked.
+    /// Verifies the proof of one factor and returns its images.
     fn images(
         &self,
         from: &NodeId,
@@ -352,8 +358,10 @@ const fn context<'a>(fields: &'a [&'a [u8]; 1], prover: NodeId) -> Context<'a, N
     Context { tag: Tag::BLAME, fields, prover }
 }
 
-/// Judges evidence: openings and responses of all signers, then the explanation of the accused. The accused has signed the hash of the
-/// facts, the echo of the responses, and in its response the echo of the openings: whatever is not bound that way proves nothing.
+/// Verifies evidence that consists of all openings, all responses and the accused's explanation.
+///
+/// The accused has signed the hash of the public inputs, the echo of the responses and, in its
+/// response, the echo of the openings. Anything not bound by these proves nothing.
 pub(crate) fn judge(
     context: &[u8],
     messages: &[Envelope],
@@ -393,10 +401,10 @@ pub(crate) fn judge(
     let from = accused.header().from;
     let vouched = case.responses.get(&from).map(|held| held.message.echo);
     if vouched != Some(openings_echo(session, &case.openings)) || !case.is_explained_by(accused) {
-        return Err(EvidenceError::NotProven("the accused has answered to other messages"));
+        return Err(EvidenceError::NotProven("the accused responded to different messages"));
     }
     match case.check(accused) {
-        Ok(()) => Err(EvidenceError::NotProven("the response is right")),
+        Ok(()) => Err(EvidenceError::NotProven("the response is valid")),
         Err(Fault::ExplanationMismatch) => {
             Err(EvidenceError::NotProven("the accused has explained other public values"))
         }

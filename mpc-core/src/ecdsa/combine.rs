@@ -1,4 +1,5 @@
-//! From everybody's responses to a signature. No secret is involved; whoever relays the messages can do it.
+//! Combines the signers' responses into a signature. Needs no secret, so the party that relays the
+//! messages can do it.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -17,7 +18,7 @@ use crate::id::{NodeId, SessionId};
 use crate::roster::Roster;
 use crate::{Abort, Error, Fault, Misuse, Rejection};
 
-/// An ECDSA signature with `s` in the lower half, and the number that recovers the public key from it. Verified when it was made.
+/// A verified low-`s` ECDSA signature with its recovery id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EcdsaSignature {
     r: [u8; 32],
@@ -55,14 +56,15 @@ impl EcdsaSignature {
 
 /// Combines the responses of all signers to a request, and verifies the result.
 ///
-/// `entry` is the name of the pool entry; `openings` and `responses` are the envelopes of all signers, in any order.
+/// `entry` is the id of the pool entry; `openings` and `responses` are the envelopes of all
+/// signers, in any order.
 ///
-/// A signature that verifies vouches for what it was made of: nobody could have made it from other parts than those of the signers, and
-/// it is for the request. So the envelopes' own signatures are looked at only where there is none, to say why.
+/// A valid signature for the request authenticates its inputs, because only the signers' responses
+/// can produce it. The envelope signatures are therefore verified only after a failure, to
+/// attribute it.
 ///
 /// # Errors
-/// [`Error::Aborted`]: [`Fault::InvalidSignature`] names nobody; such a set of signers should not be asked again soon.
-/// [`Error::Rejected`] and [`Error::Misuse`] for envelopes that are not one of every signer of this session.
+/// [`Error::Aborted`]: [`Fault::InvalidSignature`] blames nobody; avoid this signer set for a while. [`Error::Rejected`] and [`Error::Misuse`] unless there is exactly one envelope per signer of this session in each list.
 pub fn combine(
     roster: &Roster,
     request: &SigningRequest,
@@ -77,7 +79,7 @@ pub fn combine(
     })
 }
 
-/// [`combine`] for envelopes whose signatures have been verified before, or do not matter yet.
+/// As [`combine`], without verifying the envelope signatures.
 pub(super) fn combine_vouched(
     request: &SigningRequest,
     entry: &SessionId,
@@ -108,7 +110,7 @@ fn combine_with(
     }
 }
 
-/// The signature, if the responses agree on the nonce and what they add up to verifies with it.
+/// Returns the signature if the responses agree on the nonce point and their sum verifies with it.
 fn combine_responses(
     request: &SigningRequest,
     responses: &BTreeMap<NodeId, Signed<Response>>,
@@ -127,7 +129,7 @@ fn combine_responses(
     finish(key, message, &nonce, denominator, numerator)
 }
 
-/// What is wrong with responses that repeat the right echo and give no signature.
+/// Diagnoses responses that carry the right echo but yield no signature.
 fn why_none(
     request: &SigningRequest,
     openings: &BTreeMap<NodeId, Signed<Opening>>,
@@ -138,7 +140,7 @@ fn why_none(
         return invalid();
     };
     for (node, held) in responses {
-        // All have vouched for the same openings, so each must have found the same sum.
+        // All signers echoed the same openings, so each must have computed the same sum.
         if held.message.nonce != encoded {
             return Abort::local(*node, Fault::NonceMismatch).into();
         }
@@ -180,11 +182,12 @@ pub(super) fn read_responses(
     if responses.len() == signers.len() {
         Ok(responses)
     } else {
-        Err(Misuse::InvalidSigners("there is not one message of every signer").into())
+        Err(Misuse::InvalidSigners("exactly one message per signer is required").into())
     }
 }
 
-/// Divides, checks that exactly the agreed nonce point comes back, and takes the lower `s`.
+/// Computes `s`, checks that verification yields exactly the agreed nonce point, and normalises to
+/// low `s`.
 fn finish(
     key: &Point,
     message: Scalar,
@@ -199,7 +202,7 @@ fn finish(
     let s = numerator * numerator * both;
     let inverse = denominator * denominator * both;
     let message = message * inverse;
-    // The verification equation, and the sign that it leaves open.
+    // Checks the verification equation, including the sign of the point, which ECDSA ignores.
     let point = Point::key_mul_vartime(&(r * inverse), (key, &key.encode_vartime()), &message);
     if point.encode_vartime() != *nonce || r.is_zero() {
         return None;
@@ -214,7 +217,8 @@ fn finish(
     Some(EcdsaSignature { r: r.encode(), s: if low { s } else { negated }.encode(), recovery_id })
 }
 
-/// No run meets a nonce point with x at or above the group order, so the key is made to fit one.
+/// No real run produces a nonce point with x at or above the group order, so the test derives a key
+/// from such a point.
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -224,7 +228,7 @@ mod tests {
 
     use super::*;
 
-    /// The point with even y whose x is so much above the order.
+    /// The point with even y whose x is the group order plus `by`.
     fn above_order(by: u8) -> Option<Point> {
         let mut bytes = [&[2][..], &constants::CURVE_ORDER].concat();
         bytes[32] += by;

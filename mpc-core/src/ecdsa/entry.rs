@@ -1,4 +1,5 @@
-//! One entry of preprocessing: a shared nonce that nobody knows, ready for any request of any key of its signers.
+//! A pool entry (presignature): a secret-shared nonce, usable for one request with any key of its
+//! signers.
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,10 +11,13 @@ use crate::group::{EncodedPoint, Secp256k1};
 use crate::id::{NodeId, PairId, PoolId, SessionId};
 use crate::pair::vole::{ReceiverOutput, SenderOutput};
 
-/// What a node keeps of one run of preprocessing. Good for one signature, whatever comes of it. Secret; wiped when dropped; has no
-/// encoding, so that neither a disk nor a backup can bring it back. A copy of the memory can, and two uses give the key away (specification, 9.7).
+/// A node's presignature from one preprocessing run. Usable for one signing attempt, whether or not
+/// it succeeds.
+///
+/// Secret; wiped when dropped. It has no encoding, so neither a disk nor a backup can restore it. A
+/// memory snapshot can, and using it twice reveals the key (specification, 9.7).
 pub struct PoolEntry {
-    /// What the signers named the run.
+    /// The pool id of the run.
     pub(super) pool: PoolId,
     /// `ssid0` and `ssid` of the run.
     pub(super) first_name: SessionId,
@@ -30,14 +34,14 @@ pub struct PoolEntry {
     pub(super) peers: BTreeMap<NodeId, Shared>,
 }
 
-/// What a node shares with one other signer.
+/// The part of an entry that concerns one other signer.
 pub(super) struct Shared {
     pub(super) pair: PairId,
     /// Factors and product shares where this node was the sender.
     pub(super) sent: SenderOutput,
     /// `t_k * G` and `t_x * G`.
     pub(super) sent_points: [PointBytes; 2],
-    /// Factor and product shares where the peer was.
+    /// Factor and product shares where the peer was the sender.
     pub(super) received: ReceiverOutput,
     pub(super) zero: Option<ZeroShare>,
 }
@@ -51,24 +55,24 @@ pub(super) struct ZeroShare {
 }
 
 impl PoolEntry {
-    /// The name of the entry: the same at all its signers.
+    /// The id of the entry, equal at all its signers.
     #[must_use]
     pub const fn name(&self) -> SessionId {
         self.name
     }
 
-    /// Whose entry it is. All of them sign, nobody else.
+    /// The signers of the entry. Exactly these must sign.
     #[must_use]
     pub const fn signers(&self) -> &BTreeSet<NodeId> {
         &self.signers
     }
 
-    /// What evidence says of the run.
+    /// The description of the run for evidence.
     pub(super) fn run(&self) -> Run {
         Run::new(&self.signers, Some(self.pool))
     }
 
-    /// The pair setups that went into it, by peer. When one of them is poisoned or replaced, the entry must go.
+    /// The pair setups used, by peer. Discard the entry when one of them is poisoned or replaced.
     pub fn pairs(&self) -> impl Iterator<Item = (NodeId, PairId)> + '_ {
         self.peers.iter().map(|(node, shared)| (*node, shared.pair))
     }

@@ -5,8 +5,8 @@
 //! so the order of checks is that of the four rounds. (Specification, 7.2.)
 //!
 //! ```text
-//! 1  commit, extend         write before: the name of the run
-//! 2  multiply, open         write before: the names of the entry and of the request
+//! 1  commit, extend         write before: the initial session id
+//! 2  multiply, open         write before: the entry id and the request hash
 //! 3  respond
 //! ```
 //! The signers send their responses to each other, and each combines and verifies.
@@ -30,21 +30,22 @@ use crate::roster::Roster;
 use crate::session::{Effects, Inbound, Outbound, PoisonFlag, Session, Step, Write};
 use crate::{Error, Misuse, Rejection};
 
-/// How far a run has come.
+/// The phase of a run.
 enum Phase {
-    /// Nothing of the nonce has been opened.
+    /// The nonce has not been opened.
     Extending,
-    /// The opening has left; the peer's multiplication has not arrived or is not checked.
+    /// The opening has been sent; the peer's multiplication is not yet received and checked.
     Early(Box<Early>),
     /// The entry is complete.
     Opened(Box<Opened>),
-    /// The response has left.
+    /// The response has been sent.
     Responded(Vec<u8>),
     Failed(Error),
     Finished,
 }
 
-/// One signature of two signers, from nothing but their pair setup to the verified result.
+/// A two-signer signing session that includes its own preprocessing and outputs the verified
+/// signature.
 pub struct Fused {
     run: Preprocessing,
     roster: Roster,
@@ -120,13 +121,14 @@ impl Fused {
         Ok((fused, step.without_output()))
     }
 
-    /// The name of the run before anybody has contributed: what the replay cache holds.
+    /// The initial session id (`ssid0`), which the replay cache stores.
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
         self.run.first_name()
     }
 
-    /// Messages of preprocessing: together with the answer to the peer's extension, the opening goes out.
+    /// Handles a preprocessing message. The opening is sent together with the reply to the peer's
+    /// extension.
     fn preprocess(
         &mut self,
         envelope: Envelope,
@@ -162,7 +164,8 @@ impl Fused {
         Outbound { to: Recipient::One(self.peer), bytes }
     }
 
-    /// Keeps the peer's opening or response until its turn. Its signature has been verified and is not looked at again.
+    /// Buffers the peer's opening or response. Its signature has been verified and is not checked
+    /// again.
     fn keep(&mut self, envelope: &Envelope) -> Result<(), Error> {
         let slot = match envelope.header().kind {
             Kind::EcdsaOpen => &mut self.peer_opening,
@@ -175,7 +178,7 @@ impl Fused {
         Ok(())
     }
 
-    /// Responds and combines as soon as everything for it is there.
+    /// Responds and combines as soon as the required messages are present.
     fn advance(&mut self, send: &mut Vec<Outbound>) -> Result<Option<EcdsaSignature>, Error> {
         let Some(theirs) = &self.peer_opening else {
             return Ok(None);
@@ -245,7 +248,8 @@ impl Session for Fused {
             Err(Error::Rejected(rejection)) => return Err(rejection.into()),
             Err(error) => return Err(self.fail(error)),
         };
-        // From here on every refusal is the end: what was refused is authentic, so the peer has nothing else to offer.
+        // From here on every rejection is fatal: the message is authentic, so the peer will send no
+        // other.
         let output = self.advance(&mut send).map_err(|error| self.fail(error))?;
         let effects = Effects { send, output };
         Ok(match write {

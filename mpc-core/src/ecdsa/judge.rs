@@ -1,4 +1,4 @@
-//! What a judge, who has nothing but signed messages, can find out about a signer.
+//! Third-party verification of threshold ECDSA evidence, from signed messages alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::id::{NodeId, SessionId};
 use crate::roster::Roster;
 use crate::transcript::{self, Tag};
 
-/// Judges what a signer can be accused of in the four rounds.
+/// Verifies a claim against a signer in any of the four rounds.
 pub(crate) fn judge(roster: &Roster, evidence: &Evidence) -> Judgement {
     let messages = evidence.opened(|bytes| Envelope::open(roster, bytes))?;
     if evidence.claim() == Claim::Equivocation {
@@ -23,17 +23,17 @@ pub(crate) fn judge(roster: &Roster, evidence: &Evidence) -> Judgement {
     let run = Run::decode(evidence.context())?;
     let is_of_signer = |message: &Envelope| run.signers.contains(&message.header().from);
     if !messages.iter().all(is_of_signer) {
-        return Err(EvidenceError::NotProven("a message is not of a signer"));
+        return Err(EvidenceError::NotProven("a message is not from a signer"));
     }
     match (evidence.claim(), messages.as_slice()) {
         (Claim::EcdsaMalformed, [accused]) => malformed(&run, accused),
         (Claim::EcdsaZeroShare, [commit, extend]) => zero_share(&run, commit, extend),
         (Claim::EcdsaOpening, [commits @ .., accused]) => opening(&run.signers, commits, accused),
-        _ => Err(EvidenceError::NotProven("another number of messages is needed")),
+        _ => Err(EvidenceError::NotProven("wrong number of messages for this claim")),
     }
 }
 
-/// Whether every value of a message decodes, those included that its receivers look at later.
+/// Decodes every value of a message, including those that receivers decode lazily.
 fn decode_all(signers: &BTreeSet<NodeId>, envelope: &Envelope) -> Result<(), DecodeError> {
     let (from, body) = (&envelope.header().from, envelope.body());
     match envelope.header().kind {
@@ -71,7 +71,7 @@ fn decode_opening(opening: &Opening) -> Result<(), DecodeError> {
     Ok(())
 }
 
-/// A message for the place that its kind has in a session of these signers, or for another?
+/// Returns whether the header has the round and the recipient type that its kind requires.
 fn is_in_place(envelope: &Envelope) -> bool {
     let place = envelope.header();
     let broadcast = !matches!(place.kind, Kind::EcdsaExtend | Kind::EcdsaMultiply);
@@ -79,13 +79,14 @@ fn is_in_place(envelope: &Envelope) -> bool {
         && broadcast == (place.to == Recipient::Everyone)
 }
 
-/// Whether a message of round 1 is of this run. Its sender has signed the name, so the signers are those that it had in mind.
+/// Returns whether a round 1 message belongs to this run. Its sender signed the session id, which
+/// binds the signer set.
 fn is_of(run: &Run, session: &SessionId) -> bool {
     let name = run.pool.map(|pool| first_name(&run.signers, &pool));
     name.as_ref() == Some(session)
 }
 
-/// Whether this is the zero share that a signer has committed to for a peer.
+/// Returns whether `zero` is the zero share that a signer committed to for a peer.
 pub(super) fn is_committed(
     first_name: &SessionId,
     from: &NodeId,
@@ -95,7 +96,8 @@ pub(super) fn is_committed(
     commit.zeros.get(to) == Some(&zero_commitment(first_name, from, to, zero))
 }
 
-/// Whether an opening is what its sender has committed to: the nonce, and for three or more signers every zero share.
+/// Returns whether an opening matches its sender's commitments: the nonce and, with three or more
+/// signers, every zero share.
 pub(super) fn opens(
     first_name: &SessionId,
     from: &NodeId,
@@ -115,10 +117,10 @@ pub(super) fn opens(
 fn malformed(run: &Run, accused: &Envelope) -> Judgement {
     let signers = &run.signers;
     if !is_in_place(accused) {
-        return Err(EvidenceError::NotProven("the message is for no place of a session"));
+        return Err(EvidenceError::NotProven("the message header is not valid for its kind"));
     }
-    // The length of a message depends on the number of signers. Where its sender has not signed that, only values convict, or a length that
-    // no number of signers gives.
+    // A message's length depends on the number of signers. Unless its sender has signed that
+    // number, the message is a fault only if it is malformed for every possible number.
     let place = accused.header();
     let in_round_1 = matches!(place.kind, Kind::EcdsaCommit | Kind::EcdsaExtend);
     let wrong_for_all = (in_round_1 && is_of(run, &place.session))
@@ -135,7 +137,8 @@ fn malformed(run: &Run, accused: &Envelope) -> Judgement {
     }
 }
 
-/// `count` signers with the accused among them: for lengths, who the others are does not matter.
+/// Builds a set of `count` signers that includes the accused. The others' ids do not affect
+/// lengths.
 fn stand_ins(signers: &BTreeSet<NodeId>, accused: NodeId, count: u16) -> BTreeSet<NodeId> {
     let made_up = (0_u8..=255).map(|number| NodeId::from_bytes([number; 32]));
     let mut set = BTreeSet::from([accused]);
@@ -151,7 +154,7 @@ fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
     let signers = &run.signers;
     let (first, second) = (*commit.header(), *extend.header());
     let Recipient::One(to) = second.to else {
-        return Err(EvidenceError::NotProven("the extension is for nobody"));
+        return Err(EvidenceError::NotProven("the extension has no single recipient"));
     };
     if first != header(Kind::EcdsaCommit, first.session, first.from, Recipient::Everyone)
         || second != header(Kind::EcdsaExtend, first.session, first.from, Recipient::One(to))
@@ -159,7 +162,8 @@ fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
     {
         return Err(EvidenceError::NotProven("the messages are not of one sender and session"));
     }
-    // Commitments are read by the places of the peers among the signers.
+    // Commitments are ordered by the peers' positions in the signer set, so that set must be
+    // authentic.
     if !is_of(run, &first.session) {
         return Err(EvidenceError::NotProven(
             "the accused has not signed that these are the signers",
@@ -196,7 +200,8 @@ fn opening(signers: &BTreeSet<NodeId>, commits: &[Envelope], accused: &Envelope)
     let entry = session_name(&first_name, contributions);
     let from = accused.header().from;
     let opened = Opening::decode(signers, &from, accused.body())?;
-    // The session of the opening is a hash of the entry's name: its author says which commitments it opens.
+    // The opening's session id is a hash of the entry id, so its author has signed which
+    // commitments it opens.
     let hash = transcript::hash(Tag::SSID_SIGN).field(entry).field(opened.request);
     let session = SessionId::from_bytes(hash.digest());
     if *accused.header() != header(Kind::EcdsaOpen, session, from, Recipient::Everyone) {

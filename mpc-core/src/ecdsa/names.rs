@@ -1,4 +1,4 @@
-//! The hashes that name a run of preprocessing and commit its signers (specification, 7.1).
+//! The session ids and commitment hashes of a preprocessing run (specification, 7.1).
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::{PointBytes, SUITE};
 use crate::id::{NodeId, PoolId, SessionId};
 use crate::transcript::{self, Tag};
 
-/// The name of a run before anybody has contributed.
+/// The initial session id `ssid0`, which includes no contributions.
 pub(super) fn first_name(signers: &BTreeSet<NodeId>, pool_id: &PoolId) -> SessionId {
     let hash = transcript::hash(Tag::SSID0).field("sig/P").field(SUITE);
     SessionId::from_bytes(hash.list(signers).field(pool_id).digest())
@@ -35,7 +35,7 @@ pub(super) fn zero_commitment(
     hash.field(to).field(point).digest()
 }
 
-/// The name of a session from everybody's contribution.
+/// The final session id `ssid`, from all signers' contributions.
 pub(super) fn session_name<'a>(
     first_name: &SessionId,
     contributions: impl ExactSizeIterator<Item = (&'a NodeId, &'a [u8; 32])>,

@@ -1,4 +1,4 @@
-//! The openings of all signers, and what anybody can compute from them.
+//! The openings of all signers, and the public values derived from them.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -17,7 +17,8 @@ use crate::envelope::{Envelope, Kind, Recipient};
 use crate::id::{NodeId, SessionId};
 use crate::{Abort, Error, Fault, Misuse, Rejection};
 
-/// Everybody's openings, authenticated by `open` and decoded as far as lengths go.
+/// Authenticates all openings with `open` and splits them into fields. Scalars and points are
+/// decoded later.
 pub(super) fn read_openings(
     open: impl Fn(&[u8]) -> Result<Envelope, Rejection>,
     request: &SigningRequest,
@@ -29,7 +30,8 @@ pub(super) fn read_openings(
     for bytes in envelopes {
         let envelope = check_broadcast(open(bytes)?, request, Kind::EcdsaOpen)?;
         if envelope.header().session != session {
-            // Another request, or another entry: perhaps an honest node that was asked for something else.
+            // Another request or entry. The sender may be honest and have been given a different
+            // request.
             let node = envelope.header().from;
             return Err(Abort::unattributed(Fault::RequestMismatch { node }).into());
         }
@@ -45,11 +47,12 @@ pub(super) fn read_openings(
     if openings.len() == signers.len() {
         Ok(openings)
     } else {
-        Err(Misuse::InvalidSigners("there is not one message of every signer").into())
+        Err(Misuse::InvalidSigners("exactly one message per signer is required").into())
     }
 }
 
-/// A second message of one sender: not what was asked for, and evidence if it differs.
+/// The error for a sender's second message: a replay, or an equivocation with evidence if it
+/// differs.
 pub(super) fn duplicate(held: &Envelope, second: &Envelope) -> Error {
     if held.body() == second.body() {
         return Rejection::Replayed.into();
@@ -59,7 +62,7 @@ pub(super) fn duplicate(held: &Envelope, second: &Envelope) -> Error {
     Abort::proven(from, Fault::Equivocated { message }, evidence).into()
 }
 
-/// Whether an envelope is a broadcast of one of the signers.
+/// Checks that an envelope is a broadcast of this kind from one of the signers.
 pub(super) fn check_broadcast(
     envelope: Envelope,
     request: &SigningRequest,
@@ -97,7 +100,8 @@ pub(super) fn nonce_sum(
     Some((sum, sum.encode()))
 }
 
-/// `PX_j = lambda_j * S_j + Zeta_j` for every signer in `weighted`, from `lambda_j * S_j`; or whose opening does not decode.
+/// Computes `PX_j = lambda_j * S_j + Zeta_j` for every signer in `weighted`, which holds
+/// `lambda_j * S_j`. The error is the opening that does not decode.
 pub(super) fn key_points(
     weighted: BTreeMap<NodeId, Point>,
     openings: &BTreeMap<NodeId, Signed<Opening>>,

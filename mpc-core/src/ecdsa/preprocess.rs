@@ -1,9 +1,10 @@
-//! Preprocessing: two rounds between the signers of a set, without key or message.
+//! Preprocessing: two rounds among a signer set, independent of key and message.
 //!
-//! Every signer commits to its share of the nonce (and, for three or more signers, to one-time zero shares), and runs a
-//! multiplication with every other in both directions. What enters a check whose failure poisons a pair setup is signed by one of its
-//! two nodes, and everything that a third node could have told them differently, the names of session and commitments, is compared
-//! before: a mismatch there ends the session without consequences for anybody.
+//! Every signer commits to its nonce share (and, with three or more signers, to one-time zero
+//! shares) and runs a multiplication with every other signer in both directions. Every input of a
+//! check whose failure poisons a pair setup is signed by one of that pair's nodes. The values that
+//! a third node could equivocate on, the session id and the commitments, are compared first; a
+//! mismatch there ends the session without blame or poisoning.
 
 mod checks;
 mod multiply;
@@ -36,7 +37,7 @@ use crate::secret::hedge::HedgedRng;
 use crate::session::{self, Effects, Inbound, Outbound, Step, Write, WriteKind};
 use crate::{Error, Rejection};
 
-/// Who preprocesses with whom, over which pair setups.
+/// The signers and pair setups of a preprocessing run.
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// All nodes; the signers are among them.
@@ -68,7 +69,7 @@ impl Setup {
     }
 }
 
-/// What this node has drawn.
+/// This node's secrets for the run.
 struct Own {
     nonce: SecretScalar,
     nonce_point: EncodedPoint<Secp256k1>,
@@ -76,7 +77,7 @@ struct Own {
     peers: BTreeMap<NodeId, Drawn>,
 }
 
-/// What this node has drawn for one peer.
+/// This node's secrets for one peer.
 struct Drawn {
     pair: Arc<PairRecord>,
     receiver: Option<extension::Receiver>,
@@ -84,7 +85,7 @@ struct Drawn {
     zero: Option<(SecretScalar, PointBytes)>,
 }
 
-/// What has come of one peer's P1 messages.
+/// The result of answering one peer's P1 messages.
 struct Extended {
     sent: vole::SenderOutput,
     /// `t_k * G` and `t_x * G`.
@@ -126,8 +127,9 @@ impl core::fmt::Debug for Preprocessing {
 }
 
 impl Preprocessing {
-    /// Starts a run. The first step waits for the write of the run's name ([`WriteKind::Replay`]); a store that has the name already
-    /// must refuse it, and the run is abandoned.
+    /// Starts a run. The first step waits for the write of the initial session id
+    /// ([`WriteKind::Replay`]). A store that already holds that id must refuse the write, and the
+    /// run is then abandoned.
     ///
     /// Both rounds together may take `timeout_ms`.
     ///
@@ -139,7 +141,7 @@ impl Preprocessing {
     /// [module documentation](super#randomness).
     ///
     /// # Errors
-    /// [`crate::Misuse`] when the setup contradicts itself.
+    /// [`crate::Misuse`] if the setup is inconsistent.
     pub fn start(
         setup: Setup,
         identity: Arc<IdentityKey>,
@@ -151,8 +153,9 @@ impl Preprocessing {
         Self::start_unhedged(setup, identity, rng, now_ms, timeout_ms)
     }
 
-    /// Starts a run with values drawn directly from `rng`, in this order: contribution, nonce, blind,
-    /// zero shares, choices of every extension, factors of every multiplication. Peers ascend.
+    /// Starts a run with values drawn directly from `rng`, in this order: contribution, nonce,
+    /// blind, zero shares, choices of every extension, factors of every multiplication. Peers are
+    /// taken in ascending order.
     pub(crate) fn start_unhedged(
         setup: Setup,
         identity: Arc<IdentityKey>,
@@ -236,7 +239,8 @@ impl Preprocessing {
         Ok((run, Step::after(Write::new(WriteKind::Replay, name), effects)))
     }
 
-    /// Draws the factors anew of every multiplication that has not been sent. Nothing commits to them before, so no peer can tell.
+    /// Redraws the factors of every multiplication that has not been sent. They are not yet
+    /// committed to, so no peer can notice.
     ///
     /// # Security
     /// Call it before each message is handled wherever this memory may be resumed twice: three multiplications with the same factors give
@@ -263,13 +267,13 @@ impl Preprocessing {
         }
     }
 
-    /// The name of the run before anybody has contributed: what the replay cache holds.
+    /// The initial session id (`ssid0`), which the replay cache stores.
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
         self.first_name
     }
 
-    /// What is known of the entry while this node waits for the answer of its only peer.
+    /// The partial entry of a two-signer run that is waiting for the peer's multiplication.
     pub(super) fn half(&self) -> Option<Half<'_>> {
         let (peer, extended) = self.extended.iter().next()?;
         match &self.phase {
@@ -288,7 +292,7 @@ impl Preprocessing {
         }
     }
 
-    /// What evidence says of this run.
+    /// The description of this run for evidence.
     fn run(&self) -> Run {
         Run::new(&self.signers, Some(self.pool))
     }
@@ -307,7 +311,7 @@ impl Preprocessing {
         self.commits.insert(self.me, Signed { envelope, message });
     }
 
-    /// Goes on as far as the messages held allow.
+    /// Advances as far as the stored messages allow.
     fn advance(&mut self, send: &mut Vec<Outbound>) -> Result<Option<PoolEntry>, Error> {
         if self.commits.len() < self.signers.len() {
             return Ok(None);
@@ -341,7 +345,7 @@ impl Preprocessing {
         name
     }
 
-    /// Takes a message that is authentic and in time, from the peer of this channel.
+    /// Processes an authenticated, timely message that arrived from `channel`.
     pub(super) fn take(
         &mut self,
         channel: NodeId,

@@ -1,8 +1,9 @@
-//! The check that every other signer multiplied what it is committed to: its nonce and its public key share.
+//! The product check: every other signer must have multiplied the nonce and key share that it
+//! committed to.
 //!
-//! All equations are checked at once, each multiplied by a weight that nobody else can predict. If one of them does not hold, neither
-//! does the sum, except with probability 2^-128. Only then is every equation looked at by itself, to say whose it is.
-//! (Specification, 7.2.)
+//! All equations are verified as one random linear combination with weights that no other party can
+//! predict. If any equation is false, so is the combination, except with probability 2^-128. Only
+//! then are the equations checked individually, to identify the culprit. (Specification, 7.2.)
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -15,7 +16,7 @@ use crate::{Abort, Error, Fault};
 
 /// `product * G == factor * committed - masked` must hold.
 pub(super) struct Equation {
-    /// Who is convicted by it.
+    /// The peer to blame if the equation is false.
     pub(super) peer: NodeId,
     /// The name of the value that the peer masked.
     pub(super) value: &'static str,
@@ -32,7 +33,7 @@ impl Equation {
     }
 }
 
-/// What the weights come from: everything that is checked, and a secret of this signature only.
+/// The seed of the weights: a hash of all checked values, and a secret of this signature only.
 pub(super) struct Seed<'a> {
     pub(super) openings: [u8; 32],
     pub(super) secret: &'a SecretScalar,
@@ -62,13 +63,13 @@ pub(super) fn check(equations: &[Equation], seed: &Seed<'_>) -> Result<(), Error
     }
     let guilty = equations.iter().find(|equation| !equation.holds());
     let Some(Equation { peer, value, .. }) = guilty else {
-        return Err(Error::Unreachable("a sum of true equations is wrong"));
+        return Err(Error::Unreachable("the batch check failed although every equation holds"));
     };
     Err(Abort::local(*peer, Fault::ProductCheck { value }).into())
 }
 
-/// The sum of all equations, the first one as it is and every other one by its weight. The weights are not secret any more when the
-/// points they multiply are known.
+/// Checks the weighted sum of all equations; the first has weight 1. The weights need not stay
+/// secret once the points that they multiply are fixed.
 fn hold_together(equations: &[Equation], seed: &Seed<'_>) -> bool {
     let Some((first, rest)) = equations.split_first() else {
         return true;

@@ -1,4 +1,4 @@
-//! What is to be signed, by whom, under which key: fixed by every signer before the nonce is known.
+//! A signing request: message, signers and key, fixed by every signer before the nonce is revealed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +15,12 @@ use crate::transcript::{self, Tag};
 /// The longest message in bytes.
 pub(super) const MAX_MESSAGE: usize = 1 << 20;
 
-/// The bytes to sign, and how they become the number that ECDSA signs.
+/// The message to sign and its hash function.
 ///
 /// # Security
-/// Whoever chooses a digest freely can have a signature for anything that hashes to it, unseen. So the message itself is asked for,
-/// and a digest alone needs a key of [`Purpose::EcdsaRaw`], which signs nothing else.
+/// A caller that chooses the digest can obtain a signature on a message that no signer has seen.
+/// The API therefore takes the message itself. A bare digest requires a key of
+/// [`Purpose::EcdsaRaw`], which signs nothing else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Payload<'a> {
     /// A message to be hashed with SHA-256.
@@ -28,7 +29,7 @@ pub enum Payload<'a> {
     DoubleSha256(&'a [u8]),
     /// A message to be hashed with Keccak-256, as Ethereum does.
     Keccak256(&'a [u8]),
-    /// A digest whose message nobody has seen.
+    /// A precomputed digest; the signers do not see the message.
     RawDigest([u8; 32]),
 }
 
@@ -68,7 +69,7 @@ impl Payload<'_> {
     }
 }
 
-/// A request as every signer computes it for itself.
+/// A signing request, which every signer computes independently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SigningRequest {
     name: [u8; 32],
@@ -101,7 +102,7 @@ impl SigningRequest {
         let points =
             key.view::<Secp256k1>().ok_or(Misuse::InvalidKey("the key is of another curve"))?;
         if signers.len() != usize::from(key.params().threshold()) {
-            return Err(Misuse::InvalidSigners("exactly the threshold signs"));
+            return Err(Misuse::InvalidSigners("the number of signers must equal the threshold"));
         }
         let indexed: BTreeMap<NodeId, PartyIndex> = signers
             .iter()
@@ -153,7 +154,7 @@ impl SigningRequest {
         &self.name
     }
 
-    /// What ECDSA signs. 32 bytes.
+    /// The 32-byte digest that ECDSA signs.
     #[must_use]
     pub const fn digest(&self) -> &[u8; 32] {
         &self.digest
@@ -180,7 +181,7 @@ impl SigningRequest {
         self.signers.keys().copied().collect()
     }
 
-    /// The name of the signing session that an entry of preprocessing and this request make.
+    /// The id of the signing session for this request and a pool entry.
     pub(super) fn session(&self, entry: &SessionId) -> SessionId {
         let hash = transcript::hash(Tag::SSID_SIGN).field(entry);
         SessionId::from_bytes(hash.field(self.name).digest())
@@ -204,7 +205,7 @@ impl SigningRequest {
         &self.tweak
     }
 
-    /// The digest as a number.
+    /// The digest as a scalar.
     pub(super) fn message_scalar(&self) -> Scalar {
         Scalar::from_be_reduced(&self.digest)
     }

@@ -1,4 +1,4 @@
-//! The two online rounds of a signer. Each state is consumed by going on, so nothing is answered twice.
+//! A signer's two online rounds. Each round consumes its state, so it cannot be answered twice.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -53,7 +53,7 @@ pub struct Responded {
     pub(super) factor: SecretScalar,
     /// `be_ij`
     pub(super) betas: BTreeMap<NodeId, SecretScalar>,
-    /// The signed value of the response.
+    /// The envelope digest of the response.
     pub(super) response: [u8; 32],
 }
 
@@ -73,9 +73,9 @@ impl fmt::Debug for Opened {
 /// The state and the message that wait for the write of [`open`].
 pub type HeldOpening = Held<(Opened, Vec<u8>)>;
 
-/// Spends an entry on a request. The message ("S1", an envelope for all signers) and the state to go on with come out when the write
-/// is durable: the name of the entry and of the request, 64 bytes ([`WriteKind::Entry`]). A store that has the entry's name already
-/// must refuse the write.
+/// Spends an entry on a request. The message ("S1", an envelope for all signers) and the next state
+/// are released once the write is durable: the entry id and the request hash, 64 bytes
+/// ([`WriteKind::Entry`]). A store that already holds the entry id must refuse the write.
 ///
 /// Constant time in all secrets. The caller has approved the request.
 ///
@@ -157,7 +157,8 @@ fn seal_opening(
     Signed { envelope, message }
 }
 
-/// What one of two signers knows of its entry when it has answered the peer's extension and the peer has not answered its own.
+/// The partial entry of a two-signer run, after this signer has answered the peer's extension and
+/// before the peer has answered its own.
 pub(super) struct Half<'a> {
     pub(super) name: SessionId,
     pub(super) me: NodeId,
@@ -179,7 +180,7 @@ pub(super) struct Early {
 }
 
 impl Early {
-    /// Opens half an entry: the write that spends it, and the opening.
+    /// Opens a partial entry. Returns the write that spends it, and the opening.
     pub(super) fn open(
         half: &Half<'_>,
         share: &KeyShare,
@@ -207,10 +208,10 @@ impl Early {
         self.own.envelope.as_bytes()
     }
 
-    /// The state to go on with, once the entry is complete.
+    /// Converts to the regular state once the entry is complete.
     pub(super) fn complete(self, entry: PoolEntry) -> Result<Opened, Error> {
         let factor = only_peer(&entry).map(|peer| *peer.received.beta.expose_secret());
-        let factor = factor.ok_or(Error::Unreachable("an early opening among many"))?;
+        let factor = factor.ok_or(Error::Unreachable("early opening with more than two signers"))?;
         Ok(Opened {
             session: self.session,
             request: self.request,
@@ -235,7 +236,7 @@ impl Opened {
     /// Constant time in all secrets.
     ///
     /// # Errors
-    /// [`Error::Aborted`]: look at [`crate::Abort::poisons`] first. [`Error::Rejected`] and [`Error::Misuse`] for envelopes that are not one
+    /// [`Error::Aborted`]: check [`crate::Abort::poisons`] first. [`Error::Rejected`] and [`Error::Misuse`] for envelopes that are not one
     /// of every signer of this session; nobody is accused. The entry is spent in every case.
     pub fn respond(
         self,
@@ -260,7 +261,8 @@ impl Opened {
         Ok(envelope.into_bytes())
     }
 
-    /// As [`Self::respond`], and keeps what this signer can explain its response with should the signature not verify.
+    /// As [`Self::respond`], and also returns the state needed to explain the response if the
+    /// signature does not verify.
     ///
     /// # Errors
     /// Those of [`Self::respond`].
@@ -289,7 +291,7 @@ impl Opened {
         Ok((bytes, responded))
     }
 
-    /// Authenticates an envelope. What this signer has signed itself needs no verification.
+    /// Authenticates an envelope, skipping the signature check for this signer's own opening.
     fn open_unless_own(&self, roster: &Roster, bytes: &[u8]) -> Result<Envelope, Rejection> {
         let ours = &self.own.envelope;
         if bytes == ours.as_bytes() { Ok(ours.clone()) } else { Envelope::open(roster, bytes) }

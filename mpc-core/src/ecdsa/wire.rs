@@ -33,10 +33,10 @@ fn write_list<T: AsRef<[u8]>>(out: &mut Writer, items: &BTreeMap<NodeId, T>) {
     }
 }
 
-/// P1B: what a signer commits to.
+/// P1B: a signer's commitments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Commit {
-    /// `n`: contribution to the name of the session.
+    /// `n`: contribution to the session id.
     pub(super) nonce: [u8; 32],
     /// `com`: commitment to `R` and `rho`.
     pub(super) commitment: [u8; 32],
@@ -124,7 +124,7 @@ impl<'a> Multiply<'a> {
     }
 }
 
-/// What S1 has for one peer. Scalars and points as they came.
+/// The per-peer fields of S1. Scalars and points are not yet decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Masked {
     /// `gk`: the nonce share minus the factor of the product.
@@ -139,7 +139,7 @@ pub(super) struct Masked {
     pub(super) extra: Option<Extra>,
 }
 
-/// What S1 has for one peer with three or more signers.
+/// The additional per-peer fields of S1 with three or more signers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Extra {
     /// `psi`: the common factor masked for this peer.
@@ -212,7 +212,7 @@ pub(super) struct Response {
     /// `w`
     pub(super) numerator: [u8; 32],
     pub(super) echo: [u8; 32],
-    /// `R`, the sum of all.
+    /// `R`, the sum of all nonce points.
     pub(super) nonce: PointBytes,
 }
 

@@ -1,11 +1,12 @@
-//! One signature for the messages of many sessions. Each message gets it with its own path to the signed root, and so stands alone.
+//! Batch signing: one signature over a Merkle tree of messages from many sessions. Each message
+//! carries a seal, the signature with its own Merkle path, so it verifies on its own.
 //!
 //! ```text
 //! seal    u8 depth | depth times a sibling 32 | signature 64 of H("batch/root"; root)
 //! node    H("batch/node"; the lower of two, the higher)          leaves are the envh of the messages
 //! ```
-//! Leaves, nodes and the signed value have different tags: none passes for another, and no signature of one message becomes a seal.
-//! (Specification, 9.1.1.)
+//! Leaves, inner nodes and the signed value are domain-separated, so none can be mistaken for
+//! another and a single message's signature cannot serve as a seal. (Specification, 9.1.1.)
 
 use super::Parsed;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
@@ -14,10 +15,10 @@ use crate::transcript::{self, Tag};
 
 const MAX_DEPTH: u8 = 8;
 
-/// How many messages one signature covers at most.
+/// Maximum number of messages under one signature.
 pub const MAX_BATCH: usize = 1 << MAX_DEPTH;
 
-/// A signature of many messages, as one of them carries it.
+/// A batch signature with the Merkle path of one message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Seal {
     /// From the leaf upward.
@@ -26,7 +27,8 @@ pub(crate) struct Seal {
 }
 
 impl Seal {
-    /// The seals of at most [`MAX_BATCH`] leaves. The last of an odd number moves up as it is.
+    /// Signs at most [`MAX_BATCH`] leaves and returns their seals. An unpaired last node moves up
+    /// unchanged.
     fn of_all(identity: &IdentityKey, leaves: &[[u8; 32]]) -> Vec<Self> {
         let mut paths = vec![Vec::new(); leaves.len()];
         let mut level = leaves.to_vec();
@@ -45,7 +47,7 @@ impl Seal {
         paths.into_iter().map(seal).collect()
     }
 
-    /// Whether `key` has signed a root that this leaf is under.
+    /// Returns whether the path leads from `leaf` to a root that `key` has signed.
     pub(crate) fn holds(&self, key: &IdentityPublic, leaf: &[u8; 32]) -> bool {
         let root = self.path.iter().copied().fold(*leaf, node);
         key.verify(&signed(&root), &self.signature)
@@ -76,13 +78,15 @@ fn signed(root: &[u8; 32]) -> [u8; 32] {
     transcript::hash(Tag::BATCH_ROOT).field(root).digest()
 }
 
-/// Completes the drafts of this node among `messages`, with one signature for every [`MAX_BATCH`] of them. Other messages stay as they are.
+/// Signs this node's drafts among `messages`, with one signature per [`MAX_BATCH`] drafts. Other
+/// messages are left unchanged.
 ///
-/// Drafts come from sessions that began with [`crate::reshare::Resharing::start_batched`].
+/// Drafts come from sessions started with [`crate::reshare::Resharing::start_batched`].
 ///
 /// # Security
-/// Give only what sessions have released to be sent. Whoever sees one message of a batch can make the seals of those others whose content
-/// it can work out, such as a vote: to sign a draft is to send it.
+/// Pass only messages that their sessions have released for sending. Anyone who sees one message of
+/// a batch can construct the seal of any other whose content is predictable, such as a vote, so
+/// signing a draft is equivalent to sending it.
 pub fn sign_drafts<'a>(
     identity: &IdentityKey,
     messages: impl IntoIterator<Item = &'a mut Vec<u8>>,

@@ -1,4 +1,4 @@
-//! From shares to a signature, or to the names of those who sent wrong shares.
+//! Aggregation of signature shares, with identification of invalid ones.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -43,16 +43,19 @@ impl fmt::Debug for Signature {
     }
 }
 
-/// Adds shares up to a signature and verifies it (RFC 9591, section 5.3).
+/// Aggregates the shares and verifies the signature (RFC 9591, section 5.3).
 ///
-/// Shares are looked at one by one only when the sum is wrong, and then all of them, so that everybody who lied is named.
+/// Shares are verified individually only if the aggregate is invalid. All are then checked, so
+/// every culprit is identified.
 ///
 /// # Security
-/// What is returned has been verified under [`Package::output_key`]. On any error nothing is returned that contains a sum of shares.
+/// The returned signature has been verified under [`Package::output_key`]. No error contains a sum
+/// of shares.
 ///
 /// # Errors
-/// [`Misuse::InvalidSigners`] unless there is exactly one share for every signer of the package, of the key's curve.
-/// [`Error::Aborted`] with [`Fault::InvalidSignatureShare`] naming every signer whose share is wrong.
+/// [`Misuse::InvalidSigners`] unless there is exactly one share, on the key's curve, for every
+/// signer of the package. [`Error::Aborted`] with [`Fault::InvalidSignatureShare`] naming every
+/// signer whose share is invalid.
 ///
 /// # Timing
 /// Variable in its inputs, which are public.
@@ -61,7 +64,7 @@ pub fn aggregate(
     shares: &BTreeMap<PartyIndex, SignatureShare>,
 ) -> Result<Signature, Error> {
     if !shares.keys().eq(package.signers().keys()) {
-        return Err(Misuse::InvalidSigners("there is not exactly one share for each").into());
+        return Err(Misuse::InvalidSigners("exactly one share per signer is required").into());
     }
     let signature = match &package.inside {
         Erased::Ed25519(inside) => {
@@ -112,7 +115,7 @@ pub fn verify_share(
     share: &SignatureShare,
 ) -> Result<(), Error> {
     let node =
-        package.signers().get(&index).ok_or(Misuse::InvalidSigners("this one does not sign"))?;
+        package.signers().get(&index).ok_or(Misuse::InvalidSigners("the index is not among the signers"))?;
     if is_valid(package, index, share) {
         Ok(())
     } else {

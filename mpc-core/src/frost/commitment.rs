@@ -1,4 +1,4 @@
-//! Nonce commitments: what a signer publishes in round one.
+//! Nonce commitments, which a signer publishes in round one.
 
 use core::fmt;
 
@@ -8,7 +8,7 @@ use crate::codec::{DecodeError, Problem, Reader};
 use crate::group::{Point, PointBytes, Scalar};
 use crate::id::Purpose;
 
-/// The two points of a commitment, kept decoded and encoded: arithmetic needs the one, hashing the other.
+/// The two points of a commitment, kept both decoded (for arithmetic) and encoded (for hashing).
 #[derive(Clone, Copy)]
 pub(crate) struct Pair<S: Suite> {
     pub(crate) hiding: Point<S::Group>,
@@ -23,7 +23,7 @@ impl<S: Suite> Pair<S> {
         Self { hiding, binding, encoded: Point::encode_pair(&points) }
     }
 
-    /// Points that no decoder lets through, with the encodings of others.
+    /// Builds a pair from unvalidated points, with the encodings of `like`.
     #[cfg(test)]
     pub(crate) const fn raw(hiding: Point<S::Group>, binding: Point<S::Group>, like: Self) -> Self {
         Self { hiding, binding, encoded: like.encoded }
@@ -69,7 +69,7 @@ impl Commitment {
         }
     }
 
-    /// What keys it can be used with.
+    /// The purpose of the keys that it can be used with.
     pub(crate) const fn purpose(&self) -> Purpose {
         match &self.0 {
             Erased::Ed25519(_) => Purpose::Ed25519,

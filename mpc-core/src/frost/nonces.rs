@@ -1,4 +1,4 @@
-//! Nonces: the secret half of a commitment. Made once, used once, never written down.
+//! Signing nonces: the secrets behind a commitment. Used once and never stored.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -28,13 +28,13 @@ pub(super) struct Context<'a> {
 pub(crate) struct SecretPair<G: Group>(Box<[SecretScalar<G>; 2]>);
 
 impl<G: Group> SecretPair<G> {
-    /// `d + factor * e`: what the pair contributes to the nonce of one signature. Ends the pair.
+    /// Consumes the pair and returns `d + factor * e`, its contribution to the signature's nonce.
     pub(crate) fn combine(self, factor: &Scalar<G>) -> Zeroizing<Scalar<G>> {
         let [hiding, binding] = &*self.0;
         Zeroizing::new(*hiding.expose_secret() + *factor * *binding.expose_secret())
     }
 
-    /// The nonces that 64 given random bytes lead to (RFC 9591, section 4.1), and their commitment.
+    /// Derives the nonces and their commitment from 64 given random bytes (RFC 9591, section 4.1).
     pub(crate) fn derive<S: Suite<Group = G>>(
         hiding: &[u8; 32],
         binding: &[u8; 32],
@@ -53,7 +53,8 @@ impl<G: Group> SecretPair<G> {
         [hiding, binding].map(|nonce| nonce.expose_secret().encode())
     }
 
-    /// Fresh nonces: each is a hash of 32 random bytes and the share, so that a weak generator alone does not give them away.
+    /// Generates nonces. Each is a hash of 32 random bytes and the share, so a weak generator alone
+    /// does not reveal them.
     fn generate<S: Suite<Group = G>>(
         share: &SecretScalar<G>,
         context: Option<&Context<'_>>,
@@ -62,7 +63,7 @@ impl<G: Group> SecretPair<G> {
         let [mut hiding, mut binding] = [Zeroizing::new([0; 32]), Zeroizing::new([0; 32])];
         rng.fill_bytes(hiding.as_mut());
         rng.fill_bytes(binding.as_mut());
-        // A generator that repeats itself would make two sessions share their nonces, which gives the share away.
+        // A repeating generator would cause nonce reuse across sessions, which reveals the share.
         if hiding == binding {
             return Err(Error::RandomnessUnavailable);
         }
@@ -92,7 +93,7 @@ pub struct Nonces {
 }
 
 impl Nonces {
-    /// The public half.
+    /// The public commitment to these nonces.
     #[must_use]
     pub const fn commitment(&self) -> &Commitment {
         &self.commitment
@@ -192,6 +193,6 @@ fn draw<S: Suite>(
     rng: &mut impl CryptoRng,
 ) -> Result<(SecretPair<S::Group>, Pair<S>), Error> {
     let (_, secret) =
-        share.view().ok_or(Error::Unreachable("the curve of a key is that of its purpose"))?;
+        share.view().ok_or(Error::Unreachable("the key's curve does not match its purpose"))?;
     SecretPair::generate(secret, context, rng)
 }

@@ -35,10 +35,10 @@ struct Signer<S: Suite> {
 pub(crate) struct BoundCommitments<S: Suite> {
     key: OutputKey<S>,
     signers: Vec<Signer<S>>,
-    /// R in the form that verifiers know.
+    /// R in the form that verifiers use.
     nonce: Point<S::Group>,
     nonce_encoded: PointBytes<S::Group>,
-    /// Whether R is the negative of what the commitments add up to; every nonce is negated then.
+    /// Whether R is the negative of the group commitment, in which case every nonce is negated.
     flipped: bool,
     challenge: Scalar<S::Group>,
 }
@@ -46,7 +46,7 @@ pub(crate) struct BoundCommitments<S: Suite> {
 impl<S: Suite> BoundCommitments<S> {
     /// Binding factors, group commitment and challenge (RFC 9591, sections 4.3 to 4.6). `pairs` are in the order of indices.
     ///
-    /// Nothing if the group commitment is the identity, which no signer can bring about alone.
+    /// Returns `None` if the group commitment is the identity, which no signer can cause alone.
     pub(crate) fn new_vartime(
         key: OutputKey<S>,
         pairs: impl IntoIterator<Item = (PartyIndex, Pair<S>)>,
@@ -76,7 +76,8 @@ impl<S: Suite> BoundCommitments<S> {
         Some(Self { key, signers, nonce, nonce_encoded, flipped, challenge })
     }
 
-    /// What the binding factors of all signers hash before their own index: the key, the message, the list of commitments.
+    /// The common prefix of all binding factor inputs: the key, the message hash and the commitment
+    /// list hash.
     fn factor_input(key: &OutputKey<S>, signers: &[Signer<S>], message: &[u8]) -> Vec<u8> {
         let mut list = Vec::with_capacity(signers.len().saturating_mul(100));
         for signer in signers {
@@ -109,7 +110,7 @@ impl<S: Suite> BoundCommitments<S> {
 
     /// `z = d + factor * e + lambda * challenge * s`, with the signs that the suite asks for. In constant time.
     ///
-    /// Nothing if `index` does not sign.
+    /// Returns `None` if `index` is not a signer.
     pub(crate) fn respond(
         &self,
         index: PartyIndex,
@@ -123,7 +124,7 @@ impl<S: Suite> BoundCommitments<S> {
         Some(if self.flipped { answer - *nonce } else { answer + *nonce })
     }
 
-    /// Whether `z * G` is what the share of `index` must be, given its stored verifying share.
+    /// Verifies the signature share of `index` against its stored verifying share.
     pub(crate) fn verifies_share_vartime(
         &self,
         index: PartyIndex,
@@ -151,19 +152,20 @@ impl<S: Suite> BoundCommitments<S> {
     }
 }
 
-/// A session together with what the key's record says about its signers.
+/// The bound commitments and the key's public points, for one ciphersuite.
 #[derive(Clone)]
 pub(crate) struct Inside<S: Suite> {
     pub(crate) session: BoundCommitments<S>,
     pub(crate) points: PublicPoints<S::Group>,
 }
 
-/// Everything public about one signature in the making: the key, the request and who signs with which commitment.
+/// The public inputs of one signature: the key, the request, and the signers with their
+/// commitments.
 ///
 /// # Security
-/// Signers and coordinator each build their own from their own record of the key; it is never sent as a whole. What enters: the
-/// group key as path and tweak of the request lead to it, the message, and every signer with its commitment. A change of any of them
-/// changes every binding factor.
+/// Each signer and the coordinator build their own package from their own key record; it is never
+/// sent as a whole. It binds the group key after the request's path and tweak, the message, and
+/// every signer with its commitment. A change to any of them changes every binding factor.
 #[derive(Clone)]
 pub struct Package {
     facts: KeyFacts,
@@ -173,10 +175,11 @@ pub struct Package {
 }
 
 impl Package {
-    /// Puts a package together and computes what all signers share (RFC 9591, sections 4.3 to 4.6).
+    /// Builds a package and computes the values common to all signers (RFC 9591, sections 4.3 to
+    /// 4.6).
     ///
     /// # Errors
-    /// [`Misuse::WrongPurpose`] if the key is not for what the request is for. [`Misuse::InvalidSigners`] if there are fewer signers
+    /// [`Misuse::WrongPurpose`] if key and request differ in purpose. [`Misuse::InvalidSigners`] if there are fewer signers
     /// than the threshold, one is not a member, or a commitment is for a key of another curve. [`Misuse::TweakUndefined`] for a tweak
     /// without an output key, [`Misuse::InvalidRequest`] for a path without a child key. [`Fault::IdentityResult`] without culprits if the commitments cancel out: get fresh ones.
     ///
@@ -194,7 +197,7 @@ impl Package {
         let member = |index: &PartyIndex| key.node(*index).map(|node| (*index, node));
         let nodes: BTreeMap<_, _> = commitments.keys().filter_map(member).collect();
         if nodes.len() != commitments.len() {
-            return Err(Misuse::InvalidSigners("one is not a member").into());
+            return Err(Misuse::InvalidSigners("a signer is not a member").into());
         }
         let inside = if let (Some(points), Some(encoded)) = (key.view(), key.public_key_as()) {
             let output = OutputKey::unchanged(points.group_key, encoded)
@@ -214,12 +217,12 @@ impl Package {
             };
             Erased::Taproot(begin(points, output, commitments, pair, request)?)
         } else {
-            return Err(Error::Unreachable("a key is of one of two curves"));
+            return Err(Error::Unreachable("a key of neither curve"));
         };
         Ok(Self { facts: *key.facts(), request: request.clone(), nodes, inside })
     }
 
-    /// What is signed.
+    /// The signing request.
     #[must_use]
     pub const fn request(&self) -> &SigningRequest {
         &self.request
@@ -241,7 +244,7 @@ impl Package {
         self.facts.epoch
     }
 
-    /// What the key and the request are for.
+    /// The purpose of the key and the request.
     #[must_use]
     pub const fn purpose(&self) -> Purpose {
         self.facts.purpose

@@ -1,4 +1,4 @@
-//! Nonces made ahead of time.
+//! A pool of precomputed nonces.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -10,13 +10,14 @@ use super::nonces::{Context, Nonces, commit_with};
 use crate::Error;
 use crate::keys::KeyShare;
 
-/// Unused nonces in memory, so that round one can be over before a request arrives.
+/// Unused nonces in memory, so that round one can finish before a request arrives.
 ///
 /// # Security
-/// Whatever is taken is gone. There is no way to write a pool down, because a restored copy would use nonces a second time. A snapshot
-/// of the process's memory is such a copy: [`Self::clear`] the pool on any sign of one (specification, 9.7).
+/// Taking nonces removes them. A pool cannot be serialised, because a restored copy would reuse
+/// nonces. A snapshot of the process's memory is such a copy: [`Self::clear`] the pool on any sign
+/// of one (specification, 9.7).
 ///
-/// One pool never gives out the same nonces twice, even if the generator repeats. Two pools with the
+/// One pool never returns the same nonces twice, even if the generator repeats. Two pools with the
 /// same share and the same random bytes do, for example before and after a restart.
 #[derive(Default)]
 pub struct Pool {
@@ -56,7 +57,7 @@ impl Pool {
         Ok(commitments)
     }
 
-    /// Takes the nonces behind a commitment out of the pool; nothing if they are not, or no longer, here.
+    /// Removes and returns the nonces for a commitment; `None` if they are not in the pool.
     #[must_use]
     pub fn take(&mut self, commitment: &Commitment) -> Option<Nonces> {
         let nonces = self.unused.remove(&commitment.encode())?;
@@ -64,19 +65,19 @@ impl Pool {
         Some(nonces)
     }
 
-    /// How many pairs are left.
+    /// The number of unused pairs.
     #[must_use]
     pub fn len(&self) -> usize {
         self.unused.len()
     }
 
-    /// Whether none is left.
+    /// Returns whether the pool is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.unused.is_empty()
     }
 
-    /// Destroys all nonces, as a new epoch demands.
+    /// Erases all nonces, as required when the epoch changes.
     pub fn clear(&mut self) {
         self.unused.clear();
         self.removals = self.removals.wrapping_add(1);

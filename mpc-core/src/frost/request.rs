@@ -1,4 +1,4 @@
-//! What is asked to be signed: the message itself and what the key is for, never a bare digest with nothing beside it.
+//! A FROST signing request: the full message and the key's purpose, never a bare digest.
 
 use crate::Misuse;
 use crate::hd::DerivationPath;
@@ -8,7 +8,8 @@ use crate::keys::PublicKeyPackage;
 /// Longest message in bytes. Bounded so that evidence about a signature can carry it.
 pub const MAX_MESSAGE: usize = 1 << 15;
 
-/// How the key becomes the key that the signature verifies under. Where the request has a path, this starts from the child key.
+/// The tweak that turns the key into the verification key. With a path, it applies to the child
+/// key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tweak {
     /// The key as it is. The only choice for Ed25519 keys, and never one for BIP 340 keys.
@@ -23,11 +24,11 @@ pub enum Tweak {
     },
 }
 
-/// A message to sign, and the purpose of the key that shall sign it.
+/// A message to sign, and the purpose of the key that is to sign it.
 ///
 /// # Security
-/// FROST signs the message itself; nothing is hashed beforehand. Whoever builds a request has the message in hand and can look at
-/// it. A request for one purpose is refused by keys of any other, on every signer.
+/// FROST signs the message itself, without prehashing, so the party that builds a request can
+/// inspect it. Every signer refuses a request whose purpose is not the key's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SigningRequest {
     purpose: Purpose,
@@ -61,13 +62,13 @@ impl SigningRequest {
         }
     }
 
-    /// The same request to the child of the key at `path`: the child first, then the tweak.
+    /// Sets the derivation path. The child key is derived first, then tweaked.
     #[must_use]
     pub fn with_path(self, path: DerivationPath) -> Self {
         Self { path, ..self }
     }
 
-    /// What the key must be for.
+    /// The required purpose of the key.
     #[must_use]
     pub const fn purpose(&self) -> Purpose {
         self.purpose
@@ -79,19 +80,19 @@ impl SigningRequest {
         &self.message
     }
 
-    /// Which child of the stored key signs; empty for the stored key itself.
+    /// The path of the signing child key; empty for the stored key itself.
     #[must_use]
     pub const fn path(&self) -> &DerivationPath {
         &self.path
     }
 
-    /// Which key the signature verifies under.
+    /// The tweak of the verification key.
     #[must_use]
     pub const fn tweak(&self) -> Tweak {
         self.tweak
     }
 
-    /// Refuses a key that is not for what the request is for.
+    /// Checks that the key has the request's purpose.
     pub(crate) fn check_purpose(&self, key: &PublicKeyPackage) -> Result<(), Misuse> {
         if key.purpose() == self.purpose {
             Ok(())

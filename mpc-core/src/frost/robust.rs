@@ -1,11 +1,13 @@
-//! Robust signing: a signature in spite of silent and lying signers, as long as `threshold` honest ones answer.
+//! Robust signing: produces a signature despite unresponsive or malicious signers, as long as
+//! `threshold` honest ones respond.
 //!
-//! ROAST (Ruffing and others, ePrint 2022/550; specification, 5). The coordinator asks `threshold` ready signers at a
-//! time. Every share is verified on arrival. A signer that lies is never asked again; one that stays silent is not asked again
-//! before it has answered. Whoever answered is ready for the next attempt with another commitment.
+//! Implements ROAST (Ruffing et al., ePrint 2022/550; specification, 5). The coordinator asks
+//! `threshold` ready signers at a time and verifies every share on arrival. A signer that sends an
+//! invalid share is never asked again; a silent one is not asked again until it responds. A signer
+//! that has responded is ready for the next attempt, with another commitment.
 //!
-//! The machine is pure: commitments, shares and the passing of deadlines go in, [`Action`]s come out. It holds no secrets and is
-//! trusted for liveness only.
+//! The state machine is pure: it takes commitments, shares and expired deadlines, and returns
+//! [`Action`]s. It holds no secrets and is trusted for liveness only.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,20 +20,20 @@ use crate::id::{Attempt, NodeId, PartyIndex};
 use crate::keys::PublicKeyPackage;
 use crate::{Abort, Error, Fault, Misuse, Rejection, Strength};
 
-/// How many unused commitments of one signer are kept.
+/// Maximum number of unused commitments kept per signer.
 const MAX_SPARE: usize = 16;
 
-/// What the caller has to do.
+/// An action that the caller must perform.
 #[derive(Debug)]
 pub enum Action {
     /// Send this package to its signers and await their shares for this attempt.
     Ask {
         /// Names the attempt in [`Coordinator::on_share`], counted from 0.
         attempt: Attempt,
-        /// Whom to ask, with what.
+        /// The signers and their commitments.
         package: Box<Package>,
     },
-    /// The signature is complete and verified. Nothing more will come.
+    /// The signature is complete and verified. No further action follows.
     Done(Signature),
     /// This signer sent a share that does not verify and will not be asked again. Where the share came in an envelope, make
     /// evidence of it with [`super::wire::convict`].
@@ -70,7 +72,8 @@ impl Signer {
 struct Open {
     package: Package,
     shares: BTreeMap<PartyIndex, SignatureShare>,
-    /// A member lied: the attempt cannot succeed, but its members can still answer and become ready.
+    /// A member sent an invalid share. The attempt cannot succeed, but its members can still
+    /// respond and become ready.
     dead: bool,
 }
 
@@ -81,7 +84,7 @@ pub struct Coordinator {
     request: SigningRequest,
     signers: BTreeMap<PartyIndex, Signer>,
     attempts: BTreeMap<Attempt, Open>,
-    /// Every commitment ever taken, so that none is used twice, whoever sends it again.
+    /// Every commitment accepted so far, so that none is used twice, whoever resends it.
     taken: BTreeSet<Vec<u8>>,
     done: bool,
 }
@@ -90,7 +93,7 @@ impl Coordinator {
     /// Starts with no commitments and nobody asked.
     ///
     /// # Errors
-    /// [`Misuse::WrongPurpose`] if the key is not for what the request is for.
+    /// [`Misuse::WrongPurpose`] if key and request differ in purpose.
     pub fn new(public: PublicKeyPackage, request: SigningRequest) -> Result<Self, Misuse> {
         request.check_purpose(&public)?;
         let signer = |index: &PartyIndex| {
@@ -107,7 +110,8 @@ impl Coordinator {
         })
     }
 
-    /// Takes a fresh commitment of `index`, from its pool or sent with a share. A signer that was only silent so far is asked again.
+    /// Adds a fresh commitment of `index`, from its pool or sent with a share. A signer that was
+    /// only silent becomes eligible again.
     ///
     /// # Errors
     /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the key does not have,
@@ -120,7 +124,7 @@ impl Coordinator {
     ) -> Result<Vec<Action>, Error> {
         let purpose = self.public.purpose();
         let signer = self.signer(index)?;
-        // In a package it would spoil those of the others.
+        // A commitment on another curve would invalidate the package for all its signers.
         if commitment.purpose() != purpose {
             return Err(Rejection::WrongSession.into());
         }
@@ -144,12 +148,13 @@ impl Coordinator {
         self.ask()
     }
 
-    /// Takes the share of `index` for an attempt. Valid shares count even if the signer had been given up.
+    /// Adds the share of `index` for an attempt. A valid share counts even if the signer had timed
+    /// out.
     ///
     /// # Errors
     /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the key does not have,
     /// [`Rejection::WrongSession`] if this signer owes no share to this attempt: late, repeated, or never asked.
-    /// [`Error::Aborted`] naming everybody who lied, if too few are left.
+    /// [`Error::Aborted`] naming all senders of invalid shares, if too few signers are left.
     pub fn on_share(
         &mut self,
         index: PartyIndex,
@@ -167,7 +172,7 @@ impl Coordinator {
             .ok_or(Error::Unreachable("an owed attempt is not open"))?;
         open.shares.insert(index, share);
         let is_last = !open.dead && open.shares.len() == open.package.signers().len();
-        // All other shares are right, so a signature that verifies says the same of this one.
+        // All other shares are valid, so a valid signature implies that this one is too.
         let signature = is_last.then(|| aggregate(&open.package, &open.shares));
         if !matches!(signature, Some(Ok(_))) && verify_share(&open.package, index, &share).is_err()
         {
@@ -182,11 +187,12 @@ impl Coordinator {
         self.ask()
     }
 
-    /// Notes that `index` let a deadline pass. It is not asked again before it has answered; its share still counts if it comes.
+    /// Records that `index` missed a deadline. It is not asked again until it responds; its share
+    /// still counts if it arrives.
     ///
     /// # Errors
     /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the key does not have.
-    /// [`Error::TimedOut`] if fewer than `threshold` signers are neither silent nor liars; the coordinator goes on when one of
+    /// [`Error::TimedOut`] if fewer than `threshold` signers are neither silent nor excluded; the coordinator continues when one of
     /// them answers.
     pub fn on_silence(&mut self, index: PartyIndex) -> Result<Vec<Action>, Error> {
         let signer = self.signer(index)?;
@@ -207,7 +213,7 @@ impl Coordinator {
         owing.filter_map(|(index, _)| self.public.node(*index)).collect()
     }
 
-    /// How many attempts were begun.
+    /// The number of attempts started.
     #[must_use]
     pub fn attempts(&self) -> usize {
         self.attempts.len()
@@ -253,16 +259,18 @@ impl Coordinator {
         Ok(actions)
     }
 
-    /// Whether everybody who has not answered this attempt may still be expected to.
+    /// Returns whether the attempt can still succeed: no share was invalid and no pending signer
+    /// has timed out.
     fn is_hopeful(&self, attempt: Attempt, open: &Open) -> bool {
         let owing = self.signers.values().filter(|signer| signer.owes == Some(attempt));
         !open.dead && owing.into_iter().all(|signer| signer.standing == Standing::Good)
     }
 
-    /// Begins another attempt if none has hope and enough signers are ready.
+    /// Starts another attempt if none can still succeed and enough signers are ready.
     ///
-    /// Every attempt without hope holds a signer of its own: a liar, or a silent one that owes it a share. So when `threshold`
-    /// others are ready, there are at most `parties - threshold` such attempts.
+    /// Every stalled attempt ties up a distinct signer: an excluded one, or a silent one that owes
+    /// it a share. So when `threshold` others are ready, there are at most `parties - threshold`
+    /// such attempts.
     fn ask(&mut self) -> Result<Vec<Action>, Error> {
         if self.attempts.iter().any(|(attempt, open)| self.is_hopeful(*attempt, open)) {
             return Ok(Vec::new());
@@ -281,7 +289,7 @@ impl Coordinator {
                 commitments.insert(*index, commitment);
             }
         }
-        // Nobody owes a share to a package that cannot be built.
+        // Build the package first, so that a failure leaves nobody owing a share.
         let package = Package::new(&self.public, commitments, &self.request)?;
         for index in package.signers().keys() {
             if let Some(signer) = self.signers.get_mut(index) {

@@ -12,7 +12,7 @@ use crate::id::Purpose;
 use crate::keys::KeyShare;
 use crate::{Error, Misuse};
 
-/// One signer's share `z` of a signature: 32 bytes, public, worth nothing without the others.
+/// One signer's signature share `z`: 32 bytes, public, and useless without the other shares.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct SignatureShare(pub(crate) Erased<Scalar<Ed25519>, Scalar<Secp256k1>>);
 
@@ -53,8 +53,8 @@ impl fmt::Debug for SignatureShare {
 /// Round two: this signer's share of the signature that the package describes (RFC 9591, section 5.2).
 ///
 /// # Security
-/// The nonces are gone afterwards, whatever the outcome; a refused call cannot be repeated with the same ones. The caller must
-/// have built the package itself, from a request it has judged itself: a package is what a coordinator *proposes* until then.
+/// The nonces are consumed, whatever the outcome; a refused call cannot be repeated with the same ones. The caller must
+/// have built the package itself, from a request that it has approved itself. A coordinator's package is only a proposal.
 ///
 /// # Errors
 /// All are [`Misuse`] and nothing was signed: [`Misuse::SharingMismatch`] if the package is for
@@ -85,12 +85,12 @@ pub fn sign(nonces: Nonces, share: &KeyShare, package: &Package) -> Result<Signa
     {
         return Err(Misuse::WrongKey.into());
     }
-    // Key, chain code and sharing must be those of this share, not merely of the same name.
+    // Key, chain code and sharing must match this share; an equal key id is not enough.
     if public.facts() != package.facts() {
         return Err(Misuse::WrongKey.into());
     }
     let listed =
-        package.commitment(index).ok_or(Misuse::InvalidSigners("this signer is not among them"))?;
+        package.commitment(index).ok_or(Misuse::InvalidSigners("this node is not among the signers"))?;
     if listed != nonces.commitment {
         return Err(Misuse::NonceMismatch.into());
     }
@@ -114,10 +114,10 @@ fn respond<S: Suite>(
     share: &KeyShare,
 ) -> Result<Scalar<S::Group>, Error> {
     let (points, secret) = share.view().ok_or(Misuse::WrongKey)?;
-    // The key enters the challenge; it must be the one that the share belongs to, not merely one of the same name.
+    // The key enters the challenge, so it must be the share's key; an equal key id is not enough.
     if points.group_key != inside.points.group_key {
         return Err(Misuse::WrongKey.into());
     }
     let answer = inside.session.respond(share.index(), secrets, secret);
-    answer.ok_or(Error::Unreachable("a listed signer has no place in the session"))
+    answer.ok_or(Error::Unreachable("a listed signer is missing from the session"))
 }

@@ -16,7 +16,8 @@ use crate::keys::KeyGroup;
 use crate::transcript::ciphersuite::{bip340_tagged, expand_message_xmd_sha256_48, sha256, sha512};
 
 mod sealed {
-    /// Suites are closed: one from outside would bring hashes that nobody compared with the RFC.
+    /// Seals the trait: an external suite would bring hashes that were never checked against the
+    /// RFC.
     pub trait Sealed {}
     impl Sealed for super::Ed25519Sha512 {}
     impl Sealed for super::Secp256k1Sha256 {}
@@ -48,10 +49,11 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
     /// H5, the hash of the encoded list of commitments.
     fn h5(list: &[u8]) -> Self::Digest;
 
-    /// The form of a point that verifiers know, its encoding, and whether it is the negative of `point`, whose encoding is `encoded`.
+    /// Normalises `point`, whose encoding is `encoded`. Returns the point that verifiers use, its
+    /// encoding, and whether it was negated.
     ///
-    /// Where verifiers know a point by its x coordinate and take the even y, this is the even one of the point and its
-    /// negative; everywhere else the point itself.
+    /// For x-only encodings this is whichever of the point and its negative has even y; otherwise
+    /// the point itself.
     #[must_use]
     fn normalize(
         point: &Point<Self::Group>,
@@ -60,7 +62,8 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
         (*point, encoded, false)
     }
 
-    /// Inverses of 0 (read as 0, never asked for), 1, 2, .. as far as the indices of one committee can lie apart.
+    /// The inverses of 0 (stored as 0 and never used), 1, 2, .. up to the largest difference of two
+    /// party indices.
     #[must_use]
     fn small_inverses() -> &'static [Scalar<Self::Group>] {
         Scalar::small_inverses()
@@ -105,7 +108,7 @@ impl Suite for Ed25519Sha512 {
 
 /// FROST-secp256k1-SHA256-v1 (RFC 9591, section 6.5).
 ///
-/// Keys of no purpose sign with it, because no chain verifies its signatures; it ties the shared code to the RFC's own vectors
+/// No key purpose uses it, because no chain verifies its signatures; it ties the shared code to the RFC's own vectors
 /// for this curve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Secp256k1Sha256;
@@ -125,7 +128,7 @@ fn hash_to_scalar(context: &str, domain: &str, parts: &[&[u8]]) -> Scalar<Secp25
     Scalar::from_wide_be(&wide)
 }
 
-/// What both suites over secp256k1 have in common but for the context string.
+/// The hashes common to both secp256k1 suites, up to the context string.
 macro_rules! secp256k1_hashes {
     () => {
         type Group = Secp256k1;

@@ -1,9 +1,11 @@
-//! From the stored key to the key that signs: the child at a path, and every change of sign that BIP 340 and BIP 341 ask for.
+//! Derives the signing key from the stored key: child derivation, and the negations that BIP 340
+//! and BIP 341 require.
 //!
-//! A path adds a public number to the stored key. Verifiers under BIP 340 know points by their x coordinate and take the even y.
-//! Three points meet that rule on the way to a signature: the internal key P, the output key Q = P + t * G, and the nonce point R.
-//! [`Suite::normalize`] is the one function that flips them: P and Q here, R in [`super::package`]. What path, flips and tweak do to
-//! a share is always `s' = sign * s + shift`, because a constant added to every Shamir share is added to the secret (specification, 5 and 8).
+//! A path adds a public scalar to the stored key. BIP 340 verifiers identify a point by its x
+//! coordinate and assume even y. This applies to three points: the internal key P, the output key Q
+//! = P + t * G, and the nonce point R. Only [`Suite::normalize`] negates them: P and Q here, R in
+//! [`super::package`]. Path, negations and tweak always map a share to `s' = sign * s + shift`,
+//! because adding a constant to every Shamir share adds it to the secret (specification, 5 and 8).
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -25,7 +27,7 @@ pub(crate) struct OutputKey<S: Suite> {
     shift: Option<Shift<S>>,
 }
 
-/// What is added to every share, and its point.
+/// The scalar added to every share, and its point.
 #[derive(Clone, Copy)]
 struct Shift<S: Suite> {
     scalar: Scalar<S::Group>,
@@ -62,7 +64,8 @@ impl<S: Suite> OutputKey<S> {
             .ok_or(Misuse::InvalidRequest("there is no child key at this path"))
     }
 
-    /// This key and all shares, plus a number whose point is `added`; nothing if that is the identity.
+    /// Adds a scalar, whose point is `added`, to the key and all shares. Returns `None` if the
+    /// result is the identity.
     fn plus_vartime(self, scalar: Scalar<S::Group>, added: Point<S::Group>) -> Option<Self> {
         let point = self.point + added;
         if point.is_identity() {
@@ -75,7 +78,7 @@ impl<S: Suite> OutputKey<S> {
         Some(Self { point, encoded: point.encode(), negate: self.negate, shift: Some(shift) })
     }
 
-    /// The form of this key that verifiers know.
+    /// Normalises the key to the form that verifiers use.
     fn normalized(self) -> Self {
         let (point, encoded, flipped) = S::normalize(&self.point, self.encoded);
         let turn = |shift: Shift<S>| Shift { scalar: -shift.scalar, point: -shift.point };
@@ -144,7 +147,7 @@ mod tests {
         if value < 0 { -magnitude } else { magnitude }
     }
 
-    /// What the map says about shares must be what it says about points, and give the output key.
+    /// Checks that the map agrees on shares and points, and yields the output key.
     fn is_consistent(stored: &Scalar<Secp256k1>, key: &OutputKey<Secp256k1Sha256Tr>) -> bool {
         let signing = key.share(stored);
         Point::mul_base(&signing) == key.point

@@ -1,6 +1,6 @@
-//! The signed forms of commitments and shares, and evidence made of them.
+//! Signed envelopes for commitments and signature shares, and evidence built from them.
 //!
-//! Both travel through a coordinator that nobody has to trust, as envelopes signed by the node that made them.
+//! Both travel through an untrusted coordinator, as envelopes signed by the node that made them.
 //!
 //! ```text
 //! FROST.C   session = H("frost/com"; body)        body = key id 32 | u32be epoch | boot id 16 | u8 purpose | D | E
@@ -10,9 +10,9 @@
 //! path      = u8 0 (the stored key) | u8 steps 1..=16 | steps times u32be index | chain code of X 32
 //! tweak     = u8 0 (none) | u8 1 (plain BIP 340) | u8 2 (BIP 341, no tree) | u8 3 | root 32
 //! ```
-//! A share's session is the hash of everything the share answers to, as its author saw it. So a share is wrong or right by its own
-//! author's words: an honest signer cannot be convicted by showing others a different list, and a share for another list is merely
-//! refused. A commitment's session is the hash of the commitment, because a node publishes many and none contradicts another.
+//! A share's session id is the hash of its statement: all its inputs, as its author saw them. A share is thus verified against what its
+//! author signed: an honest signer cannot be framed with a different commitment list, and a share for another list is merely
+//! rejected. A commitment's session id is the hash of the commitment, because a node publishes many and none contradicts another.
 
 use super::Erased;
 use super::aggregate::verify_share;
@@ -34,14 +34,14 @@ use crate::roster::Roster;
 use crate::transcript::{self, Tag};
 use crate::{Abort, Error, Fault, Misuse, Rejection};
 
-/// A commitment that arrived in an envelope, with the boot of the node in which its nonces live.
+/// A commitment received in an envelope, with the boot id of the node that holds its nonces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Published {
-    /// Who made it.
+    /// The sender.
     pub node: NodeId,
     /// Its index in the key.
     pub index: PartyIndex,
-    /// The boot of the node that made it. Nonces of an earlier boot are gone.
+    /// The sender's boot id. Nonces of an earlier boot no longer exist.
     pub boot_id: [u8; 16],
     /// The commitment.
     pub commitment: Commitment,
@@ -83,7 +83,7 @@ fn header(identity: &IdentityKey, kind: Kind, session: [u8; 32]) -> Header {
     }
 }
 
-/// What the body of a commitment says.
+/// The decoded body of a commitment.
 struct CommitmentBody {
     key_id: KeyId,
     epoch: Epoch,
@@ -144,7 +144,7 @@ fn expect(envelope: &Envelope, kind: Kind) -> Result<&Header, Rejection> {
     Ok(header)
 }
 
-/// Signs a share, together with everything it answers to.
+/// Signs a share together with its statement.
 ///
 /// # Errors
 /// [`Misuse::InvalidSigners`] if this node does not sign in the package.
@@ -157,7 +157,7 @@ pub fn seal_share(
 ) -> Result<Vec<u8>, Error> {
     let node = identity.public().node_id();
     let index =
-        package.index_of(&node).ok_or(Misuse::InvalidSigners("this signer is not among them"))?;
+        package.index_of(&node).ok_or(Misuse::InvalidSigners("this node is not among the signers"))?;
     let session = session(&statement(package, index, request, attempt)?);
     Ok(Envelope::seal(identity, &header(identity, Kind::FrostShare, session), &share.encode()))
 }
@@ -167,7 +167,7 @@ pub fn seal_share(
 ///
 /// # Errors
 /// [`Rejection`]s of the envelope; [`Rejection::UnknownSender`] if the sender is not asked in this package;
-/// [`Rejection::WrongSession`] if it answers to another key, message, list of commitments, request or attempt.
+/// [`Rejection::WrongSession`] if it is for another key, message, list of commitments, request or attempt.
 /// [`Fault::Malformed`] with evidence if what the sender signed is not a scalar.
 pub fn open_share(
     roster: &Roster,
@@ -191,7 +191,7 @@ pub fn open_share(
     Ok((index, share))
 }
 
-/// Makes evidence of a sealed share that does not verify.
+/// Builds an abort with evidence from a signed share that does not verify.
 ///
 /// # Errors
 /// Those of [`open_share`]; [`Misuse::NoFault`] if the share is right.
@@ -219,7 +219,7 @@ pub fn convict(
     }
 }
 
-/// A fault that anybody with the roster can check.
+/// Builds an abort and verifies its evidence as a third party would.
 fn proven(roster: &Roster, node: NodeId, fault: Fault, evidence: Evidence) -> Error {
     let error = Error::from(Abort::proven(node, fault, evidence));
     error.weighed(|evidence| {
@@ -235,7 +235,8 @@ fn session(statement: &[u8]) -> [u8; 32] {
     transcript::hash(Tag::FROST_SHARE).field(statement).digest()
 }
 
-/// Everything that the share of `index` answers to. One to one: every part has a fixed length or says how long it is.
+/// Encodes all inputs of the share of `index`. The encoding is injective: every field has a fixed
+/// length or a length prefix.
 fn statement(
     package: &Package,
     index: PartyIndex,
@@ -295,7 +296,7 @@ fn write_key<S: Suite>(
     Ok(())
 }
 
-/// Judges [`Claim::FrostCommitment`]: the signed body is not a commitment.
+/// Verifies [`Claim::FrostCommitment`]: the signed body is not a commitment.
 pub(crate) fn judge_commitment(
     context: &[u8],
     messages: &[Envelope],
@@ -309,7 +310,7 @@ pub(crate) fn judge_commitment(
     let header = expect(envelope, Kind::FrostCommitment)?;
     let session = transcript::hash(Tag::FROST_COMMITMENT).field(envelope.body()).digest();
     if *header.session.as_bytes() != session {
-        return Err(EvidenceError::NotProven("the message is not about its own body"));
+        return Err(EvidenceError::NotProven("the session id is not the hash of the message body"));
     }
     match CommitmentBody::decode(envelope.body()) {
         Ok(_) => Err(EvidenceError::NotProven("the commitment is well formed")),
@@ -317,7 +318,7 @@ pub(crate) fn judge_commitment(
     }
 }
 
-/// Judges [`Claim::FrostShare`]: the signed scalar is not the share that its own statement asks for.
+/// Verifies [`Claim::FrostShare`]: the signed scalar is not a valid share for its own statement.
 pub(crate) fn judge_share(
     context: &[u8],
     messages: &[Envelope],
@@ -327,7 +328,7 @@ pub(crate) fn judge_share(
     };
     let header = expect(envelope, Kind::FrostShare)?;
     if *header.session.as_bytes() != session(context) {
-        return Err(EvidenceError::NotProven("the share answers to another statement"));
+        return Err(EvidenceError::NotProven("the share is for another statement"));
     }
     let mut reader = Reader::new(context);
     let purpose = purpose_from_code(reader.u8("purpose")?)?;
@@ -348,7 +349,7 @@ pub(crate) fn judge_share(
         }
     };
     match valid {
-        Ok(true) => Err(EvidenceError::NotProven("the share is right")),
+        Ok(true) => Err(EvidenceError::NotProven("the share is valid")),
         Ok(false) => Ok((header.from, Fault::InvalidSignatureShare)),
         Err(error) => Ok((header.from, Fault::Malformed { message: Kind::FrostShare, error })),
     }
@@ -409,7 +410,7 @@ where
     Ok(Ok(session.verifies_share_vartime(accused, &verifying_share, &share)))
 }
 
-/// Reads a path and goes along it from the group key of the statement.
+/// Reads a path and derives that child of the statement's group key.
 fn read_path<S: Suite>(
     reader: &mut Reader<'_>,
     group_key: Point<S::Group>,

@@ -18,8 +18,8 @@ impl Group for Ed25519 {
     const NAME: &'static str = "ed25519";
 }
 
-/// Whether this is the one spelling of a point that it decompresses to: y below the field prime, and no sign where x is 0, which is
-/// where y is 1 or -1 (RFC 8032, section 5.1.3).
+/// Returns whether this is the canonical encoding of its point: y is below the field prime, and the
+/// sign bit is clear if x is 0, that is if y is 1 or -1 (RFC 8032, section 5.1.3).
 fn is_canonical(bytes: &[u8; 32]) -> bool {
     let [first, middle @ .., last] = bytes;
     let (y_top, sign) = (last & 0x7F, last & 0x80);
@@ -157,7 +157,8 @@ impl Curve for Ed25519 {
 }
 
 impl Point<Ed25519> {
-    /// The one kind of point that may lie outside the subgroup: RFC 8032 lets a key have a part of small order.
+    /// Wraps an identity key, the only kind of point that may lie outside the subgroup: RFC 8032
+    /// allows a key to have a small-order component.
     pub(crate) const fn of_identity_key(point: EdwardsPoint) -> Self {
         Self(point)
     }
@@ -170,7 +171,8 @@ impl Point<Ed25519> {
 
 #[cfg(any(test, feature = "testing"))]
 impl Point<Ed25519> {
-    /// The seven non-trivial points of order dividing 8, added to `self`: what an attacker sends, never what is decoded.
+    /// Adds each of the seven non-trivial points of order dividing 8 to `self`. Decoding must
+    /// reject all results.
     #[must_use]
     pub fn with_each_torsion(&self) -> Vec<super::PointBytes<Ed25519>> {
         let torsion = curve25519_dalek::constants::EIGHT_TORSION;
@@ -184,7 +186,8 @@ mod tests {
 
     #[test]
     fn canonical_is_what_compresses_to_itself() {
-        // Every y within 40 of 0 and of 2^255, with and without the sign: all 19 second spellings are among them.
+        // Every y within 40 of 0 and of 2^255, with and without the sign bit. This includes all 19
+        // non-canonical values.
         let mut seen = [0; 2];
         for (first, rest, top) in [(0..40, 0, 0), (216..256, 0xFF, 0x7F)].into_iter().flat_map(
             |(firsts, rest, top): (std::ops::Range<u16>, u8, u8)| {

@@ -78,7 +78,7 @@ impl Curve for Ristretto255 {
 
     fn point_decode(bytes: &[u8]) -> Result<RistrettoPoint, Problem> {
         let compressed = CompressedRistretto::from_slice(bytes).map_err(|_| Problem::Length)?;
-        // RFC 9496 decoding refuses every second spelling itself.
+        // RFC 9496 decoding already rejects non-canonical encodings.
         compressed.decompress().ok_or(Problem::NotOnCurve)
     }
 
@@ -131,12 +131,12 @@ impl Curve for Ristretto255 {
     }
 }
 
-/// Multiples of one public point, 30 KiB, for multiplying it by many scalars in a third of the time each. Making it takes as long as
-/// thirty multiplications.
+/// A 30 KiB table of multiples of one public point, which cuts a multiplication to a third of the
+/// time. Building it takes as long as thirty multiplications.
 pub struct Multiples(Box<RistrettoBasepointTable>);
 
 impl Multiples {
-    /// Of this point.
+    /// Builds the table of `point`.
     #[must_use]
     pub fn new(point: &Point<Ristretto255>) -> Self {
         Self(Box::new(RistrettoBasepointTable::create(&point.0)))
@@ -162,7 +162,7 @@ impl Point<Ristretto255> {
         Self(RistrettoPoint::from_uniform_bytes(bytes))
     }
 
-    /// The two points as they are, or exchanged, in constant time.
+    /// Swaps the two points if `exchange` is set, in constant time.
     #[must_use]
     pub fn select_pair([one, other]: [Self; 2], exchange: Choice) -> [Self; 2] {
         let first = RistrettoPoint::conditional_select(&one.0, &other.0, exchange);

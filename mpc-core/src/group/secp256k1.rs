@@ -178,7 +178,8 @@ impl Point<Secp256k1> {
         !bool::from(self.0.to_affine().y_is_odd())
     }
 
-    /// The x coordinate, 32 bytes big-endian: the BIP 340 name of the point. Zero for the identity.
+    /// The x coordinate, 32 bytes big-endian: the BIP 340 encoding of the point. Zero for the
+    /// identity.
     #[must_use]
     pub fn x_bytes(&self) -> [u8; 32] {
         self.0.to_affine().x().into()
@@ -228,7 +229,8 @@ const LAMBDA: [u8; 32] = [
 ];
 
 impl Scalar<Secp256k1> {
-    /// One of 2^128 scalars, another one for every input, that points are multiplied by in half the time: `low + high * lambda`.
+    /// Maps 128 bits injectively to the scalar `low + high * lambda`, by which a point can be
+    /// multiplied in half the usual time.
     #[must_use]
     pub fn weight(low: u64, high: u64) -> Self {
         Self(KScalar::from(low) + KScalar::from(high) * Self::from_be_reduced(&LAMBDA).0)

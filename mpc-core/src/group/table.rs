@@ -1,6 +1,8 @@
-//! Multiples of the public keys that a process meets again and again: with them a product is 32 additions and no doubling.
+//! Precomputed multiples of frequently used public keys. With a table, a multiplication takes 32
+//! additions and no doubling.
 //!
-//! Tables change how long an answer takes, never the answer. They are indexed by the scalar, which must be public.
+//! Tables affect only the running time, never a result. They are indexed by the scalar, which must
+//! be public.
 
 use std::sync::{Arc, OnceLock};
 
@@ -12,10 +14,11 @@ use crate::recent::Recent;
 const DIGITS: usize = 32;
 const LARGEST_DIGIT: usize = 128;
 
-/// Making a table takes less time than this many uses without one, so no sequence of keys can double the cost of a use.
+/// Building a table takes less time than this many uses without one, so no sequence of keys can
+/// double the cost per use.
 const USES_BEFORE_TABLE: u8 = 64;
 
-/// For the largest committee and some more: 30 MiB for edwards25519, 23 MiB for secp256k1.
+/// Enough for the largest committee, with a margin: 30 MiB for edwards25519, 23 MiB for secp256k1.
 const MOST_TABLES: usize = 48;
 const MOST_COUNTED: usize = 256;
 
@@ -47,7 +50,8 @@ impl<G: Group> Table<G> {
         G::tables().generator.get_or_init(make)
     }
 
-    /// Counts a use of the point that `name` encodes, and returns its table if it has earned one.
+    /// Counts a use of the point that `name` encodes, and returns its table once it has been used
+    /// often enough.
     pub(crate) fn of(
         name: &PointBytes<G>,
         point: impl FnOnce() -> Option<Point<G>>,
@@ -55,7 +59,8 @@ impl<G: Group> Table<G> {
         G::tables().used(name.bytes, point)
     }
 
-    /// `scalar * P`. The scalar counts as the integer below the order, which matters for an identity key with a part of small order.
+    /// `scalar * P`. The scalar is taken as the integer below the order, which matters for an
+    /// identity key with a small-order component.
     pub(crate) fn mul_vartime(&self, scalar: &Scalar<G>) -> Point<G> {
         let (mut terms, mut carry) = (Vec::with_capacity(DIGITS), false);
         for (row, byte) in self.rows.iter().zip(G::scalar_little_endian(&scalar.0)) {
@@ -116,7 +121,8 @@ impl<G: Group> Tables<G> {
 }
 
 impl<G: Group> Scalar<G> {
-    /// Inverses of 0 (read as 0, never asked for), 1, 2, .. as far as the indices of one committee can lie apart.
+    /// The inverses of 0 (stored as 0 and never used), 1, 2, .. up to the largest difference of two
+    /// party indices.
     pub(crate) fn small_inverses() -> &'static [Self] {
         let invert = |value| Self::from_u64(value).invert().unwrap_or_else(Self::zero);
         let make = || (0..u64::from(MAX_PARTIES)).map(invert).collect();
@@ -125,7 +131,8 @@ impl<G: Group> Scalar<G> {
 }
 
 impl<G: Group> Point<G> {
-    /// As [`Self::double_mul_vartime`], for a public key that may come again. `name` is its encoding.
+    /// As [`Self::double_mul_vartime`], for a public key that may be used repeatedly. `name` is its
+    /// encoding.
     pub(crate) fn key_mul_vartime(
         a: &Scalar<G>,
         (key, name): (&Self, &PointBytes<G>),

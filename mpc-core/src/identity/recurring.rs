@@ -1,7 +1,9 @@
-//! Strict verification under keys that recur, with the verdicts of ed25519-dalek's `verify_strict`.
+//! Fast strict Ed25519 verification for recurring keys, with the same results as ed25519-dalek's
+//! `verify_strict`.
 //!
-//! Each signature is judged by itself and without the cofactor. A batch would accept some that a single verifier refuses, and all
-//! judges of a piece of evidence must agree.
+//! Each signature is verified individually and without the cofactor. Batch verification would
+//! accept some signatures that single verification rejects, and all verifiers of a piece of
+//! evidence must agree.
 
 use std::sync::OnceLock;
 
@@ -10,10 +12,10 @@ use crate::group::{Ed25519, Point, PointBytes, Scalar, Table};
 use crate::recent::Recent;
 use crate::transcript::ciphersuite::sha512;
 
-/// Some seconds of a busy node, in 2 MiB.
+/// Capacity of the cache: a few seconds of a busy node's signatures, in 2 MiB.
 const MOST_REMEMBERED: usize = 1 << 13;
 
-/// Signatures that are valid, by [`Signed::name`].
+/// The cache of valid signatures, keyed by [`Signed::name`].
 type Memory = Recent<([u8; 64], [u8; 32]), (), MOST_REMEMBERED>;
 
 static MEMORY: OnceLock<Memory> = OnceLock::new();
@@ -22,7 +24,7 @@ pub(crate) fn start_remembering() {
     MEMORY.get_or_init(Memory::new);
 }
 
-/// A signature, with the key and the message that it is said to be of.
+/// A signature with the key and the message to verify it against.
 pub(crate) struct Signed<'a> {
     pub(crate) key: &'a [u8; 32],
     pub(crate) message: &'a [u8],
@@ -38,7 +40,7 @@ impl Signed<'_> {
         (sha512(&[nonce, self.key, self.message]), response)
     }
 
-    /// Whether it is valid. `decode` gives the key, and is not called for one that has a table.
+    /// Verifies the signature. `decode` supplies the key and is not called if the key has a table.
     pub(crate) fn verify(&self, decode: impl Fn() -> Option<IdentityPublic>) -> bool {
         self.verify_with(MEMORY.get(), decode)
     }
@@ -85,7 +87,8 @@ mod tests {
     use super::{Ed25519, IdentityPublic, Memory, Point, Signed, Table, sha512};
     use crate::testing::rng;
 
-    /// Signs in any way it likes, under a key that may have a part of small order.
+    /// A signer that can craft arbitrary signatures, under a key that may have a small-order
+    /// component.
     struct Author {
         secret: Scalar,
         key: VerifyingKey,
@@ -117,7 +120,7 @@ mod tests {
             self.sign(nonce, EdwardsPoint::mul_base(&nonce).compress().0, message)
         }
 
-        /// The verdict of the library, which is that of the table and that of the memory.
+        /// Returns the library's result after checking that the table and the cache agree with it.
         fn verdict(&self, message: &[u8], signature: &[u8; 64]) -> bool {
             let expected = self.key.verify_strict(message, &signature.into()).is_ok();
             let key = self.key.as_bytes();
@@ -189,7 +192,7 @@ mod tests {
         let verify =
             || other.verify_with(Some(&author.memory), || IdentityPublic::from_bytes(key).ok());
         assert!(!verify());
-        // The memory is what answers.
+        // The result comes from the cache.
         author.memory.insert(other.name(), ());
         assert!(verify());
     }

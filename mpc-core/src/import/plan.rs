@@ -1,4 +1,4 @@
-//! The plan of an import: that of a key generation, in which one dealer from outside deals alone.
+//! The plan of an import: a key generation with a single, external dealer.
 //!
 //! ```text
 //! context of evidence   u32be length, protocol | dealer 32 | u32be length, public key | chain code 32 | as for a key generation
@@ -16,21 +16,22 @@ use crate::roster::Roster;
 use crate::transcript::{self, Tag};
 
 const IMPORT: &str = "import";
-/// The import of a BIP 340 key, which stays as it is. Earlier builds tweaked it, in sessions called [`IMPORT`]: nodes of both kinds never
-/// make one key together.
+/// Protocol name for importing a BIP 340 key untweaked. Earlier builds tweaked it, under the name
+/// [`IMPORT`]; the different names keep old and new nodes from completing an import together.
 const IMPORT_AS_IT_IS: &str = "import/as-it-is";
 
 const MAX_POINT: usize = 33;
 
-/// What the operators have told every member about a key that is to be imported. Public.
+/// The public description of a key to import, which the operators give to every member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Announcement {
-    /// Who brings it: the one-time key that signs the dealer's messages.
+    /// The one-time identity key that signs the dealer's messages.
     pub dealer: IdentityPublic,
-    /// The key, encoded as in [`crate::keys::PublicKeyPackage::public_key`]. For BIP 340 the internal key of its
-    /// addresses, which is stored as it is: BIP 341's tweak comes when it signs.
+    /// The key, encoded as in [`crate::keys::PublicKeyPackage::public_key`]. For BIP 340 this is
+    /// the internal key of its addresses, stored untweaked; the BIP 341 tweak is applied when
+    /// signing.
     pub public_key: Vec<u8>,
-    /// Its BIP 32 chain code, so that its children stay what they are. Zeros if it has none.
+    /// Its BIP 32 chain code, so that its child keys are preserved. Zeros if it has none.
     pub chain_code: [u8; 32],
 }
 
@@ -48,7 +49,8 @@ impl Announcement {
         Ok(Self { dealer, public_key, chain_code: reader.array("chain_code")? })
     }
 
-    /// `H("import/rq"; dealer, public key, chain code, request id)`: names the session in place of the request id alone.
+    /// `H("import/rq"; dealer, public key, chain code, request id)`, which replaces the request id
+    /// in the session id.
     fn digest(&self, request_id: &RequestId) -> [u8; 32] {
         transcript::hash(Tag::IMPORT)
             .field(self.dealer.as_bytes())
@@ -68,12 +70,12 @@ pub(super) fn of(key: NewKey, announcement: Announcement) -> Result<Plan, Misuse
     build(protocol, key, announcement)
 }
 
-/// The import with this name, if it is that of one.
+/// Returns the import protocol with this name, if any.
 pub(crate) fn protocol_called(name: &[u8]) -> Option<&'static str> {
     [IMPORT, IMPORT_AS_IT_IS].into_iter().find(|protocol| protocol.as_bytes() == name)
 }
 
-/// The plan that evidence names.
+/// Rebuilds the plan from an evidence context.
 pub(crate) fn read(known: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     let refuse = |field| DecodeError::new(field, Problem::Unknown);
     let mut reader = Reader::new(context);

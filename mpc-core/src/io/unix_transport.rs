@@ -124,7 +124,7 @@ impl Drop for UnixTransport {
     }
 }
 
-/// Named by the first 80 bits of the node's name, to keep the path short.
+/// The socket path of a node. Uses the first 80 bits of the node id, to keep the path short.
 fn socket(directory: &Path, node: &NodeId) -> PathBuf {
     let name = node.to_string();
     directory.join(format!("{name:.20}.{EXTENSION}"))

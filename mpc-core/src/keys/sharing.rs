@@ -6,7 +6,7 @@ use super::{KeyFacts, KeyShare, PublicKeyPackage};
 use crate::Misuse;
 use crate::id::{Attempt, Epoch, SharingId};
 
-/// Names a sharing, ordered by epoch, then by attempt: the higher of two replaces the other.
+/// Identifies a sharing. Ordered by epoch, then by attempt: the higher of two supersedes the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sharing {
     /// The number of reshares before this sharing.
@@ -18,13 +18,14 @@ pub struct Sharing {
 }
 
 impl Sharing {
-    /// That of a public record.
+    /// The sharing of a public key package.
     #[must_use]
     pub const fn of(package: &PublicKeyPackage) -> Self {
         Self::from_facts(package.facts())
     }
 
-    /// Its place in the order of sharings; two different sharings must never both be certified for one place.
+    /// The epoch and attempt. Two different sharings must never both be certified for the same
+    /// pair.
     #[must_use]
     pub const fn place(&self) -> (Epoch, Attempt) {
         (self.epoch, self.attempt)

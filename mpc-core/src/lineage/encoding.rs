@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! u8 1 | u32be length, base package | u32 count | as many certificates, each with u32be length: the chain
-//!      | u16 count | as before: certificates beside it
+//!      | u16 count | as before: side-branch certificates
 //!      | u16 count | count times (u32 epoch, u32 attempt, id 32), held | u16 count | as before, signed
 //! ```
 //! The first byte is 2 if the lineage requires proofs of possession.
@@ -18,7 +18,7 @@ const VERSION_WITH_PROOFS: u8 = 2;
 const MAX_PACKAGE: usize = 1 << 16;
 
 impl Lineage {
-    /// The one encoding of this lineage.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         fn count(items: usize) -> u16 {
@@ -50,8 +50,9 @@ impl Lineage {
         out.finish()
     }
 
-    /// Decodes a lineage that this node has stored. It must come from a place that nobody else can write to: the signatures of its
-    /// certificates were checked when they were learned, and are not checked again. What they say is.
+    /// Decodes a lineage that this node has stored. The storage must be trusted: the certificates'
+    /// signatures were verified when they were learned and are not verified again. Their contents
+    /// are.
     ///
     /// # Errors
     /// The first field that is wrong; `chain` for certificates that do not continue each other.
@@ -84,7 +85,7 @@ impl Lineage {
             lineage.held.insert(sharing);
         }
         for sharing in read_sharings("signed", &mut reader)? {
-            // What a node has signed twice for one place it would never have stored.
+            // A node never signs twice for one epoch and attempt.
             if lineage.signed.insert(sharing.place(), sharing.id).is_some() {
                 return Err(DecodeError::new("signed", Problem::NotCanonical));
             }
@@ -93,7 +94,7 @@ impl Lineage {
         Ok(lineage)
     }
 
-    /// Takes one of the certificates beside the chain, which come in ascending order.
+    /// Adds a side-branch certificate. They must come in ascending order.
     fn read_beside(&mut self, certificate: Certificate) -> Result<(), DecodeError> {
         let sharing = certificate.sharing();
         let ascending = self.beside.last_key_value().is_none_or(|(last, _)| *last < sharing);

@@ -32,7 +32,7 @@ impl Lineage {
     /// # Errors
     /// [`Refusal::Gap`] if the certificates do not continue each other; [`Refusal::Unproven`] if
     /// one without proofs of possession continues one with them; [`Refusal::Passed`] if a known
-    /// certificate for the same place or a higher one has proofs, and so is genuine.
+    /// certificate for the same or a higher epoch and attempt has proofs, and so is genuine.
     pub fn resume_chain(&mut self, chain: Vec<Certificate>) -> Result<(), Refusal> {
         let (mut last, mut is_proven) = (&self.base, false);
         for certificate in &chain {

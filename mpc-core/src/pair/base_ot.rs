@@ -1,14 +1,14 @@
-//! The 128 base transfers of one direction of a pair setup, in two messages.
+//! The 128 base OTs of one direction of a pair setup, in two messages.
 //!
-//! McQuoid, Rosulek and Roy 2021 with the two-choice function of Masny and Rindal, over ristretto255 (specification, 6.1). The base sender ends with both seeds of every column and later *receives* extended transfers; the base
-//! receiver chooses 128 fresh bits, which become its `delta`, and later *sends* extended transfers.
+//! McQuoid, Rosulek and Roy 2021 with the two-choice function of Masny and Rindal, over ristretto255 (specification, 6.1). The base sender ends with both seeds of every column and later *receives* extended OTs; the base
+//! receiver chooses 128 fresh bits, which become its `delta`, and later *sends* extended OTs.
 //!
 //! ```text
 //! A = a*B     phi_(l,1-b) random     phi_(l,b) = beta*B - Hg("bot/popf"; ctx, l, b, phi_(l,1-b))
 //! seed (l,b) = first 16 bytes of H("bot/key"; ctx, l, b, A, phi_(l,0), phi_(l,1), beta*A)
 //! ```
-//! Nothing is verified here: a wrong message only makes seeds differ, which the first use on throw-away values shows before
-//! the setup counts.
+//! Nothing is verified here: a wrong message only makes seeds differ, which a trial on throw-away values detects before
+//! the setup is certified.
 //!
 //! # Timing
 //! Constant time in choices, seeds and exponents. Points of the messages are decoded in variable time; they are public.
@@ -28,7 +28,7 @@ use crate::id::{NodeId, SessionId};
 use crate::secret::SecretScalar;
 use crate::transcript::{self, Tag};
 
-/// What every hash of one run is bound to.
+/// The context of every hash of one run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Run {
     pub(crate) session: SessionId,
@@ -125,7 +125,7 @@ impl Reply {
     /// Reads the message and decodes every point.
     ///
     /// # Errors
-    /// The first point that is none, or is the identity.
+    /// The first point that is invalid or the identity.
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut encoded = Box::new([[[0; 32]; 2]; COLUMNS]);
         let mut points = Vec::with_capacity(COLUMNS);
@@ -143,7 +143,8 @@ impl Reply {
     }
 }
 
-/// What the base receiver draws for one peer and one session: choices, and an exponent and a random point for every column.
+/// The base receiver's randomness for one peer and session: the choice bits, and an exponent and a
+/// random point per column.
 pub(crate) struct Draws {
     delta: Box<Zeroizing<[u8; COLUMNS / 8]>>,
     columns: Vec<(SecretScalar<Ristretto255>, Point<Ristretto255>)>,
@@ -163,7 +164,7 @@ impl Draws {
     }
 }
 
-// Whoever knows which point was drawn knows the choice.
+// Knowing which point was drawn at random reveals the choice bit.
 impl Drop for Draws {
     fn drop(&mut self) {
         self.columns.iter_mut().for_each(|(_, point)| point.zeroize());
@@ -178,7 +179,8 @@ impl core::fmt::Debug for Draws {
     }
 }
 
-/// The base receiver's side: answers, and keeps one seed of every column. Use the draws once.
+/// Runs the base receiver: returns the chosen seed of every column and the reply. Use `draws` only
+/// once.
 pub(crate) fn choose(
     run: &Run,
     offer: &EncodedPoint<Ristretto255>,
@@ -215,8 +217,8 @@ fn bytes(point: &Point<Ristretto255>) -> [u8; 32] {
     out
 }
 
-/// The name of a setup of two nodes: `H("bot/pid"; nid_lo, nid_hi, u32 generation, H("bot/digest"; ..))` over the four messages
-/// of both directions.
+/// The id of a pair setup: `H("bot/pid"; nid_lo, nid_hi, u32 generation, H("bot/digest"; ..))` over
+/// the four messages of both directions.
 pub(crate) fn pair_id(
     generation: u32,
     one: (NodeId, &EncodedPoint<Ristretto255>, &Reply),
@@ -275,7 +277,8 @@ mod tests {
         }
     }
 
-    /// Session, roles and column are inside every hash: nothing can be moved.
+    /// Every hash covers session, roles and column, so a message cannot be reused in another
+    /// context.
     #[test]
     fn a23_seeds_of_another_session_or_role_are_others() {
         let offer = Offer::new(&mut rng(1));

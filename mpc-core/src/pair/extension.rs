@@ -1,9 +1,11 @@
-//! Extends the 128 base transfers of a pair setup to 768 fresh ones, with one message from the receiver to the sender.
+//! OT extension: expands the 128 base OTs of a pair setup into 768 fresh OTs, with one message from
+//! the receiver to the sender.
 //!
-//! Afterwards the receiver holds a choice bit `x_r` and a row `V_r` for every `r`, the sender a row `W_r`, and
-//! `W_r = V_r xor x_r * delta`. The sender checks with 128 public random combinations of the rows, one of fresh rows added to
-//! each, that the receiver used one `x` for all columns. A failed check may mean that a bit of `delta` was guessed wrong: never
-//! let the receiver try again (specification, 6.2 and 6.4).
+//! Afterwards the receiver holds a choice bit `x_r` and a row `V_r` for every `r`, the sender a row
+//! `W_r`, and `W_r = V_r xor x_r * delta`. The consistency check uses 128 public random
+//! combinations of the rows, each masked with a fresh row, to verify that the receiver used the
+//! same `x` in all columns. A failed check may be a wrong guess at a bit of `delta`: never let the
+//! receiver try again (specification, 6.2 and 6.4).
 //!
 //! # Timing
 //! Constant time in seeds, choices and rows. The check matrix and the message are public.
@@ -30,10 +32,10 @@ use crate::transcript::block::Columns;
 use crate::transcript::{self, Tag};
 use check::Matrix;
 
-/// Number of transfers that come out.
+/// Number of OTs produced.
 pub const ROWS: usize = 768;
 
-/// Number of transfers that are spent on the check.
+/// Number of additional OTs consumed by the consistency check.
 pub const CHECK_ROWS: usize = 128;
 
 /// Statistical security of the multiplication in bits.
@@ -51,7 +53,7 @@ const _: () = assert!(CHECK_ROWS == COMPUTATIONAL && COLUMNS == COMPUTATIONAL);
 /// Length of a column in bytes: one bit for every transfer, those of the check included.
 const COLUMN_BYTES: usize = (ROWS + CHECK_ROWS) / 8;
 
-/// Who extends towards whom, and on which setup.
+/// The roles of the two nodes in an OT extension, and their pair setup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Direction {
     /// The node that holds the choices, and whose message this is.
@@ -62,13 +64,14 @@ pub struct Direction {
     pub pair: PairId,
 }
 
-/// The public name of one extension. Bound to the session, to the receiver's contribution to it, and to the setup, so that no two
-/// extensions ever expand a seed to the same columns.
+/// The public nonce of one extension. Bound to the session, the receiver's contribution and the
+/// pair setup, so that no two extensions expand a seed to the same columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Nonce(pub(super) [u8; 32]);
 
 impl Nonce {
-    /// `session` is the name of the session before anybody has contributed, `contribution` the fresh nonce of the receiver.
+    /// Derives the nonce from the initial session id (`ssid0`) and the receiver's fresh
+    /// `contribution`.
     #[must_use]
     pub fn new(session: &SessionId, contribution: &[u8; 32], direction: &Direction) -> Self {
         let hash = transcript::hash(Tag::OTX_NONCE).field(session).field(contribution);
@@ -76,7 +79,7 @@ impl Nonce {
     }
 }
 
-/// The hash of a whole extension message: what the following multiplication is bound to.
+/// The hash of a whole extension message, to which the following multiplication is bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MessageHash(pub(super) [u8; 32]);
 
@@ -133,7 +136,7 @@ impl Extension {
 #[error("the extension message is inconsistent, the pair setup must not be used again")]
 pub struct CheckFailed;
 
-/// What the receiver holds: choices and rows of 768 transfers, for one multiplication. Wiped when dropped.
+/// The receiver's output: choices and rows of 768 OTs, for one multiplication. Wiped when dropped.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Receiver {
     /// Bit `r` is the choice of transfer `r`, lowest first in every byte.
@@ -169,7 +172,7 @@ impl core::fmt::Debug for Receiver {
     }
 }
 
-/// What the sender holds: rows of 768 transfers, for one multiplication. Wiped when dropped.
+/// The sender's output: rows of 768 OTs, for one multiplication. Wiped when dropped.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Sender {
     delta: Place<u128>,

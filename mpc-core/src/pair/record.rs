@@ -1,4 +1,4 @@
-//! The record of a pair setup: everything that one of the two nodes keeps of it.
+//! One node's stored record of a pair setup.
 
 use core::fmt;
 
@@ -14,11 +14,11 @@ const VERSION: u8 = 1;
 /// Length of an encoded record in bytes.
 pub const RECORD_BYTES: usize = 1 + 32 + 4 + 32 + COLUMNS * 3 * SEED_BYTES + COLUMNS / 8;
 
-/// One node's half of the setup with one peer. Secret; wiped when dropped. One process owns it: two that do not share what became
-/// of it would let a peer guess at `delta` twice.
+/// One node's half of the setup with one peer. Secret; wiped when dropped. Only one process may own
+/// it: two processes that do not share its poison state would let the peer guess at `delta` twice.
 ///
-/// The name tells the records of two nodes apart where the counter would not: nodes that hold different seeds hold different
-/// names.
+/// The pair id distinguishes setups where the generation would not: nodes with different seeds have
+/// different ids.
 #[derive(Debug)]
 pub struct PairRecord {
     peer: NodeId,
@@ -47,25 +47,25 @@ impl PairRecord {
         self.peer
     }
 
-    /// How often the two nodes have made a setup, from 1.
+    /// The number of setups that the two nodes have created, starting at 1.
     #[must_use]
     pub const fn generation(&self) -> u32 {
         self.generation
     }
 
-    /// The name of the setup: the same at both nodes.
+    /// The pair id, equal at both nodes.
     #[must_use]
     pub const fn name(&self) -> PairId {
         self.name
     }
 
-    /// What this node needs to receive extended transfers.
+    /// This node's seeds as OT extension receiver.
     #[must_use]
     pub const fn receiver_seeds(&self) -> &ReceiverSeeds {
         &self.receiver
     }
 
-    /// What this node needs to send extended transfers.
+    /// This node's seeds as OT extension sender.
     #[must_use]
     pub const fn sender_seeds(&self) -> &SenderSeeds {
         &self.sender

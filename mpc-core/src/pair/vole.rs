@@ -1,4 +1,5 @@
-//! **Unstable.** Multiplies secrets of two nodes: after one message from sender to receiver they hold shares of products.
+//! **Unstable.** Two-party multiplication by random VOLE: after one message from sender to
+//! receiver, both hold additive shares of products.
 //!
 //! The sender gets random `alpha_k`, `alpha_x` and `t_k`, `t_x`, the receiver a random `beta` and `r_k`, `r_x`, and
 //! `t_c + r_c = alpha_c * beta`. Nothing in it depends on a key or a message: the two columns are one-time factors for the nonce (k)
@@ -34,13 +35,13 @@ type Scalar = crate::group::Scalar<Secp256k1>;
 /// Nonce, key, mask: in this order everywhere.
 const WIDTH: usize = 3;
 
-/// What the pads of one multiplication are bound to: the session with everybody's contributions, the two nodes in their roles, their
-/// setup, and the extension message.
+/// The context that the pads of one multiplication are bound to: the final session id, the two
+/// nodes in their roles, their pair setup, and the extension message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Context(pub(super) [u8; 32]);
 
 impl Context {
-    /// `session` is the full name of the session.
+    /// Derives the context. `session` is the final session id (`ssid`).
     #[must_use]
     pub fn new(session: &SessionId, direction: &Direction, extension: &MessageHash) -> Self {
         let hash = transcript::hash(Tag::VOLE_CTX).field(session);
@@ -78,7 +79,7 @@ impl<'a> Multiplication<'a> {
         })
     }
 
-    /// The message without the bytes that it was read from.
+    /// Copies the message out of the buffer that it was read from.
     #[must_use]
     pub fn into_owned(self) -> Multiplication<'static> {
         Multiplication {
@@ -88,7 +89,7 @@ impl<'a> Multiplication<'a> {
         }
     }
 
-    /// Whether every scalar of the message is canonical, which anybody can see.
+    /// Checks that every scalar is canonical. Anyone can run this check.
     pub(crate) fn check_scalars(&self) -> Result<(), DecodeError> {
         Scalar::decode("v", &self.factors)?;
         for bytes in self.corrections.chunks_exact(Scalar::BYTES) {
@@ -103,7 +104,7 @@ impl<'a> Multiplication<'a> {
     }
 }
 
-/// Why the receiver refuses a message.
+/// The reason why the receiver rejects a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VoleError {
     /// A scalar is not canonical. The message is signed, so this is provable, and it leaks nothing.
@@ -138,7 +139,7 @@ pub struct ReceiverOutput {
     pub r_x: SecretScalar<Secp256k1>,
 }
 
-/// Three scalars for each of some transfers.
+/// Three scalars for each OT of a batch.
 type Batch = [[Residue; WIDTH]; Pads::ROWS];
 
 /// Three scalars for every transfer. Wiped when dropped.
@@ -146,7 +147,7 @@ type Batch = [[Residue; WIDTH]; Pads::ROWS];
 pub(super) struct Rows(pub(super) Vec<[Residue; WIDTH]>);
 
 impl Rows {
-    /// Nothing yet.
+    /// All zero.
     fn new() -> Self {
         Self(vec![Default::default(); ROWS])
     }
@@ -162,7 +163,7 @@ impl Rows {
         out
     }
 
-    /// Batches of these rows: the number of the first, the rows, and the scalars to be.
+    /// Splits `rows` into batches: the number of the first row, the rows, and their output scalars.
     fn batches<'a>(
         &'a mut self,
         rows: &'a [u128],
@@ -218,7 +219,7 @@ impl Challenges {
         hash.field(self.corrections_hash).field(combined).digest()
     }
 
-    /// The weights of the transfers: a hash of everything that the sender says.
+    /// The gadget vector: one weight per OT, from a hash of the sender's whole message.
     pub(super) fn gadget(
         &self,
         context: &Context,
@@ -236,7 +237,8 @@ impl Challenges {
 const ROWS_U16: u16 = 768;
 const _: () = assert!(ROWS_U16 as usize == ROWS && ROWS.is_multiple_of(Pads::ROWS));
 
-/// What the sender multiplies: `alpha_k`, `alpha_x` and the mask, fresh for one multiplication. Wiped when dropped.
+/// The sender's inputs `alpha_k`, `alpha_x` and the mask, fresh for one multiplication. Wiped when
+/// dropped.
 #[derive(Debug)]
 pub struct Factors([SecretScalar<Secp256k1>; WIDTH]);
 

@@ -19,7 +19,7 @@ use crate::lineage::{Lineage, Refusal, Sharing};
 use crate::reshare::{Certificate, MAX_CERTIFICATE};
 use crate::roster::Roster;
 
-/// A lineage keeps no more certificates beside its chain, so it cannot follow a deeper fork.
+/// A lineage keeps at most this many side-branch certificates, so it cannot follow a deeper fork.
 const MAX_FORK_DEPTH: u32 = 32;
 
 /// A history as received. Nothing in it is verified.
@@ -121,7 +121,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         Ok(())
     }
 
-    /// Learns what verifies of a peer's history. Returns whether `key` has changed.
+    /// Applies the valid certificates of a peer's history. Returns whether `key` has changed.
     pub(super) async fn apply_history(
         &mut self,
         operation: &Operation<'_>,

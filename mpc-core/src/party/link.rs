@@ -1,4 +1,4 @@
-//! Frames over a [`Transport`]: sorts what arrives by peer and session, and keeps what is early.
+//! Frames over a [`Transport`]: sorts incoming frames by peer and session, and buffers early ones.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -150,7 +150,7 @@ impl<T: Transport<Error: core::error::Error + Send + Sync + 'static>> Link<T> {
         })
     }
 
-    /// Has all hellos answered again, because this node may have more to tell.
+    /// Marks all hellos as unanswered, because this node may have new certificates to send.
     pub(super) fn reset_answers(&mut self) {
         for inbox in self.inboxes.values_mut() {
             inbox.answered = false;
@@ -226,7 +226,7 @@ impl<T: Transport<Error: core::error::Error + Send + Sync + 'static>> Link<T> {
         Ok(None)
     }
 
-    /// Gives a key generation or reshare its next message, or the time.
+    /// Passes the next message to a key generation or reshare, or ticks it at its deadline.
     pub(super) async fn advance<P: Session>(
         &mut self,
         agreement: &Agreement,

@@ -114,7 +114,7 @@ impl<S: RecordStore> Records<S> {
         record.map_err(corrupt(key))
     }
 
-    /// Stores the name of a session or an entry, and fails if it was stored before.
+    /// Stores a session id or an entry id, and fails if it was stored before.
     pub(super) async fn spend(&mut self, write: &Write) -> Result<(), PartyError> {
         let key = write.key();
         if self.store.create(&key, write.bytes()).await? {

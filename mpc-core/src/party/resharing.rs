@@ -194,7 +194,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         Ok(self.finish(retained))
     }
 
-    /// Moves `key` on: by the reshare, or by certificates that arrive during its handshake.
+    /// Advances `key`, by the reshare or by certificates that arrive during its handshake.
     async fn try_reshare(
         &mut self,
         name: &str,

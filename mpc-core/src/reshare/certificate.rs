@@ -1,4 +1,5 @@
-//! The certificate of a reshare: whoever holds it can convince every holder of the old sharing and every member of the new one.
+//! The activation certificate of a reshare, which any holder of the old sharing or member of the
+//! new one can verify.
 //!
 //! ```text
 //! u8 1 | u32be length, request | u32be length, new package | digest of the messages 32
@@ -31,7 +32,7 @@ const MAX_PACKAGE: usize = 1 << 16;
 /// Longest encoded certificate in bytes.
 pub(crate) const MAX_CERTIFICATE: usize = 1 << 18;
 
-/// What a certificate says, whoever has signed it.
+/// The content of a certificate, without its signatures.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Facts<'a> {
     pub(crate) request: &'a Request,
@@ -41,7 +42,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) messages: &'a [u8; 32],
 }
 
-/// What one participant has signed.
+/// One participant's signatures.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     node: NodeId,
@@ -52,7 +53,7 @@ pub(crate) struct Part {
 }
 
 impl Part {
-    /// That of a message of round 3 with this in it.
+    /// Extracts the part from a round 3 message and its decoded certificate.
     pub(crate) fn of(message: &Envelope, signed: certificate::Certificate) -> Self {
         Self {
             node: message.header().from,
@@ -64,16 +65,17 @@ impl Part {
     }
 }
 
-/// How the participants have signed.
+/// The participants' signatures, in either form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Signatures {
-    /// For this sharing alone: members, and dealers.
+    /// Signatures over this sharing alone: those of the members, and those of the dealers.
     Single(BTreeMap<NodeId, Holding>, BTreeMap<NodeId, [u8; 64]>),
     Batched(Votes),
 }
 
-/// Proof that a sharing is to be used instead of the one before: all members of its committee hold their shares, and all dealers have
-/// approved. Public. Valid by construction in itself; [`Self::verify`] ties it to the sharing that it continues.
+/// Proof that a sharing replaces its predecessor: all members of its committee hold their shares,
+/// and all dealers have approved. Public. Self-consistent by construction; [`Self::verify`] ties it
+/// to the sharing that it continues.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
     request: Request,
@@ -85,7 +87,7 @@ pub struct Certificate {
 }
 
 impl Certificate {
-    /// Puts together what a session has checked part by part.
+    /// Assembles parts that a session has already verified.
     pub(crate) fn collected(facts: &Facts<'_>, parts: impl IntoIterator<Item = Part>) -> Self {
         let (mut holdings, mut dealings) = (BTreeMap::new(), BTreeMap::new());
         let (mut votes, mut proofs) = (Vec::new(), BTreeMap::new());
@@ -111,7 +113,7 @@ impl Certificate {
         }
     }
 
-    /// As [`Self::collected`], of parts from anywhere.
+    /// As [`Self::collected`], and verifies the result: for parts from an untrusted source.
     ///
     /// # Errors
     /// [`Rejection::InvalidCertificate`] or [`Rejection::BadSignature`].
@@ -124,7 +126,7 @@ impl Certificate {
         Ok(certificate)
     }
 
-    /// What was asked for.
+    /// The reshare request.
     #[must_use]
     pub const fn request(&self) -> &Request {
         &self.request
@@ -162,7 +164,8 @@ impl Certificate {
         self.package == *package
     }
 
-    /// The name of the setup of two members, as both have signed it; `None` for keys without pair setups.
+    /// The id of the pair setup of two members, as both have signed it; `None` for keys without
+    /// pair setups.
     #[must_use]
     pub fn pair(&self, one: &NodeId, other: &NodeId) -> Option<PairId> {
         named_pair(self.request.roster(), (one, self.pairs_of(one)?), other)
@@ -175,7 +178,7 @@ impl Certificate {
         }
     }
 
-    /// The one encoding of this certificate.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
@@ -235,7 +238,8 @@ impl Certificate {
             .ok_or_else(|| DecodeError::new("certificate", Problem::Unknown))
     }
 
-    /// The key that an encoded certificate is about, for whoever looks up what it knows of that key. Nothing else is read.
+    /// Reads only the key id of an encoded certificate, so that the caller can look up its cached
+    /// records.
     ///
     /// # Errors
     /// The first field that is wrong.
@@ -318,7 +322,7 @@ impl Certificate {
             && facts.chain_code == *active.chain_code()
             && package.public_key() == active.public_key();
         if !continues {
-            return Err(invalid("it is about another key"));
+            return Err(invalid("it is for another key"));
         }
         let asked = facts.epoch == request.epoch()
             && facts.attempt == request.attempt()
@@ -328,10 +332,10 @@ impl Certificate {
                 .by_index()
                 .eq(package.nodes().iter().map(|(index, node)| (*index, *node)));
         if !asked {
-            return Err(invalid("the sharing is not the one asked for"));
+            return Err(invalid("the sharing does not match the request"));
         }
         if SharingId::from_bytes(self.transcript()) != facts.sharing {
-            return Err(invalid("the name of the sharing does not cover its content"));
+            return Err(invalid("the sharing id is not the hash of its content"));
         }
         Ok(())
     }
@@ -389,7 +393,7 @@ impl Certificate {
     }
 }
 
-/// Of how many peers every member's part speaks.
+/// The number of pair ids in each member's part.
 pub(super) fn paired_peers(request: &Request) -> usize {
     if request.active().purpose().needs_pairs() {
         request.roster().len().saturating_sub(1)

@@ -31,7 +31,7 @@ const KINDS: Kinds = Kinds {
     trial_multiply: Kind::ReshareTrialMultiply,
 };
 
-/// The plan that carries a request out.
+/// Builds the plan for a request.
 pub(super) fn of(request: &Request) -> Result<Plan, Misuse> {
     let (active, succession) = (request.active(), request.succession());
     let (dealers, constants) = match active.purpose().suite() {
@@ -59,7 +59,8 @@ pub(super) fn of(request: &Request) -> Result<Plan, Misuse> {
     })
 }
 
-/// The plan that evidence names. Old and new members are in no one roster, so the judge's is not asked: the request has their keys.
+/// Rebuilds the plan from an evidence context. No single roster has both old and new members, so
+/// the verifier's roster is not used: the request has their keys.
 pub(crate) fn read(_: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     let mut reader = Reader::new(context);
     reader.var("protocol", MAX_NAME)?;
@@ -68,7 +69,8 @@ pub(crate) fn read(_: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     of(&request).map_err(|_| DecodeError::new("request", Problem::Unknown))
 }
 
-/// `lambda_i^D * s_i`: what the holder of `share` deals. Constant time in the share.
+/// `lambda_i^D * s_i`: the constant term that the holder of `share` deals. Constant time in the
+/// share.
 pub(super) fn constant(request: &Request, share: &KeyShare) -> Result<SecretBytes<32>, Misuse> {
     if share.public() != request.active() {
         return Err(Misuse::WrongKey);

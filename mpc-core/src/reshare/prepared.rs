@@ -26,7 +26,7 @@ use crate::{Error, Rejection};
 const VERSION: u8 = 1;
 const MAX_PART: usize = 1 << 16;
 
-/// What a participant has stored before it signed. Secret; wiped when dropped.
+/// The record that a participant stores before it signs. Secret; wiped when dropped.
 pub struct Prepared {
     request: Request,
     package: PublicKeyPackage,
@@ -37,7 +37,8 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Encodes what has to be durable before `part`, this node's signed message of round 3, may leave.
+    /// Encodes the record that must be durable before `part`, this node's signed round 3 message,
+    /// is sent.
     pub(crate) fn encode<'a>(
         facts: &Facts<'_>,
         part: &[u8],
@@ -97,14 +98,14 @@ impl Prepared {
             .map(|_| PairRecord::dangerous_from_bytes(reader.bytes("pair", RECORD_BYTES)?))
             .collect::<Result<_, _>>()?;
         reader.finish("prepared")?;
-        // The certificate that releases the share proves nothing about a share of another sharing.
+        // The certificate is valid only for this package, so the share must belong to it.
         if share.as_ref().is_some_and(|share| *share.public() != package) {
             return Err(DecodeError::new("share", Problem::Unknown));
         }
         Ok(Self { request, package, messages, part, share, pairs })
     }
 
-    /// The sharing that waits. It must not be used before its certificate is there.
+    /// The pending sharing. It must not be used before it is certified.
     #[must_use]
     pub const fn sharing(&self) -> Sharing {
         Sharing {
@@ -120,13 +121,13 @@ impl Prepared {
         &self.package
     }
 
-    /// What was asked for.
+    /// The reshare request.
     #[must_use]
     pub const fn request(&self) -> &Request {
         &self.request
     }
 
-    /// Whether there is a share in it: not at a dealer outside the new committee.
+    /// Returns whether it contains a share; false at a dealer outside the new committee.
     #[must_use]
     pub const fn holds_share(&self) -> bool {
         self.share.is_some()
@@ -138,8 +139,8 @@ impl Prepared {
         &self.pairs
     }
 
-    /// This node's own part of the certificate, to be sent again to whoever misses it. That of a session in a batch is a draft, for
-    /// [`crate::envelope::sign_drafts`].
+    /// This node's part of the certificate, to be resent to parties that lack it. In a batched
+    /// session it is a draft, for [`crate::envelope::sign_drafts`].
     #[must_use]
     pub fn own_part(&self) -> &[u8] {
         &self.part
@@ -184,7 +185,7 @@ impl Prepared {
         Output { certificate, share: self.share, pairs: self.pairs }
     }
 
-    /// One part. All must be of one session.
+    /// Authenticates one part. All parts must belong to one session.
     fn open(
         &self,
         plan: &Plan,
@@ -197,7 +198,7 @@ impl Prepared {
             return Err(Rejection::WrongSession);
         }
         if signed.transcript != *self.package.sharing().as_bytes() {
-            return Err(Rejection::InvalidCertificate("a part is about another sharing"));
+            return Err(Rejection::InvalidCertificate("a part is for another sharing"));
         }
         Ok(Part::of(&message, signed))
     }

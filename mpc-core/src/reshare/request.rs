@@ -1,4 +1,4 @@
-//! What a reshare is to do: the request that all participants agree on before the first message.
+//! The reshare request, on which all participants agree before the first message.
 //!
 //! ```text
 //! u8 1 | u32be length, package of the active sharing | u16 d | d times IK 32, ascending by node
@@ -22,7 +22,7 @@ const VERSION: u8 = 1;
 const VERSION_WITH_PROOFS: u8 = 2;
 const MAX_PACKAGE: usize = 1 << 16;
 
-/// A reshare, as everybody who takes part has to approve it. Public; valid by construction.
+/// A reshare request, which every participant must approve. Public; valid by construction.
 ///
 /// Invariants: 1. every dealer holds a share of the active sharing; 2. there are at least as many dealers as that sharing's threshold;
 /// 3. the new threshold fits the new committee; 4. the active sharing is not of the last epoch there can be.
@@ -39,18 +39,18 @@ pub struct Request {
     possession_proofs: bool,
 }
 
-/// What [`Request::new`] puts together.
+/// The inputs of [`Request::new`].
 #[derive(Clone, Debug)]
 pub struct Proposal {
     /// The sharing that is to be replaced.
     pub active: PublicKeyPackage,
-    /// Who deals: holders of that sharing, at least its threshold.
+    /// The dealers: at least a threshold of that sharing's holders.
     pub dealers: Vec<IdentityPublic>,
     /// The new committee `N`.
     pub roster: Roster,
     /// The new threshold `t'`.
     pub threshold: u16,
-    /// Which try of the next epoch this is. A stuck try is passed by the next number.
+    /// The attempt number within the next epoch. A higher number supersedes a stalled attempt.
     pub attempt: Attempt,
     /// Whether all pairs of the new committee make new pair setups. Keys without pair setups ignore it. To renew many keys of one
     /// committee, ask for it with the first only.
@@ -165,7 +165,7 @@ impl Request {
         self.epoch
     }
 
-    /// Which try of that epoch it is.
+    /// The attempt number within that epoch.
     #[must_use]
     pub const fn attempt(&self) -> Attempt {
         self.attempt
@@ -177,7 +177,7 @@ impl Request {
         self.fresh_pairs
     }
 
-    /// The fresh name of this request.
+    /// The id of this request.
     #[must_use]
     pub const fn request_id(&self) -> RequestId {
         self.request_id
@@ -195,7 +195,7 @@ impl Request {
         self.roster.get(node).is_some()
     }
 
-    /// Everybody who takes part: dealers and new members.
+    /// All participants: dealers and new members.
     #[must_use]
     pub fn participants(&self) -> BTreeSet<NodeId> {
         self.dealers.keys().copied().chain(self.roster.nodes()).collect()
@@ -208,7 +208,7 @@ impl Request {
         member.or_else(|| self.dealers.get(node).copied())
     }
 
-    /// The one encoding of this request.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
@@ -248,7 +248,8 @@ impl Request {
         Ok(request)
     }
 
-    /// The key that an encoded request is about, for whoever looks up what it knows of that key. Nothing else is read.
+    /// Reads only the key id of an encoded request, so that the caller can look up its cached
+    /// records.
     ///
     /// # Errors
     /// The first field that is wrong.
@@ -303,7 +304,7 @@ impl Request {
         Ok(Self { possession_proofs: version == VERSION_WITH_PROOFS, ..request })
     }
 
-    /// How the new sharing follows the active one.
+    /// The link from the active sharing to the new one.
     pub(super) fn succession(&self) -> Succession {
         Succession {
             previous: *self.active.facts(),
@@ -314,7 +315,8 @@ impl Request {
         }
     }
 
-    /// `H("reshare/rq"; encoding)`: what operators, nodes and the names of the session agree on.
+    /// `H("reshare/rq"; encoding)`: the digest that operators and nodes compare and that the
+    /// session id covers.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         transcript::hash(Tag::RESHARE_REQUEST).field(self.encode()).digest()

@@ -1,4 +1,4 @@
-//! Tests with a dealer that keeps to the protocol in everything but its constant term.
+//! Tests with a dealer that follows the protocol except for its constant term.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The signatures of a sharing that was made in a batch: the bare votes of round 3, without what follows from the rest of the certificate.
+//! The signatures of a batched reshare: the bare round 3 votes, without the fields that follow from
+//! the rest of the certificate.
 //!
 //! ```text
 //! ssid 32 | echo of round 2 32 | for each participant, ascending by node: (member:) n' - 1 times pid 32 (ECDSA) | seal
@@ -21,12 +22,13 @@ use crate::possession::PossessionProof;
 pub(super) struct Votes {
     session: SessionId,
     echo: [u8; 32],
-    /// The names of its setups, and its seal.
+    /// Each participant's pair ids and seal.
     by: BTreeMap<NodeId, (Vec<PairId>, Seal)>,
 }
 
 impl Votes {
-    /// None without a vote. That all are of the first one's session and echo, [`Self::check`] finds.
+    /// Returns `None` if there are no votes. [`Self::check`] later verifies that all have the first
+    /// one's session and echo.
     pub(super) fn collected(votes: Vec<(NodeId, BareVote)>) -> Option<Self> {
         let (_, first) = votes.first()?;
         let (session, echo) = (first.session, first.echo);
@@ -35,7 +37,7 @@ impl Votes {
         Some(Self { session, echo, by })
     }
 
-    /// The names of a participant's setups.
+    /// A participant's pair ids.
     pub(super) fn pairs(&self, node: &NodeId) -> Option<&[PairId]> {
         self.by.get(node).map(|(pairs, _)| pairs.as_slice())
     }
@@ -63,7 +65,7 @@ impl Votes {
         Ok(Self { session, echo, by })
     }
 
-    /// Whether every participant has voted for the sharing with this transcript.
+    /// Checks that every participant has voted for the sharing with this transcript.
     pub(super) fn check(
         &self,
         request: &Request,
@@ -95,7 +97,7 @@ impl Votes {
     }
 }
 
-/// How many setups a participant names.
+/// The number of pair ids that a participant lists.
 fn named_by(request: &Request, node: &NodeId) -> usize {
     if request.is_member(node) { paired_peers(request) } else { 0 }
 }

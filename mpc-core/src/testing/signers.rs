@@ -1,4 +1,4 @@
-//! Signers of threshold ECDSA in one process: keys and pair setups are dealt, messages go from hand to hand.
+//! Threshold ECDSA signers in one process, with keys and pair setups from a trusted dealer.
 //!
 //! Randomness is not hedged, so that a seed gives the messages of the published known answers.
 
@@ -19,12 +19,12 @@ use crate::pair::PairRecord;
 use crate::polynomial::SecretPolynomial;
 use crate::session::{Effects, Inbound, Outbound, Ready, Recipient, Session, Step};
 
-/// A message on its way: sender, receiver, bytes.
+/// A message in flight.
 #[derive(Clone, Debug)]
 pub struct Letter {
-    /// Who sent it.
+    /// The sender.
     pub from: NodeId,
-    /// Who gets it.
+    /// The receiver.
     pub to: NodeId,
     /// The envelope.
     pub bytes: Vec<u8>,
@@ -104,13 +104,13 @@ impl Signers {
         self.pairs.get(&(*node, *peer)).expect("two members")
     }
 
-    /// The names of the nodes with these indices.
+    /// The ids of the nodes with these indices.
     #[must_use]
     pub fn set(&self, indices: &[u16]) -> BTreeSet<NodeId> {
         indices.iter().map(|index| self.committee.node(*index)).collect()
     }
 
-    /// What a node starts preprocessing with.
+    /// A node's preprocessing setup.
     #[must_use]
     pub fn setup(&self, signers: &BTreeSet<NodeId>, me: NodeId, pool_id: PoolId) -> Setup {
         let pairs = signers
@@ -127,8 +127,8 @@ impl Signers {
         }
     }
 
-    /// Runs preprocessing; `meddle` may change, drop or add letters. Gives what every signer ended with: an entry, an error, or
-    /// nothing.
+    /// Runs preprocessing; `meddle` may change, drop or add messages. Returns each signer's result,
+    /// or `None` if it did not finish.
     pub fn preprocess_with(
         &self,
         signers: &BTreeSet<NodeId>,
@@ -214,10 +214,11 @@ impl Signers {
     }
 
     #[expect(clippy::result_large_err, reason = "a test looks at every part of it")]
-    /// Signs with entries of honest signers; `openings` and `responses` may change what is handed round.
+    /// Signs with the entries of honest signers; `openings` and `responses` may change the relayed
+    /// messages.
     ///
     /// # Errors
-    /// What the first signer that noticed says, or the one who combines.
+    /// The error of the first signer that fails, or of the combiner.
     pub fn sign_with(
         &self,
         entries: BTreeMap<NodeId, PoolEntry>,
@@ -264,7 +265,7 @@ impl Signers {
 fn carry_out<O>(step: Step<O>) -> Effects<O> {
     match step.split() {
         Ready::Now(effects) => effects,
-        Ready::AfterWrite(write, held) => held.release(write.stored()).expect("its own receipt"),
+        Ready::AfterWrite(write, held) => held.release(write.stored()).expect("the write's own commit token"),
     }
 }
 

@@ -8,7 +8,7 @@ use crate::envelope::Recipient;
 use crate::id::NodeId;
 use crate::session::{Inbound, Ready, Session, Step, WriteKind};
 
-/// A message under way.
+/// A message in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flight {
     /// The authenticated sender.
@@ -22,7 +22,7 @@ pub struct Flight {
 /// One write of a node. Not printed: it may be a share.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Stored {
-    /// What it was.
+    /// The type of the write.
     pub kind: WriteKind,
     /// Its bytes.
     pub bytes: Vec<u8>,
@@ -37,15 +37,15 @@ impl core::fmt::Debug for Stored {
 /// A session of several nodes.
 #[derive(Debug)]
 pub struct Stage<S: Session> {
-    /// Who takes part.
+    /// The participants.
     all: BTreeSet<NodeId>,
     /// Their sessions.
     pub sessions: BTreeMap<NodeId, S>,
-    /// Messages under way, first in first out unless the test takes them in another order.
+    /// Messages in flight, first in, first out unless the test reorders them.
     pub network: VecDeque<Flight>,
-    /// What every node has stored, in order.
+    /// Every node's writes, in order.
     pub stores: BTreeMap<NodeId, Vec<Stored>>,
-    /// How the session of a node ended.
+    /// The result of every node's session that has ended.
     pub results: BTreeMap<NodeId, Result<S::Output, Error>>,
     /// The time.
     pub now_ms: u64,
@@ -71,14 +71,14 @@ impl<S: Session> Stage<S> {
         self.carry_out(node, step);
     }
 
-    /// Stores and sends what a step asks for.
+    /// Performs a step's write and queues its messages.
     fn carry_out(&mut self, node: NodeId, step: Step<S::Output>) {
         let effects = match step.split() {
             Ready::Now(effects) => effects,
             Ready::AfterWrite(write, held) => {
                 let stored = Stored { kind: write.kind(), bytes: write.bytes().to_vec() };
                 self.stores.entry(node).or_default().push(stored);
-                held.release(write.stored()).expect("the right receipt")
+                held.release(write.stored()).expect("the write's own commit token")
             }
         };
         for message in effects.send {
@@ -138,7 +138,8 @@ impl<S: Session> Stage<S> {
         }
     }
 
-    /// Delivers everything in order, passing each message through `adversary` first, until nothing is under way.
+    /// Delivers all messages in order, passing each through `adversary` first, until none is in
+    /// flight.
     pub fn run_with(&mut self, mut adversary: impl FnMut(Flight) -> Vec<Flight>) {
         while let Some(flight) = self.network.pop_front() {
             for flight in adversary(flight) {
@@ -148,12 +149,12 @@ impl<S: Session> Stage<S> {
         }
     }
 
-    /// Delivers everything as it is.
+    /// Delivers all messages unchanged.
     pub fn run(&mut self) {
         self.run_with(|flight| vec![flight]);
     }
 
-    /// Lets the time of the current round run out everywhere.
+    /// Advances the clock by one round timeout.
     pub fn expire(&mut self) {
         self.set_time(self.now_ms.saturating_add(TIMEOUT_MS));
     }

@@ -9,11 +9,11 @@
 //! | [`Counted`] | key 32, counter u16 (the check matrix; the gadget) | 34 |
 //! | [`Pads`] | context 32, row 16, row number u16, column u8 | 51 |
 //!
-//! Sixteen are computed at a time, side by side where the processor has the vectors for it.
+//! Sixteen are computed at a time, in parallel where the processor has suitable SIMD instructions.
 #![expect(
     clippy::indexing_slicing,
     clippy::arithmetic_side_effects,
-    reason = "places in blocks of constant length; counters that the types of the callers bound"
+    reason = "indices into blocks of constant length; counters bounded by the callers' types"
 )]
 
 #[cfg(all(feature = "simd", target_arch = "x86_64"))]
@@ -42,7 +42,7 @@ const START: [u32; 8] = [
 #[cfg(all(feature = "simd", target_arch = "x86_64"))]
 use lanes::Vectors;
 
-/// Stands for the vectors of processors on which none are used.
+/// Placeholder for builds without SIMD.
 #[cfg(not(all(feature = "simd", target_arch = "x86_64")))]
 #[derive(Clone, Copy, Debug)]
 enum Vectors {}
@@ -129,7 +129,7 @@ impl Columns {
     /// Columns that are computed together.
     pub const BATCH: usize = LANES / 4;
 
-    /// For one extension.
+    /// Creates the expander of one OT extension.
     #[must_use]
     pub fn new(nonce: &[u8; 32]) -> Self {
         let mut blocks = Blocks::zero(49);
@@ -174,7 +174,7 @@ impl core::fmt::Debug for Columns {
 pub struct Counted(Blocks<8>);
 
 impl Counted {
-    /// For one key, which is a tagged hash.
+    /// Creates the expander for `key`, which is a tagged hash.
     #[must_use]
     pub fn new(key: &[u8; 32]) -> Self {
         let mut blocks = Blocks::zero(34);
@@ -182,7 +182,7 @@ impl Counted {
         Self(blocks)
     }
 
-    /// The digests of as many counters, as integers.
+    /// The digests of the first `count` counters, as integers.
     pub fn take(mut self, count: u16) -> impl Iterator<Item = Residue> {
         let first = (0..count).step_by(LANES);
         let batches = first.flat_map(move |first| {
@@ -213,7 +213,7 @@ impl Pads {
     /// Rows that are hashed together.
     pub const ROWS: usize = LANES;
 
-    /// For one multiplication.
+    /// Creates the expander of one multiplication.
     #[must_use]
     pub fn new(context: &[u8; 32]) -> Self {
         let mut blocks = Blocks::zero(51);
@@ -221,7 +221,7 @@ impl Pads {
         Self(blocks)
     }
 
-    /// The pads of all columns of rows, the number of the first one being `first`.
+    /// Computes the pads of all columns for a batch of rows that starts at row number `first`.
     pub fn fill(
         &mut self,
         rows: &[u128; Self::ROWS],
@@ -311,7 +311,7 @@ mod tests {
         pads(Pads::new(key), key);
     }
 
-    /// What is used where there are no vectors, on whatever runs this test.
+    /// Runs the scalar fallback, whatever the test machine supports.
     #[test]
     fn each_is_the_same_without_vectors() {
         let key = &[10; 32];

@@ -1,4 +1,5 @@
-//! The registry of tags. Append only: a tag names one statement with one sequence of fields, for ever.
+//! The registry of domain-separation tags. Append only: a tag permanently identifies one statement
+//! with one sequence of fields.
 
 /// The name of a hashed statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,9 +29,9 @@ tags! {
     BACKUP_NODE_MAC = "backup/node/mac";
     /// One-time pad of a node's keys in a backup.
     BACKUP_NODE_PAD = "backup/node/pad";
-    /// Two branches of a tree of messages.
+    /// Inner node of a batch's Merkle tree.
     BATCH_NODE = "batch/node";
-    /// Signed value of a tree of messages.
+    /// Signed value of a batch's Merkle root.
     BATCH_ROOT = "batch/root";
     /// Equality proofs of an explanation of a failed signature.
     BLAME = "blame";
@@ -38,11 +39,11 @@ tags! {
     BLAME_FACTS = "blame/facts";
     /// The messages of both directions of a pair setup.
     BOT_DIGEST = "bot/digest";
-    /// A seed of a base transfer.
+    /// A seed of a base OT.
     BOT_KEY = "bot/key";
-    /// Name of a pair setup.
+    /// Id of a pair setup.
     BOT_PID = "bot/pid";
-    /// The programmable part of a base transfer's reply.
+    /// The programmable-once function (POPF) of a base OT's reply.
     BOT_POPF = "bot/popf";
     /// Certificate of a sharing.
     CERT = "cert";
@@ -50,7 +51,7 @@ tags! {
     CERT_POSSESSION = "cert/pop";
     /// Agreed chain code.
     DKG_CC = "dkg/cc";
-    /// A block of what a participant draws. Never sent.
+    /// A block of a participant's hedged randomness. Never sent.
     DKG_COINS = "dkg/coins";
     /// Commitment to a dealer's contribution.
     DKG_COM = "dkg/com";
@@ -62,9 +63,9 @@ tags! {
     DKG_PAD = "dkg/pad";
     /// Knowledge of a coefficient.
     DKG_POP = "dkg/pop";
-    /// Hedged seed of what a participant draws. Never sent.
+    /// Seed of a participant's hedged randomness. Never sent.
     DKG_SEED = "dkg/seed";
-    /// Everything that a key generation agreed on.
+    /// Transcript of a key generation or reshare.
     DKG_TRANSCRIPT = "dkg/transcript";
     /// Echo of a broadcast round.
     ECHO = "echo";
@@ -74,17 +75,17 @@ tags! {
     EXPORT = "export";
     /// Session of a published nonce commitment.
     FROST_COMMITMENT = "frost/com";
-    /// Session of a signature share: everything that the share answers to.
+    /// Session id of a signature share: the hash of its statement.
     FROST_SHARE = "frost/z";
-    /// What is added to an Ed25519 key for a child.
+    /// Tweak of a child of an Ed25519 key.
     HD_ED25519 = "hd/ed25519";
     /// Chain code of a child of an Ed25519 key.
     HD_ED25519_CC = "hd/ed25519/cc";
     /// Hedged seed of the secret values of a signature, backup or export. Never sent.
     HEDGE = "hedge";
-    /// Name of a key.
+    /// Id of a key.
     KEY = "key";
-    /// Name of a node.
+    /// Id of a node.
     NODE = "node";
     /// Hedged nonce of a proof.
     NONCE = "nonce";
@@ -100,9 +101,9 @@ tags! {
     PVE_PARTS = "pve/parts";
     /// First half of a share in one row of a backup.
     PVE_HALF = "pve/x";
-    /// Everything of an extension message: what the pads are bound to.
+    /// A whole OT extension message, to which the pads are bound.
     OTX_MSG = "otx/msg";
-    /// Session of one extension of base transfers.
+    /// Nonce of one OT extension.
     OTX_NONCE = "otx/nonce";
     /// The correction matrix of an extension message.
     OTX_U = "otx/U";
@@ -112,33 +113,33 @@ tags! {
     OTX_X = "otx/X";
     /// A party's operation: key name, method, arguments and participants.
     PARTY_OPERATION = "party/op";
-    /// Name of the session that the parties of an operation agree on.
+    /// Id of the session that the parties of an operation agree on.
     PARTY_SESSION = "party/ssid";
-    /// Everything about a request of threshold ECDSA.
+    /// A threshold ECDSA signing request.
     REQ = "req";
-    /// What a member was told about a key that is to be imported.
+    /// The announcement of a key to import.
     IMPORT = "import/rq";
     /// The request for a key together with the name that the key will have.
     KEY_REQUEST = "key/rq";
-    /// What a reshare is to do.
+    /// A reshare request.
     RESHARE_REQUEST = "reshare/rq";
     /// Roster with the parameters of a key.
     ROSTER = "roster";
     /// Commitment to a share of the nonce.
     SIG_COM = "sig/com";
-    /// Weights that one signer checks the products of all others with. Never sent.
+    /// Weights of a signer's batched product check. Never sent.
     SIG_WEIGHT = "sig/weight";
     /// Commitment to the point of a zero share.
     SIG_Z = "sig/z";
-    /// Name of a session.
+    /// Final session id.
     SSID = "ssid";
-    /// Name of the session that an entry of preprocessing and a request make.
+    /// Id of the signing session for a pool entry and a request.
     SSID_SIGN = "ssid/S";
-    /// Name of a session before the parties have contributed.
+    /// Initial session id, before the parties have contributed.
     SSID0 = "ssid0";
     /// Challenge that combines the columns of a multiplication message.
     VOLE_CHI = "vole/chi";
-    /// Session of one multiplication: what its pads are bound to.
+    /// Context of one multiplication, to which its pads are bound.
     VOLE_CTX = "vole/ctx";
     /// Seed of the gadget vector.
     VOLE_G = "vole/g";

@@ -1,4 +1,5 @@
-//! When echoes differ: show the signed messages this node holds, and compare them with what others show.
+//! Resolution of an echo mismatch: publishes the signed messages that this node holds and compares
+//! them with those of other parties.
 
 use core::mem;
 use std::collections::BTreeSet;
@@ -15,7 +16,8 @@ use crate::session::Outbound;
 use crate::{Abort, Error, Fault, Rejection};
 
 impl<G: Finish> Machine<G> {
-    /// A round-2 message for another session may mean that its sender saw other nonces: show what this node saw.
+    /// Handles a message for another session. In round 2 its sender may have seen other nonces, so
+    /// this node publishes its round 1 originals.
     pub(super) fn other_session(&mut self, from: &NodeId, slot: Slot) -> Result<(), Error> {
         if slot == Slot::Round2
             && self.second.get(from).is_none()
@@ -26,7 +28,7 @@ impl<G: Finish> Machine<G> {
         Err(Rejection::WrongSession.into())
     }
 
-    /// Shows the originals of a complete round, once.
+    /// Publishes the originals of a complete round, at most once.
     pub(super) fn show_originals(&mut self, round: u8) -> Result<(), Error> {
         let Some(session) = self.session else {
             return Ok(());
@@ -79,9 +81,10 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// Compares what a party has shown of a round with what this node holds, and with the echo that party has sent.
+    /// Compares a party's originals of a round with this node's copies and with that party's echo.
     ///
-    /// A party may be ahead and show a round that is not complete here. Its echo is looked at when the round is.
+    /// The party may be ahead and publish a round that is still incomplete here. Its echo is
+    /// checked once the round is complete.
     fn compare(&mut self, round: u8, node: NodeId) -> Result<(), Error> {
         let [first, second] = &self.shown;
         let shown = if round == 1 { first.get(&node) } else { second.get(&node) };
@@ -122,7 +125,8 @@ impl<G: Finish> Machine<G> {
         if round == 1 { self.first.is_complete() } else { self.second.is_complete() }
     }
 
-    /// The proof that the sender of `theirs` has signed something else for this node.
+    /// Returns an equivocation error if the sender of `theirs` signed a different message for this
+    /// node.
     fn contradicts(&self, round: u8, theirs: &Envelope) -> Option<Error> {
         let from = &theirs.header().from;
         let ours = if round == 1 {

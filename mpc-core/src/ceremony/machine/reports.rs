@@ -78,7 +78,8 @@ impl SignedReport {
         Some((self.envelope.header().from, self.report.peer()?))
     }
 
-    /// A report that came before this node knew the session may be of another one.
+    /// Returns whether this report supersedes `held`, which may belong to another session if it
+    /// arrived before the session id was known.
     fn replaces(&self, held: &Self) -> bool {
         let rank = |one: &Self| (one.report.is_failure(), one.envelope.header().round);
         self.envelope.header().session != held.envelope.header().session || rank(self) > rank(held)
@@ -151,8 +152,8 @@ impl<G: Finish> Machine<G> {
         self.send_report(waiting.map_or(Report::Clear, Report::Overdue))
     }
 
-    /// Ends a session that has not voted if a setup has failed, here or elsewhere, and tells the
-    /// others why its vote will not come.
+    /// Aborts a session that has not voted if any pair setup has failed, and tells the others why
+    /// this node will not vote.
     pub(super) fn abort_on_failed_setup(&mut self) -> Result<(), Error> {
         if let Some((peer, abort)) = self.pairing.as_ref().and_then(Pairing::failure) {
             let error = abort.clone().into();

@@ -1,4 +1,4 @@
-//! What happens when a round is complete.
+//! State transitions at the end of each round.
 
 use core::mem;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,11 +21,15 @@ use crate::session::Outbound;
 use crate::sharing::disagreeing_pair;
 use crate::{Abort, Error, Fault};
 
-/// How far two nodes may be apart in what they call the last setup of theirs. One that has lost its store counts from none.
+/// Maximum difference between the last pair generations that two nodes report. A node that has lost
+/// its store reports 0.
 const MAX_APART: u32 = 1 << 16;
 
-/// Whether there can be a setup after these two. The next one is numbered after the higher: a peer that could name any number would end all
-/// setups with itself by naming the last. One that jumps this far on purpose, and whose peer then loses its store, has to be replaced.
+/// Returns whether a new setup may follow these two generations.
+///
+/// The next generation is the higher one plus 1, so a peer that could report any number could block
+/// all further setups by reporting the maximum. A peer that deliberately jumps by the allowed
+/// distance must be replaced if the other node later loses its store.
 const fn is_near(one: u32, other: u32) -> bool {
     one < u32::MAX && one.abs_diff(other) <= MAX_APART
 }
@@ -60,7 +64,7 @@ impl<G: Finish> Machine<G> {
             let header = *envelope.header();
             if header.session == session {
                 match self.place(envelope) {
-                    // One that is refused costs those behind it nothing.
+                    // A rejected message does not affect the ones buffered after it.
                     Ok(()) | Err(Error::Rejected(_)) => {}
                     Err(error) => return Err(error),
                 }
@@ -71,7 +75,7 @@ impl<G: Finish> Machine<G> {
         Ok(())
     }
 
-    /// Answers what the peers offered in round 1.
+    /// Starts the pair setups by replying to the peers' round 1 offers.
     fn start_pairing(&mut self, session: SessionId, echo: [u8; 32]) -> Result<(), Error> {
         let me = self.party.me;
         let (mut nonces, mut offered) = (BTreeMap::new(), BTreeMap::new());
@@ -83,8 +87,9 @@ impl<G: Finish> Machine<G> {
                 offered.insert((*node, peer), *offer);
             }
         }
-        // Everybody sees both flags of every pair, so everybody stops here and nobody waits for those who cannot go on.
-        // A party names a pair of its own where there is one: it has to make another setup there.
+        // All parties see both reuse flags of every pair, so all abort here and none waits for a
+        // pair that cannot continue. A party reports a pair of its own if there is one, because it
+        // must redo that setup.
         let differ = |((node, peer), offer): &(&(NodeId, NodeId), &round1::PairOffer)| {
             let reverse = offered.get(&(*peer, *node));
             !reverse.is_some_and(|reverse| {
@@ -112,7 +117,7 @@ impl<G: Finish> Machine<G> {
         self.tell(letters)
     }
 
-    /// Two nodes whose setups are not the same. Neither is accused of anything.
+    /// Builds the error for two nodes whose pair setups differ. Neither is blamed.
     fn stale_pair(&mut self, one: NodeId, other: NodeId) -> Error {
         let me = self.party.me;
         // One of them may have offered something else to this node alone.
@@ -132,10 +137,10 @@ impl<G: Finish> Machine<G> {
         Abort::unattributed(fault).into()
     }
 
-    /// Signs and queues messages for single peers.
+    /// Signs and queues direct messages.
     pub(super) fn tell(&mut self, letters: Vec<Letter>) -> Result<(), Error> {
         let session =
-            self.session.ok_or(Error::Unreachable("a pair setup before the session has a name"))?;
+            self.session.ok_or(Error::Unreachable("pair setup before the session id is known"))?;
         for Letter { to, slot, body } in letters {
             let (to, kind) = (Recipient::One(to), self.plan.kind(slot));
             let header = Header { kind, session, round: 2, from: self.party.me, to };
@@ -147,7 +152,7 @@ impl<G: Finish> Machine<G> {
 
     pub(super) fn close_round2(&mut self, dealt: &Dealt<G>, now_ms: u64) -> Result<(), Error> {
         let session =
-            self.session.ok_or(Error::Unreachable("round 2 before the session has a name"))?;
+            self.session.ok_or(Error::Unreachable("round 2 before the session id is known"))?;
         let echo = self.echo(1)?;
         let differs = |(node, signed): (&NodeId, &Signed<round2::Reveal<G>>)| {
             (signed.message.echo != echo).then_some(*node)
@@ -187,7 +192,7 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// Sends the complaint as this session's last words.
+    /// Broadcasts the complaint and aborts the session.
     fn complain(
         &mut self,
         session: SessionId,
@@ -201,7 +206,7 @@ impl<G: Finish> Machine<G> {
         Err(Abort::proven(accused, Fault::InvalidShare, evidence).into())
     }
 
-    /// Signs the transcript. The signature leaves when the share is stored.
+    /// Signs the transcript. The signature is sent once the share is stored.
     pub(super) fn certify(
         &mut self,
         echo: [u8; 32],
@@ -209,7 +214,7 @@ impl<G: Finish> Machine<G> {
         now_ms: u64,
     ) -> Result<Milestone, Error> {
         let session =
-            self.session.ok_or(Error::Unreachable("round 3 before the session has a name"))?;
+            self.session.ok_or(Error::Unreachable("round 3 before the session id is known"))?;
         let pairs = self.pairing.as_ref().map(Pairing::names).unwrap_or_default();
         let (transcript, messages) = (summed.sharing.transcript, summed.sharing.messages);
         let (seat, possession) = (self.party.seat, summed.possession.take());
@@ -228,7 +233,7 @@ impl<G: Finish> Machine<G> {
         self.third.insert(own, |_| Ok(message));
         self.phase = Phase::Signed(candidate);
         self.next_deadline(now_ms);
-        // Round-3 messages that came early are looked at after the write.
+        // Round 3 messages that arrived early are processed after the write.
         self.due = self.third.iter().count() > 1;
         Ok(Milestone::Signed)
     }
@@ -241,7 +246,7 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// What has to be durable before this node's part of the certificate leaves.
+    /// The state that must be durable before this node's part of the certificate is sent.
     pub(in crate::ceremony) fn uncertified(&self) -> Result<Uncertified<'_>, Error> {
         match (&self.phase, self.third.get(&self.party.me)) {
             (Phase::Signed(candidate), Some(own)) => Ok(Uncertified {
@@ -250,17 +255,18 @@ impl<G: Finish> Machine<G> {
                 part: own.envelope.outgoing(),
                 pairs: self.pairing.iter().flat_map(Pairing::records).collect(),
             }),
-            _ => Err(Error::Unreachable("a share is stored that is not signed")),
+            _ => Err(Error::Unreachable("storing a share that this node has not signed")),
         }
     }
 
-    /// Judges the round-3 messages that have come. Those whose echo differs are returned, if there are any.
+    /// Verifies the round 3 messages received so far. Returns the parties whose echo differs, if
+    /// any.
     pub(super) fn judge_round3(
         &self,
         agreed: (&[u8; 32], &PublicPoints<G>),
     ) -> Result<Option<BTreeSet<NodeId>>, Error> {
         let session =
-            self.session.ok_or(Error::Unreachable("round 3 before the session has a name"))?;
+            self.session.ok_or(Error::Unreachable("round 3 before the session id is known"))?;
         let echo = self.echo(2)?;
         let mut suspects = BTreeSet::new();
         for (node, signed) in self.third.iter().filter(|(node, _)| !self.accepted.contains(node)) {
@@ -294,7 +300,7 @@ impl<G: Finish> Machine<G> {
         Ok((!suspects.is_empty()).then_some(suspects))
     }
 
-    /// Two parties that do not name the same setup for their pair.
+    /// Checks that both nodes of every pair list the same pair id.
     fn check_pairs(&mut self) -> Result<(), Error> {
         let roster = &self.plan.roster;
         let named = self
@@ -306,7 +312,7 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// The certificates that have come, each with its message.
+    /// The certificates received so far, each with its envelope.
     fn certificates(&self) -> impl Iterator<Item = (&Envelope, &Certificate)> {
         self.third.iter().filter_map(|(_, signed)| match &signed.message.verdict {
             Verdict::Certificate(certificate) => Some((&signed.envelope, &**certificate)),

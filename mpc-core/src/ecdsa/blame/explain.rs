@@ -20,7 +20,7 @@ impl Responded {
     /// Consumes the state: a response is explained once. Constant time in all secrets.
     ///
     /// # Errors
-    /// [`Misuse::NoFault`] if the signature verifies; what [`super::combine`] says if it fails for another reason;
+    /// [`Misuse::NoFault`] if the signature verifies; the error of [`super::combine`] if it fails for another reason;
     /// [`Misuse::InvalidSigners`] if this signer's own response was changed. Nothing is revealed then.
     pub fn explain(
         self,
@@ -34,7 +34,8 @@ impl Responded {
             return Err(Misuse::IdentityMismatch.into());
         }
         let case = Case::failed(roster, &self.request, &self.entry, openings, responses)?;
-        // Its response has the echo of the openings that it checked, and all responses have the same.
+        // This signer's response contains the echo of the openings that it checked, and all
+        // responses have the same echo.
         let own = case.responses.get(&self.me);
         if own.map(|held| held.envelope.digest()) != Some(&self.response) {
             return Err(Misuse::InvalidSigners("this signer's own message was changed").into());
@@ -42,7 +43,8 @@ impl Responded {
         self.sign(&case, identity, rng)
     }
 
-    /// As [`Self::explain`] without asking whether the messages are this signer's own: what a liar can do, for tests.
+    /// As [`Self::explain`], without checking that the response is this signer's own. Lets tests
+    /// play a dishonest signer.
     ///
     /// # Errors
     /// As [`Self::explain`].
@@ -82,7 +84,7 @@ impl Responded {
 }
 
 impl Case {
-    /// A factor in the exponent, with the proof.
+    /// Computes a factor's images and the proof of their consistency.
     fn show(
         &self,
         me: &NodeId,

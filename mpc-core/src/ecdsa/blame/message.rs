@@ -12,12 +12,12 @@ use crate::id::NodeId;
 /// The images of one secret factor, and the proof that it is the same in all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Factor {
-    /// Times the generator, a nonce point, a key point.
+    /// The factor times the generator, a nonce point and a key point.
     pub(super) images: [Point; 3],
     pub(super) proof: Proof,
 }
 
-/// What a signer says about its response.
+/// A signer's explanation of its response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Explanation {
     /// The echo of the responses.
@@ -30,7 +30,7 @@ pub(super) struct Explanation {
     pub(super) peers: BTreeMap<NodeId, Factor>,
 }
 
-/// The echo at the beginning of a body; nothing if it is too short for one.
+/// The echo at the start of a body; `None` if the body is too short.
 pub(super) fn echo_of(body: &[u8]) -> Option<[u8; 32]> {
     body.first_chunk().copied()
 }

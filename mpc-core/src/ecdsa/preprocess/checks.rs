@@ -1,4 +1,4 @@
-//! What is checked of a setup, of a message that arrives, and of one that had arrived before a crash.
+//! Validation of the setup, of incoming messages, and of messages received before a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::roster::Roster;
 use crate::{Abort, Error, Fault, Misuse, Rejection};
 
 impl Preprocessing {
-    /// Puts a message into its place.
+    /// Checks a message's header and stores it.
     pub(super) fn accept(&mut self, channel: NodeId, envelope: Envelope) -> Result<(), Error> {
         let place = *envelope.header();
         if place.from != channel || place.from == self.me || !self.signers.contains(&place.from) {
@@ -26,7 +26,7 @@ impl Preprocessing {
         let expected = match place.kind {
             Kind::EcdsaCommit => header(place.kind, self.first_name, from, Recipient::Everyone),
             Kind::EcdsaExtend => header(place.kind, self.first_name, from, mine),
-            // Its session is compared when everybody's is known.
+            // Its session id is compared once all commitments are known.
             Kind::EcdsaMultiply => header(place.kind, place.session, from, mine),
             kind => return Err(Rejection::Unexpected { kind }.into()),
         };
@@ -36,7 +36,7 @@ impl Preprocessing {
         if place != expected {
             return Err(Rejection::WrongSession.into());
         }
-        // What is kept until its turn has the length of such a message.
+        // Only messages of the right length are buffered.
         let readable = match place.kind {
             Kind::EcdsaCommit => return self.accept_commit(envelope),
             Kind::EcdsaExtend => {
@@ -72,7 +72,7 @@ pub(super) fn check_setup(setup: &Setup, identity: &IdentityKey) -> Result<(), M
         return Err(Misuse::IdentityMismatch);
     }
     if setup.signers.len() < 2 {
-        return Err(Misuse::InvalidSigners("a set of signers has at least two"));
+        return Err(Misuse::InvalidSigners("at least two signers are required"));
     }
     if !setup.signers.contains(&setup.me) {
         return Err(Misuse::NotAMember);
@@ -83,12 +83,13 @@ pub(super) fn check_setup(setup: &Setup, identity: &IdentityKey) -> Result<(), M
     let fits = |(node, pair): (&NodeId, &Arc<PairRecord>)| pair.peer() == *node;
     let complete = peers(&setup.signers, &setup.me).eq(setup.pairs.keys().copied());
     if !complete || !setup.pairs.iter().all(fits) {
-        return Err(Misuse::InvalidSigners("there is not one pair setup for every other signer"));
+        return Err(Misuse::InvalidSigners("exactly one pair setup per other signer is required"));
     }
     Ok(())
 }
 
-/// Keeps the first message of a sender. A second one is no evidence of anything: only its receiver has seen it.
+/// Keeps a sender's first message. A different second one is not evidence: only its receiver has
+/// seen it.
 fn keep_first(slots: &mut BTreeMap<NodeId, Envelope>, envelope: Envelope) -> Result<(), Error> {
     match slots.get(&envelope.header().from) {
         None => {
@@ -100,13 +101,15 @@ fn keep_first(slots: &mut BTreeMap<NodeId, Envelope>, envelope: Envelope) -> Res
     }
 }
 
-/// Repeats the check of an extension message that had arrived before a crash and may or may not have been checked then.
+/// Repeats the consistency check of an OT extension message that arrived before a crash and may not
+/// have been checked.
 ///
-/// `commit` and `extend` are the peer's two messages of round 1, as they were written down when they arrived. A message that is not a
-/// genuine one of this session leaves nothing to check.
+/// `commit` and `extend` are the peer's two round 1 messages, as stored on arrival. If they do not
+/// decode or refer to another pair setup, there is nothing to check.
 ///
 /// # Errors
-/// [`Fault::ExtensionCheck`], which poisons the pair; [`Error::Rejected`] for bytes that are not these messages.
+/// [`Fault::ExtensionCheck`], which poisons the pair; [`Error::Rejected`] if the bytes are not
+/// these two messages.
 pub fn recheck(
     roster: &Roster,
     me: &NodeId,

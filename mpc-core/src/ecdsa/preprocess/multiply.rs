@@ -25,20 +25,21 @@ impl Preprocessing {
     ) -> Result<(), Error> {
         let (Some(envelope), Some(commit)) = (self.extends.get(&peer), self.commits.get(&peer))
         else {
-            return Err(Error::Unreachable("an extension is answered before it is there"));
+            return Err(Error::Unreachable("answering an extension that has not arrived"));
         };
         let run = || Run::new(&self.signers, Some(self.pool));
         let message = Extend::decode(has_zero_shares(&self.signers), envelope.body())
             .map_err(|error| accusation::malformed(&run(), envelope, error))?;
         let Phase::Running(own) = &mut self.phase else {
-            return Err(Error::Unreachable("a run goes on after its end"));
+            return Err(Error::Unreachable("a finished run was advanced"));
         };
         let drawn =
             own.peers.get_mut(&peer).ok_or(Error::Unreachable("a signer without a pair setup"))?;
         if message.pair != drawn.pair.name() {
             return Err(Abort::unattributed(Fault::StalePair { peer }).into());
         }
-        // Before any use: a wrong zero share used here would fail a check at an honest peer.
+        // Check the zero share before any use: a wrong one would make a check fail at an honest
+        // peer.
         let zero = match (&message.zero, drawn.zero.take()) {
             (Some(bytes), Some((share, point))) => {
                 let theirs = Scalar::decode("a", bytes.as_ref())
@@ -77,7 +78,7 @@ impl Preprocessing {
         Ok(())
     }
 
-    /// Compares what all peers saw, and only then checks their multiplications.
+    /// Compares all peers' session ids and echoes, and only then checks their multiplications.
     pub(super) fn finish(&mut self, name: SessionId) -> Result<PoolEntry, Error> {
         let mut messages = BTreeMap::new();
         for (peer, envelope) in &self.multiplies {
@@ -96,7 +97,7 @@ impl Preprocessing {
             );
         }
         let Phase::Running(own) = core::mem::replace(&mut self.phase, Phase::Finished) else {
-            return Err(Error::Unreachable("a run goes on after its end"));
+            return Err(Error::Unreachable("a finished run was advanced"));
         };
         let mut shared = BTreeMap::new();
         let mut own = *own;

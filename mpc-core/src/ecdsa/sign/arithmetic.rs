@@ -1,4 +1,5 @@
-//! What a signer computes from its secrets in the online rounds, in constant time (specification, 7.1 and 7.2).
+//! A signer's constant-time computations on secrets in the online rounds (specification, 7.1 and
+//! 7.2).
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -27,7 +28,7 @@ pub(super) fn key_part(
     share.check_sharing(request.facts())?;
     let (lambda, point) = request.share(me).ok_or(Misuse::NotAMember)?;
     let (points, secret) = share.view::<Secp256k1>().ok_or(Misuse::WrongKey)?;
-    // A key share is never made without its secret matching its public point.
+    // `KeyShare` guarantees that its secret matches its public point.
     if request.signers().get(me) != Some(&share.index())
         || points.verifying_shares.get(&share.index()) != Some(point)
     {
@@ -74,7 +75,8 @@ impl Opened {
     pub(super) fn answer(&self, verified: &Verified, echo: [u8; 32]) -> Response {
         let entry = &self.entry;
         let factor = *self.factor.expose_secret();
-        // With two signers the common factor is the product's, and there are no masks to add.
+        // With two signers the common factor is the multiplication's `beta`, and there are no masks
+        // to add.
         let sum = Zeroizing::new(factor + verified.masks);
         let [nonces, keys] = &verified.products;
         let mut denominator =

@@ -1,4 +1,4 @@
-//! What a signer checks of the openings before it responds (specification, 7.2).
+//! A signer's checks of the openings before it responds (specification, 7.2).
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -20,7 +20,7 @@ use crate::envelope::Kind;
 use crate::id::NodeId;
 use crate::{Abort, Error, Fault, Misuse};
 
-/// What an opened signer has verified of the others.
+/// The values derived from the verified openings.
 pub(super) struct Verified {
     /// `R`.
     pub(super) nonce: PointBytes,
@@ -33,7 +33,7 @@ pub(super) struct Verified {
 }
 
 impl Opened {
-    /// The checks, each for all peers before the next.
+    /// Runs the checks in order, each for all peers before the next.
     pub(super) fn verify(
         &self,
         openings: &BTreeMap<NodeId, Signed<Opening>>,
@@ -71,7 +71,7 @@ impl Opened {
                 nonces.get(&peer),
                 key_points.get(&peer),
             ) else {
-                return Err(Error::Unreachable("a signer is missing after the count"));
+                return Err(Error::Unreachable("a signer is missing from a complete set"));
             };
             for (sum, equation) in products.iter_mut().zip(self.multiply(
                 &peer,
@@ -100,7 +100,7 @@ impl Opened {
         Ok(Verified { nonce: encoded, r, products: [nonces, keys], masks })
     }
 
-    /// Decodes a part of a signed opening; a failure is the sender's, provably.
+    /// Decodes a field of a signed opening. A failure provably blames the sender.
     fn decode<T>(
         &self,
         held: &Signed<Opening>,
@@ -110,7 +110,8 @@ impl Opened {
             .map_err(|error| accusation::malformed(&self.entry.run(), &held.envelope, error))
     }
 
-    /// What was committed to in preprocessing: the nonce, and for three or more signers every zero share.
+    /// Checks an opening against the preprocessing commitments: the nonce and, with three or more
+    /// signers, every zero share.
     fn check_commitments(&self, node: &NodeId, held: &Signed<Opening>) -> Result<(), Error> {
         let entry = &self.entry;
         let commit =
@@ -123,7 +124,7 @@ impl Opened {
         Err(Abort::proven(*node, Fault::CommitmentMismatch, evidence).into())
     }
 
-    /// `PX_j` of every peer, as a point and a factor of it.
+    /// `PX_j` of every peer, as a point and a scalar to multiply it by.
     fn key_points(
         &self,
         openings: &BTreeMap<NodeId, Signed<Opening>>,
@@ -151,8 +152,9 @@ impl Opened {
         Ok(points.into_iter().map(|(peer, point)| (peer, (point, Scalar::one()))).collect())
     }
 
-    /// `ck_ij` and `cx_ij`, and what must hold for them if the peer multiplied what it is committed to: its nonce and its public key
-    /// share, each a point and a factor of it.
+    /// Computes `ck_ij` and `cx_ij` with the equations that hold if the peer multiplied its
+    /// committed nonce and key share. Each of the two is given as a point and a scalar to multiply
+    /// it by.
     fn multiply(
         &self,
         peer: &NodeId,
@@ -189,7 +191,7 @@ impl Opened {
     }
 }
 
-/// `R` and `r`, if there can be a signature with them.
+/// Returns `R` and `r`, unless `R` is the identity or `r` is zero.
 fn signature_nonce(sum: &Point) -> Result<(PointBytes, Scalar), Error> {
     let encoded = sum.encode();
     let r = Scalar::from_be_reduced(&encoded.x_bytes());

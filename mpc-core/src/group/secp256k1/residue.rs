@@ -1,8 +1,9 @@
-//! Scalars before they are reduced: sums of many terms that pay for one reduction at the end.
+//! Lazily reduced scalars: a sum of many terms is reduced once, at the end.
 //!
-//! The order is `2^256 - C` with a `C` of 129 bits, so `high * 2^256 + low` is congruent to `low + high * C`. A few such folds
-//! bring any sum below `2^256`, one conditional subtraction below the order. The curve library reduces after every operation,
-//! which costs a multiplication of two nodes' secrets more than its hashes.
+//! The order is `2^256 - C` with a `C` of 129 bits, so `high * 2^256 + low` is congruent to
+//! `low + high * C`. A few such folds bring any sum below `2^256`, and one conditional subtraction
+//! below the order. The curve library reduces after every operation, which in a pairwise
+//! multiplication would cost more than the hashing.
 #![expect(
     clippy::indexing_slicing,
     reason = "loops over words of arrays whose lengths are constants"
@@ -27,8 +28,8 @@ const ORDER: [u64; WORDS] =
 const TWICE_ORDER: [u64; WORDS + 1] =
     [0x7FA4_BD19_A06C_8282, 0x755D_B9CD_5E91_4077, 0xFFFF_FFFF_FFFF_FFFD, 0xFFFF_FFFF_FFFF_FFFF, 1];
 
-/// An integer below 2^256 that stands for its class modulo the order of secp256k1. What is computed here is the same whichever
-/// member of the class is used; only [`Residue::encode`] of a reduced one is a canonical scalar.
+/// An integer below 2^256 that represents its class modulo the order of secp256k1. Results do not
+/// depend on the representative; [`Residue::encode`] is canonical only for a reduced one.
 #[derive(Clone, Copy, Default)]
 pub struct Residue([u64; WORDS]);
 
@@ -124,7 +125,7 @@ pub struct LazySum {
 }
 
 impl LazySum {
-    /// Nothing added yet.
+    /// An empty sum.
     #[must_use]
     pub const fn new() -> Self {
         Self { words: [0; 2 * WORDS + 1] }
@@ -211,8 +212,8 @@ fn fold<const IN: usize, const OUT: usize>(value: &[u64; IN]) -> [u64; OUT] {
 /// The canonical member of the class of an integer below 2^264.
 #[inline(always)]
 fn settle(value: [u64; WORDS + 1]) -> Residue {
-    // The fold leaves less than 2^256 + 2^8 C, which is less than twice the order. Subtracting the order is adding C and forgetting
-    // 2^256; it was due if anything was there to forget.
+    // The fold leaves less than 2^256 + 2^8 C, which is less than twice the order. Subtracting the
+    // order means adding C and dropping 2^256; it is needed exactly if the sum reaches 2^256.
     let value: [u64; WORDS + 1] = fold(&value);
     let mut less = value;
     add_words(&mut less, &[COMPLEMENT[0], COMPLEMENT[1], 1]);

@@ -1,4 +1,5 @@
-//! A receiver that deviates with changed code: what the sender's check finds, and what it gives away.
+//! Tests with a cheating OT extension receiver: detection by the sender's check, and the resulting
+//! leak.
 
 use super::*;
 use crate::testing::{bytes, deal_seeds, rng};
@@ -39,8 +40,8 @@ fn cheat(seeds: &ReceiverSeeds, nonce: &Nonce, places: &[(usize, usize)]) -> Ext
 
 #[test]
 fn a17_another_choice_in_one_column_passes_exactly_if_that_bit_of_delta_is_clear() {
-    // The leak that makes a failure deadly: one bit of the long-lived secret for each attempt. It cannot be closed at this layer;
-    // whoever sees the error must never let the peer try again.
+    // This selective failure leaks one bit of the long-lived secret per attempt. It cannot be
+    // prevented at this layer, so after an error the caller must never let the peer try again.
     let (ours, theirs) = deal_seeds(&mut rng(10));
     let delta = u128::from_le_bytes(*theirs.delta());
     let nonce = Nonce::new(&SessionId::from_bytes([4; 32]), &[5; 32], &direction());

@@ -1,4 +1,4 @@
-//! A sender that deviates with changed code: what the receiver's check finds, and what it gives away.
+//! Tests with a cheating VOLE sender: detection by the receiver's check, and the resulting leak.
 
 use super::*;
 use crate::id::{NodeId, PairId};
@@ -24,20 +24,20 @@ fn extended(seed: u64) -> (Receiver, Sender, Context) {
     (receiver, sender, context)
 }
 
-/// The factors of a rigged sender.
+/// The factors of a cheating sender.
 fn factors() -> [Scalar; WIDTH] {
     [11, 12, 13].map(Scalar::from_u64)
 }
 
-/// Which factors a cheating sender uses in one row, as an addition to the honest ones.
+/// The offset that a cheating sender adds to the honest factors in one row.
 type Deviation = [Scalar; WIDTH];
 
 fn deviation(small: [u64; WIDTH]) -> Deviation {
     small.map(Scalar::from_u64)
 }
 
-/// A sender that adds `deviation` to its factors in the rows `wrong` and computes the check to fit, as if all choices of those
-/// rows were `guess`. Its pads of choice 0 come too.
+/// Plays a sender that adds `deviation` to its factors in the rows `wrong` and adapts the check as
+/// if the choices of those rows were `guess`. Also returns its pads for choice 0.
 fn cheat(
     sender: &Sender,
     context: &Context,
@@ -98,8 +98,8 @@ fn a27_one_inconsistent_row_is_found_exactly_if_its_choice_was_guessed_wrong() {
         let deviation = deviation([[1, 0, 0], [0, 1, 0], [0, 0, 1]][number % 3]);
         let guess = number % 2 == 1;
         let (message, _) = cheat(&sender, &context, &[row], &deviation, guess);
-        // A wrong factor shows where it is used: with choice 1. The factors in the message are the honest ones, so a guess of 1
-        // is a row of which the sender says that it was used.
+        // A wrong factor has an effect only where the choice is 1. The message carries the honest
+        // factors, so a guess of 1 compensates for a row that the sender assumes was used.
         let right = choices(&receiver)[row] == guess;
         let expected = if right { Ok(()) } else { Err(VoleError::CheckFailed) };
         let outcome = outcome(receiver, &context, &message);

@@ -1,8 +1,8 @@
-//! Sixteen SHA-256 blocks at a time, one in each lane of wide vectors.
+//! Sixteen SHA-256 blocks at a time, one per SIMD lane.
 //!
-//! A block is a chain of 64 rounds, each of which waits for the one before, so one block after the other leaves most of a processor
-//! idle, with and without instructions made for SHA-256. What vectors there are is found out when the program runs, by a library
-//! that hands out a token for them. Takes the same time for every input.
+//! A block is a chain of 64 dependent rounds, so hashing blocks one after the other leaves most of
+//! a processor idle, even with SHA-256 instructions. The instruction set is detected at run time by
+//! a library that returns a capability token. Runs in constant time.
 
 use core::num::Wrapping;
 use core::ops::{Add, BitAnd, BitOr, BitXor};
@@ -91,7 +91,7 @@ const ROUNDS: [[u32; 16]; 4] = [
 trait Word:
     Copy + Add<Output = Self> + BitAnd<Output = Self> + BitOr<Output = Self> + BitXor<Output = Self>
 {
-    /// Rotates by so many bits to the right, which is so many to the left.
+    /// Rotates right by `RIGHT` bits, which equals a left rotation by `LEFT`.
     fn rotate<const RIGHT: u32, const LEFT: u32>(self) -> Self;
 }
 
@@ -161,7 +161,7 @@ fn compress_with<S: Simd, const DONE: usize>(
     out
 }
 
-/// The vectors that this processor hashes faster with than with one block after the other.
+/// The SIMD instruction sets that are faster than hashing one block at a time.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Vectors {
     /// Sixteen lanes, with rotations.
@@ -171,7 +171,7 @@ pub(super) enum Vectors {
 }
 
 impl Vectors {
-    /// Those to use, if any.
+    /// Returns the instruction set to use, if any.
     pub(super) fn detect() -> Option<Self> {
         let level = Level::new();
         match level.as_avx512() {
