@@ -1,9 +1,9 @@
-//! The life of a 2-of-3 ECDSA key across three processes: generate, sign, refresh, sign.
+//! The lifecycle of a 2-of-3 ECDSA key across three processes: generate, sign, refresh, sign.
 //!
 //! `cargo run -p quorate-core --example ecdsa_lifecycle -- /tmp/wallet`
 //!
 //! Every step starts new processes. Kill any of them at any time, then run the command again.
-#![expect(clippy::print_stdout, reason = "it shows what it has made")]
+#![expect(clippy::print_stdout, reason = "an example prints its results")]
 
 use std::path::Path;
 use std::process::Command;

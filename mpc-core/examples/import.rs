@@ -1,7 +1,7 @@
-//! A dealer brings a key that it knows to three nodes. Whoever kept a copy of that key can still sign alone.
+//! A dealer imports an existing key into three nodes. Anyone who kept a copy of that key can still sign alone.
 //!
 //! `cargo run -p quorate-core --example import`
-#![expect(clippy::print_stdout, reason = "it shows what it has made")]
+#![expect(clippy::print_stdout, reason = "an example prints its results")]
 
 #[path = "support/node.rs"]
 mod node;
@@ -31,10 +31,10 @@ const ROUND_MS: u64 = 120_000;
 
 type Failure = Box<dyn std::error::Error>;
 
-/// The shares, 2 of 3.
+/// Imports the key and returns its 2-of-3 shares.
 async fn import() -> Result<Vec<KeyShare>, Failure> {
     let rng = &mut os_rng();
-    // The dealer is no member, and its identity serves this one import.
+    // The dealer is not a member, and its identity key is used for this import only.
     let [dealer, nodes @ ..] = [(); 4].map(|()| Arc::new(IdentityKey::generate(rng)));
     let everybody = nodes.iter().chain([&dealer]);
     let mut network = Channels::among(everybody.map(|key| key.public().node_id()));
@@ -48,7 +48,7 @@ async fn import() -> Result<Vec<KeyShare>, Failure> {
         });
     }
 
-    // What the operators tell everybody beforehand, so that the dealer can bring no other key.
+    // The operators announce the key beforehand, so that the dealer cannot substitute another.
     let announcement = Announcement {
         dealer: dealer.public(),
         public_key: hex::decode(PUBLIC_KEY)?,

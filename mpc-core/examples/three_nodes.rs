@@ -1,7 +1,7 @@
 //! Three nodes generate a key, each in a task of its own with its own channels and its own folder.
 //!
 //! `cargo run -p quorate-core --example three_nodes`
-#![expect(clippy::print_stdout, reason = "it shows what it has made")]
+#![expect(clippy::print_stdout, reason = "an example prints its results")]
 
 #[path = "support/node.rs"]
 mod node;
@@ -25,7 +25,7 @@ use self::node::Channels;
 type Failure = Box<dyn std::error::Error>;
 type End = Result<DkgOutput, DriveError<Infallible, io::Error>>;
 
-/// How a generation of 2 of 3 ends at each node.
+/// Runs a 2-of-3 key generation and returns each node's result.
 async fn generate(stores: [FileStore; 3], round_ms: u64) -> Result<Vec<(NodeId, End)>, Failure> {
     let rng = &mut os_rng();
     let (mut members, mut nodes) = (Vec::new(), Vec::new());
@@ -39,7 +39,7 @@ async fn generate(stores: [FileStore; 3], round_ms: u64) -> Result<Vec<(NodeId, 
         nodes.push((identity, store));
     }
     let network = Channels::among(members.iter().map(|member| member.identity.node_id()));
-    // What all three are told beforehand.
+    // The parameters that all three nodes agree on beforehand.
     let (roster, mut request) = (Roster::new(members)?, [0; 32]);
     rng.fill_bytes(&mut request);
 

@@ -1,4 +1,5 @@
-//! Attacks on key generation that are more than one broken field, named after the attack catalogue.
+//! Attacks on key generation that go beyond one corrupted field, numbered as in the attack
+//! catalogue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +19,8 @@ fn kind_of(committee: &Committee, bytes: &[u8]) -> Kind {
     Envelope::open(&committee.roster, bytes).unwrap().header().kind
 }
 
-/// Party `index` accuses `culprit` of `fault`, with evidence that convinces a third party.
+/// Asserts that party `index` blames `culprit` for `fault`, with evidence that a third party
+/// accepts.
 fn convicted(simulator: &Simulator, index: u16, culprit: u16, fault: &Fault) {
     let node = simulator.committee.node(culprit);
     let Error::Aborted(Abort { fault: found, culprits, evidence }) = simulator.error(index) else {
@@ -34,7 +36,8 @@ fn convicted(simulator: &Simulator, index: u16, culprit: u16, fault: &Fault) {
     assert_eq!(evidence::verify(&simulator.committee.roster, &bytes), Ok((node, fault.clone())));
 }
 
-/// Runs with every message of `cheat` of `kind` that `to` accepts changed by `change`.
+/// Runs the session, applying `change` to every `kind` message from `cheat` whose recipient matches
+/// `to`.
 fn run_changed(
     simulator: &mut Simulator,
     cheat: u16,
@@ -89,7 +92,7 @@ fn a3_a4_a5_vectors_of_another_length_abort_before_anything_is_computed_or_store
 
 #[test]
 fn a8_a9_a_copied_commitment_and_its_opening_are_refused() {
-    // Party 3 has no session of its own: it repeats what party 1 says, under its own name.
+    // Party 3 runs no session: it re-signs party 1's messages as its own.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 2);
     let (one, three) = (simulator.committee.node(1), simulator.committee.node(3));
     simulator.run_with(|committee, flight| {
@@ -324,10 +327,10 @@ fn a75_early_messages_of_one_sender_are_bounded() {
     let mut early = |session: u8, body: u8| early_of(session, &[body]);
     for session in 0..9 {
         assert_eq!(early(session, 0), Ok(()));
-        assert_eq!(early(session, 0), Ok(()), "the same again needs no room");
+        assert_eq!(early(session, 0), Ok(()), "a duplicate needs no buffer space");
     }
     assert_eq!(early(9, 0), full);
-    assert_eq!(early(0, 1), Ok(()), "it says first what it has seen");
+    assert_eq!(early(0, 1), Ok(()), "the abort is deferred until the evidence has been forwarded");
     let Error::Aborted(abort) = simulator.error(1) else {
         panic!("two versions of an early message")
     };

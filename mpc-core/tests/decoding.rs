@@ -97,7 +97,7 @@ fn a51_ed25519_points_are_canonical_and_torsion_free() {
     let mut identity = [0; 32];
     identity[0] = 1;
     assert_eq!(point::<Ed25519>(&identity), Some(Problem::Identity));
-    // The identity with the sign bit, and y = p + 1: second spellings.
+    // Non-canonical encodings: the identity with the sign bit, and y = p + 1.
     let mut negative_zero = identity;
     negative_zero[31] = 0x80;
     assert_eq!(point::<Ed25519>(&negative_zero), Some(Problem::NotCanonical));
@@ -112,7 +112,7 @@ fn a51_ed25519_points_are_canonical_and_torsion_free() {
     let mut minus_one = [0xFF; 32];
     (minus_one[0], minus_one[31]) = (0xEC, 0x7F);
     assert_eq!(point::<Ed25519>(&minus_one), Some(Problem::Torsion));
-    // Every small point added to a good one, and alone.
+    // Every small-order point, alone and added to a valid point.
     let good = Point::<Ed25519>::mul_base(&Scalar::random(&mut rng(1)));
     for base in [good, Point::identity(), Point::generator()] {
         let mixed = base.with_each_torsion();

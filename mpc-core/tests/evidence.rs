@@ -1,4 +1,4 @@
-//! What evidence proves, and above all what it does not: nobody who kept to the protocol can be convicted.
+//! Soundness of evidence: real faults are proven, and no honest party can be blamed.
 
 use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
 use quorate_core::evidence::{self, EvidenceError};
@@ -65,7 +65,7 @@ fn context(simulator: &Simulator, seed: u64) -> Vec<u8> {
     genuine[2..6 + usize::from(genuine[5])].to_vec()
 }
 
-/// Evidence as anybody can put it together.
+/// Encodes arbitrary evidence, as a dishonest accuser could.
 fn claimed(claim: u8, context: &[u8], messages: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = vec![1, claim];
     bytes.extend(context);
@@ -187,7 +187,8 @@ fn no_made_up_terms_convict_an_honest_dealer() {
 
 #[test]
 fn a50_a_second_version_of_round_1_convicts_nobody_who_saw_the_first() {
-    // Party 3 signs another receiving key with the nonce it had sent: the name of the session stays, the transcript does not.
+    // Party 3 signs another receiving key with the same nonce: the session id is unchanged, the
+    // transcript is not.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 21);
     let context = context(&simulator, 21);
     let sent = sent(&mut simulator);
@@ -211,7 +212,7 @@ fn a50_a_second_version_of_round_1_convicts_nobody_who_saw_the_first() {
         let messages = [first, &second, &[certificate.unwrap().clone()]].concat();
         evidence::verify(&committee.roster, &claimed(ROUND3, &context, &messages))
     };
-    assert_eq!(verdict(&first), Err(EvidenceError::NotProven("the certificate is right")));
+    assert_eq!(verdict(&first), Err(EvidenceError::NotProven("the certificate is valid")));
     assert_eq!(
         verdict(&changed),
         Err(EvidenceError::NotProven("the accused had seen another round 1"))
@@ -220,7 +221,7 @@ fn a50_a_second_version_of_round_1_convicts_nobody_who_saw_the_first() {
 
 #[test]
 fn a50_honest_originals_prove_nothing_to_a_smaller_roster() {
-    // Party 4 sends party 1 another round 2, so that party 1 shows what it holds.
+    // Party 4 sends party 1 a different round 2 message, so that party 1 publishes its originals.
     let mut simulator = Simulator::start(Purpose::Ed25519, 3, 4, 22);
     let (one, four) = (simulator.committee.node(1), simulator.committee.node(4));
     let mut said = Vec::new();
@@ -297,7 +298,7 @@ fn a50_originals_of_a_round_that_is_open_here_wait_and_then_convict() {
 
 #[test]
 fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
-    // As above, but what party 3 shows could only be read by a later build.
+    // As above, but party 3's originals are readable only by a later build.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 24);
     let (one, three) = (simulator.committee.node(1), simulator.committee.node(3));
     simulator.run_with(|committee, flight| {
@@ -324,7 +325,7 @@ fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
     simulator.expire();
     assert_eq!(simulator.error(1), &Error::TimedOut { missing: [three].into() });
 
-    // Nor does anybody else convict it.
+    // A third-party verifier does not blame it either.
     let mut other = Simulator::start(Purpose::Ed25519, 2, 3, 24);
     let context = context(&other, 24);
     let sent = sent(&mut other);
@@ -336,7 +337,7 @@ fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
     ));
 }
 
-/// A member writes twice to one other, about a session that is not known yet.
+/// A member sends two direct messages to a peer that does not know the session id yet.
 #[test]
 fn two_private_messages_end_nothing_and_accuse_nobody() {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 1);

@@ -1,4 +1,4 @@
-//! Rules about the source itself, and about what types may do.
+//! Static rules for the source code, and the traits that secret types must not implement.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -75,10 +75,11 @@ fn a5_message_handlers_do_not_zip() {
         ("ceremony/round2.rs", 3),
         // Our roster with a vector that was read with the roster's length.
         ("ceremony/originals.rs", 1),
-        // Our roster without one node, with what was read once for each other member: the names in a certificate, and the offers.
+        // Our roster without one node, with values read once per other member: a certificate's pair
+        // ids, and the offers.
         ("sharing.rs", 2),
         ("ceremony/machine/rounds.rs", 1),
-        // Two values that are there or not: no sequences.
+        // Two `Option`s, not sequences.
         ("ceremony/round1.rs", 1),
         ("ceremony/round3.rs", 1),
     ];
@@ -215,7 +216,7 @@ fn a80_printing_any_type_shows_no_secret() {
     assert!(spellings(&public).iter().any(|spelling| printed.contains(spelling)));
 }
 
-/// Lowest first. What is not named (algebra, encodings, names, errors) is below all of them.
+/// Lowest layer first. Unlisted modules (algebra, encodings, ids, errors) are below all of them.
 const LAYERS: [&[&str]; 8] = [
     &["sharing", "pair", "frost", "backup", "export"],
     &["ceremony", "ecdsa"],

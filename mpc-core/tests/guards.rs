@@ -1,4 +1,5 @@
-//! Checks, one condition at a time and at their exact bounds: an input that is wrong in two ways hides the loss of either check.
+//! Tests each check in isolation and at its exact bound, because an input with two defects would
+//! hide the loss of either check.
 
 mod backup;
 mod ceremony;

@@ -1,4 +1,5 @@
-//! What seeded runs send and store, held against `vectors/`; its README says what the files are.
+//! Compares the messages and stored records of seeded runs with the files in `vectors/`, which its
+//! README describes.
 
 mod runs;
 
@@ -52,7 +53,7 @@ fn share(record: &Record) -> KeyShare {
 fn seeded_runs_send_and_store_what_the_files_say() {
     for (name, text) in runs::all() {
         let path = file(EDITION, name);
-        // A file that is there is never written again.
+        // An existing file is never overwritten.
         if std::env::var_os("QUORATE_GENERATE").is_some() && !path.exists() {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(&path, &text).unwrap();

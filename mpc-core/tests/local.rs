@@ -1,4 +1,4 @@
-//! The committee in one process. What goes well for Ed25519 is shown by the examples of the README.
+//! The in-process committee. The README's examples cover the successful Ed25519 cases.
 
 use quorate_core::ecdsa::Payload;
 use quorate_core::frost::{SigningRequest, Tweak};

@@ -1,4 +1,5 @@
-//! The crate through its public interface. One program: each would compile the generic arithmetic again.
+//! Tests of the public interface. They form one binary, because each further one would compile the
+//! generic arithmetic again.
 #![expect(
     clippy::arithmetic_side_effects,
     clippy::expect_used,

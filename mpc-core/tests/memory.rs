@@ -1,4 +1,4 @@
-//! What a process still has in its memory when everything that held a secret is gone.
+//! Searches the process's memory for secrets after all their owners have been dropped.
 //!
 //! The whole heap is read, freed blocks included. The stack is left out: arithmetic passes values in registers and the compiler spills them
 //! where it likes. A program of its own, because other tests keep secrets while they run.
@@ -29,14 +29,14 @@ use quorate_core::transcript::{self, Tag};
 use zeroize::{Zeroize as _, Zeroizing};
 
 const SEED: u64 = 5;
-/// What is looked for is kept in another form, or it would find itself.
+/// The search patterns are stored masked, or the search would find them.
 const MASK: u8 = 0xA5;
 const PART: usize = 1 << 16;
 
 struct Wanted(Vec<(&'static str, [u8; 32])>);
 
 impl Wanted {
-    /// In both orders of its bytes: numbers lie in memory as their processor has them.
+    /// Adds a secret in both byte orders, because integers are stored in the processor's order.
     fn add(&mut self, name: &'static str, secret: &[u8; 32]) {
         let mut masked = secret.map(|byte| byte ^ MASK);
         self.0.push((name, masked));
@@ -44,7 +44,7 @@ impl Wanted {
         self.0.push((name, masked));
     }
 
-    /// How often each is on the heap.
+    /// Counts the occurrences of each secret on the heap.
     fn count(&self) -> BTreeMap<&'static str, usize> {
         let mut found: BTreeMap<_, _> = self.0.iter().map(|(name, _)| (*name, 0)).collect();
         let mut first = [false; 256];
@@ -136,7 +136,8 @@ fn ecdsa(wanted: &mut Wanted) {
     let _signature = signers.sign(entries, &request);
 }
 
-/// The seed of all that node 1 draws in the key generation that this is its first message of, and the first blocks of that.
+/// The hedged seed of node 1 in the key generation whose first message is `first`, and the first
+/// blocks of its stream.
 fn coins(simulator: &Simulator, first: &Envelope) -> ([u8; 32], Zeroizing<[u8; 2048]>) {
     let mut source = rng(!SEED);
     let _request = draw(&mut source);
@@ -156,7 +157,7 @@ fn coins(simulator: &Simulator, first: &Envelope) -> ([u8; 32], Zeroizing<[u8; 2
     (seed, drawn)
 }
 
-/// Points that are drawn for base transfers, as they lie in memory: they tell the choices.
+/// The random points of the base OTs, in their in-memory form; they reveal the choice bits.
 fn base_transfers(wanted: &mut Wanted) {
     let simulator = Simulator::start(Purpose::Ecdsa, 2, 2, SEED);
     let first = Envelope::open(&simulator.committee.roster, &simulator.network[0].bytes).unwrap();
@@ -188,7 +189,7 @@ fn key_generation(wanted: &mut Wanted) {
     let stored = simulator.stores.values_mut().flatten();
     stored.for_each(|stored| stored.bytes.zeroize());
 
-    // The secret half of the key that shares are sent to is among the first things that anybody draws, see specification, 4.2.
+    // The secret receiving key is among the first values drawn (specification, 4.2).
     let (seed, drawn) = coins(&simulator, &envelope);
     wanted.add("seed of all that is drawn", &seed);
     let secrets = drawn.windows(64).map(|bytes| {
@@ -202,7 +203,8 @@ fn key_generation(wanted: &mut Wanted) {
     secret.zeroize();
 }
 
-/// The shares before and after a refresh, and all that a backup of the second is made and opened with.
+/// The shares before and after a refresh, and the secrets that create and open a backup of the
+/// second.
 fn refresh_and_backup(wanted: &mut Wanted) {
     let rng = &mut rng(SEED + 1);
     let secret = |share: &KeyShare| *share.view::<Secp256k1>().unwrap().1.expose_secret();
@@ -220,7 +222,7 @@ fn refresh_and_backup(wanted: &mut Wanted) {
     backup.restore(share.public(), share.index(), &recovery).unwrap();
 }
 
-/// A secret in blocks that are freed as they are: more than what follows can use again.
+/// Control case: leaves a secret in freed blocks, more of them than later allocations can reuse.
 fn forgotten(wanted: &mut Wanted) {
     let secret = draw(&mut rng(99));
     wanted.add("forgotten", &secret);
@@ -242,9 +244,9 @@ fn nothing_secret_is_left_on_the_heap() {
         found.retain(|_, count| *count > 0);
         found
     };
-    // Each by itself: later work would overwrite what earlier work has left.
+    // Checked separately, because later work would overwrite what earlier work left.
     for work in [ecdsa, base_transfers, key_generation, refresh_and_backup] {
         assert_eq!(found_after(work), BTreeMap::new());
     }
-    assert!(!found_after(forgotten).is_empty(), "it would be found");
+    assert!(!found_after(forgotten).is_empty(), "the search finds a secret that was not wiped");
 }

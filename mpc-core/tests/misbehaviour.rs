@@ -21,7 +21,7 @@ const CHEAT: u16 = 3;
 const PARTIES: u16 = 3;
 const THRESHOLD: u16 = 2;
 
-/// What a field holds.
+/// The type of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Content {
     /// Bytes without structure.
@@ -46,7 +46,7 @@ struct Field {
     content: Content,
 }
 
-/// What messages of keys with a setup for every pair have in addition: about each of two peers, or once for each of them.
+/// The additional per-peer fields in the messages of keys with pair setups, for two peers.
 const PEERS: [(&str, &str, &str, &str); 2] =
     [("gen1", "reuse1", "A1", "pid1"), ("gen2", "reuse2", "A2", "pid2")];
 
@@ -101,7 +101,7 @@ fn layout<G: Group>(purpose: Purpose) -> Vec<Field> {
     fields
 }
 
-/// How a field is broken.
+/// A way to corrupt a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change {
     Absent,
@@ -199,7 +199,8 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
             ("reuse1" | "reuse2", Change::Ones) => malformed(field.kind, "reuse", Problem::Unknown),
             ("A1" | "A2", Change::Ones) => malformed(field.kind, "offer", Problem::NotCanonical),
             ("D", Change::Ones) => malformed(field.kind, "receiving_key", Problem::NotOnCurve),
-            // The cheat goes on with what it had drawn, which exposes a second version of its message.
+            // The cheater continues with its real values, which exposes a second version of its
+            // message.
             _ => Fault::Equivocated { message: Kind::DkgRound1 },
         },
         Kind::DkgRound2 => match (field.name, change) {
@@ -232,7 +233,8 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
             ("pop1.T" | "pop1.z", _) => Fault::InvalidProof { proof: "coefficient", number: 1 },
             ("poe.T" | "poe.z", _) => Fault::InvalidProof { proof: "sending key", number: 0 },
             (_, Change::Ones) => malformed(field.kind, "shares", Problem::NotCanonical),
-            // The cheat's own share concerns nobody else: only its echo shows that it had sent another version.
+            // No other party checks the cheater's own share; only its echo shows that it sent
+            // another version.
             ("ct3", _) => Fault::Equivocated { message: Kind::DkgRound2 },
             _ => Fault::InvalidShare,
         },
@@ -245,7 +247,7 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
             ("attempt", Change::Ones) => malformed(field.kind, "attempt", Problem::Unknown),
             ("echo", _) => Fault::EchoUnsupported { message: Kind::DkgRound2 },
             ("T", _) => Fault::CertificateMismatch,
-            // The names of the setups are under the signature.
+            // The signature covers the pair ids.
             ("sig" | "pid1" | "pid2", _) => Fault::InvalidProof { proof: "certificate", number: 0 },
             other => panic!("no expectation for {other:?}"),
         },
@@ -360,7 +362,8 @@ fn matrix<G: Group>(purpose: Purpose) {
         let begun = start(&committee, purpose, 1);
         let mut simulator = cheated(begun, &field, &replacement, None);
         let cheat = simulator.committee.node(CHEAT);
-        // A cheat that has finished does not answer for the echo it broke: that is silence, not proof.
+        // A cheater that has finished publishes no originals for its corrupted echo; that is
+        // silence, not proof.
         let silent = (field.kind, field.name, change == Change::Absent || change == Change::Longer)
             == (Kind::DkgRound3, "echo", false);
         if silent {
@@ -377,7 +380,8 @@ fn matrix<G: Group>(purpose: Purpose) {
     }
 }
 
-/// The cheat tells one party alone something else. That one finds out and leaves, and nobody takes it for the one at fault.
+/// The cheater sends one party a different message. That party detects it and aborts, and nobody
+/// blames that party.
 fn matrix_towards_one<G: Group>(purpose: Purpose) {
     let committee = Committee::new(PARTIES, 1);
     for (field, change, replacement) in cases::<G>(&committee, purpose) {

@@ -1,4 +1,4 @@
-//! The pair layer through its public surface: what comes out, what is refused, and that nothing panics.
+//! OT extension and VOLE through the public interface: outputs, rejections, and absence of panics.
 
 use proptest::prelude::*;
 use quorate_core::codec::{DecodeError, Problem, Reader, Writer};

@@ -1,5 +1,5 @@
-//! Nobody who kept to the protocol is convicted, whatever run an accuser makes up around his messages; and what a node calls proven is proven to
-//! anybody.
+//! No honest signer is blamed, whatever context an accuser invents for its messages; and evidence
+//! that a node calls transferable convinces any verifier.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ fn part(bytes: &[u8]) -> Vec<u8> {
     [&length[..], bytes].concat()
 }
 
-/// Evidence as anybody can put it together.
+/// Encodes arbitrary evidence, as a dishonest accuser could.
 fn claimed(claim: u8, context: &[u8], messages: &[&[u8]]) -> Vec<u8> {
     let count = u16::try_from(messages.len()).unwrap().to_be_bytes();
     let mut bytes = [&[1, claim][..], &part(context), &count].concat();
@@ -47,7 +47,7 @@ fn context(signers: &BTreeSet<NodeId>, pool: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The name that [`Signers::preprocess_with`] gives a run.
+/// The pool id that [`Signers::preprocess_with`] gives a run.
 fn pool_id() -> [u8; 32] {
     let mut name = [0; 32];
     rng(SEED).fill_bytes(&mut name);
@@ -152,7 +152,7 @@ fn a_message_of_another_length_is_not_kept() {
     }
 }
 
-/// A message with the length that it has among another number of signers.
+/// Uses messages whose length is valid for a different number of signers.
 #[test]
 fn what_is_called_transferable_is_proven() {
     let signers = Signers::deal(Purpose::Ecdsa, 3, 4, 70);
@@ -180,7 +180,8 @@ fn what_is_called_transferable_is_proven() {
             assert_eq!(verdict, Ok((cheater, abort.fault)));
         }
     }
-    // What an opening answers to is a hash that says nothing of the number of signers: only this node has seen that the length is wrong.
+    // An opening's session id does not reveal the number of signers, so only this node can see that
+    // the length is wrong.
     let entries = signers.preprocess(&set, SEED);
     let request = signers.request(&set, &DerivationPath::default(), &Payload::Sha256(b"m"));
     let failed = signers.sign_with(

@@ -1,4 +1,5 @@
-//! The blame round: whoever spoils a signature that passes every other check is named, with evidence; nobody else ever is.
+//! The blame round: a signer that corrupts a signature while passing every other check is
+//! identified with evidence, and no other signer is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use quorate_core::id::{NodeId, Purpose, SessionId};
 use quorate_core::testing::{Signers, rng};
 use quorate_core::{Error, Fault, Misuse, Strength};
 
-/// The signed messages of one signing session, and who can still explain itself.
+/// The signed messages of one signing session, and the signers that have yet to explain their
+/// response.
 struct Run {
     signers: Signers,
     set: BTreeSet<NodeId>,
@@ -61,7 +63,7 @@ impl Run {
             opened.insert(node, state);
             openings.push(bytes);
         }
-        // A liar keeps its own, and shows the others something else.
+        // A cheater keeps its real opening and shows the others a different one.
         let shown: Vec<_> = openings
             .iter()
             .enumerate()
@@ -81,7 +83,7 @@ impl Run {
         let honest = (0..openings.len()).find(|number| shown[*number] == openings[*number]);
         let honest = Envelope::open(roster, &responses[honest.unwrap()]).unwrap();
         for (number, bytes) in responses.iter_mut().enumerate() {
-            // A liar vouches for what the others have seen.
+            // A cheater echoes the openings that the others saw.
             if shown[number] != openings[number] {
                 *bytes = rewrite(&signers, bytes, |body| {
                     body[64..96].copy_from_slice(&honest.body()[64..96]);
@@ -102,7 +104,7 @@ impl Run {
             .map(|_| ())
     }
 
-    /// Everybody's explanation by the rules; a liar's too.
+    /// Every signer's correctly computed explanation, including a cheater's.
     fn explain(&mut self) -> Vec<Vec<u8>> {
         let states = std::mem::take(&mut self.states);
         let roster = &self.signers.committee.roster;
@@ -125,7 +127,8 @@ impl Run {
         )
     }
 
-    /// Exactly this node is named, for this, and a stranger with the roster agrees.
+    /// Asserts that exactly this node is blamed for `fault`, and that a third party with the roster
+    /// agrees.
     fn convicted(&self, verdict: &Verdict, node: NodeId, fault: &Fault) {
         let [abort] = &verdict.guilty[..] else { panic!("{} are guilty", verdict.guilty.len()) };
         assert_eq!(&abort.fault, fault);
@@ -141,7 +144,7 @@ fn as_it_is(_: &Signers, _: usize, bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// The cheat of one party in its response.
+/// Makes one signer corrupt the scalar at `at` in its response.
 fn cheat_in_response(cheat: usize, at: usize) -> impl Fn(&Signers, usize, Vec<u8>) -> Vec<u8> {
     move |signers, number, bytes| {
         if number == cheat { rewrite(signers, &bytes, |body| bump(body, at)) } else { bytes }
@@ -202,7 +205,7 @@ fn two_cheats_are_both_named() {
 
 #[test]
 fn every_changed_field_of_an_explanation_convicts_its_author_alone() {
-    // The cheat also lies in its explanation; and an honest-looking one with one changed field is no way out.
+    // The cheater also falsifies its explanation; no changed field lets it escape blame.
     let mut run = Run::new(3, &[], as_it_is, cheat_in_response(1, NUMERATOR));
     let explanations = run.explain();
     let factor = 3 * 33 + 3 * 33 + 32;
@@ -323,12 +326,12 @@ fn evidence_over_made_up_values_convicts_nobody() {
             "byte {at}: {refused:?}"
         );
     }
-    // The honest explanation in the place of the other one.
+    // Substitutes the honest signer's explanation.
     let accused = explanations[0].len();
     let mut swapped = bytes[..bytes.len() - accused].to_vec();
     swapped.extend(&explanations[1]);
     assert_eq!(
         evidence::verify(roster, &swapped),
-        Err(EvidenceError::NotProven("the response is right"))
+        Err(EvidenceError::NotProven("the response is valid"))
     );
 }

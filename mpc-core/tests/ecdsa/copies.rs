@@ -1,4 +1,4 @@
-//! What two copies of one signer's memory have in common (specification, 9.7). The same seed stands for the same image.
+//! Two copies of one signer's memory (specification, 9.7). Equal seeds model the same VM snapshot.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use quorate_core::id::{NodeId, PoolId, Purpose};
 use quorate_core::session::{Inbound, Ready, Recipient, Session as _};
 use quorate_core::testing::{Signers, rng};
 
-/// A run that always begins alike, and draws from `later` before each message. With its entries, the messages of its second round.
+/// A run that always starts identically and redraws from `later` before each message. Returns its
+/// entries and its round 2 messages.
 fn resumed(signers: &Signers, later: u64) -> (BTreeMap<NodeId, PoolEntry>, Vec<Vec<u8>>) {
     let (set, image, later) = (signers.set(&[1, 2, 3]), &mut rng(0), &mut rng(later));
     let (mut runs, mut letters) = (BTreeMap::new(), VecDeque::new());
@@ -25,7 +26,7 @@ fn resumed(signers: &Signers, later: u64) -> (BTreeMap<NodeId, PoolEntry>, Vec<V
     let (mut entries, mut second) = (BTreeMap::new(), Vec::new());
     while let Some((from, said)) = letters.pop_front() {
         let (Recipient::One(to), bytes) = (said.to, said.bytes) else {
-            panic!("a letter for nobody")
+            panic!("a message without a single recipient")
         };
         let run = runs.get_mut(&to).unwrap();
         run.redraw(later);

@@ -1,4 +1,4 @@
-//! Children of a key are those that another library derives from the same extended public key.
+//! Child keys match those that another library derives from the same extended public key.
 
 use bitcoin::bip32::{ChainCode, ChildNumber, Fingerprint, Xpub};
 use bitcoin::secp256k1::{PublicKey, Secp256k1};

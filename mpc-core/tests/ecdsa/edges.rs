@@ -1,4 +1,5 @@
-//! Signatures at the edges: messages and digests of every awkward kind, low `s`, recovery, and what must be refused at the door.
+//! Edge cases of signing: unusual messages and digests, low `s`, key recovery, and invalid
+//! requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +28,7 @@ fn root() -> DerivationPath {
     DerivationPath::new([]).unwrap()
 }
 
-/// Signs and verifies; whether `s` was negated cannot be seen, but the recovery number can.
+/// Signs and verifies, and returns the recovery id. Whether `s` was negated is not observable.
 fn sign(signers: &Signers, set: &BTreeSet<NodeId>, payload: &Payload<'_>, seed: u64) -> u8 {
     let path = match seed % 4 {
         0 => root(),
@@ -176,7 +177,8 @@ fn a34_an_entry_serves_its_own_signers_only() {
 
 #[test]
 fn a29_the_entry_is_burnt_before_anything_leaves() {
-    // What comes out of opening is locked until the store says that entry and request are written; the state answers once.
+    // The opening is held until the store confirms the write of entry and request; the state can
+    // respond once.
     let signers = Signers::deal(Purpose::Ecdsa, 2, 2, 99);
     let set = signers.set(&[1, 2]);
     let request = signers.request(&set, &root(), &Payload::Sha256(b"m"));
@@ -189,7 +191,7 @@ fn a29_the_entry_is_burnt_before_anything_leaves() {
         quorate_core::ecdsa::open(entry, share, request.clone(), identity, &mut rng(1)).unwrap();
     assert_eq!(write.kind(), WriteKind::Entry);
     assert_eq!(write.bytes(), [&name.as_bytes()[..], request.name()].concat());
-    // The receipt of another write opens nothing.
+    // The commit token of another write releases nothing.
     let mut others = signers.preprocess(&set, 2);
     let (other, _) = quorate_core::ecdsa::open(
         others.remove(&me).unwrap(),

@@ -1,4 +1,4 @@
-//! The form of three messages for two signers without a pool.
+//! The fused three-message protocol for two signers without a pool.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use quorate_core::{Error, Fault, Misuse};
 
 use super::signing::verify;
 
-/// What a run of two signers came to.
+/// The outcome of a two-signer run.
 struct Run {
     results: BTreeMap<NodeId, Result<EcdsaSignature, Error>>,
     writes: BTreeMap<NodeId, Vec<WriteKind>>,
-    /// How many messages had to arrive one after the other until each letter could be sent.
+    /// The length of the longest chain of dependent messages.
     rounds: usize,
 }
 
@@ -134,7 +134,7 @@ fn a38_nothing_of_the_nonce_is_opened_before_the_peer_has_committed_and_proven()
 #[test]
 fn a38_order_of_arrival_does_not_matter_to_the_fused_form() {
     let (signers, set, request) = stage();
-    // Every letter in turn is late by one to four others.
+    // Each message in turn is overtaken by one to four others.
     for late in 0..10 {
         for by in 1..=4 {
             let (mut number, mut held) = (0, None);

@@ -1,4 +1,4 @@
-//! Keys for ECDSA: the pair setups that a key generation makes or goes on with, and what they are good for.
+//! ECDSA key generation: creation and reuse of pair setups, and signing with them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ fn finished(purpose: Purpose, threshold: u16, parties: u16, seed: u64) -> Simula
     run
 }
 
-/// Signs with the shares and setups that key generations left, as the nodes would.
+/// Signs with the shares and pair setups from key generations, as real nodes would.
 fn sign(
     committee: &Committee,
     outputs: &BTreeMap<NodeId, DkgOutput>,
@@ -141,9 +141,9 @@ fn signs_with_fresh_setups(threshold: u16, parties: u16, seed: u64, quorum: &[u1
             names.entry(both).or_default().insert(pair.name());
         }
     }
-    assert!(names.values().all(|names| names.len() == 1), "both name a setup alike");
+    assert!(names.values().all(|names| names.len() == 1), "both nodes have the same pair id");
     let all: BTreeSet<_> = names.values().flatten().collect();
-    assert_eq!(all.len(), names.len(), "no two setups have one name");
+    assert_eq!(all.len(), names.len(), "no two setups have the same id");
     let taken = outputs
         .iter_mut()
         .map(|(node, output)| {
@@ -180,7 +180,7 @@ fn setups_are_made_again_where_they_are_missing_at_both_ends() {
     let committee = first.committee.clone();
     let mut pairs = live(outputs(first));
     let (one, two) = (committee.node(1), committee.node(2));
-    // One of them has lost its store altogether, the other keeps count.
+    // One node has lost its store; the other still knows the last generation.
     pairs.get_mut(&one).unwrap().remove(&two);
     pairs.get_mut(&two).unwrap().get_mut(&one).unwrap().live = None;
     let mut second = Simulator::start_paired(committee, Purpose::Ecdsa, 2, 9, pairs);
@@ -250,7 +250,7 @@ fn what_is_stored_before_the_certificate_leaves_holds_the_new_setups() {
     }
 }
 
-/// Node 2 changes one byte of what it tells node 1 about their setup.
+/// Node 2 changes one byte of a pair setup message to node 1.
 fn meddled(kind: Kind, at: usize, signed: bool) -> Simulator {
     let mut run = Simulator::start(Purpose::Ecdsa, 2, 3, 17);
     let (one, two) = (run.committee.node(1), run.committee.node(2));
@@ -296,7 +296,7 @@ fn a24_a_reply_that_is_no_point_is_the_senders_fault() {
         let run = meddled(Kind::DkgReply, at * 32, true);
         let two = run.committee.node(2);
         match run.error(1) {
-            // Half of all strings are no points.
+            // Half of all byte strings are not valid points.
             Error::Aborted(abort) if !abort.culprits.is_empty() => {
                 assert!(matches!(abort.fault, Fault::Malformed { message: Kind::DkgReply, .. }));
                 assert_eq!(abort.culprits, [(two, Strength::Local)]);

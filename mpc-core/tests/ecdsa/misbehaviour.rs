@@ -1,5 +1,5 @@
-//! Every field of every message changed by its author: who notices, who is named, which setup is poisoned. And what a relay or a
-//! third party can do: nothing.
+//! Every field of every message is corrupted by its author; the tests check who notices, who is
+//! blamed and which setup is poisoned. A relay or third party can cause none of this.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use quorate_core::{Abort, Error, Fault, Strength, evidence};
 
 use super::signing::verify;
 
-/// What a field holds.
+/// The type of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Holds {
     Bytes,
@@ -21,7 +21,7 @@ enum Holds {
     Point,
 }
 
-/// A field of a body: its name, where it is, what it holds.
+/// A field of a body: name, position and type.
 #[derive(Clone, Copy, Debug)]
 struct Field {
     name: &'static str,
@@ -30,7 +30,7 @@ struct Field {
     holds: Holds,
 }
 
-/// The fields of a body for so many signers, as the catalogue of messages has them.
+/// The fields of a body for this number of signers, as specified.
 fn fields(kind: Kind, signers: usize) -> Vec<Field> {
     use Holds::{Bytes, Point, Scalar};
     type Part = (&'static str, usize, Holds);
@@ -85,7 +85,7 @@ fn fields(kind: Kind, signers: usize) -> Vec<Field> {
         .collect()
 }
 
-/// How a field is changed.
+/// A way to corrupt a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change {
     /// To another valid value.
@@ -120,7 +120,7 @@ fn apply(body: &mut Vec<u8>, field: &Field, change: Change) {
     }
 }
 
-/// A committee, one of whose signers cheats: the first one by name.
+/// A committee in which the signer with the lowest node id cheats.
 struct Stage {
     signers: Signers,
     set: BTreeSet<NodeId>,
@@ -153,7 +153,8 @@ impl Stage {
         envelope.header().kind
     }
 
-    /// Runs preprocessing in which the cheater changes a field for `audience`; what honest nodes end with.
+    /// Runs preprocessing in which the cheater changes a field for `audience`. Returns the honest
+    /// nodes' results.
     fn preprocess(
         &self,
         kind: Kind,
@@ -173,8 +174,8 @@ impl Stage {
         results.into_iter().filter(|(node, _)| *node != self.cheater).collect()
     }
 
-    /// Runs the online rounds in which the cheater changes a field of its opening or response for everybody else; what honest nodes
-    /// and the one who combines end with.
+    /// Runs the online rounds in which the cheater changes a field of its opening or response for
+    /// all others. Returns the results of the honest nodes or of the combiner.
     fn sign(&self, kind: Kind, field: &Field, change: Change) -> Vec<Result<(), Error>> {
         let entries = self.signers.preprocess(&self.set, 1);
         let name = entries.values().next().unwrap().name();
@@ -211,7 +212,8 @@ impl Stage {
         outcomes
     }
 
-    /// No honest node is accused, no setup between honest nodes is poisoned, and what is called proven is.
+    /// Checks that no honest node is blamed, no setup between honest nodes is poisoned, and
+    /// transferable evidence verifies.
     fn check_justice(&self, error: &Error) {
         assert!(error.culprits().iter().all(|culprit| *culprit == self.cheater), "{error:?}");
         let Error::Aborted(abort) = error else { panic!("every change ends a session: {error:?}") };
@@ -227,16 +229,16 @@ impl Stage {
     }
 }
 
-/// What must come of a change at those who see it.
+/// The expected outcome of a change at the nodes that see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
-    /// Named to this node only, the setup with it poisoned.
+    /// Blamed locally, and the pair setup is poisoned.
     Poisoned,
-    /// Named, with evidence.
+    /// Blamed with evidence.
     Proven,
-    /// Named to this node only.
+    /// Blamed locally.
     Named,
-    /// Nobody is named.
+    /// Nobody is blamed.
     Nobody,
 }
 
@@ -257,14 +259,14 @@ fn fault(error: &Error) -> (&Fault, Outcome) {
     }
 }
 
-/// What the catalogue of attacks expects of a changed field.
+/// The outcome that the attack catalogue expects for a changed field.
 fn expected(kind: Kind, field: &Field, change: Change) -> Outcome {
     use Outcome::{Named, Nobody, Poisoned, Proven};
     if matches!(change, Change::Shorter | Change::Longer) {
         return Proven;
     }
     match (kind, field.name, change) {
-        // A commitment that no point opens is as wrong as one that another point opens.
+        // An opening that is not a point fails the commitment like one with a different point.
         (Kind::EcdsaOpen, "R" | "Z" | "rho", _) => Proven,
         (Kind::EcdsaRespond, "R", _) => Named,
         (_, _, Change::Invalid) if field.holds != Holds::Bytes => Proven,
@@ -422,7 +424,8 @@ fn a19_a_relay_that_changes_repeats_or_misdirects_poisons_nobody() {
         let results = stage.signers.preprocess_with(&stage.set, 1, |letter| {
             number += 1;
             let mut letters = Vec::new();
-            // A changed byte anywhere, a cut, a longer one, another sender's name, another receiver, then twice the original.
+            // Sends a changed byte, a truncated and an extended message, a wrong sender, a wrong
+            // receiver, then the original twice.
             for place in
                 [0, letter.bytes.len() / 2, letter.bytes.len() - 1, number % letter.bytes.len()]
             {
@@ -468,7 +471,7 @@ fn a38_order_of_arrival_does_not_matter() {
                 waiting = Some(letter);
                 return Vec::new();
             }
-            // Two letters later, so that a message of the second round can come first.
+            // Delivered two messages later, so that a round 2 message can arrive first.
             if number > held + 3 || number == total {
                 let late = waiting.take();
                 return late.into_iter().chain([letter]).rev().collect();
@@ -477,11 +480,11 @@ fn a38_order_of_arrival_does_not_matter() {
         });
         let ended = results.values().filter(|result| matches!(result, Some(Ok(_)))).count();
         if waiting.is_none() {
-            assert_eq!(ended, 3, "letter {held} was late");
+            assert_eq!(ended, 3, "message {held} was late");
             late += 1;
         }
     }
-    assert!(late > 10, "{late} letters were late");
+    assert!(late > 10, "{late} messages were late");
 }
 
 #[test]
@@ -518,7 +521,7 @@ fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
         let other_hash = stage.signers.request(&stage.set, &path, &Payload::Keccak256(b"matrix"));
         let root = DerivationPath::new([]).unwrap();
         let other_path = stage.signers.request(&stage.set, &root, &Payload::Sha256(b"matrix"));
-        // Another sharing of the same key: the same shares, under another name.
+        // Another sharing of the same key: the same shares under another sharing id.
         let old = [0x5A; 32];
         let place = sharing.windows(32).position(|window| window == old).unwrap();
         sharing[place] ^= 1;
@@ -555,7 +558,8 @@ fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
 
 #[test]
 fn a35_inconsistent_masks_give_no_signature_and_name_nobody() {
-    // The one value of an opening that nothing checks before the end: a signer that lies about it consistently.
+    // The mask is the only value of an opening that is not checked before the end; the cheater
+    // falsifies it consistently.
     let stage = Stage::new(3);
     let psi = fields(Kind::EcdsaOpen, 3).into_iter().find(|field| field.name == "psi").unwrap();
     let echo =
@@ -580,7 +584,7 @@ fn a35_inconsistent_masks_give_no_signature_and_name_nobody() {
         let view = if node == stage.cheater { &original } else { &shown };
         responses.insert(node, state.respond(roster, identity, view).unwrap());
     }
-    // The cheater vouches for what it has sent.
+    // The cheater echoes the opening that it sent.
     let honest = stage.honest().next().unwrap();
     let theirs = Envelope::open(roster, &responses[&honest]).unwrap();
     let range = echo.start..echo.start + echo.len;

@@ -173,7 +173,8 @@ impl<S: Session> Run<S> {
 }
 
 impl Run<KeyGeneration> {
-    /// Delivers everything but the messages that `hold` selects, and returns those with the name of the session.
+    /// Delivers all messages except those that `hold` selects, and returns those with the session
+    /// id.
     fn hold(&mut self, hold: impl Fn(&Committee, &Flight) -> bool) -> (Vec<Flight>, SessionId) {
         let mut held = Vec::new();
         self.deliver(|committee, flight| {

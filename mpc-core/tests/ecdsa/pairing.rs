@@ -1,7 +1,8 @@
-//! What a cheat can do to the setup that it makes with another party inside a key generation, field by field.
+//! Field-by-field attacks on a pair setup during a key generation.
 //!
-//! Party 3 cheats towards party 1. All other pairs have live setups, so that only the one in question is made. Broadcasts convict by
-//! evidence; what only the two have seen never accuses anybody of more than the bytes show, and nothing is poisoned.
+//! Party 3 cheats towards party 1. All other pairs have live setups, so only this one is created.
+//! Faults in broadcasts are proven by evidence; faults in direct messages blame nobody for more
+//! than the bytes show, and nothing is poisoned.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use quorate_core::testing::{Committee, Flight, Simulator, rng};
 use quorate_core::transcript::{self, Tag};
 use quorate_core::{Abort, Error, Fault, Rejection, Strength};
 
-/// What is done to a body.
+/// A change to a message body.
 type Change<'a> = &'a dyn Fn(&mut Vec<u8>);
 
 const SEED: u64 = 21;
@@ -45,7 +46,7 @@ fn start(seed: u64, last: [u32; 2]) -> Simulator {
     Simulator::start_paired(committee, Purpose::Ecdsa, 2, seed, pairs)
 }
 
-/// Where round 1 of a party speaks about a peer.
+/// The offset of a party's offer to `peer` in its round 1 message.
 fn about(committee: &Committee, party: u16, peer: u16) -> usize {
     let (party, peer) = (committee.node(party), committee.node(peer));
     let mut peers = committee.roster.nodes().filter(|node| *node != party);
@@ -131,7 +132,7 @@ fn a24_offers_are_broadcast_and_convict() {
     for (bytes, fault) in [
         (vec![0; 32], malformed(kind, "offer", Problem::Identity)),
         (vec![0xFF; 32], malformed(kind, "offer", Problem::NotOnCurve)),
-        // The cheat goes on with its own, so its echo exposes two versions.
+        // The cheater continues with its real offer, so its echo exposes two versions.
         (negated(&own[offer.clone()]), equivocated.clone()),
         (old[offer.clone()].to_vec(), equivocated.clone()),
         (theirs[their_offer..][..32].to_vec(), equivocated.clone()),
@@ -173,7 +174,8 @@ fn a_setup_that_only_one_end_goes_on_with_stops_everybody() {
 
 #[test]
 fn a_generation_that_cannot_be_followed_is_refused() {
-    // The second: whoever could name any number would end all setups with itself by naming the last but one.
+    // Second case: a peer that could report any generation could block all further setups by
+    // reporting the last but one.
     for last in [[u32::MAX; 2], [0, u32::MAX - 1], [70_000, 0]] {
         let mut run = start(1, last);
         run.run();
@@ -318,7 +320,7 @@ fn a61_repeated_and_foreign_messages_change_nothing() {
     for index in 1..=3 {
         assert!(run.results[&run.committee.node(index)].is_ok());
     }
-    // The same letter at another address, and through a party that did not write it.
+    // The same message sent to another recipient, and relayed by a party that did not write it.
     let mut other = start(1, [0; 2]);
     let letter = replies.swap_remove(0);
     let refused = other.deliver(Flight { to: two, ..letter.clone() });
@@ -328,7 +330,7 @@ fn a61_repeated_and_foreign_messages_change_nothing() {
     assert!(!other.results.contains_key(&one));
 }
 
-/// A certificate, properly signed, with another name for the setup with party 1.
+/// A correctly signed certificate with a different pair id for party 1.
 #[test]
 fn names_that_differ_stop_the_key_and_make_no_certificate() {
     let mut run = start(1, [0; 2]);

@@ -55,7 +55,7 @@ fn every_quorum_of_every_committee_up_to_seven_signs() {
     assert_eq!(seed, 219, "all quorums were tried");
 }
 
-/// What is wrong with an envelope does not matter to a signature that verifies, and names nobody where there is none.
+/// A bad envelope signature is ignored if the result verifies, and blames nobody if it does not.
 #[test]
 fn only_the_result_vouches_for_responses_and_only_their_signatures_accuse() {
     for threshold in [2, 3] {

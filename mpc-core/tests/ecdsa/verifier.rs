@@ -5,7 +5,7 @@ use quorate_core::verify;
 
 use crate::records::Record;
 
-/// The two numbers of a DER signature: one spelling each, as Bitcoin asks for.
+/// Parses the two integers of a strictly canonical DER signature, as Bitcoin requires.
 fn from_der(bytes: &[u8]) -> Option<[u8; 64]> {
     fn integer(bytes: &[u8]) -> Option<([u8; 32], &[u8])> {
         let [0x02, len, rest @ ..] = bytes else {

@@ -1,4 +1,4 @@
-//! A committee whose key was dealt by the test. Only tests deal keys.
+//! A committee whose key comes from a trusted dealer. Only tests deal keys.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +51,7 @@ impl Committee {
         Self::with(purpose, threshold, seed, polynomial.commit().constant(), secrets.collect())
     }
 
-    /// A key that somebody else shared out.
+    /// A committee for a key that was shared elsewhere.
     pub(crate) fn with<G: KeyGroup>(
         purpose: Purpose,
         threshold: u16,

@@ -1,4 +1,4 @@
-//! Signatures of child keys: by every quorum, robust, and with evidence that knows the path.
+//! Signing with child keys: every quorum, robust signing, and evidence that includes the path.
 
 use quorate_core::evidence::{self, EvidenceError};
 use quorate_core::frost::robust::{Action, Coordinator};
@@ -161,10 +161,11 @@ fn a50_evidence_about_the_share_of_a_child_knows_the_path() {
         let judged = |bytes: &[u8]| evidence::verify(&committee.roster, bytes);
         let node = committee.public.node(index(1)).unwrap();
         assert_eq!(judged(&proof), Ok((node, Fault::InvalidSignatureShare)));
-        // The honest share under the same statement convicts nobody, and no byte of the statement can be changed.
+        // The honest share under the same statement blames nobody, and no byte of the statement can
+        // be changed.
         let context_end = proof.len() - 2 - 4 - wrong.len();
         let forged = [&proof[..context_end + 6], &right].concat();
-        assert_eq!(judged(&forged), Err(EvidenceError::NotProven("the share is right")));
+        assert_eq!(judged(&forged), Err(EvidenceError::NotProven("the share is valid")));
         for at in 0..context_end {
             let mut forged = proof.clone();
             forged[at] ^= 1;

@@ -220,7 +220,7 @@ mod theirs {
 mixed!(ed25519, frost_ed25519, Ed25519);
 mixed!(taproot, frost_secp256k1_tr, Secp256k1);
 
-/// How many (subset, mixture) pairs there are.
+/// The number of (subset, mixture) pairs.
 fn expected(threshold: u32, parties: u16) -> usize {
     (threshold..=u32::from(parties)).map(|size| subsets(parties, size).len() << size).sum()
 }

@@ -1,4 +1,4 @@
-//! ROAST: signatures in spite of silent and lying signers.
+//! ROAST: signatures despite unresponsive and malicious signers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use rand_chacha::ChaCha20Rng;
 
 use super::committee::{Committee, accepts, index, request, rng};
 
-/// What a signer does when it is asked.
+/// A signer's behaviour when it is asked for a share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Manner {
     Answers,
@@ -19,7 +19,7 @@ enum Manner {
     Sleeps,
 }
 
-/// A coordinator and its signers, with nothing in between but the test.
+/// A coordinator and its signers, connected directly by the test.
 struct Run {
     committee: Committee,
     request: SigningRequest,
@@ -51,7 +51,7 @@ impl Run {
         }
     }
 
-    /// Lets every signer that sleeps not publish commitments, in this order.
+    /// Offers a commitment of each of these signers to the coordinator, in this order.
     fn publish(&mut self, order: &[u16]) -> Result<(), Error> {
         for number in order {
             self.offer(index(*number))?;

@@ -1,4 +1,4 @@
-//! FROST over the public interface: who can sign, who cannot, and what is refused to whom.
+//! FROST through the public interface: valid and invalid signer sets, nonce use, and refusals.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,8 +46,8 @@ proptest! {
         prop_assert!(committee.sign(&everybody, &request, seed).is_ok());
     }
 
-    /// The library refuses to build a package for too few; this is what too few could do without it: sign as if the key had a
-    /// lower threshold. The result is no signature.
+    /// The library refuses to build a package for too few signers. This tests what they could do
+    /// without it: sign as if the threshold were lower. The result is not a valid signature.
     #[test]
     fn a39_shares_of_too_few_signers_do_not_add_up(taproot in any::<bool>(), parties in 3_u16..=5, seed in any::<u64>()) {
         let purpose = if taproot { Purpose::Bip340 } else { Purpose::Ed25519 };
@@ -112,10 +112,10 @@ fn a39_the_set_of_signers_is_checked_before_anything_else() {
             build(only(&[1])),
             Err(Misuse::InvalidSigners("fewer than the threshold").into())
         );
-        assert_eq!(build(only(&[1, 4])), Err(Misuse::InvalidSigners("one is not a member").into()));
+        assert_eq!(build(only(&[1, 4])), Err(Misuse::InvalidSigners("a signer is not a member").into()));
         assert_eq!(
             build(only(&[1, 2, 3, 4])),
-            Err(Misuse::InvalidSigners("one is not a member").into())
+            Err(Misuse::InvalidSigners("a signer is not a member").into())
         );
         assert_eq!(build(only(&[1, 2])), Ok(2));
         assert_eq!(build(only(&[1, 2, 3])), Ok(3));
@@ -154,7 +154,7 @@ fn a36_shares_must_be_exactly_those_of_the_package() {
         let (nonces, commitments) = committee.commit(&[1, 3], 8);
         let (package, shares) =
             committee.respond(nonces, &commitments, &request(purpose, b"message")).unwrap();
-        let refused = Err(Misuse::InvalidSigners("there is not exactly one share for each").into());
+        let refused = Err(Misuse::InvalidSigners("exactly one share per signer is required").into());
         let mut missing = shares.clone();
         missing.remove(&index(3));
         assert_eq!(frost::aggregate(&package, &missing), refused);
@@ -166,7 +166,7 @@ fn a36_shares_must_be_exactly_those_of_the_package() {
         assert_eq!(frost::aggregate(&package, &moved), refused);
         assert!(accepts(&package, &frost::aggregate(&package, &shares).unwrap()));
         let stranger = frost::verify_share(&package, index(2), &shares[&index(1)]);
-        assert_eq!(stranger, Err(Misuse::InvalidSigners("this one does not sign").into()));
+        assert_eq!(stranger, Err(Misuse::InvalidSigners("the index is not among the signers").into()));
     }
 }
 
@@ -308,7 +308,7 @@ fn a45_every_input_changes_every_answer() {
     }
 }
 
-/// A generator that is broken in one of the ways that hardware is.
+/// A generator that is stuck at one byte value.
 struct Broken(u8);
 
 impl rand_core::TryRng for Broken {
@@ -397,7 +397,7 @@ fn a47_shares_of_concurrent_sessions_cannot_be_combined() {
 fn a53_the_key_is_taken_from_the_record_only() {
     for purpose in FROST {
         let committee = Committee::deal(purpose, 2, 3, 23);
-        // A record with the same names and this signer's nonces, but another group key.
+        // A record with the same ids and this signer's nonces, but another group key.
         let imposter = Committee::deal(purpose, 2, 3, 23 + 256);
         assert_eq!(imposter.public.facts(), committee.public.facts());
         let (mut nonces, commitments) = committee.commit(&[1, 2], 24);

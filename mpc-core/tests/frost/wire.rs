@@ -1,4 +1,4 @@
-//! Signed commitments and shares: every field, every way to be wrong, and what can be proven about it afterwards.
+//! Signed commitments and shares: every corruption of every field, and the resulting evidence.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,8 @@ fn commitment_body(committee: &Committee) -> Vec<u8> {
     Envelope::open(&committee.roster, &sealed).unwrap().body().to_vec()
 }
 
-/// The abort must name party 1 with evidence that convinces whoever has the roster, and nobody else's roster.
+/// Asserts that the abort blames party 1, with evidence that verifies under this roster and no
+/// other.
 fn assert_proven(committee: &Committee, abort: &Abort, fault: &Fault) {
     assert_eq!(abort.fault, *fault);
     assert_eq!(abort.culprits, [(node(committee, 1), Strength::Transferable)]);
@@ -204,7 +205,7 @@ fn a48_commitment_matrix_points() {
                         (bytes(0, 0, 0), Problem::Torsion),
                         (bytes(1, 0, 0), Problem::Identity),
                         (bytes(0xec, 0xff, 0x7f), Problem::Torsion),
-                        // Second spellings: y = p, y = p + 1, and the identity with a sign.
+                        // Non-canonical encodings: y = p, y = p + 1, and the identity with a sign.
                         (bytes(0xed, 0xff, 0x7f), Problem::NotCanonical),
                         (bytes(0xee, 0xff, 0x7f), Problem::NotCanonical),
                         (bytes(1, 0, 0x80), Problem::NotCanonical),
@@ -398,13 +399,13 @@ fn a50_an_honest_share_convicts_nobody_whatever_is_claimed_about_it() {
             judged(&genuine),
             Ok((node(&signing.committee, 1), Fault::InvalidSignatureShare))
         );
-        assert_eq!(judged(&forged), Err(EvidenceError::NotProven("the share is right")));
+        assert_eq!(judged(&forged), Err(EvidenceError::NotProven("the share is valid")));
         for at in 6..context_end {
             let mut forged = forged.clone();
             forged[at] ^= 1;
             assert_eq!(
                 judged(&forged),
-                Err(EvidenceError::NotProven("the share answers to another statement"))
+                Err(EvidenceError::NotProven("the share is for another statement"))
             );
         }
         for at in 0..forged.len() {
@@ -469,7 +470,7 @@ fn a50_many_commitments_of_one_node_are_no_equivocation_but_two_shares_are() {
         });
         let claim = Evidence::equivocation(&published[0], &published[1]).encode();
         let not_proven =
-            EvidenceError::NotProven("the messages are not broadcasts for the same place");
+            EvidenceError::NotProven("the messages are not broadcasts with the same header");
         assert_eq!(evidence::verify(&committee.roster, &claim), Err(not_proven));
 
         let [one, two] =
@@ -498,7 +499,8 @@ fn a48_negated_and_copied_commitments_lead_to_their_publisher() {
             let (mut nonces, mut list) = committee.commit(&[1, 2], 71);
             list.insert(index(1), published);
             let package = Package::new(&committee.public, list, &request).unwrap();
-            // An honest signer refuses a list that misquotes it; the liar answers as if it were right.
+            // An honest signer refuses a list with a wrong commitment for it; the cheater responds
+            // as if the list were right.
             let quoted = Package::new(&committee.public, commitments.clone(), &request).unwrap();
             let lie = frost::sign(nonces.remove(&index(1)).unwrap(), committee.share(1), &quoted)
                 .unwrap();
@@ -580,7 +582,7 @@ fn envelopes_of_the_wrong_sort_are_refused_and_accuse_nobody() {
         let private = Header { to: Recipient::One(node(committee, 2)), ..header };
         let private = Envelope::seal(&committee.identities[&index(1)], &private, &body);
         assert_eq!(open(&private), Err(unexpected.into()));
-        // In the name of another.
+        // With a spoofed sender.
         let spoofed = Envelope::seal(&committee.identities[&index(2)], &header, &body);
         assert_eq!(open(&spoofed), Err(Rejection::BadSignature.into()));
         // A member of the roster that has no share of this key.
@@ -603,7 +605,7 @@ fn envelopes_of_the_wrong_sort_are_refused_and_accuse_nobody() {
             ATTEMPT,
             &signing.shares[&index(1)],
         );
-        assert_eq!(refused, Err(Misuse::InvalidSigners("this signer is not among them").into()));
+        assert_eq!(refused, Err(Misuse::InvalidSigners("this node is not among the signers").into()));
     }
 }
 

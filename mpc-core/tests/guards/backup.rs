@@ -10,7 +10,8 @@ use quorate_core::identity::{ExchangeKey, IdentityKey};
 use quorate_core::testing::rng;
 use quorate_core::transcript::{self, Tag};
 
-/// Anybody can seal anything under the name of a node. The coins are 1, so the agreed point is the recipient's key.
+/// Seals arbitrary keys under a node's public keys, as anyone can. The ephemeral key is 1, so the
+/// shared point is the recipient's key.
 fn seal(identity: &IdentityKey, exchange: &ExchangeKey, name: &NodeKeys, to: &[u8]) -> Vec<u8> {
     let sent = Point::<Ristretto255>::generator().encode();
     let (sent, name) = (sent.as_slice(), [&name.identity.as_bytes()[..], &name.exchange]);

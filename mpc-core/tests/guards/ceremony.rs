@@ -1,4 +1,4 @@
-//! What one member of a key generation keeps, shows and waits for, message by message.
+//! One key generation member's buffering, originals and deadlines, message by message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ const ECHO: u8 = 5;
 
 type Said = BTreeMap<(u16, Kind), Vec<u8>>;
 
-/// Member 1 at the start of a session, and what everybody says in it if nothing goes wrong.
+/// Member 1 at the start of a session, and every party's messages of an honest run.
 struct Member {
     run: Simulator,
     honest: Said,
@@ -37,7 +37,7 @@ impl Member {
         member
     }
 
-    /// What has gone out since the last call, by author and kind.
+    /// The messages sent since the last call, by author and kind.
     fn sent(&mut self) -> Said {
         let flights = std::mem::take(&mut self.run.network);
         let committee = &self.run.committee;
@@ -152,7 +152,8 @@ fn only_its_authors_round_2_of_another_session_calls_for_originals() {
     }
 }
 
-/// They would not back the echo that comes later, and convict an honest member.
+/// Originals of an incomplete round would not match the later echo, and would get an honest member
+/// blamed.
 #[test]
 fn originals_of_an_open_round_are_not_shown() {
     let mut member = Member::new();

@@ -68,9 +68,9 @@ fn a_reshare_certifies_the_sharing_that_was_asked_for() {
     let bytes = world.node(1).lineage.as_ref().unwrap().chain()[0].encode();
     let decode = |change| Certificate::decode(&changed(&bytes, &world.active(), change));
     let [other_key, not_asked, misnamed] = [
-        "it is about another key",
-        "the sharing is not the one asked for",
-        "the name of the sharing does not cover its content",
+        "it is for another key",
+        "the sharing does not match the request",
+        "the sharing id is not the hash of its content",
     ]
     .map(|why| Err(Rejection::InvalidCertificate(why)));
     assert_eq!(decode(|facts| facts.key_id = KeyId::from_bytes([1; 32])), other_key);

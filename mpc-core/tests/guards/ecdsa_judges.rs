@@ -1,4 +1,4 @@
-//! Genuine evidence against a signer, with one of its messages out of place.
+//! Real evidence against a signer, with a wrong header on one of its messages.
 
 use std::collections::BTreeMap;
 
@@ -94,7 +94,7 @@ fn an_explanation_convicts_only_among_messages_of_its_session() {
     assert_eq!(judge(&strays[0], explanation), Err(EvidenceError::NotProven(why)));
     assert!(judge(response, &strays[1]).is_err());
 
-    // Nothing is explained if the signers have answered to different openings.
+    // There is no blame round if the signers responded to different openings.
     responses[0] = committee.reseal(&responses[0], |_, body| body[64] ^= 1);
     let refused = blame(roster, &request, &entry, &openings, &responses, &[]);
     let message = Kind::EcdsaOpen;

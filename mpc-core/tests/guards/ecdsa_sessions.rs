@@ -1,4 +1,4 @@
-//! Senders, repeats, deadlines and ends of the two sessions of ECDSA.
+//! Sender checks, duplicates, deadlines and termination of the two ECDSA sessions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,7 +51,7 @@ fn fused(signers: &Signers) -> Stage<Fused> {
     stage
 }
 
-/// Runs the stage to its end; what member 1 has received.
+/// Runs the stage to its end and returns the messages that member 1 received.
 fn heard(signers: &Signers, stage: &mut Stage<impl Session>) -> BTreeMap<Kind, Flight> {
     let mut heard = BTreeMap::new();
     stage.run_with(|flight| {

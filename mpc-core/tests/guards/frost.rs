@@ -1,4 +1,5 @@
-//! Whom the robust coordinator asks, and signing at the far ends: a later epoch, the deepest path.
+//! The robust coordinator's choice of signers, and signing in a later epoch and at the deepest
+//! path.
 
 use std::collections::BTreeMap;
 

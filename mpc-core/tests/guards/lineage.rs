@@ -1,4 +1,4 @@
-//! What a lineage keeps, and what it takes from a store.
+//! Retention limits of a lineage, and validation of a stored one.
 
 use quorate_core::codec::{DecodeError, Problem, Writer};
 use quorate_core::id::{KeyId, Purpose};
@@ -8,7 +8,7 @@ use quorate_core::reshare::Certificate;
 use super::with_facts;
 use crate::reshare::world::World;
 
-/// A key with so many certified attempts at its first refresh.
+/// A key with `count` certified attempts at its first refresh.
 fn attempts(count: u32) -> (World, Vec<Certificate>) {
     let mut world = World::new(Purpose::Ed25519, 2, 2, 2);
     let certify = |attempt| {

@@ -1,4 +1,4 @@
-//! Pair setups that are brought to a ceremony, and those that it makes.
+//! Pair setups that a ceremony reuses or creates.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use quorate_core::{Error, Fault, Misuse, Rejection};
 use super::{abort, header};
 use crate::reshare::world::World;
 
-/// A setup of generation 1. Equal seeds give equal names.
+/// A setup of generation 1. Equal seeds give equal pair ids.
 fn live(committee: &Committee, holder: u16, peer: u16, seed: u64) -> PairStatus {
     let nodes = [holder, peer].map(|number| committee.node(number));
     let [record, _] = PairRecord::deal(nodes, 1, &mut rng(seed));

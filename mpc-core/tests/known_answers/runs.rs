@@ -1,4 +1,4 @@
-//! The seeded runs, written down.
+//! The seeded runs, rendered as known-answer files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use quorate_core::{Abort, Error, transcript};
 use crate::reshare::batch::{all_batching, begin, run};
 use crate::reshare::world::World;
 
-/// Longer messages stand as their SHA-256. Base transfers are shorter.
+/// Longer messages are recorded as their SHA-256. Base OT messages are shorter.
 const LONGEST: usize = 9000;
 
 /// The files: name and text.
@@ -64,7 +64,7 @@ impl Block {
         block
     }
 
-    /// A broadcast comes by once for every receiver, and is written once.
+    /// A broadcast is delivered once per receiver but recorded once.
     fn value(&mut self, name: &str, bytes: &[u8]) {
         let line = format!("{name} = {}\n", hex::encode(bytes));
         if self.written.insert(line.clone()) {
@@ -104,7 +104,7 @@ impl Block {
     }
 }
 
-/// One pair shows all there is to see of pair setups.
+/// One pair is enough to cover pair setups.
 const fn parties(purpose: Purpose) -> u16 {
     if purpose.needs_pairs() { 2 } else { 3 }
 }
@@ -231,7 +231,7 @@ fn cheat(place: fn(&[u8]) -> usize) -> String {
                 body[at] ^= 1;
             });
         }
-        // Its own session knows nothing of the change, and would contradict it.
+        // The cheater's own session is unaware of the change and would contradict it.
         let is_kept_back = flight.from == cheat
             && (header.round == 3
                 || (header.kind, header.round) == (Kind::DkgOriginals, 2)

@@ -25,7 +25,7 @@ use tempfile::TempDir;
 pub(super) const KEY: &str = "wallet";
 pub(super) const TIMEOUT_MS: u64 = 1000;
 
-/// Version, type and session stand before the envelope in a message frame.
+/// Version, type and session precede the envelope in a message frame.
 pub(super) const FRAME_HEADER: usize = 34;
 
 pub(super) type TestParty = Party<CrashingStore, Channel>;

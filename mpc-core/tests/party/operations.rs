@@ -215,7 +215,7 @@ fn an_outsider_gets_no_history() {
 #[test]
 fn a_peer_cannot_use_up_the_attempts_of_an_epoch() {
     let (cluster, _) = Cluster::with_key(3, Purpose::Ed25519);
-    // Every hello asks for the last attempt, which stands before the 41 bytes of its sharing.
+    // Every hello asks for the last attempt, the field that precedes the 41 bytes of its sharing.
     cluster.network.borrow_mut().tamper = Some(Box::new(|_, frame| {
         if frame[1] == 1 {
             let end = frame.len() - 41;

@@ -1,4 +1,4 @@
-//! Reshares that share their signatures. To the protocol, attempts at one key are as good as many keys.
+//! Batch-signed reshares. For the protocol, several attempts at one key behave like several keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,10 @@ use sha2::{Digest as _, Sha256};
 use super::world::{World, reseal};
 
 const NODES: [u16; 4] = [1, 2, 3, 4];
-/// What stands before the length of the body in a message of a round.
+/// Length of a round message's header, up to the body length.
 const HEADER: usize = 2 + "RESHARE/R1".len() + 32 + 1 + 32 + 32;
 
-/// Makes another message out of one.
+/// A change to a message.
 type Change = fn(&World, &[u8]) -> Vec<u8>;
 
 /// Node 1 only deals, node 2 stays, nodes 3 and 4 only get shares.
@@ -34,7 +34,8 @@ pub(crate) fn all_batching(purpose: Purpose) -> World {
     world
 }
 
-/// Round by round: every node signs all that it has to say at once, and the messages of each session pass `adversary`.
+/// Runs round by round: every node batch-signs all its drafts, and each session's messages pass
+/// through `adversary`.
 pub(crate) fn run(
     world: &World,
     stages: &mut [Stage<Session>],
@@ -95,7 +96,7 @@ fn signature(message: &[u8]) -> [u8; 64] {
     *message.last_chunk().unwrap()
 }
 
-/// The certificate that all have, byte for byte.
+/// The certificate, which must be byte-identical at all nodes.
 fn certificate(stage: &Stage<Session>) -> Vec<u8> {
     let results = stage.results.values();
     let copies = results.map(|result| result.as_ref().unwrap().certificate.encode());
@@ -104,7 +105,7 @@ fn certificate(stage: &Stage<Session>) -> Vec<u8> {
     copies.pop_first().unwrap()
 }
 
-/// All others convict `cheat`, with evidence that anybody can check.
+/// Asserts that all others blame `cheat`, with evidence that anyone can verify.
 fn assert_convicted(world: &World, stage: &Stage<Session>, cheat: u16, fault: &Fault) {
     for number in NODES.into_iter().filter(|number| *number != cheat) {
         let result = &stage.results[&world.id(number)];
@@ -251,7 +252,7 @@ fn only_own_drafts_are_signed_and_no_signature_changes_its_form() {
     of_dkg[0] = 0x81;
     let mismatch = Rejection::VersionMismatch { got: 0x81 };
     assert_eq!(open(&world, &of_dkg), Err(mismatch));
-    // No judge would read evidence with a longer message.
+    // Evidence could not carry a longer message.
     let mut long: Vec<_> = (0..8).map(|byte| draft(&bytes, &[byte])).collect();
     long[0] = draft(&bytes, &vec![0; MAX_BODY]);
     sign_drafts(&world.node(author).identity, &mut long);
@@ -389,7 +390,7 @@ fn another_form_of_round_1_that_is_signed_afterwards_convicts_no_honest_voter() 
         evidence::verify(&world.roster(&NODES), &evidence)
     };
     let not_proven = |why| Err(evidence::EvidenceError::NotProven(why));
-    assert_eq!(judge(&said), not_proven("the certificate is right"));
+    assert_eq!(judge(&said), not_proven("the certificate is valid"));
     let single = reseal(&world, &said[&(1, 4)], |_, _| ());
     said.insert((1, 4), single);
     let another = not_proven("the accused had seen another round 1");

@@ -1,4 +1,5 @@
-//! Long lives of keys: every committee of a chain signs, and what is left over of earlier ones is worth nothing.
+//! Long chains of reshares: every committee can sign, and leftover shares of earlier epochs are
+//! useless.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -149,7 +150,7 @@ fn an_ecdsa_key_goes_from_2_of_3_to_3_of_5_to_2_of_2_to_4_of_7() {
     chain(Purpose::Ecdsa);
 }
 
-/// A key, some reshares, and every share that there ever was.
+/// Returns every share of every epoch of a key after some reshares.
 fn all_shares(purpose: Purpose, steps: &[(u16, u16)]) -> Vec<Arc<KeyShare>> {
     let mut world = World::new(purpose, 2, 3, 5);
     let mut all: Vec<Arc<KeyShare>> = Vec::new();

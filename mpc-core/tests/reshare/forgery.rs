@@ -1,4 +1,4 @@
-//! Certificates that prove something, but not what they are shown for.
+//! Certificates that are self-consistent but do not continue the key's history.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ fn world() -> World {
     World::new(Purpose::Ed25519, 2, 3, 5)
 }
 
-/// A certificate of this request, without anybody taking it over.
+/// Certifies this request without activating it at any node.
 fn certify(world: &mut World, request: &Request) -> Certificate {
     world.certify(request).0
 }
@@ -70,8 +70,8 @@ pub(super) fn forge_with_identity_keys(world: &World, request: &Request) -> Vec<
     out.finish()
 }
 
-/// A certificate that strangers make among themselves, on top of a record of their own that merely carries the name of the key. It
-/// takes none of the key's holders.
+/// A certificate that outsiders create on top of their own record, which merely carries the
+/// victim's key id. No real holder takes part.
 fn forged(victim: &PublicKeyPackage, attempt: u32) -> Certificate {
     let strangers = Committee::new(3, 4_321);
     let mut simulator = Simulator::start_with(strangers.clone(), Purpose::Ed25519, 2, 4_321);
@@ -120,7 +120,7 @@ fn forged(victim: &PublicKeyPackage, attempt: u32) -> Certificate {
     stage.run();
     let (_, result) = stage.results.into_iter().next().unwrap();
     let certificate = result.unwrap().certificate;
-    // It holds in itself: only the parent is made up.
+    // It is self-consistent; only the parent is invented.
     assert!(Certificate::decode(&certificate.encode()).is_ok());
     certificate
 }
@@ -133,8 +133,8 @@ fn a_certificate_of_strangers_is_no_conflict_and_no_fork() {
     let (mut lineage, me) = (world.node(1).lineage.clone().unwrap(), world.id(1));
     let active = lineage.sharing();
     assert_eq!(certificate.sharing().place(), active.place());
-    // The name, the epoch and the attempt are those of the active sharing. Whoever has none of the shares must not be able to
-    // make nodes and coordinators say that the holders have broken the protocol.
+    // Key id, epoch and attempt are those of the active sharing. An attacker without shares must
+    // not be able to make nodes or coordinators report a conflict among the holders.
     let refusal = lineage.learn(certificate, &me).unwrap_err();
     assert!(!matches!(refusal, Refusal::Conflict { .. }), "{refusal}");
     let refusal = lineage.learn(forged(&world.base, 7), &me).unwrap_err();
@@ -149,14 +149,14 @@ fn a_chain_that_leaves_the_history_two_epochs_below_is_refused_also_over_an_atte
     let high = world.request(&[1, 2], &[1, 2, 3], 2, 2);
     let mut over_high = world.start(&high);
     over_high.run();
-    // Some go on from 1.1, and have 2.5.
+    // Some nodes continue from 1.1 to 2.5.
     let mut over_low = world.start(&low);
     over_low.run();
     world.take_over(&mut over_low);
     let first = world.node(1).lineage.clone().unwrap().chain()[0].clone();
     let fork = world.request(&[1, 2], &[1, 2, 3], 2, 5);
     let fork = certify(&mut world, &fork);
-    // Others from 1.2, and have 2.1.
+    // Others continue from 1.2 to 2.1.
     let mut second = None;
     for (id, result) in std::mem::take(&mut over_high.results) {
         let output = result.unwrap();
@@ -178,7 +178,7 @@ fn a_chain_that_leaves_the_history_two_epochs_below_is_refused_also_over_an_atte
     let active = lineage.sharing();
     assert_eq!((active.epoch.0, active.attempt.0), (2, 1));
     assert!(fork.sharing() > active);
-    // 2.5 leaves the history of this node at the making of the key: two epochs below 2.1.
+    // 2.5 forks from this node's history at the first sharing, two epochs below 2.1.
     assert_eq!(lineage.learn(fork, &me), Err(Refusal::Fork { active }));
     assert_eq!(lineage.sharing(), active, "a refusal changes nothing");
 }
@@ -193,7 +193,7 @@ fn a_newcomer_can_join_whatever_attempts_others_have_signed() {
         let sharing = certify(&mut world, &stuck).sharing();
         holder.prepare(sharing, &stuck, &me, true).unwrap();
     }
-    // The holder takes nothing below this one, so the newcomer must take it.
+    // The holder accepts no lower attempt, so the newcomer must accept this one.
     let next = world.request(&[1, 2], &[1, 2, 4], 2, 2_001);
     assert_eq!(holder.admit(&next, &me), Ok(()));
     let newcomer = Lineage::adopt(world.base.clone(), [], &world.id(4)).unwrap();

@@ -1,4 +1,4 @@
-//! A key that somebody knows, dealt to members; and the way out again.
+//! Import of an existing key, and export.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ impl Import {
         Dealer::start(setup, announcement, secret, dealer, &mut rng(5), 0, TIMEOUT_MS)
     }
 
-    /// Everything is delivered at once; `change` may alter what the dealer says.
+    /// Delivers all messages at once; `change` may alter the dealer's.
     fn run(
         &self,
         secret: [u8; 32],
@@ -149,7 +149,7 @@ fn imports<G: KeyGroup>(purpose: Purpose) {
     let secret = Scalar::<G>::from_u64(0x51_5EC2E7).encode();
     let outputs: Vec<_> = import.run(secret, Some).into_iter().map(Result::unwrap).collect();
     let public = outputs[0].share.public().clone();
-    assert_eq!(public.chain_code(), &[9; 32], "its children stay what they are");
+    assert_eq!(public.chain_code(), &[9; 32], "its child keys are preserved");
     assert_eq!(public.public_key(), import.announcement.public_key);
     for output in &outputs {
         assert_eq!(*output.share.public(), public);
@@ -160,7 +160,8 @@ fn imports<G: KeyGroup>(purpose: Purpose) {
     leaves_again(&outputs, &public, &secret);
 }
 
-/// What was brought in comes out again, for the recipient and the reason that it was given for.
+/// Checks that the imported key can be exported, only to the intended recipient and for the
+/// intended reason.
 fn leaves_again(outputs: &[DkgOutput], public: &PublicKeyPackage, secret: &[u8; 32]) {
     let recipient = ExchangeKey::generate(&mut rng(1));
     let other = ExchangeKey::generate(&mut rng(2));
@@ -190,7 +191,7 @@ fn leaves_again(outputs: &[DkgOutput], public: &PublicKeyPackage, secret: &[u8; 
     let mut spoilt = gifts.to_vec();
     spoilt[1][120] ^= 1;
     assert_eq!(refused(&spoilt, &recipient, &reason), (1, vec![(1, node(2), wrong)]));
-    // A bad gift does not spoil the others.
+    // An invalid encrypted share does not affect the others.
     spoilt.push(gift(1, &recipient, &reason));
     let opened = export::open(&spoilt, &recipient, &reason, public).unwrap();
     assert_eq!(opened.refused.len(), 1);
@@ -276,7 +277,7 @@ fn a_dealer_that_deals_a_wrong_share_is_convicted_offline() {
     let directory = Roster::new((1..).zip(&both).map(seat).collect::<Vec<_>>()).unwrap();
     let results = import.run(secret, |bytes| {
         let Ok(envelope) = Envelope::open(&directory, &bytes) else {
-            // It passes on what another member has said.
+            // The dealer is forwarding another member's message.
             return Some(bytes);
         };
         let (header, mut body) = (*envelope.header(), envelope.body().to_vec());
@@ -284,7 +285,7 @@ fn a_dealer_that_deals_a_wrong_share_is_convicted_offline() {
             let at = body.len() - 20;
             body[at] ^= 1;
         }
-        // It does not show afterwards what it would have said.
+        // The dealer withholds its later messages.
         (header.round < 3).then(|| Envelope::seal(&dealer, &header, &body))
     });
     for result in results {

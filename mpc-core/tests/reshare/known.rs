@@ -1,4 +1,4 @@
-//! What is known already spares work and changes no verdict.
+//! Decoding with already validated records saves work and changes no result.
 
 use quorate_core::id::Purpose;
 use quorate_core::known::Known;

@@ -1,4 +1,4 @@
-//! Which sharing counts, and which share may be erased.
+//! Activation of sharings and erasure of shares.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ fn world() -> World {
     World::new(Purpose::Ed25519, 2, 3, 5)
 }
 
-/// A certificate of this request, without anybody taking it over.
+/// Certifies this request without activating it at any node.
 fn certify(world: &mut World, request: &Request) -> Certificate {
     world.certify(request).0
 }
@@ -142,9 +142,9 @@ fn a63_a_certificate_that_forks_off_below_is_refused() {
     world.reshare(&[1, 2, 3], &[1, 2, 3], 2);
     let (mut one, me) = (lineage(&world, 1), world.id(1));
     assert_eq!(one.sharing().epoch.0, 2);
-    // It changes nothing here, and is kept to recognise what others may have made of it.
+    // The active sharing stays; the certificate is kept in case others continue from it.
     assert_eq!(one.learn(forked.clone(), &me), Ok(Learned::Noted));
-    // What continues it continues nothing that is known here.
+    // A successor of it continues no sharing that is known here.
     let mut other = World::new(Purpose::Ed25519, 2, 3, 5);
     let (mut two, two_id) = (lineage(&other, 2), other.id(2));
     two.prepare(forked.sharing(), &fork, &two_id, true).unwrap();
@@ -175,7 +175,8 @@ fn a_node_follows_others_that_went_on_from_a_lower_attempt() {
     let above = certify(&mut world, &next);
     let (mut three, me) = (lineage(&world, 3), world.id(3));
     three.prepare(above.sharing(), &next, &me, true).unwrap();
-    // Then the higher attempt turns up here, before the certificate of what the others have gone on to.
+    // The higher attempt then arrives here, before the certificate of the sharing that the others
+    // moved on to.
     let activation = activated(three.learn(certified.clone(), &me).unwrap());
     assert_eq!(
         (activation.now, activation.erase, three.retained()),
@@ -186,7 +187,7 @@ fn a_node_follows_others_that_went_on_from_a_lower_attempt() {
     let activation = activated(three.learn(above.clone(), &me).unwrap());
     assert!(!activation.share_lost && three.holds_active());
     assert_eq!(three.chain(), [first.clone(), above.clone()]);
-    // As well if it had jumped over the lower attempt, and has to be told of it.
+    // The same for a node that skipped the lower attempt and must be sent its certificate.
     let mut one = Lineage::new(world.base.clone(), true);
     activated(one.learn(certified.clone(), &me).unwrap());
     let active = one.sharing();
@@ -267,7 +268,8 @@ fn two_sharings_for_one_place_are_a_conflict() {
     assert_eq!(lineage.sharing(), one.sharing());
 }
 
-/// Three of five, and the fifth node signs for two committees that share nobody else. Both go on to the same place.
+/// In a 3-of-5 key, the fifth node signs for two otherwise disjoint committees. Both reach the same
+/// epoch and attempt.
 #[test]
 fn two_committees_that_share_one_liar_find_each_other_out() {
     let mut world = World::new(Purpose::Ed25519, 3, 5, 5);
@@ -312,7 +314,8 @@ fn two_committees_that_share_one_liar_find_each_other_out() {
         let (line, me, _) = &ends[mine];
         let (mut line, [one, two]) = (line.clone(), ends[theirs].2.clone());
         let active = line.sharing();
-        // Asked for what comes before, the others show it; then the two are seen to be of one place.
+        // After the gap, the others supply the earlier certificate; the conflict then becomes
+        // visible.
         assert_eq!(line.learn(two.clone(), me), Err(Refusal::Gap { active }));
         assert_eq!(line.learn(one, me), Ok(Learned::Noted));
         let mut line = Lineage::decode(&line.encode()).unwrap();
@@ -457,7 +460,7 @@ fn a_lineage_has_one_encoding_and_contradicts_nothing() {
         let length = u32::try_from(bytes.len()).unwrap().to_be_bytes();
         [&length[..], &bytes].concat()
     };
-    // Beside the chain: the same twice, in the wrong order, or what is on the chain.
+    // Invalid side branches: a duplicate, the wrong order, or a certificate that is on the chain.
     let piece = var(&low);
     let found = bytes.windows(piece.len()).position(|part| part == piece);
     let (before, after) = bytes.split_at(found.unwrap());
@@ -472,7 +475,7 @@ fn a_lineage_has_one_encoding_and_contradicts_nothing() {
     for beside in [vec![&low, &low], vec![&high], vec![&low, &high]] {
         assert!(Lineage::decode(&with(&beside)).is_err(), "{}", beside.len());
     }
-    // Two signatures for one place.
+    // Two signatures for one epoch and attempt.
     let mut twice = bytes[..bytes.len() - 2].to_vec();
     twice.extend([0, 2]);
     for id in [1, 2] {

@@ -1,4 +1,4 @@
-//! Participants that break the protocol: who is named, and that the key stays what it is.
+//! Participants that violate the protocol are identified, and the key is unchanged.
 
 use quorate_core::envelope::{Envelope, Kind};
 use quorate_core::id::{NodeId, Purpose};
@@ -33,7 +33,7 @@ fn with_changed(
         if flight.from == id && sent == kind {
             flight.bytes = reseal(world, &flight.bytes, |_, body| change(body));
         }
-        // It does not show afterwards what it would have said.
+        // The cheater withholds its later messages.
         let gives_away = flight.from == id && kind == Kind::ReshareRound2 && sent != kind;
         if gives_away && sent != Kind::ReshareRound1 {
             return vec![];
@@ -44,7 +44,8 @@ fn with_changed(
     stage
 }
 
-/// All honest nodes convict `cheat`, with evidence that anybody can check, and nobody has a new sharing.
+/// Asserts that all honest nodes blame `cheat`, with evidence that anyone can verify, and that
+/// nobody has a new sharing.
 fn assert_convicted(
     world: &World,
     stage: &Stage<Session>,
@@ -167,7 +168,8 @@ fn an_equivocating_dealer_is_convicted_by_its_two_messages() {
     world.assert_whole();
 }
 
-/// Each 32 bytes of both rounds, off by a bit and undecodable. Nobody waits for a deadline.
+/// Corrupts each 32-byte block of both rounds, by one bit and undecodably. Nobody waits for a
+/// deadline.
 #[test]
 fn a_dealer_that_cheats_one_member_alone_is_named_by_all() {
     let mut world = World::new(Purpose::Ed25519, 2, 3, 4);
@@ -259,5 +261,5 @@ fn a66_messages_of_another_attempt_epoch_or_request_are_not_of_this_session() {
     for flight in replay.into_iter().filter(|flight| members.contains(&flight.to)) {
         assert!(stage.deliver(flight).is_err());
     }
-    assert!(stage.results.is_empty(), "nobody is accused, nothing is over");
+    assert!(stage.results.is_empty(), "nobody is blamed and no session has ended");
 }

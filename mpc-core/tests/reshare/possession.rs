@@ -67,7 +67,7 @@ fn proofs_cannot_be_stripped_swapped_or_reused() {
     // The version of the request follows the certificate's version and a length.
     let mut downgraded = signed.to_vec();
     downgraded[5] = 1;
-    let uncovered = "the name of the sharing does not cover its content";
+    let uncovered = "the sharing id is not the hash of its content";
     assert_eq!(Certificate::decode(&downgraded), Err(Rejection::InvalidCertificate(uncovered)));
     let swapped = [signed, &proofs[64..], &proofs[..64]].concat();
     assert_eq!(Certificate::decode(&swapped), Err(NO_POSSESSION));
@@ -129,7 +129,7 @@ fn former_identity_keys_cannot_stop_a_key_with_proofs() {
 fn a_forged_sibling_erases_nothing_and_an_operator_resumes_the_key() {
     let mut world = moved(false);
     let genuine = Sharing::of(&world.active());
-    // More forgeries than are kept beside the chain.
+    // More forgeries than the side-branch limit.
     let forgeries: Vec<_> = (1..40).map(|attempt| forged(&world, attempt)).collect();
     for number in 4..=6 {
         let me = world.id(number);

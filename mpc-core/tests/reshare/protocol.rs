@@ -1,4 +1,4 @@
-//! What a reshare makes, and what has to be durable before it does.
+//! The results of a reshare, and the writes that must precede them.
 
 use quorate_core::id::{Attempt, Purpose};
 use quorate_core::reshare::{Certificate, Prepared, Request};

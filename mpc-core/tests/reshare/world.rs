@@ -35,7 +35,7 @@ impl Node {
 pub(crate) struct World {
     pub(crate) nodes: BTreeMap<u16, Node>,
     pub(crate) base: PublicKeyPackage,
-    /// The nodes whose sessions give out drafts.
+    /// The nodes whose sessions emit drafts.
     pub(crate) batching: BTreeSet<u16>,
     /// Whether requests ask for proofs of possession.
     pub(crate) with_proofs: bool,
@@ -154,7 +154,7 @@ impl World {
         .unwrap()
     }
 
-    /// Everybody who takes part enters.
+    /// Starts the session at every participant.
     pub(crate) fn start(&mut self, request: &Request) -> Stage<Session> {
         let mut stage = Stage::new(request.participants());
         for id in request.participants() {
@@ -190,7 +190,7 @@ impl World {
         start(setup, identity, &mut rng(self.seed), 0, TIMEOUT_MS)
     }
 
-    /// The certificate and the new shares of a request, which nobody takes over.
+    /// The certificate and the new shares of a request, without activating them at any node.
     pub(crate) fn certify(
         &mut self,
         request: &Request,
@@ -206,7 +206,7 @@ impl World {
         (certificate.unwrap(), shares)
     }
 
-    /// A whole reshare: everybody takes over what came out.
+    /// Runs a reshare and activates its result at every node.
     pub(crate) fn reshare(&mut self, dealers: &[u16], members: &[u16], threshold: u16) {
         let request = self.request(dealers, members, threshold, 0);
         let mut stage = self.start(&request);
@@ -246,7 +246,7 @@ impl World {
         }
     }
 
-    /// What a node knows of the key that has just been told of it: all that came before this certificate.
+    /// The lineage of a newly joined node: all certificates before this one.
     fn adopted(&self, id: &NodeId, under_way: &Certificate) -> Lineage {
         let lineages = self.nodes.values().filter_map(|node| node.lineage.as_ref());
         let longest = lineages.max_by_key(|lineage| lineage.sharing()).unwrap();
@@ -279,7 +279,7 @@ impl World {
     }
 }
 
-/// Whether these shares, taken together, are the key.
+/// Returns whether these shares interpolate to the key.
 pub(crate) fn gives_key(shares: &[Arc<KeyShare>]) -> bool {
     fn on<G: KeyGroup>(shares: &[Arc<KeyShare>]) -> Option<bool> {
         let indices: BTreeSet<PartyIndex> = shares.iter().map(|share| share.index()).collect();

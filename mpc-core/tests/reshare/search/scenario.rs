@@ -64,7 +64,7 @@ pub(super) enum Proofs {
     InEvenAttempts,
 }
 
-/// The part of the honest node in an attempt. As a member it also deals, if it can.
+/// The honest node's role in an attempt. As a member it also deals, if it can.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Role {
     Absent,
