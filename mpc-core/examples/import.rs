@@ -1,4 +1,5 @@
-//! A dealer imports an existing key into three nodes. Anyone who kept a copy of that key can still sign alone.
+//! A dealer imports an existing key into three nodes. Anyone who kept a copy of that key can still
+//! sign alone.
 //!
 //! `cargo run -p quorate-core --example import`
 #![expect(clippy::print_stdout, reason = "an example prints its results")]

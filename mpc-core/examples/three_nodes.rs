@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn all_get_one_key_and_have_stored_name_share_and_certificate() {
+    async fn all_nodes_get_one_key_and_store_session_id_share_and_certificate() {
         let disk = tempfile::tempdir().unwrap();
         let stores = open_stores(disk.path()).unwrap();
         let ends = generate(stores, 120_000).await.unwrap();
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_cannot_store_sends_nothing_and_is_missed_by_name() {
+    async fn a_node_that_cannot_store_sends_nothing_and_is_listed_as_missing() {
         let disk = tempfile::tempdir().unwrap();
         let stores = open_stores(disk.path()).unwrap();
         std::fs::remove_dir_all(disk.path().join("3")).unwrap();

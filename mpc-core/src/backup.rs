@@ -41,7 +41,7 @@ pub use node_keys::{NODE_KEYS_BYTES, NodeKeys, open_node_keys, seal_node_keys};
 pub use parts::{PART_BYTES, PartsError, RecoveryPart, join, split};
 
 use encryption::Recipient;
-use row::{Opened, Pair};
+use row::{CommittedRow, OpenedRow};
 
 /// Number of rows: a false backup passes with probability `2^-ROWS`.
 const ROWS: usize = 128;
@@ -103,7 +103,7 @@ pub enum BackupError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
     challenge: Challenge,
-    rows: Vec<Opened>,
+    rows: Vec<OpenedRow>,
 }
 
 /// The cut-and-choose challenge. Bit `r` selects the opened half of row `r`, starting at the least
@@ -113,7 +113,11 @@ struct Challenge([u8; ROWS / 8]);
 
 impl Challenge {
     /// Derives the challenge from the label, the recipient and all committed rows.
-    fn of<G: KeyGroup>(label: &Label<'_, G>, recipient: &Recipient, rows: &[Pair<G>]) -> Self {
+    fn of<G: KeyGroup>(
+        label: &Label<'_, G>,
+        recipient: &Recipient,
+        rows: &[CommittedRow<G>],
+    ) -> Self {
         let start =
             transcript::hash(Tag::PVE_CHALLENGE).field(recipient.encoded()).point(&label.share);
         let all = rows.iter().fold(label.absorb(start), |hash, pair| pair.absorb(hash));
@@ -132,8 +136,8 @@ impl Challenge {
 /// Encrypts `share` to the public recovery key `recipient` (32 bytes, from
 /// [`ExchangeKey::public`]).
 ///
-/// Constant time in the share. The rows are hedged with the share and the recipient: two backups with
-/// the same rows and different challenges would reveal the share.
+/// Constant time in the share. The rows are hedged with the share and the recipient: two backups
+/// with the same rows and different challenges would reveal the share.
 ///
 /// # Errors
 /// [`BackupError::Malformed`] if `recipient` is not a key.
@@ -179,7 +183,8 @@ fn prove<G: KeyGroup>(
 ) -> Backup {
     let drawn: Vec<row::Halves<G>> =
         (0..ROWS).map(|at| row::Halves::draw(label, row_number(at), secret, rng)).collect();
-    let pairs: Vec<Pair<G>> = drawn.iter().map(|halves| halves.encrypt(label, recipient)).collect();
+    let pairs: Vec<CommittedRow<G>> =
+        drawn.iter().map(|halves| halves.encrypt(label, recipient)).collect();
     let challenge = Challenge::of(label, recipient, &pairs);
     let rows = challenge
         .sides()
@@ -215,7 +220,7 @@ impl Backup {
     ) -> Result<(), BackupError> {
         let recipient = Recipient::new(exchange_point(recipient)?);
         let label = Label::<G>::new(package, index)?;
-        let pairs: Option<Vec<Pair<G>>> = self
+        let pairs: Option<Vec<CommittedRow<G>>> = self
             .sides()
             .map(|(at, side, opened)| opened.rebuild(&label, &recipient, at, side))
             .collect();
@@ -258,7 +263,7 @@ impl Backup {
     }
 
     /// Every row with its number and the side that is open.
-    fn sides(&self) -> impl Iterator<Item = (u8, bool, &Opened)> {
+    fn sides(&self) -> impl Iterator<Item = (u8, bool, &OpenedRow)> {
         self.challenge
             .sides()
             .zip(&self.rows)
@@ -289,7 +294,7 @@ impl Backup {
         let challenge = Challenge(reader.array("challenge")?);
         let rows = challenge
             .sides()
-            .map(|side| Opened::read(&mut reader, side))
+            .map(|side| OpenedRow::read(&mut reader, side))
             .collect::<Result<_, _>>()?;
         reader.finish("backup")?;
         Ok(Self { challenge, rows })

@@ -1,33 +1,33 @@
 //! The three-round dealing protocol that produces a certified sharing (specification, 4.1).
 //!
 //! Key generation, import and reshare all use it. Each supplies a [`Plan`], which assigns dealers
-//! and receivers, and a [`Front`], which encodes the result for storage. This module does not know
-//! which of the three it runs.
+//! and receivers, and a [`Frontend`], which encodes the result for storage. This module does not
+//! know which of the three it runs.
 
 pub(crate) mod certificate;
-mod coins;
 mod collect;
 mod complaint;
 mod finish;
-pub(crate) mod front;
-pub(crate) mod judge;
+pub(crate) mod frontend;
 mod machine;
 mod originals;
 pub(crate) mod pairing;
 pub(crate) mod plan;
+mod randomness;
 #[cfg(test)]
 mod rigged;
 mod round1;
 mod round2;
 mod round3;
+pub(crate) mod verifier;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use zeroize::Zeroizing;
 
-use self::front::Front;
-use self::machine::{Machine, Milestone, Party, Turn};
+use self::frontend::Frontend;
+use self::machine::{LocalParty, Machine, Milestone, Transition};
 use self::pairing::PairStatus;
 use self::plan::Plan;
 use crate::group::{Ed25519, Secp256k1};
@@ -39,7 +39,7 @@ use crate::session::{Effects, Inbound, Step, Write, WriteKind};
 use crate::{Error, Misuse};
 
 /// A participant's local inputs.
-pub(crate) struct Start {
+pub(crate) struct LocalInputs {
     pub(crate) me: NodeId,
     pub(crate) identity: Arc<IdentityKey>,
     /// The encoded constant term, for a dealer of an existing key.
@@ -57,12 +57,12 @@ pub(crate) struct Start {
 /// One participant's session.
 #[derive(Debug)]
 pub(crate) struct Ceremony<F> {
-    front: F,
-    machine: Curve,
+    frontend: F,
+    machine: AnyMachine,
 }
 
 #[derive(Debug)]
-enum Curve {
+enum AnyMachine {
     Ed25519(Box<Machine<Ed25519>>),
     Secp256k1(Box<Machine<Secp256k1>>),
 }
@@ -71,20 +71,20 @@ enum Curve {
 macro_rules! on_curve {
     ($curve:expr, $machine:ident => $action:expr) => {
         match $curve {
-            Curve::Ed25519($machine) => $action,
-            Curve::Secp256k1($machine) => $action,
+            AnyMachine::Ed25519($machine) => $action,
+            AnyMachine::Secp256k1($machine) => $action,
         }
     };
 }
 
-impl Curve {
-    fn start(plan: Plan, start: Start) -> Result<(Self, Turn), Error> {
+impl AnyMachine {
+    fn start(plan: Plan, start: LocalInputs) -> Result<(Self, Transition), Error> {
         if start.identity.public().node_id() != start.me {
             return Err(Misuse::IdentityMismatch.into());
         }
-        let party = Party {
+        let party = LocalParty {
             me: start.me,
-            seat: *plan.seats.get(&start.me).ok_or(Misuse::NotAMember)?,
+            role: *plan.roles.get(&start.me).ok_or(Misuse::NotAMember)?,
             identity: start.identity,
             timeout_ms: start.timeout_ms,
             batched: start.batched,
@@ -92,22 +92,22 @@ impl Curve {
         let (constant, fresh, now_ms) = (start.constant.as_ref(), &start.fresh, start.now_ms);
         match plan.purpose.suite() {
             Suite::Ed25519 => Machine::start(plan, party, constant, start.pairs, fresh, now_ms)
-                .map(|(machine, turn)| (Self::Ed25519(Box::new(machine)), turn)),
+                .map(|(machine, transition)| (Self::Ed25519(Box::new(machine)), transition)),
             Suite::Secp256k1 => Machine::start(plan, party, constant, start.pairs, fresh, now_ms)
-                .map(|(machine, turn)| (Self::Secp256k1(Box::new(machine)), turn)),
+                .map(|(machine, transition)| (Self::Secp256k1(Box::new(machine)), transition)),
         }
     }
 }
 
-impl<F: Front> Ceremony<F> {
+impl<F: Frontend> Ceremony<F> {
     pub(crate) fn start(
-        front: F,
+        frontend: F,
         plan: Plan,
-        start: Start,
+        start: LocalInputs,
     ) -> Result<(Self, Step<F::Output>), Error> {
-        let (machine, turn) = Curve::start(plan, start)?;
-        let ceremony = Self { front, machine };
-        let step = ceremony.step(turn)?;
+        let (machine, transition) = AnyMachine::start(plan, start)?;
+        let ceremony = Self { frontend, machine };
+        let step = ceremony.step(transition)?;
         Ok((ceremony, step))
     }
 
@@ -132,13 +132,13 @@ impl<F: Front> Ceremony<F> {
         input: &Inbound,
         now_ms: u64,
     ) -> Result<Step<F::Output>, Error> {
-        let turn = on_curve!(&mut self.machine, machine => machine.handle(input, now_ms))?;
-        self.step(turn)
+        let transition = on_curve!(&mut self.machine, machine => machine.handle(input, now_ms))?;
+        self.step(transition)
     }
 
     pub(crate) fn tick(&mut self, now_ms: u64) -> Result<Step<F::Output>, Error> {
-        let turn = on_curve!(&mut self.machine, machine => machine.tick(now_ms))?;
-        self.step(turn)
+        let transition = on_curve!(&mut self.machine, machine => machine.tick(now_ms))?;
+        self.step(transition)
     }
 
     pub(crate) fn deadline_ms(&self) -> Option<u64> {
@@ -150,7 +150,7 @@ impl<F: Front> Ceremony<F> {
     }
 
     /// Converts a transition into a step whose messages are held until its milestone is durable.
-    fn step(&self, Turn { send, milestone }: Turn) -> Result<Step<F::Output>, Error> {
+    fn step(&self, Transition { send, milestone }: Transition) -> Result<Step<F::Output>, Error> {
         let mut effects = Effects { send, output: None };
         let write = match milestone {
             None => return Ok(Step::now(effects)),
@@ -161,11 +161,11 @@ impl<F: Front> Ceremony<F> {
             Some(Milestone::Signed) => {
                 let uncertified = on_curve!(&self.machine, machine => machine.uncertified())?;
                 let sharing = uncertified.candidate.transcript;
-                Write::new(WriteKind::Share, self.front.record(&uncertified)?).about(sharing)
+                Write::new(WriteKind::Share, self.frontend.record(&uncertified)?).about(sharing)
             }
             Some(Milestone::Certified(certified)) => {
                 let sharing = certified.candidate.transcript;
-                let (certificate, output) = self.front.finish(*certified)?;
+                let (certificate, output) = self.frontend.finish(*certified)?;
                 effects.output = Some(output);
                 Write::new(WriteKind::Certificate, Zeroizing::new(certificate)).about(sharing)
             }

@@ -7,7 +7,7 @@ use crate::id::NodeId;
 use crate::{Fault, Rejection};
 
 /// The culprit and its fault, or the reason why the evidence proves nothing.
-pub(crate) type Judgement = Result<(NodeId, Fault), EvidenceError>;
+pub(crate) type EvidenceResult = Result<(NodeId, Fault), EvidenceError>;
 
 const VERSION: u8 = 1;
 const MAX_CONTEXT: usize = 1 << 16;
@@ -57,20 +57,23 @@ claims! {
     /// An echo that does not match its author's originals. Messages: all of round 1 (for an echo of
     /// round 2 only), the message with the echo, the originals.
     DkgEcho = 5;
-    /// A message of threshold ECDSA that does not decode. Context: the signers. Messages: the accused one.
+    /// A message of threshold ECDSA that does not decode. Context: the signers. Messages: the
+    /// accused one.
     EcdsaMalformed = 8;
-    /// A zero share of threshold ECDSA that is not the one committed to. Context: the signers. Messages: the commitments and the
-    /// extension of the accused.
+    /// A zero share of threshold ECDSA that is not the one committed to. Context: the signers.
+    /// Messages: the commitments and the extension of the accused.
     EcdsaZeroShare = 9;
-    /// An opening of threshold ECDSA that is not what was committed to. Context: the signers. Messages: the commitments of all, then
-    /// the opening.
+    /// An opening of threshold ECDSA that is not what was committed to. Context: the signers.
+    /// Messages: the commitments of all, then the opening.
     EcdsaOpening = 10;
-    /// A response of threshold ECDSA that its author's own explanation proves wrong. Context: the public values that the explanation is
-    /// about. Messages: the openings of all, the responses of all, then the explanation.
+    /// A response of threshold ECDSA that its author's own explanation proves wrong. Context: the
+    /// public values that the explanation is about. Messages: the openings of all, the responses of
+    /// all, then the explanation.
     EcdsaBlame = 11;
     /// A signed nonce commitment that is invalid. Context: empty. Messages: the commitment.
     FrostCommitment = 16;
-    /// A signature share that its own statement proves wrong. Context: the statement. Messages: the share.
+    /// A signature share that its own statement proves wrong. Context: the statement. Messages: the
+    /// share.
     FrostShare = 17;
 }
 
@@ -173,7 +176,7 @@ impl Evidence {
 }
 
 /// Verifies [`Claim::Equivocation`], which is the same in every protocol.
-pub(crate) fn judge_equivocation(context: &[u8], messages: &[Envelope]) -> Judgement {
+pub(crate) fn verify_equivocation(context: &[u8], messages: &[Envelope]) -> EvidenceResult {
     let [first, second] = messages else {
         return Err(EvidenceError::NotProven("two messages are needed"));
     };
@@ -181,9 +184,11 @@ pub(crate) fn judge_equivocation(context: &[u8], messages: &[Envelope]) -> Judge
         return Err(EvidenceError::NotProven("the context is not empty"));
     }
     if first.header() != second.header() || first.header().to != Recipient::Everyone {
-        return Err(EvidenceError::NotProven("the messages are not broadcasts with the same header"));
+        return Err(EvidenceError::NotProven(
+            "the messages are not broadcasts with the same header",
+        ));
     }
-    if first.says_the_same(second) {
+    if first.has_same_content(second) {
         return Err(EvidenceError::NotProven("the messages have the same body"));
     }
     Ok((first.header().from, Fault::Equivocated { message: first.header().kind }))

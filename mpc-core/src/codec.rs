@@ -76,7 +76,8 @@ impl<'a> Reader<'a> {
         Self { rest: bytes }
     }
 
-    /// As [`Self::new`], for a message whose whole length is known before anything in it is evaluated.
+    /// As [`Self::new`], for a message whose whole length is known before anything in it is
+    /// evaluated.
     ///
     /// # Errors
     /// [`Problem::Length`] for another length; `field` names the message as a whole.
@@ -259,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn writer_and_reader_round_trip() {
         let mut w = Writer::default();
         w.u8(1).u16(2).u32(3).u64(4).bytes(&[5; 3]).var(b"six");
         let bytes = w.finish();

@@ -1,16 +1,21 @@
 //! Distributed key generation: commit, reveal, certify.
 //!
 //! # Protocol
-//! (Specification, 4.1.) Every party deals a random polynomial; the key is the sum of the constant terms.
-//! 1. Round 1 ([`Kind::DkgRound1`]): a commitment to everything that round 2 reveals, and a one-time receiving key.
-//! 2. Round 2 ([`Kind::DkgRound2`]): the polynomial in the exponent, proofs of knowledge of its coefficients, and the
-//!    share of every party encrypted under its one-time key, all as one broadcast.
-//! 3. Round 3 ([`Kind::DkgRound3`]): a signature over everything that was agreed, or a complaint about a share.
+//! (Specification, 4.1.) Every party deals a random polynomial; the key is the sum of the constant
+//! terms.
+//! 1. Round 1 ([`Kind::DkgRound1`]): a commitment to everything that round 2 reveals, and a
+//!    one-time receiving key.
+//! 2. Round 2 ([`Kind::DkgRound2`]): the polynomial in the exponent, proofs of knowledge of its
+//!    coefficients, and the share of every party encrypted under its one-time key, all as one
+//!    broadcast.
+//! 3. Round 3 ([`Kind::DkgRound3`]): a signature over everything that was agreed, or a complaint
+//!    about a share.
 //!
-//! A key exists once all parties have signed the same transcript. The signatures form its [`DkgCertificate`]; a party
-//! that misses one of them finishes later from its [`Pending`] share. Every round carries an echo of the previous round, so
-//! equivocation is detected before anything depends on it. The parties then exchange the signed messages
-//! ([`Kind::DkgOriginals`]) and blame the party that signed two versions.
+//! A key exists once all parties have signed the same transcript. The signatures form its
+//! [`DkgCertificate`]; a party that misses one of them finishes later from its [`Pending`] share.
+//! Every round carries an echo of the previous round, so equivocation is detected before anything
+//! depends on it. The parties then exchange the signed messages ([`Kind::DkgOriginals`]) and blame
+//! the party that signed two versions.
 //!
 //! ```text
 //! DKG/R1    n 32 | D 32 | com 32
@@ -20,9 +25,10 @@
 //! DKG/ORIG  ssid 32 | n times (u32be length, envelope of the round), in ascending order of the node names
 //! ```
 //! # Pair setups
-//! (Specification, 6.1.) Keys for Ed25519 and BIP 340 need nothing pairwise. With ECDSA keys every pair of nodes also makes a
-//! setup, or reuses the live one: round 1 then has 37 bytes more for every peer, in ascending order of the peers, three more
-//! messages go to each peer without a live setup, and the certificate lists the pair id for every peer before its signature.
+//! (Specification, 6.1.) Keys for Ed25519 and BIP 340 need nothing pairwise. With ECDSA keys every
+//! pair of nodes also makes a setup, or reuses the live one: round 1 then has 37 bytes more for
+//! every peer, in ascending order of the peers, three more messages go to each peer without a live
+//! setup, and the certificate lists the pair id for every peer before its signature.
 //!
 //! ```text
 //! DKG/R1    .. | n - 1 times (last generation 4 | reuse 1 | A 32, zero with reuse)
@@ -31,19 +37,21 @@
 //! DKG/T2    E_1 32 | multiplication 73792            to one peer: the answer
 //! DKG/R3    1 | E_2 32 | T 32 | epoch 4 | attempt 4 | n - 1 times pid 32 | signature 64
 //! ```
-//! If the two reuse flags of any pair differ, every party aborts after round 1 without blame. A failed trial is reported only
-//! once the round 1 echoes are known to match, so that it cannot hide an equivocation. The setup is discarded but not
-//! poisoned, because its secret was never used. New setups are stored together with the share, before this node's vote is sent, and
-//! become active with the certificate.
+//! If the two reuse flags of any pair differ, every party aborts after round 1 without blame. A
+//! failed trial is reported only once the round 1 echoes are known to match, so that it cannot hide
+//! an equivocation. The setup is discarded but not poisoned, because its secret was never used. New
+//! setups are stored together with the share, before this node's vote is sent, and become active
+//! with the certificate.
 //!
-//! A party whose setup fails, or is overdue, broadcasts a [`Kind::PairReport`]. The others then end with
-//! [`Fault::PairFailureReported`](crate::Fault::PairFailureReported), which names the pair and accuses neither node. An overdue setup is
-//! reported after half the timeout, so tick the session at every deadline that it gives.
+//! A party whose setup fails, or is overdue, broadcasts a [`Kind::PairReport`]. The others then end
+//! with [`Fault::PairFailureReported`](crate::Fault::PairFailureReported), which names the pair and
+//! accuses neither node. An overdue setup is reported after half the timeout, so tick the session
+//! at every deadline that it gives.
 //!
 //! # Security
-//! Secrecy holds against fewer corrupted parties than the threshold, and correctness against all but
-//! one. A run never continues after excluding a blamed party. A fault in a broadcast identifies its author; a fault in a
-//! pair setup identifies the pair.
+//! Secrecy holds against fewer corrupted parties than the threshold, and correctness against all
+//! but one. A run never continues after excluding a blamed party. A fault in a broadcast identifies
+//! its author; a fault in a pair setup identifies the pair.
 
 mod pending;
 pub(crate) mod plan;

@@ -1,19 +1,23 @@
 //! Threshold ECDSA over secp256k1.
 //!
 //! # Protocol
-//! (Specification, 7.) Two preprocessing rounds, independent of key and message, fill a pool of presignatures; two small online rounds turn an entry
-//! of the pool and a request into a signature.
-//! 1. [`preprocess`]: a set of exactly `t` nodes draws shares of a nonce and runs pairwise multiplications ([`crate::pair`]). Each keeps a
-//!    [`PoolEntry`].
-//! 2. [`open`]: a node that approves a request consumes its entry and opens its part of the nonce, together with its key share and
-//!    nonce masked by the products ("S1").
-//! 3. [`Opened::respond`]: after checking all openings, each sends its share of numerator and denominator ("S2").
-//! 4. [`combine`] divides, verifies, and only then returns the signature. It needs no secret; a coordinator does it.
+//! (Specification, 7.) Two preprocessing rounds, independent of key and message, fill a pool of
+//! presignatures; two small online rounds turn an entry of the pool and a request into a signature.
+//! 1. [`preprocess`]: a set of exactly `t` nodes draws shares of a nonce and runs pairwise
+//!    multiplications ([`crate::pair`]). Each keeps a [`PoolEntry`].
+//! 2. [`open`]: a node that approves a request consumes its entry and opens its part of the nonce,
+//!    together with its key share and nonce masked by the products ("S1").
+//! 3. [`Opened::respond`]: after checking all openings, each sends its share of numerator and
+//!    denominator ("S2").
+//! 4. [`combine`] divides, verifies, and only then returns the signature. It needs no secret; a
+//!    coordinator does it.
 //!
-//! If every check passes but the signature does not verify, [`blame`] identifies the signer whose response is wrong.
-//! Two signers without a pool need three messages each instead of four: [`fused`].
+//! If every check passes but the signature does not verify, [`blame`] identifies the signer whose
+//! response is wrong. Two signers without a pool need three messages each instead of four:
+//! [`fused`].
 //!
-//! The nonce point is unknown to everybody until all signers have fixed the request, derivation path included.
+//! The nonce point is unknown to everybody until all signers have fixed the request, derivation
+//! path included.
 //!
 //! ```text
 //! SIG/P1B   n 32 | com 32 | [cz 32 per peer]                                               to all
@@ -23,12 +27,14 @@
 //! SIG/S2    u 32 | w 32 | echo of S1 32 | R 33                                             to all
 //! SIG/BLAME echo of S2 32 | facts 32 | Phi 33 | Kk 33 | Kx 33 | proof 131 | per peer: B 33, Ek 33, Ex 33, proof 131    to all
 //! ```
-//! Brackets: for three or more signers. Lists per peer are in ascending order of node id and omit the sender.
+//! Brackets: for three or more signers. Lists per peer are in ascending order of node id and omit
+//! the sender.
 //!
 //! # Security
-//! Secure with abort against all but one of the signers. A failed OT extension, multiplication or product check leaks a bit of a secret:
-//! [`crate::Abort::poisons`] says which pair setup must never be used again, and that has to be durable before anything else happens.
-//! A third party cannot make such a check fail between two honest nodes: every input is signed by one of the two.
+//! Secure with abort against all but one of the signers. A failed OT extension, multiplication or
+//! product check leaks a bit of a secret: [`crate::Abort::poisons`] says which pair setup must
+//! never be used again, and that has to be durable before anything else happens. A third party
+//! cannot make such a check fail between two honest nodes: every input is signed by one of the two.
 //!
 //! # Randomness
 //! Every secret value is hedged (specification, 4.2). A generator that others can predict reveals
@@ -52,13 +58,13 @@ pub mod blame;
 mod combine;
 mod entry;
 pub mod fused;
-pub(crate) mod judge;
-mod names;
+mod hashes;
 mod openings;
 pub mod preprocess;
 mod products;
 mod request;
 mod sign;
+pub(crate) mod verifier;
 mod wire;
 
 pub use combine::{EcdsaSignature, combine};

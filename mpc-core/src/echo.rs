@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use crate::id::{NodeId, SessionId};
 use crate::transcript::{self, Tag};
 
-/// `H("echo"; ssid, u8 round, (nid_i || envh_i) list by node)`, from the signed values of the messages of a round.
+/// `H("echo"; ssid, u8 round, (nid_i || envh_i) list by node)`, from the signed values of the
+/// messages of a round.
 pub(crate) fn echo(
     session: SessionId,
     round: u8,

@@ -6,7 +6,8 @@
 //! ```
 //! `to` is 32 bytes of 0xFF for a broadcast. (Specification, 3.1.)
 //!
-//! The three rounds of a reshare have a second form, in which many messages share a signature: see [`sign_drafts`].
+//! The three rounds of a reshare have a second form, in which many messages share a signature: see
+//! [`sign_drafts`].
 
 mod batch;
 
@@ -106,7 +107,8 @@ kinds! {
     FrostCommitment = "FROST.C";
     /// Share of a signature.
     FrostShare = "FROST.Z";
-    /// Key generation, import or reshare: the sender's new pair setup with one peer has failed or is overdue.
+    /// Key generation, import or reshare: the sender's new pair setup with one peer has failed or
+    /// is overdue.
     PairReport = "PAIR/REPORT";
 }
 
@@ -194,7 +196,8 @@ impl Header {
     }
 }
 
-/// A message whose signature has been verified under the sender's identity key. Keeps the signed bytes, for evidence.
+/// A message whose signature has been verified under the sender's identity key. Keeps the signed
+/// bytes, for evidence.
 #[derive(Clone)]
 pub struct Envelope {
     header: Header,
@@ -221,7 +224,8 @@ impl PartialEq for Envelope {
 impl Eq for Envelope {}
 
 impl Envelope {
-    /// Signs and encodes a message. `header.from` must be the node of `identity`; otherwise nobody will accept it.
+    /// Signs and encodes a message. `header.from` must be the node of `identity`; otherwise nobody
+    /// will accept it.
     #[must_use]
     pub fn seal(identity: &IdentityKey, header: &Header, body: &[u8]) -> Vec<u8> {
         Self::sealed(identity, *header, body).bytes
@@ -271,10 +275,12 @@ impl Envelope {
         Parsed::read_draft(bytes).is_some()
     }
 
-    /// Decodes an envelope and verifies its signature under the key that `roster` has for its sender.
+    /// Decodes an envelope and verifies its signature under the key that `roster` has for its
+    /// sender.
     ///
     /// # Errors
-    /// `VersionMismatch`, `Malformed`, `UnknownSender` or `BadSignature`. None of them accuses anybody.
+    /// `VersionMismatch`, `Malformed`, `UnknownSender` or `BadSignature`. None of them accuses
+    /// anybody.
     pub fn open(roster: &Roster, bytes: &[u8]) -> Result<Self, Rejection> {
         Self::open_owned(roster, bytes.to_vec())
     }
@@ -304,7 +310,7 @@ impl Envelope {
 
     /// Decodes an envelope without verifying its signature. The caller must authenticate it by
     /// other means.
-    pub(crate) fn vouched(bytes: &[u8]) -> Result<Self, Rejection> {
+    pub(crate) fn decode_unverified(bytes: &[u8]) -> Result<Self, Rejection> {
         let (parsed, _) = Parsed::read(bytes)?;
         Ok(Self {
             header: parsed.header,
@@ -358,7 +364,7 @@ impl Envelope {
 
     /// Returns whether two messages with the same header differ only in their signatures. Batched
     /// and unbatched messages count as different, because echoes cover the version byte.
-    pub(crate) fn says_the_same(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_content(&self, other: &Self) -> bool {
         self.is_batched() == other.is_batched() && self.body() == other.body()
     }
 
@@ -486,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sealed_opens() {
+    fn a_sealed_envelope_round_trips() {
         let (keys, roster, header) = setting();
         let bytes = Envelope::seal(&keys[0], &header, b"body");
         let envelope = Envelope::open(&roster, &bytes).unwrap();
@@ -525,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_cannot_speak_for_another() {
+    fn a_spoofed_sender_is_rejected() {
         let (keys, roster, header) = setting();
         assert_eq!(
             Envelope::open(&roster, &Envelope::seal(&keys[1], &header, b"body")),

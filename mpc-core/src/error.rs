@@ -51,17 +51,17 @@ impl Error {
 }
 
 impl Error {
-    /// Checks an abort's evidence with `judge`. If it does not prove the accusation, drops it and
-    /// downgrades the accusation to [`Strength::Local`], so that this node never publishes evidence
-    /// that third parties would reject.
-    pub(crate) fn weighed(
+    /// Checks an abort's evidence with `verify_evidence`. If it does not prove the accusation,
+    /// drops it and downgrades the accusation to [`Strength::Local`], so that this node never
+    /// publishes evidence that third parties would reject.
+    pub(crate) fn with_verified_evidence(
         mut self,
-        judge: impl FnOnce(&Evidence) -> Result<(NodeId, Fault), EvidenceError>,
+        verify_evidence: impl FnOnce(&Evidence) -> Result<(NodeId, Fault), EvidenceError>,
     ) -> Self {
         if let Self::Aborted(abort) = &mut self
             && let Some(evidence) = &abort.evidence
         {
-            let culprit = judge(evidence).ok().map(|(node, _)| node);
+            let culprit = verify_evidence(evidence).ok().map(|(node, _)| node);
             let accused = abort.culprits.iter().map(|(node, _)| *node);
             if !accused.eq(culprit) {
                 abort.evidence = None;
@@ -238,7 +238,8 @@ pub enum Fault {
         /// The other node; not accused of anything.
         peer: NodeId,
     },
-    /// Two other nodes hold different pair setups, so no key can be made with both. They need a new one.
+    /// Two other nodes hold different pair setups, so no key can be made with both. They need a new
+    /// one.
     #[error("{} and {} hold different pair setups; they must create a new one", .pair.0, .pair.1)]
     PairsDiffer {
         /// The two, in ascending order; not accused of anything.
@@ -257,7 +258,8 @@ pub enum Fault {
     /// The party's zero share does not match its commitment.
     #[error("a zero share does not match its commitment")]
     ZeroShareMismatch,
-    /// Another node reports that its new pair setup failed. Either of the two, or the link between them, may be at fault.
+    /// Another node reports that its new pair setup failed. Either of the two, or the link between
+    /// them, may be at fault.
     #[error("{} reports that its new pair setup with {} failed; check both nodes, then start again", .pair.0, .pair.1)]
     PairFailureReported {
         /// The reporter, then its peer; neither is accused.

@@ -1,19 +1,22 @@
 //! Evidence: signed messages that prove a fault to anybody who has the roster.
 //!
-//! Evidence is self-contained. It carries the messages of the accused, as signed, and whatever else is needed to evaluate
-//! them; [`verify`] trusts nothing but the roster. It never contains a secret.
+//! Evidence is self-contained. It carries the messages of the accused, as signed, and whatever else
+//! is needed to evaluate them; [`verify`] trusts nothing but the roster. It never contains a
+//! secret.
 //!
 //! ```text
 //! u8 version = 1 | u8 claim | u32be length | context | u16be count | for each message: u32be length | envelope
 //! ```
-//! Each [`Claim`] defines its context and its messages; the protocol that the claim belongs to verifies them. The context of
-//! a key generation names purpose, threshold, attempt, request and committee, from which the verifier derives the session id.
+//! Each [`Claim`] defines its context and its messages; the protocol that the claim belongs to
+//! verifies them. The context of a key generation names purpose, threshold, attempt, request and
+//! committee, from which the verifier derives the session id.
 //!
-//! A session reports a fault as transferable only after the same verifier has accepted its evidence (specification, 3.2). For a reshare pass a
-//! roster that contains the accused: the old roster, for a dealer that leaves the committee.
+//! A session reports a fault as transferable only after the same verifier has accepted its evidence
+//! (specification, 3.2). For a reshare pass a roster that contains the accused: the old roster, for
+//! a dealer that leaves the committee.
 
 use crate::ceremony::plan::Plan;
-use crate::claim::judge_equivocation;
+use crate::claim::verify_equivocation;
 pub use crate::claim::{Claim, Evidence, EvidenceError, MAX_EVIDENCE};
 use crate::codec::{DecodeError, Reader};
 use crate::envelope::Envelope;
@@ -30,16 +33,16 @@ impl Evidence {
         let context = self.context();
         let opened = || self.opened(|bytes| Envelope::open(roster, bytes));
         match self.claim() {
-            Claim::Equivocation => judge_equivocation(context, &opened()?),
+            Claim::Equivocation => verify_equivocation(context, &opened()?),
             Claim::DkgRound1 | Claim::DkgRound2 | Claim::DkgRound3 | Claim::DkgEcho => {
-                ceremony::judge::judge(&plan(roster, context)?, self)
+                ceremony::verifier::verify_evidence(&plan(roster, context)?, self)
             }
             Claim::EcdsaMalformed | Claim::EcdsaZeroShare | Claim::EcdsaOpening => {
-                ecdsa::judge::judge(roster, self)
+                ecdsa::verifier::verify_evidence(roster, self)
             }
-            Claim::EcdsaBlame => ecdsa::blame::judge(context, &opened()?),
-            Claim::FrostCommitment => frost::wire::judge_commitment(context, &opened()?),
-            Claim::FrostShare => frost::wire::judge_share(context, &opened()?),
+            Claim::EcdsaBlame => ecdsa::blame::verify_evidence(context, &opened()?),
+            Claim::FrostCommitment => frost::wire::verify_commitment_claim(context, &opened()?),
+            Claim::FrostShare => frost::wire::verify_share_claim(context, &opened()?),
         }
     }
 }
@@ -59,7 +62,7 @@ fn plan(roster: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     let name = Reader::new(context).var("purpose", ceremony::plan::MAX_NAME)?;
     if name == reshare::plan::PROTOCOL.as_bytes() {
         reshare::plan::read(roster, context)
-    } else if import::plan::protocol_called(name).is_some() {
+    } else if import::plan::protocol_by_name(name).is_some() {
         import::plan::read(roster, context)
     } else {
         dkg::plan::read(roster, context)

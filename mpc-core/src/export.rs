@@ -124,7 +124,7 @@ fn seal_on<G: KeyGroup>(
 ) -> Result<Vec<u8>, ExportError> {
     let other = DecodeError::new("share", Problem::Unknown);
     let (_, secret) = share.view::<G>().ok_or(other)?;
-    let lane = Lane {
+    let context = PadContext {
         key: share.public().key_id(),
         sharing: share.public().sharing(),
         index: share.index(),
@@ -133,13 +133,13 @@ fn seal_on<G: KeyGroup>(
         sent: sending.mul_base().encode(),
     };
     let agreed = identity::exchange_point(recipient)? * sending.expose_secret();
-    let padded = *secret.expose_secret() + lane.pad::<G>(&agreed);
+    let padded = *secret.expose_secret() + context.pad::<G>(&agreed);
     let mut out = Writer::with_capacity(131);
     out.u8(VERSION)
-        .bytes(lane.key.as_bytes())
-        .bytes(lane.sharing.as_bytes())
-        .u16(lane.index.get())
-        .bytes(lane.sent.as_slice())
+        .bytes(context.key.as_bytes())
+        .bytes(context.sharing.as_bytes())
+        .u16(context.index.get())
+        .bytes(context.sent.as_slice())
         .bytes(&padded.encode());
     Ok(out.finish())
 }
@@ -180,10 +180,10 @@ fn open_on<G: KeyGroup, T: AsRef<[u8]>>(
     let needed = package.params().threshold();
     let indices: BTreeSet<PartyIndex> = shares.keys().copied().collect();
     let weights = polynomial::lagrange_at_zero::<G>(&indices).unwrap_or_default();
-    let mut key = SecretScalar::<G>::keep(Scalar::zero());
+    let mut key = SecretScalar::<G>::boxed(Scalar::zero());
     for (index, share) in &shares {
         let weight = weights.get(index).copied().unwrap_or_else(Scalar::zero);
-        key = SecretScalar::keep(*key.expose_secret() + weight * *share.expose_secret());
+        key = SecretScalar::boxed(*key.expose_secret() + weight * *share.expose_secret());
     }
     let enough = indices.len() >= usize::from(needed);
     let whole = package.view::<G>().map(|points| points.group_key) == Some(key.mul_base());
@@ -205,27 +205,27 @@ fn open_one<G: KeyGroup>(
 ) -> Result<(PartyIndex, SecretScalar<G>), Refused> {
     let nobody = |error: DecodeError| (None, GiftFault::Malformed(error));
     let public = recipient.public();
-    let (lane, padded) = read::<G>(gift, &public, reason).map_err(nobody)?;
-    let node = package.node(lane.index);
+    let (context, padded) = read::<G>(gift, &public, reason).map_err(nobody)?;
+    let node = package.node(context.index);
     let points = package.view::<G>();
-    let expected = points.and_then(|points| points.verifying_shares.get(&lane.index));
-    let here = lane.key == package.key_id() && lane.sharing == package.sharing();
+    let expected = points.and_then(|points| points.verifying_shares.get(&context.index));
+    let here = context.key == package.key_id() && context.sharing == package.sharing();
     let Some(expected) = expected.filter(|_| here) else {
         return Err((node, GiftFault::OtherSharing));
     };
-    let sent = lane.sent.decode("sent");
+    let sent = context.sent.decode("sent");
     let sent = sent.map_err(|error| (node, GiftFault::Malformed(error)))?;
     let agreed = sent * recipient.secret().expose_secret();
-    let share = SecretScalar::<G>::new(padded - lane.pad::<G>(&agreed));
+    let share = SecretScalar::<G>::new(padded - context.pad::<G>(&agreed));
     if share.mul_base() == *expected {
-        Ok((lane.index, share))
+        Ok((context.index, share))
     } else {
         Err((node, GiftFault::WrongShare))
     }
 }
 
 /// The values that the pad of one encrypted share is bound to.
-struct Lane<'a> {
+struct PadContext<'a> {
     key: KeyId,
     sharing: SharingId,
     index: PartyIndex,
@@ -234,7 +234,7 @@ struct Lane<'a> {
     sent: PointBytes<Ristretto255>,
 }
 
-impl Lane<'_> {
+impl PadContext<'_> {
     fn pad<G: KeyGroup>(&self, agreed: &Point<Ristretto255>) -> Scalar<G> {
         transcript::wide(Tag::EXPORT)
             .field(self.key)
@@ -252,7 +252,7 @@ fn read<'a, G: KeyGroup>(
     bytes: &[u8],
     recipient: &'a [u8; 32],
     reason: &'a [u8; 32],
-) -> Result<(Lane<'a>, Scalar<G>), DecodeError> {
+) -> Result<(PadContext<'a>, Scalar<G>), DecodeError> {
     let mut reader = Reader::measured("gift", bytes, 131)?;
     if reader.u8("version")? != VERSION {
         return Err(DecodeError::new("version", Problem::Unknown));
@@ -264,6 +264,6 @@ fn read<'a, G: KeyGroup>(
     let sent = PointBytes::from_slice("sent", reader.bytes("sent", 32)?)?;
     let padded = Scalar::decode("padded", reader.bytes("padded", 32)?)?;
     reader.finish("gift")?;
-    let lane = Lane { key, sharing, index, recipient, reason, sent };
-    Ok((lane, padded))
+    let context = PadContext { key, sharing, index, recipient, reason, sent };
+    Ok((context, padded))
 }

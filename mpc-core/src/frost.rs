@@ -1,19 +1,23 @@
-//! Threshold Schnorr signatures: FROST (RFC 9591) for Ed25519 and for BIP 340 with BIP 341 key path spends.
+//! Threshold Schnorr signatures: FROST (RFC 9591) for Ed25519 and for BIP 340 with BIP 341 key path
+//! spends.
 //!
 //! # Protocol
-//! 1. *Round one.* Each signer draws a pair of [`Nonces`] and publishes the [`Commitment`] to it: [`commit`] or
-//!    [`commit_for_session`], or ahead of time a [`Pool`] of them.
-//! 2. *Round two.* From `threshold` or more commitments, one [`SigningRequest`] and its own record of the key, each signer builds
-//!    the [`Package`] and answers with a [`SignatureShare`]: [`sign`].
-//! 3. *Aggregation.* [`aggregate`] needs no secret, and returns a verified [`Signature`] or identifies the invalid shares.
+//! 1. *Round one.* Each signer draws a pair of [`Nonces`] and publishes the [`Commitment`] to it:
+//!    [`commit`] or [`commit_for_session`], or ahead of time a [`Pool`] of them.
+//! 2. *Round two.* From `threshold` or more commitments, one [`SigningRequest`] and its own record
+//!    of the key, each signer builds the [`Package`] and answers with a [`SignatureShare`]:
+//!    [`sign`].
+//! 3. *Aggregation.* [`aggregate`] needs no secret, and returns a verified [`Signature`] or
+//!    identifies the invalid shares.
 //!
-//! [`robust`] drives this so that unresponsive or malicious signers cannot stop it; [`wire`] has the signed forms in which commitments and
-//! shares travel, so that a wrong share is evidence against its author.
+//! [`robust`] drives this so that unresponsive or malicious signers cannot stop it; [`wire`] has
+//! the signed forms in which commitments and shares travel, so that a wrong share is evidence
+//! against its author.
 //!
 //! # Security
-//! Unforgeable with up to `threshold - 1` corrupt signers and a hostile coordinator, for any number of concurrent sessions, because
-//! binding factors tie every nonce to the key, the message and the whole list of commitments. All of it rests on one rule: nonces
-//! are used once. See [`Nonces`].
+//! Unforgeable with up to `threshold - 1` corrupt signers and a hostile coordinator, for any number
+//! of concurrent sessions, because binding factors tie every nonce to the key, the message and the
+//! whole list of commitments. All of it rests on one rule: nonces are used once. See [`Nonces`].
 //!
 //! ```
 //! # use std::collections::BTreeMap;

@@ -1,13 +1,13 @@
 //! The groups used for keys, commitments and share encryption. No other module sees the curve
 //! libraries' types.
 //!
-//! [`Scalar`] and [`Point`] are thin wrappers with the same interface for every curve. Decoding is strict: one encoding for each
-//! value, never the identity, never a point outside the prime-order subgroup (specification, 2). What has been
-//! decoded need not be checked again.
+//! [`Scalar`] and [`Point`] are thin wrappers with the same interface for every curve. Decoding is
+//! strict: one encoding for each value, never the identity, never a point outside the prime-order
+//! subgroup (specification, 2). What has been decoded need not be checked again.
 //!
 //! # Timing
-//! Everything is constant time except functions whose name ends in `_vartime`, decoding and `is_identity`, which see public
-//! values only.
+//! Everything is constant time except functions whose name ends in `_vartime`, decoding and
+//! `is_identity`, which see public values only.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -94,7 +94,8 @@ mod raw {
         fn point_generator() -> Self::Point;
         /// The encoding of the generator, in the first `POINT_LEN` bytes.
         const GENERATOR: [u8; super::MAX_POINT_LEN];
-        /// Decodes and checks everything except that it is not the identity. `bytes` has `POINT_LEN` bytes.
+        /// Decodes and checks everything except that it is not the identity. `bytes` has
+        /// `POINT_LEN` bytes.
         fn point_decode(bytes: &[u8]) -> Result<Self::Point, Problem>;
         /// Writes exactly `POINT_LEN` bytes to the front of `out`.
         fn point_encode(point: &Self::Point, out: &mut [u8; super::MAX_POINT_LEN]);
@@ -123,7 +124,8 @@ mod raw {
     }
 }
 
-/// A group of prime order with a fixed generator. Implemented by [`Ed25519`], [`Ristretto255`] and [`Secp256k1`] only.
+/// A group of prime order with a fixed generator. Implemented by [`Ed25519`], [`Ristretto255`] and
+/// [`Secp256k1`] only.
 pub trait Group: raw::Curve {
     /// The name of the group.
     const NAME: &'static str;
@@ -192,7 +194,8 @@ impl<G: Group> Scalar<G> {
     /// Decodes 32 bytes: big-endian for secp256k1, little-endian for the others. Zero is accepted.
     ///
     /// # Errors
-    /// `Length` unless there are 32 bytes, `NotCanonical` at or above the order; `field` is the name to report.
+    /// `Length` unless there are 32 bytes, `NotCanonical` at or above the order; `field` is the
+    /// name to report.
     pub fn decode(field: &'static str, bytes: &[u8]) -> Result<Self, DecodeError> {
         let bytes = bytes.try_into().map_err(|_| DecodeError::new(field, Problem::Length))?;
         G::scalar_decode(bytes)
@@ -309,7 +312,8 @@ impl<G: Group> Point<G> {
     /// Decodes exactly [`Self::BYTES`] bytes.
     ///
     /// # Errors
-    /// `Length`, `NotCanonical`, `NotOnCurve`, `Torsion` or `Identity`; `field` is the name to report.
+    /// `Length`, `NotCanonical`, `NotOnCurve`, `Torsion` or `Identity`; `field` is the name to
+    /// report.
     pub fn decode(field: &'static str, bytes: &[u8]) -> Result<Self, DecodeError> {
         if bytes.len() != Self::BYTES {
             return Err(DecodeError::new(field, Problem::Length));
@@ -358,7 +362,8 @@ impl<G: Group> Point<G> {
         Self(G::point_double_mul_vartime(&a.0, &point.0, &b.0))
     }
 
-    /// The sum of `scalar * point` over all terms, for less than the price of each by itself. Constant time.
+    /// The sum of `scalar * point` over all terms, for less than the price of each by itself.
+    /// Constant time.
     #[must_use]
     pub fn multi_mul(terms: &[(SecretScalar<G>, Self)]) -> Self {
         Self(G::point_multi_mul(terms))
@@ -439,7 +444,8 @@ impl<G: Group> core::iter::Sum for Point<G> {
     }
 }
 
-/// The encoding of a point: [`Point::BYTES`] bytes. Not necessarily decodable when read from a peer.
+/// The encoding of a point: [`Point::BYTES`] bytes. Not necessarily decodable when read from a
+/// peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PointBytes<G: Group> {
     bytes: [u8; MAX_POINT_LEN],
@@ -573,7 +579,7 @@ mod tests {
     }
 
     #[test]
-    fn small_factors_and_joint_encodings_give_what_the_libraries_give() {
+    fn small_factors_and_batch_encodings_match_the_libraries() {
         shortcuts::<Ed25519>();
         shortcuts::<Ristretto255>();
         shortcuts::<Secp256k1>();

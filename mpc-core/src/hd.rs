@@ -1,14 +1,17 @@
 //! Child keys of a threshold key, derived from public values alone.
 //!
-//! secp256k1 keys follow BIP 32 public derivation. Ed25519 keys use a scheme of their own, which is neither SLIP-10 (hardened only)
-//! nor BIP32-Ed25519 (needs keys of another form): `tau = Hs("hd/ed25519"; cc, K, u32 index)`, `K' = K + tau * g`,
-//! `cc' = H("hd/ed25519/cc"; cc, K, u32 index)`. Hardened derivation needs the secret and is refused. (Specification, 8.)
+//! secp256k1 keys follow BIP 32 public derivation. Ed25519 keys use a scheme of their own, which is
+//! neither SLIP-10 (hardened only) nor BIP32-Ed25519 (needs keys of another form):
+//! `tau = Hs("hd/ed25519"; cc, K, u32 index)`, `K' = K + tau * g`,
+//! `cc' = H("hd/ed25519/cc"; cc, K, u32 index)`. Hardened derivation needs the secret and is
+//! refused. (Specification, 8.)
 //!
-//! A child key is the parent plus a public number, so adding the same number to every share gives shares of the child.
+//! A child key is the parent plus a public number, so adding the same number to every share gives
+//! shares of the child.
 //!
 //! # Security
-//! Whoever has one child's secret key and the chain code, which is public inside the group, has the parent's: exporting a child is
-//! exporting the root.
+//! Whoever has one child's secret key and the chain code, which is public inside the group, has the
+//! parent's: exporting a child is exporting the root.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -148,7 +151,8 @@ impl Derive for Secp256k1 {
     }
 }
 
-/// BIP 32: the left half is the number to add unless it is at or above the order, the right half the chain code.
+/// BIP 32: the left half is the number to add unless it is at or above the order, the right half
+/// the chain code.
 fn from_hmac(digest: &[u8; 64]) -> Option<(Scalar<Secp256k1>, [u8; 32])> {
     let (left, right) = digest.split_at(32);
     let tweak = Scalar::decode("tweak", left).ok()?;
@@ -187,7 +191,8 @@ pub(crate) fn derive<G: Derive>(
 }
 
 impl PublicKeyPackage {
-    /// The child key at `path`, from public values alone. For BIP 340 keys this is the key before the taproot tweak.
+    /// The child key at `path`, from public values alone. For BIP 340 keys this is the key before
+    /// the taproot tweak.
     ///
     /// # Errors
     /// [`HdError::NoSuchChild`].
@@ -224,7 +229,8 @@ mod tests {
         hex::decode(text).unwrap().try_into().unwrap()
     }
 
-    /// BIP 32, test vectors 1 and 2: the public derivations, as the public keys and chain codes inside the extended keys.
+    /// BIP 32, test vectors 1 and 2: the public derivations, as the public keys and chain codes
+    /// inside the extended keys.
     #[test]
     fn bip32_public_vectors() {
         for (key, chain_code, index, child, child_code) in [
@@ -267,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a56_halves_that_are_no_scalar_give_no_child() {
+    fn a56_an_out_of_range_tweak_gives_no_child() {
         let order = "fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141";
         let above = "fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364142";
         for left in [order, above, &"ff".repeat(32)] {

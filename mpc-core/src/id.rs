@@ -6,10 +6,11 @@ use core::num::NonZeroU16;
 use crate::Misuse;
 use crate::transcript::{self, Tag};
 
-/// Largest committee. Small on purpose: known adaptive attacks on threshold Schnorr need committees far larger.
+/// Largest committee. Small on purpose: known adaptive attacks on threshold Schnorr need committees
+/// far larger.
 pub const MAX_PARTIES: u16 = 32;
 
-macro_rules! name32 {
+macro_rules! id_type {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -49,35 +50,35 @@ macro_rules! name32 {
     };
 }
 
-name32!(
+id_type!(
     /// Identifies a node: the tagged hash of its identity key. A node holds at most one index of a
     /// key.
     NodeId
 );
-name32!(
+id_type!(
     /// Identifies a key: the tagged hash of the transcript of the session that created it.
     KeyId
 );
-name32!(
+id_type!(
     /// Identifies a protocol session: the final `ssid`, or the initial `ssid0` that is used until
     /// every party has contributed (specification, 3.1).
     SessionId
 );
-name32!(
+id_type!(
     /// Identifies a pair setup: the tagged hash of the base OTs between two nodes. Nodes with
     /// different seeds have different ids.
     PairId
 );
-name32!(
+id_type!(
     /// Identifies one sharing of a key: the transcript hash of the session that dealt it. It
     /// changes with every epoch.
     SharingId
 );
-name32!(
+id_type!(
     /// Identifies a preprocessing run: 32 fresh bytes, never reused.
     PoolId
 );
-name32!(
+id_type!(
     /// Identifies the request for a session: 32 fresh bytes chosen by the requester, never reused.
     RequestId
 );
@@ -93,7 +94,8 @@ impl RequestId {
     }
 }
 
-/// The Shamir coordinate of a share, from 1. Assigned by the roster, never read from a peer as a scalar.
+/// The Shamir coordinate of a share, from 1. Assigned by the roster, never read from a peer as a
+/// scalar.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartyIndex(NonZeroU16);
 
@@ -152,7 +154,8 @@ counter!(
 /// The curve of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Suite {
-    /// Twisted Edwards curve over 2^255 - 19, prime-order subgroup; 32-byte points, little-endian scalars.
+    /// Twisted Edwards curve over 2^255 - 19, prime-order subgroup; 32-byte points, little-endian
+    /// scalars.
     Ed25519,
     /// SEC 2 curve; 33-byte compressed points, big-endian scalars.
     Secp256k1,
@@ -288,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn names_print_as_hex() {
+    fn ids_print_as_hex() {
         assert_eq!(NodeId::from_bytes([0xAB; 32]).to_string(), "ab".repeat(32));
         assert_eq!(
             format!("{:?}", KeyId::from_bytes([1; 32])),

@@ -1,4 +1,5 @@
-//! Identity keys: the long-term Ed25519 key of a node, which signs every message, and its export key.
+//! Identity keys: the long-term Ed25519 key of a node, which signs every message, and its export
+//! key.
 
 pub(crate) mod recurring;
 
@@ -98,7 +99,8 @@ impl IdentityPublic {
         NodeId::from_bytes(transcript::hash(Tag::NODE).field(self.as_bytes()).digest())
     }
 
-    /// Whether `signature` over `digest` is valid by the strict rules: canonical values, no small order, no cofactor.
+    /// Whether `signature` over `digest` is valid by the strict rules: canonical values, no small
+    /// order, no cofactor.
     ///
     /// It costs what [`crate::verify::ed25519_verify_recurring`] does.
     #[must_use]
@@ -109,7 +111,7 @@ impl IdentityPublic {
 
     /// Verifies with the curve library directly, without a precomputed table or the signature
     /// cache.
-    pub(crate) fn verify_afresh(&self, message: &[u8], signature: &[u8; 64]) -> bool {
+    pub(crate) fn verify_uncached(&self, message: &[u8], signature: &[u8; 64]) -> bool {
         self.0.verify_strict(message, &Signature::from_bytes(signature)).is_ok()
     }
 }

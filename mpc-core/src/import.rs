@@ -20,8 +20,8 @@ use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
 pub use self::plan::Announcement;
-use crate::ceremony::front::{Certified, Front, Uncertified};
-use crate::ceremony::{Ceremony, Start};
+use crate::ceremony::frontend::{Certified, Frontend, Uncertified};
+use crate::ceremony::{Ceremony, LocalInputs};
 use crate::dkg::plan::NewKey;
 use crate::dkg::{DkgCertificate, DkgOutput, KeyGeneration, Setup};
 use crate::group::{Ed25519, Group, Secp256k1};
@@ -32,8 +32,8 @@ use crate::session::{self, Inbound, Step};
 use crate::{Error, Misuse};
 
 impl KeyGeneration {
-    /// Starts the import of a key, at a member that gets a share of it. As [`Self::start`] in every other respect; the dealer runs
-    /// [`Dealer`] with the same values.
+    /// Starts the import of a key, at a member that gets a share of it. As [`Self::start`] in every
+    /// other respect; the dealer runs [`Dealer`] with the same values.
     ///
     /// # Errors
     /// As [`Self::start`], and [`Misuse::InvalidRoster`] if the dealer is a member.
@@ -51,14 +51,15 @@ impl KeyGeneration {
     }
 }
 
-/// The dealer's side of an import. It stores nothing, so its steps never wait for a write; if it is interrupted, start again with
-/// another attempt.
+/// The dealer's side of an import. It stores nothing, so its steps never wait for a write; if it is
+/// interrupted, start again with another attempt.
 #[derive(Debug)]
-pub struct Dealer(Ceremony<Guest>);
+pub struct Dealer(Ceremony<ExternalDealer>);
 
 impl Dealer {
-    /// Starts an import. `secret` is the scalar in the canonical encoding of its curve (secp256k1 big-endian, Ed25519 little-endian);
-    /// `identity` is the one-time key of the announcement, and `setup.me` is its node. It makes no pair setups.
+    /// Starts an import. `secret` is the scalar in the canonical encoding of its curve (secp256k1
+    /// big-endian, Ed25519 little-endian); `identity` is the one-time key of the announcement, and
+    /// `setup.me` is its node. It makes no pair setups.
     ///
     /// # Errors
     /// [`Misuse`] if the setup is inconsistent, or the secret is not that of the announced key.
@@ -76,7 +77,7 @@ impl Dealer {
             Suite::Secp256k1 => check::<Secp256k1>(&secret, &announcement),
         }?;
         let plan = plan::of(NewKey::of(&setup), announcement)?;
-        let start = Start {
+        let start = LocalInputs {
             me: setup.me,
             identity,
             constant: Some(secret),
@@ -86,7 +87,7 @@ impl Dealer {
             timeout_ms,
             batched: false,
         };
-        let (ceremony, step) = Ceremony::start(Guest, plan, start)?;
+        let (ceremony, step) = Ceremony::start(ExternalDealer, plan, start)?;
         Ok((Self(ceremony), step.without_write()))
     }
 
@@ -111,9 +112,9 @@ fn check<G: Group>(secret: &SecretBytes<32>, announcement: &Announcement) -> Res
 
 /// The importing dealer, which stores nothing.
 #[derive(Debug)]
-struct Guest;
+struct ExternalDealer;
 
-impl Front for Guest {
+impl Frontend for ExternalDealer {
     type Output = DkgCertificate;
 
     fn record(&self, _: &Uncertified<'_>) -> Result<Zeroizing<Vec<u8>>, Error> {

@@ -1,7 +1,8 @@
 //! Keys: the public record that every member holds, and one member's share.
 //!
-//! The types are not generic over the curve, because a node holds keys of several curves; protocols get the typed values with
-//! [`PublicKeyPackage::view`] and [`KeyShare::view`]. A value of these types is consistent by construction.
+//! The types are not generic over the curve, because a node holds keys of several curves; protocols
+//! get the typed values with [`PublicKeyPackage::view`] and [`KeyShare::view`]. A value of these
+//! types is consistent by construction.
 
 mod sharing;
 
@@ -137,9 +138,9 @@ pub struct KeyMember {
 
 /// Everything public about a key in one epoch.
 ///
-/// Invariants: 1. the points are of the purpose's curve; 2. members and verifying shares have the same indices; 3. no point
-/// is the identity; 4. the verifying shares lie on one polynomial of degree below the threshold whose value at 0 is the
-/// group key.
+/// Invariants: 1. the points are of the purpose's curve; 2. members and verifying shares have the
+/// same indices; 3. no point is the identity; 4. the verifying shares lie on one polynomial of
+/// degree below the threshold whose value at 0 is the group key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicKeyPackage {
     facts: KeyFacts,
@@ -148,7 +149,8 @@ pub struct PublicKeyPackage {
     points: AnyPoints,
     /// The encoding of the group key, which every signature hashes.
     public_key: Vec<u8>,
-    /// The encodings of the verifying shares, by index: the record is encoded more often than it is made.
+    /// The encodings of the verifying shares, by index: the record is encoded more often than it is
+    /// made.
     encoded_shares: Vec<Vec<u8>>,
 }
 
@@ -166,7 +168,8 @@ impl PublicKeyPackage {
         Self::computed(facts, nodes, points)
     }
 
-    /// As [`Self::new`], for points that were computed from one polynomial: invariant 4 is not checked again.
+    /// As [`Self::new`], for points that were computed from one polynomial: invariant 4 is not
+    /// checked again.
     pub(crate) fn computed<G: KeyGroup>(
         facts: KeyFacts,
         nodes: BTreeMap<PartyIndex, NodeId>,
@@ -299,8 +302,8 @@ impl PublicKeyPackage {
         G::points(&self.points)
     }
 
-    /// The canonical encoding of this package:
-    /// `u8 2 | key id 32 | sharing 32 | u8 purpose | u32 epoch | u32 attempt | u16 t | u16 n | chain code 32 | X | n times (u16 i, nid 32, S_i)`.
+    /// The canonical encoding of this package: `u8 2 | key id 32 | sharing 32 | u8 purpose | u32
+    /// epoch | u32 attempt | u16 t | u16 n | chain code 32 | X | n times (u16 i, nid 32, S_i)`.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
@@ -435,7 +438,8 @@ pub(crate) const fn purpose_from_code(code: u8) -> Result<Purpose, DecodeError> 
 
 /// One member's share of a key. Secret; wiped when dropped.
 ///
-/// Invariant: the secret times the generator is the verifying share that the package has for the index.
+/// Invariant: the secret times the generator is the verifying share that the package has for the
+/// index.
 pub struct KeyShare {
     index: PartyIndex,
     public: PublicKeyPackage,
@@ -446,7 +450,8 @@ impl KeyShare {
     /// Creates a share and checks its invariant.
     ///
     /// # Errors
-    /// [`Misuse::InvalidKey`] when the secret is not the one that the package has a verifying share for.
+    /// [`Misuse::InvalidKey`] when the secret is not the one that the package has a verifying share
+    /// for.
     pub fn new<G: KeyGroup>(
         public: PublicKeyPackage,
         index: PartyIndex,

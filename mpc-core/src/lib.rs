@@ -3,18 +3,22 @@
 //! # The layers
 //! * Algebra and encodings: [`group`], [`transcript`], [`secret`].
 //! * Identities and authentication: [`id`], [`identity`], [`roster`], [`envelope`].
-//! * Protocols as state machines behind one trait, [`session::Session`]: [`dkg`], [`import`], [`reshare`], [`ecdsa`]; and [`frost`].
+//! * Protocols as state machines behind one trait, [`session::Session`]: [`dkg`], [`import`],
+//!   [`reshare`], [`ecdsa`]; and [`frost`].
 //! * Results: [`keys`], and [`evidence`] against a party that broke the protocol.
-//! * Key lifecycle: [`lineage`] decides which sharing is active and which shares may be erased; [`backup`] and [`export`] encrypt shares for recovery.
-//! * Drivers: [`party`] for one node with its store and channels, [`local`] for a whole committee in one process, [`drive()`] for a
-//!   single session. The module `io` has a file store and a socket transport.
+//! * Key lifecycle: [`lineage`] decides which sharing is active and which shares may be erased;
+//!   [`backup`] and [`export`] encrypt shares for recovery.
+//! * Drivers: [`party`] for one node with its store and channels, [`local`] for a whole committee
+//!   in one process, [`drive()`] for a single session. The module `io` has a file store and a
+//!   socket transport.
 //!
 //! # Errors
-//! Every fallible call of a protocol returns [`Error`], classified by what the caller should do next.
+//! Every fallible call of a protocol returns [`Error`], classified by what the caller should do
+//! next.
 //!
 //! # Timing
-//! Operations on secrets run in constant time as far as the curve libraries provide it. Functions whose name ends in
-//! `_vartime` take public values only.
+//! Operations on secrets run in constant time as far as the curve libraries provide it. Functions
+//! whose name ends in `_vartime` take public values only.
 #![forbid(unsafe_code)]
 
 pub mod backup;

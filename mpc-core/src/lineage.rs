@@ -29,7 +29,7 @@ use crate::sharing::key_id;
 
 /// Maximum number of side-branch certificates kept. Each is for another attempt that all its
 /// members and dealers have signed.
-const MAX_BESIDE: usize = 32;
+const MAX_SIDE_CERTIFICATES: usize = 32;
 
 /// The reason why a lineage refuses a request or a certificate. A refusal changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -54,15 +54,14 @@ pub enum Refusal {
         attempt: Attempt,
     },
     /// The parent sharing is unknown to this node. Supply the missing certificates, lowest first.
-    #[error(
-        "the parent sharing is unknown; certificates after {active} are missing"
-    )]
+    #[error("the parent sharing is unknown; certificates after {active} are missing")]
     Gap {
         /// The highest sharing known here.
         active: Sharing,
     },
-    /// It has no proofs of possession, this node has not signed it, and it leaves the chain more than one epoch below the active sharing.
-    /// Alert an operator: former holders may have been compromised.
+    /// It has no proofs of possession, this node has not signed it, and it leaves the chain more
+    /// than one epoch below the active sharing. Alert an operator: former holders may have been
+    /// compromised.
     #[error("the certificate forks from the key's history below {active}")]
     Fork {
         /// The active sharing.
@@ -86,10 +85,9 @@ pub enum Refusal {
     /// The chain does not start at the key's first sharing.
     #[error("the chain does not start at the key's first sharing")]
     NoOrigin,
-    /// It has no proofs of possession, which this key requires. Such a certificate may be forged: alert an operator.
-    #[error(
-        "proofs of possession are missing but required for this key; {active} stays active"
-    )]
+    /// It has no proofs of possession, which this key requires. Such a certificate may be forged:
+    /// alert an operator.
+    #[error("proofs of possession are missing but required for this key; {active} stays active")]
     Unproven {
         /// The active sharing.
         active: Sharing,
@@ -128,11 +126,13 @@ pub struct Activation {
     pub erase: Vec<Sharing>,
     /// Whether this node is a member of the new committee.
     pub member: bool,
-    /// Whether it is a member and does not have its share: it must not sign, and has to be replaced.
+    /// Whether it is a member and does not have its share: it must not sign, and has to be
+    /// replaced.
     pub share_lost: bool,
 }
 
-/// The sharings of one key at one node. Valid by construction: every certificate continues the sharing before it.
+/// The sharings of one key at one node. Valid by construction: every certificate continues the
+/// sharing before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lineage {
     base: PublicKeyPackage,
@@ -140,7 +140,7 @@ pub struct Lineage {
     chain: Vec<Certificate>,
     /// Side branches: certified sharings below the active one that are not on the chain, lowest
     /// first.
-    beside: BTreeMap<Sharing, Certificate>,
+    side_branches: BTreeMap<Sharing, Certificate>,
     active: PublicKeyPackage,
     /// All sharings on the chain.
     history: BTreeSet<Sharing>,
@@ -157,7 +157,7 @@ struct Path {
     /// The number of them that are on the chain.
     on_chain: usize,
     /// The side-branch certificates that follow, lowest first.
-    beside: Vec<Sharing>,
+    side_branches: Vec<Sharing>,
 }
 
 impl Lineage {
@@ -169,7 +169,7 @@ impl Lineage {
             active: base.clone(),
             base,
             chain: Vec::new(),
-            beside: BTreeMap::new(),
+            side_branches: BTreeMap::new(),
             history: BTreeSet::from([origin]),
             held: holds.then_some(origin).into_iter().collect(),
             signed: BTreeMap::new(),
@@ -225,7 +225,7 @@ impl Lineage {
         let mut chain = self.chain.iter();
         chain
             .find(|certificate| certificate.sharing() == *sharing)
-            .or_else(|| self.beside.get(sharing))
+            .or_else(|| self.side_branches.get(sharing))
     }
 
     /// The active sharing: the only one that may be used.
@@ -370,7 +370,7 @@ impl Lineage {
         if certificate.request().key_id() != self.key_id() {
             return Err(Refusal::OtherKey);
         }
-        if self.history.contains(&now) || self.beside.contains_key(&now) {
+        if self.history.contains(&now) || self.side_branches.contains_key(&now) {
             return Ok(Learned::Known);
         }
         let is_signed = self.signed.get(&now.place()) == Some(&now.id);
@@ -392,7 +392,7 @@ impl Lineage {
         if is_downgrade || (self.proofs_required && !is_genuine) {
             return Err(Refusal::Unproven { active });
         }
-        let mut known = self.history.iter().chain(self.beside.keys());
+        let mut known = self.history.iter().chain(self.side_branches.keys());
         if let Some(&one) = known.find(|one| one.place() == now.place()) {
             // Otherwise a withheld certificate could stop the key at any later time.
             return match is_old {
@@ -409,8 +409,8 @@ impl Lineage {
             };
         }
         if now.place() < active.place() {
-            self.beside.insert(now, certificate);
-            self.limit_beside(&[&path.beside[..], &[now]].concat());
+            self.side_branches.insert(now, certificate);
+            self.limit_side_branches(&[&path.side_branches[..], &[now]].concat());
             return Ok(Learned::Noted);
         }
         let member = certificate.request().is_member(me);
@@ -443,23 +443,23 @@ impl Lineage {
     /// Finds a sharing on the chain or a side branch. `None` unless exactly this record and all its
     /// ancestors are known.
     fn path_to(&self, package: &PublicKeyPackage) -> Option<Path> {
-        let (mut package, mut beside) = (package, Vec::new());
+        let (mut package, mut side_branches) = (package, Vec::new());
         // Each step goes down one epoch.
-        while let Some(certificate) = self.beside.get(&Sharing::of(package)) {
+        while let Some(certificate) = self.side_branches.get(&Sharing::of(package)) {
             if !certificate.verify_new(package) {
                 return None;
             }
-            beside.push(certificate.sharing());
+            side_branches.push(certificate.sharing());
             package = certificate.request().active();
         }
-        beside.reverse();
-        let (on_chain, same) = self.place_on_chain(package)?;
-        same.then_some(Path { on_chain, beside })
+        side_branches.reverse();
+        let (on_chain, same) = self.position_on_chain(package)?;
+        same.then_some(Path { on_chain, side_branches })
     }
 
     /// Returns the number of chain certificates that lead to this sharing, and whether `package`
     /// equals the stored record.
-    fn place_on_chain(&self, package: &PublicKeyPackage) -> Option<(usize, bool)> {
+    fn position_on_chain(&self, package: &PublicKeyPackage) -> Option<(usize, bool)> {
         let name = Sharing::of(package);
         if name == Sharing::of(&self.base) {
             return Some((0, *package == self.base));
@@ -474,20 +474,20 @@ impl Lineage {
         self.proofs_required |= has_proofs(&certificate);
         self.follow(path);
         self.chain.push(certificate);
-        self.settle();
+        self.recompute_from_chain();
     }
 
     /// Makes `path` the chain. Certificates that leave the chain are kept as side branches.
     fn follow(&mut self, path: &Path) {
         let left = self.chain.drain(path.on_chain..);
-        self.beside.extend(left.map(|left| (left.sharing(), left)));
-        let joining = path.beside.iter();
-        let joining = joining.filter_map(|sharing| self.beside.remove(sharing));
+        self.side_branches.extend(left.map(|left| (left.sharing(), left)));
+        let joining = path.side_branches.iter();
+        let joining = joining.filter_map(|sharing| self.side_branches.remove(sharing));
         self.chain.extend(joining);
     }
 
     /// Recomputes the active sharing and the history from the chain, and prunes side branches.
-    fn settle(&mut self) {
+    fn recompute_from_chain(&mut self) {
         let last = self.chain.last();
         self.active = last.map_or(&self.base, Certificate::package).clone();
         self.history = self.chain.iter().map(Certificate::sharing).collect();
@@ -495,36 +495,36 @@ impl Lineage {
         // Others may have continued from recent attempts, and an operator may resume a held one.
         let least = self.active.epoch().0.saturating_sub(1);
         let mut needed = self.held.clone();
-        for (sharing, certificate) in self.beside.iter().rev() {
+        for (sharing, certificate) in self.side_branches.iter().rev() {
             if sharing.epoch.0 >= least || needed.contains(sharing) {
                 needed.extend([*sharing, Sharing::of(certificate.request().active())]);
             }
         }
-        self.beside.retain(|sharing, _| needed.contains(sharing));
-        self.limit_beside(&[]);
+        self.side_branches.retain(|sharing, _| needed.contains(sharing));
+        self.limit_side_branches(&[]);
     }
 
     /// Drops the lowest side-branch certificates that exceed the limit. Those of `branch`, of held
     /// shares and of their ancestors go last, so that forged ones cannot displace them.
-    fn limit_beside(&mut self, branch: &[Sharing]) {
-        let excess = self.beside.len().saturating_sub(MAX_BESIDE);
+    fn limit_side_branches(&mut self, branch: &[Sharing]) {
+        let excess = self.side_branches.len().saturating_sub(MAX_SIDE_CERTIFICATES);
         if excess == 0 {
             return;
         }
-        let held = self.held.iter().filter_map(|held| self.beside.get(held));
+        let held = self.held.iter().filter_map(|held| self.side_branches.get(held));
         let paths = held.filter_map(|certificate| self.path_to(certificate.package()));
-        let held: Vec<Sharing> = paths.flat_map(|path| path.beside).collect();
-        let mut order: Vec<Sharing> = self.beside.keys().copied().collect();
+        let held: Vec<Sharing> = paths.flat_map(|path| path.side_branches).collect();
+        let mut order: Vec<Sharing> = self.side_branches.keys().copied().collect();
         order.sort_by_key(|sharing| (held.contains(sharing), branch.contains(sharing)));
         for sharing in order.iter().take(excess) {
-            self.beside.remove(sharing);
+            self.side_branches.remove(sharing);
         }
     }
 
     /// Drops the side-branch certificates, which [`Self::adopt`] cannot check. Use it on a lineage
     /// from untrusted storage. A node that continued from one of them will send it again.
     pub fn keep_chain(&mut self) {
-        self.beside.clear();
+        self.side_branches.clear();
     }
 
     /// Records that the share of a sharing is gone, through disk loss or an operator's erasure.

@@ -153,7 +153,8 @@ impl Committee {
     /// Runs the rounds of an ECDSA signature that need no message.
     ///
     /// # Errors
-    /// [`Misuse`] unless the key is for ECDSA and there are exactly as many signers as its threshold.
+    /// [`Misuse`] unless the key is for ECDSA and there are exactly as many signers as its
+    /// threshold.
     pub fn preprocess(
         &self,
         signers: &[u16],
@@ -165,7 +166,9 @@ impl Committee {
             return Err(Misuse::WrongPurpose { key, request }.into());
         }
         if signers.len() != usize::from(self.public.params().threshold()) {
-            return Err(Misuse::InvalidSigners("the number of signers must equal the threshold").into());
+            return Err(
+                Misuse::InvalidSigners("the number of signers must equal the threshold").into()
+            );
         }
         let mut identities = self.identities();
         identities.retain(|node, _| signers.contains(node));
@@ -189,7 +192,8 @@ impl Committee {
     /// Signs with the child at `path` of an ECDSA key.
     ///
     /// # Errors
-    /// [`Misuse`] for a payload that does not fit the key's purpose, or if the preprocessing signers cannot sign with the active sharing.
+    /// [`Misuse`] for a payload that does not fit the key's purpose, or if the preprocessing
+    /// signers cannot sign with the active sharing.
     pub fn sign_ecdsa(
         &self,
         preprocessed: Preprocessed,

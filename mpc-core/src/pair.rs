@@ -14,7 +14,7 @@ pub mod vole;
 
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-use crate::secret::Place;
+use crate::secret::SecretStorage;
 
 pub use record::{PairRecord, RECORD_BYTES};
 
@@ -51,11 +51,11 @@ impl core::fmt::Debug for ReceiverSeeds {
 /// The OT extension sender's state: the choice bits and the chosen seed of every base OT. 2064
 /// bytes, secret.
 ///
-/// `delta` is the secret that a selective failure would leak bit by bit. Bit `l` (lowest first in every byte) is the choice
-/// of column `l`.
+/// `delta` is the secret that a selective failure would leak bit by bit. Bit `l` (lowest first in
+/// every byte) is the choice of column `l`.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct SenderSeeds {
-    delta: Place<[u8; COLUMNS / 8]>,
+    delta: SecretStorage<[u8; COLUMNS / 8]>,
     seeds: Box<[[u8; SEED_BYTES]; COLUMNS]>,
 }
 
@@ -63,12 +63,15 @@ impl SenderSeeds {
     /// Wraps the choice bits and the chosen seeds.
     #[must_use]
     pub const fn new(delta: [u8; COLUMNS / 8], seeds: Box<[[u8; SEED_BYTES]; COLUMNS]>) -> Self {
-        Self { delta: Place::Inside(delta), seeds }
+        Self { delta: SecretStorage::Inline(delta), seeds }
     }
 
     /// As [`Self::new`], with the choice bits on the heap.
-    pub(crate) fn keep(delta: &[u8; COLUMNS / 8], seeds: Box<[[u8; SEED_BYTES]; COLUMNS]>) -> Self {
-        Self { delta: Place::own(*delta), seeds }
+    pub(crate) fn boxed(
+        delta: &[u8; COLUMNS / 8],
+        seeds: Box<[[u8; SEED_BYTES]; COLUMNS]>,
+    ) -> Self {
+        Self { delta: SecretStorage::boxed(*delta), seeds }
     }
 
     /// The choices.

@@ -184,7 +184,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         Ok(self.finish(known(name, key)?.lineage.active().clone()))
     }
 
-    /// Sends missing certificates to peers that ask for them, for `duration_ms`. Joins no operation.
+    /// Sends missing certificates to peers that ask for them, for `duration_ms`. Joins no
+    /// operation.
     ///
     /// # Errors
     /// A failure of the transport or the store.

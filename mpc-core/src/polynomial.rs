@@ -179,7 +179,8 @@ pub fn lagrange_at<G: Group>(
     Ok(parties.iter().map(coefficient).collect())
 }
 
-/// The Lagrange coefficient at `x` of `index` among `indices` (RFC 9591, section 4.2), from a table of inverses.
+/// The Lagrange coefficient at `x` of `index` among `indices` (RFC 9591, section 4.2), from a table
+/// of inverses.
 ///
 /// `indices` may contain `index`; it is skipped.
 pub(crate) fn lagrange_vartime<G: Group>(
@@ -295,7 +296,8 @@ mod tests {
                 counts[usize::from(coefficient.expose_secret().encode()[0])] += 1;
             }
         }
-        // 25600 samples in 256 cells: chi-square with 255 degrees of freedom stays below 380 except with chance 10^-6.
+        // 25600 samples in 256 cells: chi-square with 255 degrees of freedom stays below 380 except
+        // with chance 10^-6.
         let chi_square: f64 =
             counts.iter().map(|count| (f64::from(*count) - 100.0).powi(2) / 100.0).sum();
         assert!(chi_square < 380.0, "{chi_square}");

@@ -1,13 +1,14 @@
-//! **Unstable.** Proofs of knowledge of a logarithm, and of equality of several, bound to a context.
+//! **Unstable.** Proofs of knowledge of a logarithm, and of equality of several, bound to a
+//! context.
 //!
 //! ```text
 //! DL     r; T = r*G;       e = Hs(tag; ctx.., u16 i, G, A, T);            z = r + e*a;   z*G == T + e*A
 //! DLEQ   r; T_b = r*P_b;   e = Hs(tag; ctx.., u16 i, P.., Q.., T..);      z = r + e*a;   z*P_b == T_b + e*Q_b
 //! ```
-//! The challenge covers the statement, the prover's index and the caller's context (session, position), so a proof cannot
-//! be moved. Nonces are hedged: `r = Hs("nonce"; 32 random bytes, secret, tag, (ctx) list, i, (statement) list)`. Two proofs
-//! share a nonce only if they are the same proof, so one draw of 32 bytes serves a whole session.
-//! (Specification, 4.3.)
+//! The challenge covers the statement, the prover's index and the caller's context (session,
+//! position), so a proof cannot be moved. Nonces are hedged: `r = Hs("nonce"; 32 random bytes,
+//! secret, tag, (ctx) list, i, (statement) list)`. Two proofs share a nonce only if they are the
+//! same proof, so one draw of 32 bytes serves a whole session. (Specification, 4.3.)
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -71,13 +72,14 @@ impl<P: Prover> Context<'_, P> {
             .list(self.fields)
             .field(self.prover.field())
             .list(statement);
-        SecretScalar::keep(transcript.scalar())
+        SecretScalar::boxed(transcript.scalar())
     }
 }
 
 /// Knowledge of `a` in `A = a*G`. Encoded as `T || z`: 64 bytes, 65 on secp256k1.
 ///
-/// `T` is kept as bytes: the verifier recomputes it from valid points and compares encodings, so it need not be decoded.
+/// `T` is kept as bytes: the verifier recomputes it from valid points and compares encodings, so it
+/// need not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogProof<G: Group> {
     commitment: PointBytes<G>,
@@ -113,7 +115,8 @@ impl<G: Group> LogProof<G> {
         context.challenge(&[base.as_slice(), public.as_slice(), commitment.as_slice()])
     }
 
-    /// Whether the proof holds for `public`. Variable time; everything is public. The identity has no proof.
+    /// Whether the proof holds for `public`. Variable time; everything is public. The identity has
+    /// no proof.
     #[must_use]
     pub fn verify(&self, context: &Context<'_, impl Prover>, public: &EncodedPoint<G>) -> bool {
         let challenge = Self::challenge(context, public, &self.commitment);
@@ -156,7 +159,8 @@ impl<G: Group, const N: usize> EqualityStatement<G, N> {
     }
 }
 
-/// Equality of the logarithms of `N` images. Encoded as `T_1 || .. || T_N || z`: 96 bytes for two 32-byte points.
+/// Equality of the logarithms of `N` images. Encoded as `T_1 || .. || T_N || z`: 96 bytes for two
+/// 32-byte points.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EqualityProof<G: Group, const N: usize = 2> {
     commitments: [PointBytes<G>; N],
@@ -295,7 +299,8 @@ mod tests {
 
     #[test]
     fn a58_a_proof_fixed_before_its_statement_is_refused() {
-        // If the challenge did not cover the statement, A = (z*G - T) / e would verify for any T and z.
+        // If the challenge did not cover the statement, A = (z*G - T) / e would verify for any T
+        // and z.
         let mut rng = ChaCha20Rng::from_seed([3; 32]);
         let commitment = Point::<Ed25519>::mul_base(&Scalar::random(&mut rng)).encode();
         let response = Scalar::<Ed25519>::random(&mut rng);

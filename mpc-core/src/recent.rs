@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 
-/// The last `MOST` keys that were added, each with its value.
+/// The last `CAPACITY` keys that were added, each with its value.
 #[derive(Debug)]
-pub(crate) struct Recent<K, V, const MOST: usize>(Mutex<(BTreeMap<K, V>, VecDeque<K>)>);
+pub(crate) struct FifoCache<K, V, const CAPACITY: usize>(Mutex<(BTreeMap<K, V>, VecDeque<K>)>);
 
-impl<K: Ord + Copy, V: Clone, const MOST: usize> Recent<K, V, MOST> {
+impl<K: Ord + Copy, V: Clone, const CAPACITY: usize> FifoCache<K, V, CAPACITY> {
     pub(crate) const fn new() -> Self {
         Self(Mutex::new((BTreeMap::new(), VecDeque::new())))
     }
@@ -23,7 +23,7 @@ impl<K: Ord + Copy, V: Clone, const MOST: usize> Recent<K, V, MOST> {
         if values.insert(key, value).is_some() {
             return;
         }
-        if order.len() >= MOST
+        if order.len() >= CAPACITY
             && let Some(oldest) = order.pop_front()
         {
             values.remove(&oldest);
@@ -37,8 +37,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_key_makes_room() {
-        let recent = Recent::<u8, char, 2>::new();
+    fn the_oldest_key_is_evicted() {
+        let recent = FifoCache::<u8, char, 2>::new();
         let all = || [1, 2, 3].map(|key| recent.get(&key));
         for (key, value) in [(1, 'a'), (2, 'b'), (1, 'c')] {
             recent.insert(key, value);

@@ -1,10 +1,12 @@
-//! Refresh and reshare: new shares of an existing key, for the same committee or another one, with the same or another threshold.
+//! Refresh and reshare: new shares of an existing key, for the same committee or another one, with
+//! the same or another threshold.
 //!
 //! # Protocol
-//! (Specification, 9.1 and 9.2.) The protocol is that of key generation, with different roles. Dealers, at least as many holders of the active
-//! sharing as its threshold, deal polynomials whose constant terms are their weighted shares; since everybody knows the verifying
-//! shares, a dealer that would change the key is identified. The members of the new committee sum the subshares that they receive. Nobody needs to be
-//! online but the dealers and the new members.
+//! (Specification, 9.1 and 9.2.) The protocol is that of key generation, with different roles.
+//! Dealers, at least as many holders of the active sharing as its threshold, deal polynomials whose
+//! constant terms are their weighted shares; since everybody knows the verifying shares, a dealer
+//! that would change the key is identified. The members of the new committee sum the subshares that
+//! they receive. Nobody needs to be online but the dealers and the new members.
 //!
 //! ```text
 //! RESHARE/R1   n 32 | D 32 (member) | com 32 (dealer) | n' - 1 times (last generation 4 | reuse 1 | A 32) (member, ECDSA)
@@ -12,21 +14,25 @@
 //! RESHARE/R3   1 | E_2 32 | T' 32 | epoch 4 | attempt 4 | (member:) n' - 1 times pid 32 (ECDSA) | signature 64 | (dealer:) signature 64
 //!              2 | complaint as in a key generation
 //! ```
-//! With [`Request::with_possession_proofs`], a member's vote ends with a proof that it knows its new share.
+//! With [`Request::with_possession_proofs`], a member's vote ends with a proof that it knows its
+//! new share.
 //!
 //! # Batches
-//! Sessions of many keys can share one signature in each round, and with it the signatures of their certificates: see
-//! [`Resharing::start_batched`]. (Specification, 9.1.1.)
+//! Sessions of many keys can share one signature in each round, and with it the signatures of their
+//! certificates: see [`Resharing::start_batched`]. (Specification, 9.1.1.)
 //!
 //! # Activation
-//! A new sharing becomes valid with its [`Certificate`]: the signatures of all new members, each given after its share was durable, and of all
-//! dealers, each given after it had checked the request. Until then the old sharing stays active; a holder erases its share only
-//! when it durably holds a certificate that it has signed, or that descends from that share. [`crate::lineage`] has these rules.
+//! A new sharing becomes valid with its [`Certificate`]: the signatures of all new members, each
+//! given after its share was durable, and of all dealers, each given after it had checked the
+//! request. Until then the old sharing stays active; a holder erases its share only when it durably
+//! holds a certificate that it has signed, or that descends from that share. [`crate::lineage`] has
+//! these rules.
 //!
 //! # Security
-//! Fewer than the threshold of the old committee cannot learn the key or move it to others: at least one honest holder has signed as a
-//! dealer. A dealer outside the new committee stores the session, without a share, before it signs, because it may sign only one
-//! result for one epoch and attempt.
+//! Fewer than the threshold of the old committee cannot learn the key or move it to others: at
+//! least one honest holder has signed as a dealer. A dealer outside the new committee stores the
+//! session, without a share, before it signs, because it may sign only one result for one epoch and
+//! attempt.
 
 mod certificate;
 pub(crate) mod plan;
@@ -44,12 +50,12 @@ use zeroize::Zeroizing;
 
 pub use self::Resharing as Session;
 pub use self::certificate::Certificate;
-pub(crate) use self::certificate::{Facts, MAX_CERTIFICATE, Part};
+pub(crate) use self::certificate::{CertificateContent, MAX_CERTIFICATE, Part};
 pub use self::prepared::Prepared;
 pub use self::request::{Proposal, Request};
-use crate::ceremony::front::{Candidate, Certified, Front, Uncertified};
+use crate::ceremony::frontend::{Candidate, Certified, Frontend, Uncertified};
 use crate::ceremony::pairing::PairStatus;
-use crate::ceremony::{Ceremony, Start};
+use crate::ceremony::{Ceremony, LocalInputs};
 use crate::envelope::Envelope;
 use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
@@ -89,10 +95,12 @@ pub struct Output {
 pub struct Resharing(Ceremony<Participant>);
 
 impl Resharing {
-    /// Starts a reshare. The first step waits for the write of the initial session id, as in a key generation
-    /// ([`crate::dkg::KeyGeneration::start`]). Every round may take `timeout_ms`. All randomness is drawn here.
+    /// Starts a reshare. The first step waits for the write of the initial session id, as in a key
+    /// generation ([`crate::dkg::KeyGeneration::start`]). Every round may take `timeout_ms`. All
+    /// randomness is drawn here.
     ///
-    /// The request must have been approved at this node, by its operator or its policy, before this call.
+    /// The request must have been approved at this node, by its operator or its policy, before this
+    /// call.
     ///
     /// # Errors
     /// [`Misuse`] when the setup contradicts the request; [`Misuse::SharingMismatch`] if a dealer's
@@ -107,12 +115,15 @@ impl Resharing {
         Self::enter(setup, identity, rng, (now_ms, timeout_ms), false)
     }
 
-    /// As [`Self::start`], for one of many reshares that go through their rounds together. Its messages are drafts: pass all that such
-    /// sessions have released through [`crate::envelope::sign_drafts`] at once, send them, and pass each session its signed vote with
-    /// [`Self::note_sent`].
+    /// As [`Self::start`], for one of many reshares that go through their rounds together. Its
+    /// messages are drafts: pass all that such sessions have released through
+    /// [`crate::envelope::sign_drafts`] at once, send them, and pass each session its signed vote
+    /// with [`Self::note_sent`].
     ///
-    /// If every participant starts a batched session, the certificate has a form that older builds of this crate cannot read, and it stays in the key's
-    /// chain permanently. If one does not, the certificate is that of [`Self::start`]; older builds still cannot read this session's messages.
+    /// If every participant starts a batched session, the certificate has a form that older builds
+    /// of this crate cannot read, and it stays in the key's chain permanently. If one does not, the
+    /// certificate is that of [`Self::start`]; older builds still cannot read this session's
+    /// messages.
     ///
     /// # Errors
     /// As [`Self::start`].
@@ -150,7 +161,7 @@ impl Resharing {
             (true, _) => return Err(Misuse::WrongKey.into()),
             (false, _) => None,
         };
-        let start = Start {
+        let start = LocalInputs {
             me,
             identity,
             constant,
@@ -197,12 +208,16 @@ impl Resharing {
 struct Participant(Box<Request>);
 
 impl Participant {
-    fn facts<'a>(&'a self, candidate: &'a Candidate) -> Facts<'a> {
-        Facts { request: &self.0, package: &candidate.package, messages: &candidate.messages }
+    fn facts<'a>(&'a self, candidate: &'a Candidate) -> CertificateContent<'a> {
+        CertificateContent {
+            request: &self.0,
+            package: &candidate.package,
+            messages: &candidate.messages,
+        }
     }
 }
 
-impl Front for Participant {
+impl Frontend for Participant {
     type Output = Output;
 
     fn record(&self, uncertified: &Uncertified<'_>) -> Result<Zeroizing<Vec<u8>>, Error> {
@@ -213,7 +228,7 @@ impl Front for Participant {
 
     fn finish(&self, certified: Certified) -> Result<(Vec<u8>, Output), Error> {
         let part = |(bytes, signed): (Vec<u8>, _)| {
-            let message = Envelope::vouched(&bytes);
+            let message = Envelope::decode_unverified(&bytes);
             let message = message.map_err(|_| Error::Unreachable("a vote that does not decode"))?;
             Ok(Part::of(&message, signed))
         };

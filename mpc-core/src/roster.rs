@@ -32,8 +32,8 @@ pub struct Roster {
 
 impl Roster {
     /// # Errors
-    /// [`Misuse::InvalidRoster`] unless the indices are exactly 1..=n, every identity key occurs once, and every exchange
-    /// key is a point.
+    /// [`Misuse::InvalidRoster`] unless the indices are exactly 1..=n, every identity key occurs
+    /// once, and every exchange key is a point.
     pub fn new(members: impl IntoIterator<Item = Member>) -> Result<Self, Misuse> {
         Self::with_known(members, &Known::NOTHING)
     }
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn params_hash_covers_everything_people_agree_on() {
+    fn params_hash_covers_roster_purpose_and_threshold() {
         let base = members(&[1, 2, 3]);
         let hash = |members: &[Member], purpose, threshold| {
             Roster::new(members.to_vec()).unwrap().params_hash(purpose, threshold)

@@ -20,35 +20,35 @@ use crate::codec::DecodeError;
 use crate::group::{Group, Point, Scalar};
 
 /// A scalar that is a secret. 32 bytes, wiped when dropped.
-pub struct SecretScalar<G: Group>(Place<Scalar<G>>);
+pub struct SecretScalar<G: Group>(SecretStorage<Scalar<G>>);
 
 /// The storage of a secret.
-pub(crate) enum Place<T> {
+pub(crate) enum SecretStorage<T> {
     /// Inline, so a move copies it. For `const` constructors such as [`SecretScalar::new`].
-    Inside(T),
+    Inline(T),
     /// In its own heap allocation.
-    Own(Box<T>),
+    Boxed(Box<T>),
 }
 
-impl<T> Place<T> {
+impl<T> SecretStorage<T> {
     /// Moves `value` to the heap.
-    pub(crate) fn own(value: T) -> Self {
-        Self::Own(Box::new(value))
+    pub(crate) fn boxed(value: T) -> Self {
+        Self::Boxed(Box::new(value))
     }
 
     pub(crate) const fn get(&self) -> &T {
         match self {
-            Self::Inside(value) => value,
-            Self::Own(value) => value,
+            Self::Inline(value) => value,
+            Self::Boxed(value) => value,
         }
     }
 }
 
-impl<T: Zeroize> Zeroize for Place<T> {
+impl<T: Zeroize> Zeroize for SecretStorage<T> {
     fn zeroize(&mut self) {
         match self {
-            Self::Inside(value) => value.zeroize(),
-            Self::Own(value) => value.zeroize(),
+            Self::Inline(value) => value.zeroize(),
+            Self::Boxed(value) => value.zeroize(),
         }
     }
 }
@@ -57,7 +57,7 @@ impl<G: Group> SecretScalar<G> {
     /// Takes ownership of `value` and wipes the caller's copy.
     #[must_use]
     pub fn take(value: &mut Scalar<G>) -> Self {
-        let secret = Self::keep(*value);
+        let secret = Self::boxed(*value);
         value.zeroize();
         secret
     }
@@ -65,18 +65,18 @@ impl<G: Group> SecretScalar<G> {
     /// Wraps a scalar inline, so every move copies it: see [`Self::take`].
     #[must_use]
     pub const fn new(value: Scalar<G>) -> Self {
-        Self(Place::Inside(value))
+        Self(SecretStorage::Inline(value))
     }
 
     /// Wraps a scalar in its own heap allocation.
-    pub(crate) fn keep(value: Scalar<G>) -> Self {
-        Self(Place::own(value))
+    pub(crate) fn boxed(value: Scalar<G>) -> Self {
+        Self(SecretStorage::boxed(value))
     }
 
     /// A uniform scalar; zero has probability 2^-252 or less and is not excluded.
     #[must_use]
     pub fn random(rng: &mut impl CryptoRng) -> Self {
-        Self::keep(Scalar::random(rng))
+        Self::boxed(Scalar::random(rng))
     }
 
     /// Decodes the canonical 32 bytes of a scalar.
@@ -84,7 +84,7 @@ impl<G: Group> SecretScalar<G> {
     /// # Errors
     /// `NotCanonical` for a value at or above the order; `field` is the name to report.
     pub fn decode(field: &'static str, bytes: &[u8; 32]) -> Result<Self, DecodeError> {
-        Scalar::decode(field, bytes).map(Self::keep)
+        Scalar::decode(field, bytes).map(Self::boxed)
     }
 
     /// The 32 canonical bytes, in a buffer that wipes itself.
@@ -103,7 +103,7 @@ impl<G: Group> SecretScalar<G> {
     #[must_use]
     #[expect(clippy::arithmetic_side_effects, reason = "field operations wrap by definition")]
     pub fn minus(&self, other: &Self) -> Self {
-        Self::keep(*self.0.get() - *other.0.get())
+        Self::boxed(*self.0.get() - *other.0.get())
     }
 
     /// This scalar times the generator, in constant time.

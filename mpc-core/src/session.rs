@@ -1,8 +1,8 @@
 //! Protocols as state machines without I/O, and the rule "write before you send" as types.
 //!
-//! A driver passes incoming messages and the time to a session, which returns a [`Step`]. If something has to be
-//! durable before the step may take effect, the messages are inside a [`Held`] that opens only with the commit token of exactly
-//! that write:
+//! A driver passes incoming messages and the time to a session, which returns a [`Step`]. If
+//! something has to be durable before the step may take effect, the messages are inside a [`Held`]
+//! that opens only with the commit token of exactly that write:
 //! ```
 //! # use quorate_core::{Error, session::{Effects, Ready, Step, Write, Durable}};
 //! # struct Store; impl Store { fn commit(&mut self, write: Write) -> Result<Durable, Error> { Ok(write.stored()) } }
@@ -13,7 +13,8 @@
 //! };
 //! # Ok(effects) }
 //! ```
-//! The commit token, [`Durable`], does not prove durability. It confines the caller's promise to one call that can be reviewed.
+//! The commit token, [`Durable`], does not prove durability. It confines the caller's promise to
+//! one call that can be reviewed.
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +58,8 @@ impl fmt::Debug for Outbound {
     }
 }
 
-/// A protocol run of one node. After `Aborted` or `TimedOut` every call answers with the same error.
+/// A protocol run of one node. After `Aborted` or `TimedOut` every call answers with the same
+/// error.
 pub trait Session {
     /// The result of the run.
     type Output;
@@ -179,8 +181,9 @@ pub enum WriteKind {
     Entry,
     /// The initial id of a session that this node joins. Refuse the write if it is already stored.
     Replay,
-    /// A share that is not certified yet. Secret. Keep it whatever happens to the session. Erase it, under [`Write::share_key`], when a
-    /// stored [`Lineage`](crate::lineage::Lineage) no longer holds its sharing: otherwise old shares outlive every refresh.
+    /// A share that is not certified yet. Secret. Keep it whatever happens to the session. Erase
+    /// it, under [`Write::share_key`], when a stored [`Lineage`](crate::lineage::Lineage) no longer
+    /// holds its sharing: otherwise old shares outlive every refresh.
     Share,
 }
 
@@ -226,7 +229,8 @@ impl Write {
     /// | `replay.<session>`, `entry.<entry>` | refuse the write, whatever its bytes: it is a second use |
     /// | `share.<sharing>`, `certificate.<sharing>` | replace the value |
     ///
-    /// Names are 64 hex digits. A share or certificate made with [`Self::new`] is named by a digest of its bytes.
+    /// Names are 64 hex digits. A share or certificate made with [`Self::new`] is named by a digest
+    /// of its bytes.
     #[must_use]
     pub fn key(&self) -> String {
         let prefix = match self.kind {
@@ -315,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn effects_come_out_with_the_right_receipt_only() {
+    fn effects_are_released_only_by_their_own_commit_token() {
         let Ready::AfterWrite(first, held) = step(write(WriteKind::Share, 1)).split() else {
             panic!("a write is due")
         };

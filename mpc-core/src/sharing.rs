@@ -28,9 +28,10 @@ pub(crate) struct Succession {
 }
 
 impl Succession {
-    /// `T' = H("dkg/transcript"; "reshare", key id, purpose, u32 e, u32 e + 1, u32 a, T, request, X, cc, u16 t', u16 n', params_hash', (S'_l)
-    /// list, messages)`. Everything but the messages is in the certificate, with their digest in place of them, so that whoever holds a
-    /// certificate can check what it certifies.
+    /// `T' = H("dkg/transcript"; "reshare", key id, purpose, u32 e, u32 e + 1, u32 a, T, request,
+    /// X, cc, u16 t', u16 n', params_hash', (S'_l) list, messages)`. Everything but the messages is
+    /// in the certificate, with their digest in place of them, so that whoever holds a certificate
+    /// can check what it certifies.
     pub(crate) fn transcript(
         &self,
         roster: &Roster,
@@ -81,7 +82,8 @@ impl Outcome {
         Self { form: "dkg", transcript, epoch: Epoch(0), attempt: Attempt(0) }
     }
 
-    /// `H("cert"; form, T, u32 epoch, u32 attempt, (nid || pid) list)`; the list is empty without pair setups.
+    /// `H("cert"; form, T, u32 epoch, u32 attempt, (nid || pid) list)`; the list is empty without
+    /// pair setups.
     pub(crate) fn receiver_digest(
         &self,
         roster: &Roster,
@@ -112,13 +114,13 @@ impl Outcome {
 
 /// A receiver's signature that it holds its share.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Holding {
+pub(crate) struct HoldingSignature {
     /// The pair id for every peer, in ascending peer order; empty without pair setups.
     pub(crate) pairs: Vec<PairId>,
     pub(crate) signature: [u8; 64],
 }
 
-impl Holding {
+impl HoldingSignature {
     /// Whether `node` has signed it.
     pub(crate) fn verify(&self, outcome: &Outcome, roster: &Roster, node: &NodeId) -> bool {
         let digest = outcome.receiver_digest(roster, node, &self.pairs);

@@ -1,4 +1,5 @@
-//! A deterministic cluster in one thread, for tests and fuzz targets. Never for production: every seed is known.
+//! A deterministic cluster in one thread, for tests and fuzz targets. Never for production: every
+//! seed is known.
 //!
 //! [`Simulator`] runs one key generation over a network that a test controls message by message.
 #![expect(clippy::missing_panics_doc, reason = "a test helper fails its test by panicking")]
@@ -38,7 +39,8 @@ pub fn rng(seed: u64) -> ChaCha20Rng {
     ChaCha20Rng::from_seed(bytes)
 }
 
-/// A generator that yields given bytes, for known answers: it feeds a protocol the choices of another implementation.
+/// A generator that yields given bytes, for known answers: it feeds a protocol the choices of
+/// another implementation.
 ///
 /// A scalar of secp256k1 is drawn as its 32 bytes. Panics when the bytes run out.
 #[derive(Debug, Default)]

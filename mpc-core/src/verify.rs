@@ -8,11 +8,11 @@ use k256::schnorr::{Signature as Bip340Signature, VerifyingKey as Bip340Key};
 use crate::identity::IdentityPublic;
 use crate::identity::recurring::{self, Signed};
 
-/// Whether `signature` is a valid Ed25519 signature (RFC 8032) of `message`, by the strict rules: canonical values, no
-/// point of small order, no cofactor.
+/// Whether `signature` is a valid Ed25519 signature (RFC 8032) of `message`, by the strict rules:
+/// canonical values, no point of small order, no cofactor.
 #[must_use]
 pub fn ed25519_verify_strict(public_key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
-    IdentityPublic::from_bytes(public_key).is_ok_and(|key| key.verify_afresh(message, signature))
+    IdentityPublic::from_bytes(public_key).is_ok_and(|key| key.verify_uncached(message, signature))
 }
 
 /// As [`ed25519_verify_strict`], but faster for a key that this process sees often.
@@ -39,10 +39,11 @@ pub fn ed25519_verify_recurring(
 /// Anyone with a valid signature can tell from the response time whether the process has seen it
 /// recently.
 pub fn remember_valid_signatures() {
-    recurring::start_remembering();
+    recurring::enable_cache();
 }
 
-/// Whether `signature` is a valid BIP 340 signature of `message`, whose length is not limited, under the 32-byte x-only key.
+/// Whether `signature` is a valid BIP 340 signature of `message`, whose length is not limited,
+/// under the 32-byte x-only key.
 #[must_use]
 pub fn bip340_verify(public_key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     let (Ok(key), Ok(signature)) =
@@ -53,8 +54,8 @@ pub fn bip340_verify(public_key: &[u8; 32], message: &[u8], signature: &[u8; 64]
     key.verify_raw(message, &signature).is_ok()
 }
 
-/// Whether `signature`, 64 bytes `r || s`, is a valid ECDSA signature over secp256k1 of `digest`, with the lower of the two possible
-/// `s`. The key is in SEC1 form, compressed or not.
+/// Whether `signature`, 64 bytes `r || s`, is a valid ECDSA signature over secp256k1 of `digest`,
+/// with the lower of the two possible `s`. The key is in SEC1 form, compressed or not.
 #[must_use]
 pub fn ecdsa_verify(public_key: &[u8], digest: &[u8; 32], signature: &[u8; 64]) -> bool {
     let (Ok(key), Ok(signature)) =

@@ -21,7 +21,7 @@ fn kind_of(committee: &Committee, bytes: &[u8]) -> Kind {
 
 /// Asserts that party `index` blames `culprit` for `fault`, with evidence that a third party
 /// accepts.
-fn convicted(simulator: &Simulator, index: u16, culprit: u16, fault: &Fault) {
+fn blamed(simulator: &Simulator, index: u16, culprit: u16, fault: &Fault) {
     let node = simulator.committee.node(culprit);
     let Error::Aborted(Abort { fault: found, culprits, evidence }) = simulator.error(index) else {
         panic!("party {index} ended with {:?}", simulator.error(index));
@@ -84,7 +84,7 @@ fn a3_a4_a5_vectors_of_another_length_abort_before_anything_is_computed_or_store
         );
         let error = DecodeError::new("body", Problem::Length);
         for index in [1, 2] {
-            convicted(&simulator, index, 3, &Fault::Malformed { message: Kind::DkgRound2, error });
+            blamed(&simulator, index, 3, &Fault::Malformed { message: Kind::DkgRound2, error });
             assert_eq!(stored_kinds(&simulator, index), [WriteKind::Replay]);
         }
     }
@@ -110,7 +110,7 @@ fn a8_a9_a_copied_commitment_and_its_opening_are_refused() {
         vec![flight]
     });
     for index in [1, 2] {
-        convicted(&simulator, index, 3, &Fault::CommitmentMismatch);
+        blamed(&simulator, index, 3, &Fault::CommitmentMismatch);
     }
 }
 
@@ -129,7 +129,7 @@ fn a7_a_party_that_opens_something_else_after_seeing_the_others_is_refused() {
         },
     );
     for index in [1, 2] {
-        convicted(&simulator, index, 3, &Fault::CommitmentMismatch);
+        blamed(&simulator, index, 3, &Fault::CommitmentMismatch);
     }
 }
 
@@ -142,7 +142,7 @@ fn a10_two_versions_of_a_broadcast_are_found_in_every_echoed_round() {
         let one = simulator.committee.node(1);
         run_changed(&mut simulator, 4, kind, |to| *to == one, |body| body[at] ^= 1);
         for index in 1..=3 {
-            convicted(&simulator, index, 4, &Fault::Equivocated { message: kind });
+            blamed(&simulator, index, 4, &Fault::Equivocated { message: kind });
         }
     }
 }
@@ -153,12 +153,12 @@ fn a12_an_equivocated_chain_code_aborts() {
     let one = simulator.committee.node(1);
     // cc follows the echo, two points of 33 bytes and the sending key.
     run_changed(&mut simulator, 3, Kind::DkgRound2, |to| *to == one, |body| body[130] ^= 1);
-    convicted(&simulator, 1, 3, &Fault::CommitmentMismatch);
+    blamed(&simulator, 1, 3, &Fault::CommitmentMismatch);
     assert!(!matches!(simulator.results.get(&simulator.committee.node(2)), Some(Ok(_))));
 }
 
 #[test]
-fn a76_two_versions_for_one_place_at_one_receiver_convict_at_once() {
+fn a76_equivocation_towards_one_receiver_is_blamed_at_once() {
     for kind in [Kind::DkgRound1, Kind::DkgRound2, Kind::DkgRound3] {
         let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 6);
         let (one, two, three) =
@@ -175,7 +175,7 @@ fn a76_two_versions_for_one_place_at_one_receiver_convict_at_once() {
             let second = doubled.then(|| Flight { bytes: second, ..flight.clone() });
             [Some(flight), second].into_iter().flatten().collect()
         });
-        convicted(&simulator, 1, 3, &Fault::Equivocated { message: kind });
+        blamed(&simulator, 1, 3, &Fault::Equivocated { message: kind });
     }
 }
 
@@ -215,7 +215,7 @@ fn a61_a_recorded_session_replayed_into_another_changes_nothing() {
 }
 
 #[test]
-fn a61_the_same_request_has_the_same_first_name_which_a_store_refuses_twice() {
+fn a61_the_same_request_has_the_same_initial_session_id() {
     let committee = Committee::new(2, 9);
     let start = |request: u8, attempt: u32, purpose| {
         let setup = Setup {
@@ -240,7 +240,7 @@ fn a61_the_same_request_has_the_same_first_name_which_a_store_refuses_twice() {
 }
 
 #[test]
-fn a62_a_peer_of_another_version_is_refused_by_name_and_not_accused() {
+fn a62_a_version_mismatch_is_reported_and_blames_nobody() {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 10);
     let three = simulator.committee.node(3);
     let mut flight = simulator.network.iter().find(|flight| flight.from == three).unwrap().clone();
@@ -253,7 +253,7 @@ fn a62_a_peer_of_another_version_is_refused_by_name_and_not_accused() {
 }
 
 #[test]
-fn a15_strangers_impostors_and_misaddressed_messages_are_dropped_and_the_session_goes_on() {
+fn a15_unknown_spoofed_and_misaddressed_messages_are_dropped_and_the_session_continues() {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 11);
     let committee = simulator.committee.clone();
     let (one, two, three) = (committee.node(1), committee.node(2), committee.node(3));
@@ -338,7 +338,7 @@ fn a75_early_messages_of_one_sender_are_bounded() {
 }
 
 #[test]
-fn silence_is_named_and_not_blamed_in_every_round() {
+fn a_silent_party_is_listed_and_not_blamed_in_every_round() {
     for kind in [Kind::DkgRound1, Kind::DkgRound2, Kind::DkgRound3] {
         let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 13);
         let three = simulator.committee.node(3);
@@ -375,7 +375,7 @@ fn complaint(certificate: &[u8], accused: &NodeId, rest: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a50_a_false_complaint_convicts_the_accuser() {
+fn a50_a_false_complaint_blames_the_accuser() {
     let mut random = rng(14);
     let point = |random: &mut _| {
         Point::<Ristretto255>::mul_base(&Scalar::random(random)).encode().as_slice().to_vec()
@@ -409,7 +409,7 @@ fn a50_a_false_complaint_convicts_the_accuser() {
             |body| *body = complaint(body, &accused, &rest),
         );
         for index in [1, 2] {
-            convicted(&simulator, index, 3, &fault);
+            blamed(&simulator, index, 3, &fault);
             assert_eq!(
                 stored_kinds(&simulator, index),
                 [WriteKind::Replay, WriteKind::Share],
@@ -420,8 +420,9 @@ fn a50_a_false_complaint_convicts_the_accuser() {
 }
 
 #[test]
-fn a50_a_true_complaint_with_any_field_broken_convicts_nobody_but_its_author() {
-    // Party 3 deals a wrong share to party 2, whose complaint reaches party 1 changed by party 2 itself.
+fn a50_a_true_complaint_with_any_field_broken_blames_only_its_author() {
+    // Party 3 deals a wrong share to party 2, whose complaint reaches party 1 changed by party 2
+    // itself.
     let share_of_two = 32 + 64 + 96 + 128 + 64 + 32;
     for field in 0..5 {
         let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 16);
@@ -448,17 +449,17 @@ fn a50_a_true_complaint_with_any_field_broken_convicts_nobody_but_its_author() {
             });
             vec![Flight { bytes, ..flight }]
         });
-        convicted(&simulator, 2, 3, &Fault::InvalidShare);
+        blamed(&simulator, 2, 3, &Fault::InvalidShare);
         if field == 0 {
-            convicted(&simulator, 1, 3, &Fault::InvalidShare);
+            blamed(&simulator, 1, 3, &Fault::InvalidShare);
         } else {
-            convicted(&simulator, 1, 2, &Fault::FalseComplaint);
+            blamed(&simulator, 1, 2, &Fault::FalseComplaint);
         }
     }
 }
 
 #[test]
-fn a_setup_that_contradicts_itself_is_refused() {
+fn an_inconsistent_setup_is_refused() {
     let committee = Committee::new(3, 20);
     let setup = |me, purpose, parties| Setup {
         roster: committee.roster.clone(),

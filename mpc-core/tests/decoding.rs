@@ -66,7 +66,7 @@ fn a1_zero_is_a_scalar_and_lengths_are_exact() {
 }
 
 #[test]
-fn secp256k1_points_have_one_spelling() {
+fn secp256k1_points_have_one_encoding() {
     let generator = Point::<Secp256k1>::generator().encode();
     let x = &generator.as_slice()[1..];
     let with = |prefix: u8, x: &[u8]| [&[prefix], x].concat();
@@ -124,9 +124,10 @@ fn a51_ed25519_points_are_canonical_and_torsion_free() {
 }
 
 #[test]
-fn ristretto_points_have_one_spelling() {
+fn ristretto_points_have_one_encoding() {
     assert_eq!(point::<Ristretto255>(&[0; 32]), Some(Problem::Identity));
-    // RFC 9496, appendix A.2: a non-canonical field element, a negative one, and one without a square root.
+    // RFC 9496, appendix A.2: a non-canonical field element, a negative one, and one without a
+    // square root.
     for bad in [
         "00ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff",
         "0100000000000000000000000000000000000000000000000000000000000000",
@@ -174,7 +175,8 @@ fn key_records_that_contradict_themselves_are_refused() {
     let share = &simulator.output(1).share;
     let package = share.public().encode();
     assert_eq!(PublicKeyPackage::decode(&package).as_ref(), Ok(share.public()));
-    // version 1, key id 32, sharing 32, purpose 1, epoch 4, attempt 4, t 2, n 2, chain code 32, X 32, then 66 bytes per member
+    // version 1, key id 32, sharing 32, purpose 1, epoch 4, attempt 4, t 2, n 2, chain code 32, X
+    // 32, then 66 bytes per member
     let refused = |at: usize, new: &[u8]| {
         let mut changed = package.clone();
         changed[at..at + new.len()].copy_from_slice(new);
@@ -295,7 +297,7 @@ fn a59_moved_boundaries_hash_differently() {
 }
 
 #[test]
-fn the_transcript_is_what_the_notes_say() {
+fn the_transcript_hash_matches_the_specification() {
     use transcript::ciphersuite::sha256;
     let tag = sha256(&[b"TS1/v1/", b"ssid"]);
     let by_hand =

@@ -1,4 +1,5 @@
-//! Key generation among honest parties: every committee up to seven, both curves, every order of messages.
+//! Key generation among honest parties: every committee up to seven, both curves, every order of
+//! messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -119,7 +120,8 @@ fn writes_come_before_what_depends_on_them() {
 fn a11_a_party_that_misses_the_last_message_finishes_from_its_stored_share() {
     let mut simulator = Simulator::start(Purpose::Bip340, 2, 3, 3);
     let stuck = simulator.committee.node(2);
-    // Nothing of round 3 reaches party 2. Round 3 certificates are the third message of every sender.
+    // Nothing of round 3 reaches party 2. Round 3 certificates are the third message of every
+    // sender.
     let mut sent = BTreeMap::new();
     simulator.run_with(|_, flight| {
         let count = sent.entry((flight.from, flight.to)).or_insert(0);

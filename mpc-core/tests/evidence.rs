@@ -57,7 +57,8 @@ fn cheated(simulator: &mut Simulator) -> Vec<u8> {
     evidence.encode()
 }
 
-/// The context of evidence about the run of this committee with this seed, with its length in front.
+/// The context of evidence about the run of this committee with this seed, with its length in
+/// front.
 fn context(simulator: &Simulator, seed: u64) -> Vec<u8> {
     let committee = simulator.committee.clone();
     let genuine = cheated(&mut Simulator::start_with(committee, Purpose::Ed25519, 2, seed));
@@ -78,7 +79,7 @@ fn claimed(claim: u8, context: &[u8], messages: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
-fn two_messages_are_equivocation_only_for_one_place() {
+fn equivocation_requires_two_broadcasts_with_the_same_header() {
     let committee = Committee::new(3, 7);
     let header = |round, kind| Header {
         kind,
@@ -126,7 +127,7 @@ fn evidence_is_refused_by_another_roster_and_with_any_byte_changed() {
 }
 
 #[test]
-fn honest_messages_are_evidence_of_nothing() {
+fn honest_messages_prove_no_fault() {
     // Every claim that can be built from the messages of an honest run is refused.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 19);
     let context = context(&simulator, 19);
@@ -154,7 +155,7 @@ fn honest_messages_are_evidence_of_nothing() {
 
 /// Other purposes, and each byte of threshold, attempt, request and members changed.
 #[test]
-fn no_made_up_terms_convict_an_honest_dealer() {
+fn no_forged_context_blames_an_honest_dealer() {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 19);
     let genuine = context(&simulator, 19).split_off(4);
     let sent = sent(&mut simulator);
@@ -186,7 +187,7 @@ fn no_made_up_terms_convict_an_honest_dealer() {
 }
 
 #[test]
-fn a50_a_second_version_of_round_1_convicts_nobody_who_saw_the_first() {
+fn a50_a_second_version_of_round_1_blames_nobody_who_saw_the_first() {
     // Party 3 signs another receiving key with the same nonce: the session id is unchanged, the
     // transcript is not.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 21);
@@ -256,8 +257,9 @@ fn a50_honest_originals_prove_nothing_to_a_smaller_roster() {
 }
 
 #[test]
-fn a50_originals_of_a_round_that_is_open_here_wait_and_then_convict() {
-    // Party 3 is silent in round 2 towards party 1, and sends it a round 3 and originals that fit nothing.
+fn a50_originals_of_an_incomplete_round_are_checked_once_it_completes() {
+    // Party 3 is silent in round 2 towards party 1, and sends it a round 3 and originals that fit
+    // nothing.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 23);
     let (one, three) = (simulator.committee.node(1), simulator.committee.node(3));
     let mut held = None;
@@ -297,7 +299,7 @@ fn a50_originals_of_a_round_that_is_open_here_wait_and_then_convict() {
 }
 
 #[test]
-fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
+fn a62_originals_in_another_version_blame_nobody_and_time_out() {
     // As above, but party 3's originals are readable only by a later build.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 24);
     let (one, three) = (simulator.committee.node(1), simulator.committee.node(3));

@@ -60,7 +60,7 @@ fn hashing_happens_in_the_transcript_only() {
 }
 
 #[test]
-fn curve_libraries_end_at_their_modules() {
+fn curve_libraries_are_confined_to_their_modules() {
     assert_eq!(mentioning("curve25519_dalek::"), ["group/ed25519.rs", "group/ristretto255.rs"]);
     assert_eq!(mentioning(" k256::"), ["group/secp256k1.rs", "verify.rs"].map(str::to_owned));
     assert_eq!(mentioning("ed25519_dalek::"), ["identity.rs"]);
@@ -68,10 +68,12 @@ fn curve_libraries_end_at_their_modules() {
 
 #[test]
 fn a5_message_handlers_do_not_zip() {
-    // A zip stops at the shorter side. Handlers of peer data may zip only where both lengths come from our own types.
+    // A zip stops at the shorter side. Handlers of peer data may zip only where both lengths come
+    // from our own types.
     let tests = "ceremony/rigged.rs";
     let allowed = [
-        // The coefficients of our own polynomial with their points, and a decoded message whose vectors have length t.
+        // The coefficients of our own polynomial with their points, and a decoded message whose
+        // vectors have length t.
         ("ceremony/round2.rs", 3),
         // Our roster with a vector that was read with the roster's length.
         ("ceremony/originals.rs", 1),
@@ -229,7 +231,7 @@ const LAYERS: [&[&str]; 8] = [
 ];
 
 #[test]
-fn protocols_use_only_what_is_below_them() {
+fn protocols_use_only_lower_layers() {
     let layer = |module: &str| LAYERS.iter().position(|layer| layer.contains(&module));
     let (mut seen, mut upward) = (0, Vec::new());
     for (name, code) in sources() {

@@ -4,7 +4,7 @@
 mod backup;
 mod ceremony;
 mod certificates;
-mod ecdsa_judges;
+mod ecdsa_evidence;
 mod ecdsa_sessions;
 mod frost;
 mod hedging;
@@ -40,7 +40,8 @@ fn abort<T: Debug>(result: &Result<T, Error>) -> &Abort {
     }
 }
 
-/// Evidence for `claim` with the context of a genuine accusation, and messages of the accuser's choice.
+/// Evidence for `claim` with the context of a genuine accusation, and messages of the accuser's
+/// choice.
 fn accusation(claim: u8, genuine: &Abort, messages: &[&Vec<u8>]) -> Vec<u8> {
     let genuine = genuine.evidence.as_ref().unwrap().encode();
     let context = Reader::new(&genuine[2..]).var("context", genuine.len());

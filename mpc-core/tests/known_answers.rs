@@ -50,7 +50,7 @@ fn share(record: &Record) -> KeyShare {
 }
 
 #[test]
-fn seeded_runs_send_and_store_what_the_files_say() {
+fn seeded_runs_match_the_known_answer_files() {
     for (name, text) in runs::all() {
         let path = file(EDITION, name);
         // An existing file is never overwritten.
@@ -105,7 +105,7 @@ fn every_backup_and_export_opens() {
 }
 
 #[test]
-fn all_evidence_convicts_whom_it_did() {
+fn stored_evidence_still_blames_the_same_party() {
     let faults = [
         ("complaint", Fault::InvalidShare),
         ("echo", Fault::EchoUnsupported { message: Kind::DkgRound1 }),

@@ -30,7 +30,7 @@ fn an_ecdsa_key_signs_after_its_committee_has_grown_and_shrunk() {
 }
 
 #[test]
-fn what_a_committee_cannot_do_is_refused_and_changes_nothing() {
+fn invalid_calls_are_refused_and_change_nothing() {
     let rng = &mut rng(2);
     let mut committee = Committee::generate(Purpose::Ed25519, 2, 3, rng).unwrap();
     let before = committee.public().clone();

@@ -1,7 +1,8 @@
 //! Searches the process's memory for secrets after all their owners have been dropped.
 //!
-//! The whole heap is read, freed blocks included. The stack is left out: arithmetic passes values in registers and the compiler spills them
-//! where it likes. A program of its own, because other tests keep secrets while they run.
+//! The whole heap is read, freed blocks included. The stack is left out: arithmetic passes values
+//! in registers and the compiler spills them where it likes. A program of its own, because other
+//! tests keep secrets while they run.
 #![cfg(target_os = "linux")]
 #![expect(
     clippy::unwrap_used,
@@ -33,9 +34,9 @@ const SEED: u64 = 5;
 const MASK: u8 = 0xA5;
 const PART: usize = 1 << 16;
 
-struct Wanted(Vec<(&'static str, [u8; 32])>);
+struct SecretPatterns(Vec<(&'static str, [u8; 32])>);
 
-impl Wanted {
+impl SecretPatterns {
     /// Adds a secret in both byte orders, because integers are stored in the processor's order.
     fn add(&mut self, name: &'static str, secret: &[u8; 32]) {
         let mut masked = secret.map(|byte| byte ^ MASK);
@@ -106,19 +107,20 @@ fn draw(source: &mut impl rand_core::CryptoRng) -> Zeroizing<[u8; 32]> {
     bytes
 }
 
-/// The first signer's nonce share and factors, as it draws them: contribution, nonce, blind, choices, factors.
-fn want_draws(wanted: &mut Wanted) {
+/// The first signer's nonce share and factors, as it draws them: contribution, nonce, blind,
+/// choices, factors.
+fn want_draws(patterns: &mut SecretPatterns) {
     let mut source = rng(SEED * 1000);
     let _contribution = draw(&mut source);
-    wanted.add("nonce share", &draw(&mut source));
+    patterns.add("nonce share", &draw(&mut source));
     let _blind = draw(&mut source);
     let mut choices = Zeroizing::new([0; 112]);
     rand_core::Rng::fill_bytes(&mut source, &mut *choices);
-    wanted.add("factor for the nonce", &draw(&mut source));
-    wanted.add("factor for the key", &draw(&mut source));
+    patterns.add("factor for the nonce", &draw(&mut source));
+    patterns.add("factor for the key", &draw(&mut source));
 }
 
-fn ecdsa(wanted: &mut Wanted) {
+fn ecdsa(patterns: &mut SecretPatterns) {
     let signers = Signers::deal(Purpose::Ecdsa, 2, 2, 7);
     let set = signers.set(&[1, 2]);
     let me = *set.first().unwrap();
@@ -129,8 +131,8 @@ fn ecdsa(wanted: &mut Wanted) {
     let members = signers.public.members();
     let mut of_me = members.iter().filter(|member| member.index == index);
     assert_eq!(of_me.next().unwrap().verifying_share, point.encode().as_slice());
-    wanted.add("key share", secret);
-    want_draws(wanted);
+    patterns.add("key share", secret);
+    want_draws(patterns);
     let entries = signers.preprocess(&set, SEED);
     let request = signers.request(&set, &DerivationPath::default(), &Payload::Sha256(b"m"));
     let _signature = signers.sign(entries, &request);
@@ -138,7 +140,7 @@ fn ecdsa(wanted: &mut Wanted) {
 
 /// The hedged seed of node 1 in the key generation whose first message is `first`, and the first
 /// blocks of its stream.
-fn coins(simulator: &Simulator, first: &Envelope) -> ([u8; 32], Zeroizing<[u8; 2048]>) {
+fn hedged_stream(simulator: &Simulator, first: &Envelope) -> ([u8; 32], Zeroizing<[u8; 2048]>) {
     let mut source = rng(!SEED);
     let _request = draw(&mut source);
     let identity = simulator.committee.identity(1);
@@ -158,10 +160,10 @@ fn coins(simulator: &Simulator, first: &Envelope) -> ([u8; 32], Zeroizing<[u8; 2
 }
 
 /// The random points of the base OTs, in their in-memory form; they reveal the choice bits.
-fn base_transfers(wanted: &mut Wanted) {
+fn base_transfers(patterns: &mut SecretPatterns) {
     let simulator = Simulator::start(Purpose::Ecdsa, 2, 2, SEED);
     let first = Envelope::open(&simulator.committee.roster, &simulator.network[0].bytes).unwrap();
-    let (_, drawn) = coins(&simulator, &first);
+    let (_, drawn) = hedged_stream(&simulator, &first);
     let memory = File::open("/proc/self/mem").unwrap();
     // Behind the offer and the choices, every column has an exponent and a point.
     for column in drawn[96..].chunks(128).skip(10).take(4) {
@@ -170,12 +172,12 @@ fn base_transfers(wanted: &mut Wanted) {
         let mut image = [0; 32];
         memory.read_exact_at(&mut image, address as u64).unwrap();
         black_box(&point);
-        wanted.add("point of a base transfer", &image);
+        patterns.add("point of a base transfer", &image);
     }
-    assert_eq!(wanted.count()["point of a base transfer"], 4);
+    assert_eq!(patterns.count()["point of a base transfer"], 4);
 }
 
-fn key_generation(wanted: &mut Wanted) {
+fn key_generation(patterns: &mut SecretPatterns) {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, SEED);
     let one = simulator.committee.node(1);
     let mut flights = simulator.network.iter();
@@ -184,14 +186,14 @@ fn key_generation(wanted: &mut Wanted) {
     let receiving = envelope.body()[32..64].to_vec();
     simulator.run();
     let share = simulator.output(1).share.dangerous_to_bytes();
-    wanted.add("new share", share[3..35].try_into().unwrap());
+    patterns.add("new share", share[3..35].try_into().unwrap());
     // The test stands in for the disks.
     let stored = simulator.stores.values_mut().flatten();
     stored.for_each(|stored| stored.bytes.zeroize());
 
     // The secret receiving key is among the first values drawn (specification, 4.2).
-    let (seed, drawn) = coins(&simulator, &envelope);
-    wanted.add("seed of all that is drawn", &seed);
+    let (seed, drawn) = hedged_stream(&simulator, &envelope);
+    patterns.add("seed of all that is drawn", &seed);
     let secrets = drawn.windows(64).map(|bytes| {
         let wide = Zeroizing::new(<[u8; 64]>::try_from(bytes).unwrap());
         Scalar::<Ristretto255>::from_wide_le(&wide)
@@ -199,33 +201,33 @@ fn key_generation(wanted: &mut Wanted) {
     let is =
         |secret: &Scalar<Ristretto255>| Point::mul_base(secret).encode().as_slice() == receiving;
     let mut secret = secrets.step_by(4).find(is).unwrap();
-    wanted.add("receiving key", &secret.encode());
+    patterns.add("receiving key", &secret.encode());
     secret.zeroize();
 }
 
 /// The shares before and after a refresh, and the secrets that create and open a backup of the
 /// second.
-fn refresh_and_backup(wanted: &mut Wanted) {
+fn refresh_and_backup(patterns: &mut SecretPatterns) {
     let rng = &mut rng(SEED + 1);
     let secret = |share: &KeyShare| *share.view::<Secp256k1>().unwrap().1.expose_secret();
     let mut committee = Committee::generate(Purpose::Bip340, 2, 2, rng).unwrap();
     let old = secret(committee.share(1).unwrap());
-    wanted.add("share before a refresh", &old.encode());
+    patterns.add("share before a refresh", &old.encode());
     // The Lagrange coefficient of 1 among 1 and 2 is 2.
-    wanted.add("dealt constant term", &(old + old).encode());
+    patterns.add("dealt constant term", &(old + old).encode());
     committee.refresh(rng).unwrap();
     let share = committee.share(1).unwrap();
-    wanted.add("share that was backed up", &secret(share).encode());
+    patterns.add("share that was backed up", &secret(share).encode());
     let recovery = ExchangeKey::generate(rng);
-    wanted.add("recovery key", &recovery.dangerous_to_bytes());
+    patterns.add("recovery key", &recovery.dangerous_to_bytes());
     let backup = backup::create(share, &recovery.public(), rng).unwrap();
     backup.restore(share.public(), share.index(), &recovery).unwrap();
 }
 
 /// Control case: leaves a secret in freed blocks, more of them than later allocations can reuse.
-fn forgotten(wanted: &mut Wanted) {
+fn forgotten(patterns: &mut SecretPatterns) {
     let secret = draw(&mut rng(99));
-    wanted.add("forgotten", &secret);
+    patterns.add("forgotten", &secret);
     let block = |_| {
         let mut block = vec![3_u8; 4096];
         block[1000..1032].copy_from_slice(&*secret);
@@ -237,10 +239,10 @@ fn forgotten(wanted: &mut Wanted) {
 
 #[test]
 fn nothing_secret_is_left_on_the_heap() {
-    let found_after = |work: fn(&mut Wanted)| {
-        let mut wanted = Wanted(Vec::with_capacity(16));
-        work(&mut wanted);
-        let mut found = wanted.count();
+    let found_after = |work: fn(&mut SecretPatterns)| {
+        let mut patterns = SecretPatterns(Vec::with_capacity(16));
+        work(&mut patterns);
+        let mut found = patterns.count();
         found.retain(|_, count| *count > 0);
         found
     };

@@ -1,7 +1,8 @@
 //! The misbehaviour matrix of key generation: every field of every message, broken in every way.
 //!
-//! Party 3 of three cheats in one field towards everybody. Both honest parties must end with exactly the expected fault,
-//! name party 3 and nobody else, and hold evidence that convinces a third party who has only the roster.
+//! Party 3 of three cheats in one field towards everybody. Both honest parties must end with
+//! exactly the expected fault, name party 3 and nobody else, and hold evidence that convinces a
+//! third party who has only the roster.
 
 use core::ops::Range;
 use std::collections::BTreeMap;
@@ -254,7 +255,7 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
     }
 }
 
-fn convicted(simulator: &Simulator, index: u16, fault: &Fault, case: &str) {
+fn blamed(simulator: &Simulator, index: u16, fault: &Fault, case: &str) {
     let cheat = simulator.committee.node(CHEAT);
     assert!(
         simulator.results.contains_key(&simulator.committee.node(index)),
@@ -330,7 +331,8 @@ fn cases<G: Group>(committee: &Committee, purpose: Purpose) -> Vec<(Field, Chang
     cases
 }
 
-/// A run in which the cheat's messages have something else in this field, for everybody or for one party.
+/// A run in which the cheat's messages have something else in this field, for everybody or for one
+/// party.
 fn cheated(
     mut simulator: Simulator,
     field: &Field,
@@ -374,7 +376,7 @@ fn matrix<G: Group>(purpose: Purpose) {
                 let missing = [cheat].into();
                 assert_eq!(simulator.error(index), &Error::TimedOut { missing }, "{case}");
             } else {
-                convicted(&simulator, index, &expected::<G>(&field, change), &case);
+                blamed(&simulator, index, &expected::<G>(&field, change), &case);
             }
         }
     }
@@ -397,28 +399,28 @@ fn matrix_towards_one<G: Group>(purpose: Purpose) {
             let Error::Aborted(abort) = simulator.error(index) else {
                 panic!("{case}: party {index}: {:?}", simulator.error(index));
             };
-            convicted(&simulator, index, &abort.fault, &case);
+            blamed(&simulator, index, &abort.fault, &case);
         }
     }
 }
 
 #[test]
-fn a_dealer_that_cheats_one_party_alone_is_named_by_all() {
+fn a_dealer_that_cheats_only_one_party_is_blamed_by_all() {
     matrix_towards_one::<Ed25519>(Purpose::Ed25519);
     matrix_towards_one::<Secp256k1>(Purpose::Ecdsa);
 }
 
 #[test]
-fn a51_every_field_broken_in_every_way_convicts_the_cheat_ed25519() {
+fn a51_every_corruption_of_every_field_blames_the_cheater_ed25519() {
     matrix::<Ed25519>(Purpose::Ed25519);
 }
 
 #[test]
-fn every_field_broken_in_every_way_convicts_the_cheat_bip340() {
+fn every_corruption_of_every_field_blames_the_cheater_bip340() {
     matrix::<Secp256k1>(Purpose::Bip340);
 }
 
 #[test]
-fn every_field_broken_in_every_way_convicts_the_cheat_ecdsa() {
+fn every_corruption_of_every_field_blames_the_cheater_ecdsa() {
     matrix::<Secp256k1>(Purpose::Ecdsa);
 }

@@ -148,7 +148,8 @@ fn no_bit_of_any_output_is_biased() {
             }
         }
     }
-    // 1792 counts of 256 fair coins: 8 is the standard deviation, six of them happen once in 280 000 tries.
+    // 1792 counts of 256 fair coins: 8 is the standard deviation, six of them happen once in 280
+    // 000 tries.
     for (value, counts) in set.iter().enumerate() {
         for (bit, count) in counts.iter().enumerate() {
             assert!((80..=176).contains(count), "value {value}, bit {bit}: {count} of 256");
@@ -184,7 +185,8 @@ fn a27_a42_every_field_of_the_multiplication_message_is_checked() {
     let (_, first) = pair.first(1);
     let (_, message) = pair.second(&first, 2).expect("an honest receiver");
     assert!(pair.third(pair.first(1).0, &message).is_ok());
-    // Entries of every column all over Q, and every byte of hu and v. The lowest byte of a scalar, so that it stays canonical.
+    // Entries of every column all over Q, and every byte of hu and v. The lowest byte of a scalar,
+    // so that it stays canonical.
     let corrections = (0..2304).step_by(37).map(|entry| entry * 32 + 31);
     for place in corrections.chain(73_728..vole::Message::BYTES) {
         let mut changed = message.clone();
@@ -228,7 +230,7 @@ fn short_messages_are_refused_by_field() {
 }
 
 #[test]
-fn what_is_read_is_written_again() {
+fn messages_round_trip() {
     let body = bytes(1, extension::Message::BYTES + 1);
     let mut reader = Reader::new(&body);
     let message = extension::Message::read(&mut reader).expect("long enough");
@@ -316,7 +318,8 @@ fn a22_the_same_setup_and_choices_in_another_session_share_no_byte_pattern() {
     let mut later = Pair::new(63);
     later.nonce = Nonce::new(&SessionId::from_bytes([7; 32]), &[5; 32], &pair.direction);
     let (_, two) = later.first(1);
-    // Same seeds and same choices: were the columns equal too, the difference of the corrections would be zero.
+    // Same seeds and same choices: were the columns equal too, the difference of the corrections
+    // would be zero.
     let equal = one.iter().zip(&two).filter(|(a, b)| a == b).count();
     assert!(equal < 120, "14 384 bytes agree by chance in about 56 places, got {equal}");
 }

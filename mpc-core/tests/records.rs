@@ -1,4 +1,5 @@
-//! Reader of the vector files: blocks of `name = value` lines, separated by blank lines; `#` starts a comment line.
+//! Reader of the vector files: blocks of `name = value` lines, separated by blank lines; `#` starts
+//! a comment line.
 
 use std::collections::BTreeMap;
 

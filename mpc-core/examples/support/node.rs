@@ -10,7 +10,8 @@ use quorate_core::session::{Inbound, Outbound, Recipient};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, timeout};
 
-/// Between machines these would be connections with mutual TLS, and `from` would come from the peer's certificate.
+/// Between machines these would be connections with mutual TLS, and `from` would come from the
+/// peer's certificate.
 pub(crate) struct Channels {
     me: NodeId,
     inbox: UnboundedReceiver<Inbound>,

@@ -30,15 +30,15 @@ impl Recipient {
         self.0.as_slice()
     }
 
-    /// Encrypts `value` with the ephemeral secret key `coins`. Constant time in both.
+    /// Encrypts `value` with the ephemeral secret key `ephemeral_secret`. Constant time in both.
     pub(super) fn encrypt<G: KeyGroup>(
         &self,
         label: &Label<'_, G>,
         value: &Scalar<G>,
-        coins: &SecretScalar<Ristretto255>,
+        ephemeral_secret: &SecretScalar<Ristretto255>,
     ) -> Ciphertext {
-        let sent = coins.mul_base().encode();
-        let agreed = *self.0.point() * coins.expose_secret();
+        let sent = ephemeral_secret.mul_base().encode();
+        let agreed = *self.0.point() * ephemeral_secret.expose_secret();
         let padded = (*value + self.pad(label, &sent, &agreed)).encode();
         let mac = self.mac(label, &sent, &agreed, &padded);
         Ciphertext { sent, padded, mac }
@@ -59,7 +59,7 @@ impl Recipient {
         }
         let padded = Scalar::decode("padded", &ciphertext.padded).ok()?;
         let pad = self.pad(label, &ciphertext.sent, &agreed);
-        Some(SecretScalar::keep(padded - pad))
+        Some(SecretScalar::boxed(padded - pad))
     }
 
     fn pad<G: KeyGroup>(

@@ -1,8 +1,8 @@
 //! Encryption of a node's identity key and exchange key to a recovery key.
 //!
-//! A restored share can sign or be reshared only on a machine that authenticates as the committee member, so
-//! the node's keys are backed up with it. This ciphertext is not publicly verifiable; decryption compares both keys
-//! with the public ones.
+//! A restored share can sign or be reshared only on a machine that authenticates as the committee
+//! member, so the node's keys are backed up with it. This ciphertext is not publicly verifiable;
+//! decryption compares both keys with the public ones.
 //!
 //! ```text
 //! bytes   E = e * B 32 | keys + H("backup/node/pad"; EK, E, e * EK, context) 64 | H("backup/node/mac"; e * EK, EK, E, padded, context) 32
@@ -38,14 +38,14 @@ pub struct NodeKeys {
 }
 
 /// The values that sender and recipient derive the pad and the MAC from.
-struct Shared<'a> {
+struct KeyAgreement<'a> {
     recipient: EncodedPoint<Ristretto255>,
     sent: PointBytes<Ristretto255>,
     agreed: Point<Ristretto255>,
     context: &'a NodeKeys,
 }
 
-impl Shared<'_> {
+impl KeyAgreement<'_> {
     fn pad(&self) -> Zeroizing<[u8; 64]> {
         let hash = transcript::wide(Tag::BACKUP_NODE_PAD)
             .field(self.recipient.as_slice())
@@ -89,10 +89,10 @@ pub fn seal_node_keys(
     let public = [recipient.as_slice(), &context.exchange];
     let rng =
         &mut HedgedRng::new("backup/node", &SecretBytes::random(rng), seed.as_slice(), &public);
-    let coins = SecretScalar::<Ristretto255>::random(rng);
-    let shared = Shared {
-        sent: coins.mul_base().encode(),
-        agreed: *recipient.point() * coins.expose_secret(),
+    let ephemeral_secret = SecretScalar::<Ristretto255>::random(rng);
+    let shared = KeyAgreement {
+        sent: ephemeral_secret.mul_base().encode(),
+        agreed: *recipient.point() * ephemeral_secret.expose_secret(),
         recipient,
         context: &context,
     };
@@ -105,7 +105,8 @@ pub fn seal_node_keys(
 /// Decrypts the output of [`seal_node_keys`] for the node with the public keys `context`.
 ///
 /// # Errors
-/// [`BackupError::Malformed`], [`BackupError::WrongRecoveryKey`] if it was made for another recovery key or node or was changed.
+/// [`BackupError::Malformed`], [`BackupError::WrongRecoveryKey`] if it was made for another
+/// recovery key or node or was changed.
 pub fn open_node_keys(
     sealed: &[u8],
     context: &NodeKeys,
@@ -117,7 +118,7 @@ pub fn open_node_keys(
     let mut scalar = Zeroizing::new(reader.array::<32>("scalar")?);
     let mac: [u8; 32] = reader.array("mac")?;
     reader.finish("node keys")?;
-    let shared = Shared {
+    let shared = KeyAgreement {
         agreed: sent.decode("sent")? * key.secret().expose_secret(),
         recipient: EncodedPoint::new(exchange_point(&key.public())?),
         sent,
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nodes_keys_come_back_and_to_nobody_else() {
+    fn node_keys_decrypt_only_with_the_right_recovery_key_and_context() {
         let (node, other) = (keys(1), keys(2));
         let (mine, foreign) =
             (ExchangeKey::generate(&mut rng(3)), ExchangeKey::generate(&mut rng(4)));

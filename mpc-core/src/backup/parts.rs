@@ -65,7 +65,7 @@ pub enum PartsError {
 }
 
 /// The set id shared by all parts of `key`.
-fn set_name(key: &ExchangeKey) -> [u8; 8] {
+fn set_id(key: &ExchangeKey) -> [u8; 8] {
     let digest = transcript::hash(Tag::PVE_PARTS).field(key.public()).digest();
     let mut name = [0; 8];
     name.iter_mut().zip(digest).for_each(|(slot, byte)| *slot = byte);
@@ -76,7 +76,7 @@ fn set_name(key: &ExchangeKey) -> [u8; 8] {
 /// reconstruct it; fewer reveal nothing.
 #[must_use]
 pub fn split(key: &ExchangeKey, params: Params, rng: &mut impl CryptoRng) -> Vec<RecoveryPart> {
-    let set = set_name(key);
+    let set = set_id(key);
     let (fresh, secret) = (SecretBytes::random(rng), key.dangerous_to_bytes());
     let [threshold, parties] = [params.threshold(), params.parties()].map(u16::to_be_bytes);
     let rng =
@@ -115,8 +115,8 @@ pub fn join(parts: &[RecoveryPart]) -> Result<ExchangeKey, PartsError> {
     let terms = coefficients.into_iter().filter_map(|(index, coefficient)| {
         by_index.get(&index).map(|part| coefficient * *part.value.expose_secret())
     });
-    let key = ExchangeKey::from_secret(SecretScalar::keep(terms.sum()));
-    if set_name(&key) == first.set { Ok(key) } else { Err(PartsError::Wrong) }
+    let key = ExchangeKey::from_secret(SecretScalar::boxed(terms.sum()));
+    if set_id(&key) == first.set { Ok(key) } else { Err(PartsError::Wrong) }
 }
 
 impl RecoveryPart {

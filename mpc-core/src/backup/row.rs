@@ -18,17 +18,17 @@ use crate::transcript::{self, Tag, Transcript};
 /// Derives `x_0` from its seed.
 fn first_half<G: KeyGroup>(label: &Label<'_, G>, row: u8, seed: &[u8; 32]) -> SecretScalar<G> {
     let hash = label.absorb(transcript::wide(Tag::PVE_HALF).field(seed));
-    SecretScalar::keep(hash.u8(row).scalar())
+    SecretScalar::boxed(hash.u8(row).scalar())
 }
 
 /// Derives the ephemeral encryption key of a half from its seed.
-fn coins<G: KeyGroup>(
+fn ephemeral_secret<G: KeyGroup>(
     label: &Label<'_, G>,
     row: u8,
     seed: &[u8; 32],
 ) -> SecretScalar<Ristretto255> {
     let hash = label.absorb(transcript::wide(Tag::PVE_COINS).field(seed));
-    SecretScalar::keep(hash.u8(row).scalar())
+    SecretScalar::boxed(hash.u8(row).scalar())
 }
 
 /// Both halves of a row with their seeds. Secret.
@@ -48,18 +48,18 @@ impl<G: KeyGroup> Halves<G> {
         let seeds = [SecretBytes::random(rng), SecretBytes::random(rng)];
         let [seed, _] = &seeds;
         let first = first_half(label, row, seed.expose_secret());
-        let second = SecretScalar::keep(*secret.expose_secret() - *first.expose_secret());
+        let second = SecretScalar::boxed(*secret.expose_secret() - *first.expose_secret());
         Self { row, seeds, values: [first, second] }
     }
 
-    pub(super) fn encrypt(&self, label: &Label<'_, G>, recipient: &Recipient) -> Pair<G> {
+    pub(super) fn encrypt(&self, label: &Label<'_, G>, recipient: &Recipient) -> CommittedRow<G> {
         let ([seed_0, seed_1], [first, second]) = (&self.seeds, &self.values);
         let seal = |seed: &SecretBytes<32>, value: &SecretScalar<G>| {
-            let coins = coins(label, self.row, seed.expose_secret());
-            recipient.encrypt(label, value.expose_secret(), &coins)
+            let ephemeral_secret = ephemeral_secret(label, self.row, seed.expose_secret());
+            recipient.encrypt(label, value.expose_secret(), &ephemeral_secret)
         };
         let commitment = first.mul_base();
-        Pair {
+        CommittedRow {
             sealed: [seal(seed_0, first), seal(seed_1, second)],
             commitments: [commitment, label.share - commitment],
         }
@@ -67,28 +67,28 @@ impl<G: KeyGroup> Halves<G> {
 
     /// Opens one half. The challenge bit `side` is public at this point; the other half stays
     /// secret.
-    pub(super) fn open(&self, side: bool, pair: &Pair<G>) -> Opened {
+    pub(super) fn open(&self, side: bool, pair: &CommittedRow<G>) -> OpenedRow {
         let ([seed_0, seed_1], [_, second]) = (&self.seeds, &self.values);
         let [sealed_0, sealed_1] = pair.sealed;
         if side {
-            Opened {
+            OpenedRow {
                 seed: *seed_1.expose_secret(),
                 other: sealed_0,
                 half: Some(second.expose_secret().encode()),
             }
         } else {
-            Opened { seed: *seed_0.expose_secret(), other: sealed_1, half: None }
+            OpenedRow { seed: *seed_0.expose_secret(), other: sealed_1, half: None }
         }
     }
 }
 
 /// The ciphertexts and commitments of a row, fixed before the challenge.
-pub(super) struct Pair<G: KeyGroup> {
+pub(super) struct CommittedRow<G: KeyGroup> {
     sealed: [Ciphertext; 2],
     commitments: [Point<G>; 2],
 }
 
-impl<G: KeyGroup> Pair<G> {
+impl<G: KeyGroup> CommittedRow<G> {
     pub(super) fn absorb(&self, hash: Transcript<1>) -> Transcript<1> {
         let ([sealed_0, sealed_1], [first, second]) = (&self.sealed, &self.commitments);
         hash.field(sealed_0.encode()).field(sealed_1.encode()).point(first).point(second)
@@ -98,13 +98,13 @@ impl<G: KeyGroup> Pair<G> {
 /// A row as stored in a backup: the seed of the opened side, the other ciphertext and, for side 1,
 /// the opened half itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Opened {
+pub(super) struct OpenedRow {
     seed: [u8; 32],
     other: Ciphertext,
     half: Option<[u8; 32]>,
 }
 
-impl Opened {
+impl OpenedRow {
     pub(super) fn write(&self, out: &mut Writer) {
         out.bytes(&self.seed);
         self.other.write(out);
@@ -137,15 +137,15 @@ impl Opened {
         recipient: &Recipient,
         row: u8,
         side: bool,
-    ) -> Option<Pair<G>> {
+    ) -> Option<CommittedRow<G>> {
         let value = self.opened(label, row)?;
-        let sealed = recipient.encrypt(label, &value, &coins(label, row, &self.seed));
+        let sealed = recipient.encrypt(label, &value, &ephemeral_secret(label, row, &self.seed));
         let commitment = Point::mul_base(&value);
         let rest = label.share - commitment;
         Some(if side {
-            Pair { sealed: [self.other, sealed], commitments: [rest, commitment] }
+            CommittedRow { sealed: [self.other, sealed], commitments: [rest, commitment] }
         } else {
-            Pair { sealed: [sealed, self.other], commitments: [commitment, rest] }
+            CommittedRow { sealed: [sealed, self.other], commitments: [commitment, rest] }
         })
     }
 
@@ -160,7 +160,7 @@ impl Opened {
     ) -> Option<SecretScalar<G>> {
         let open = self.opened(label, row)?;
         let sealed = recipient.decrypt(label, key, &self.other)?;
-        Some(SecretScalar::keep(open + *sealed.expose_secret()))
+        Some(SecretScalar::boxed(open + *sealed.expose_secret()))
     }
 }
 
@@ -175,7 +175,7 @@ mod tests {
 
     /// Every row is encrypted correctly; only the commitments bind its halves to the share.
     #[test]
-    fn a_faultless_backup_of_another_secret_is_unproven() {
+    fn a_well_formed_backup_of_another_secret_is_unproven() {
         let (key, rng) = (Signers::deal(Purpose::Bip340, 2, 2, 1), &mut rng(2));
         let share = key.share(&key.committee.node(1));
         let recovery = ExchangeKey::generate(rng).public();

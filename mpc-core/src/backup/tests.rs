@@ -63,7 +63,7 @@ fn a_backup_for_another_recipient_index_or_key_is_unproven() {
 
 /// Changes each of the first 40 bytes, then every 97th byte.
 #[test]
-fn no_changed_byte_passes() {
+fn a_modified_backup_is_rejected() {
     let run = key(Purpose::Bip340);
     let recovery = ExchangeKey::generate(&mut rng(1));
     let public = run.output(1).share.public();
@@ -89,7 +89,7 @@ fn no_changed_byte_passes() {
 
 /// A cheating prover substitutes rows of another backup; the challenge no longer matches.
 #[test]
-fn a_backup_with_worthless_halves_is_unproven() {
+fn a_backup_with_substituted_rows_is_unproven() {
     let run = key(Purpose::Ed25519);
     let recovery = ExchangeKey::generate(&mut rng(1));
     let public = run.output(1).share.public();

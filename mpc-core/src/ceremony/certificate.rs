@@ -2,14 +2,14 @@
 #![expect(clippy::arithmetic_side_effects, reason = "sums of a few small lengths cannot overflow")]
 
 use super::complaint::Complaint;
-use super::plan::{Plan, Seat, Slot};
+use super::plan::{MessageType, Plan, Role};
 use crate::Rejection;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::{Envelope, Recipient, Seal};
 use crate::id::{Attempt, Epoch, NodeId, PairId, SessionId, Suite};
 use crate::identity::IdentityKey;
 use crate::possession::PossessionProof;
-use crate::sharing::Holding;
+use crate::sharing::HoldingSignature;
 
 const FORM_CERTIFICATE: u8 = 1;
 const FORM_COMPLAINT: u8 = 2;
@@ -21,7 +21,7 @@ const FORM_BARE: u8 = 3;
 pub(crate) struct Certificate {
     /// `T`.
     pub(crate) transcript: [u8; 32],
-    pub(crate) holding: Option<Holding>,
+    pub(crate) holding: Option<HoldingSignature>,
     pub(crate) dealing: Option<[u8; 64]>,
     /// The author's pair ids, in a bare certificate: one whose batch seal replaces both signatures.
     pub(crate) bare: Option<Box<[PairId]>>,
@@ -48,18 +48,18 @@ impl Certificate {
 
     pub(super) fn sign(
         plan: &Plan,
-        seat: &Seat,
+        role: &Role,
         identity: &IdentityKey,
         transcript: [u8; 32],
         pairs: Vec<PairId>,
     ) -> Self {
         let outcome = plan.outcome(transcript);
         let node = identity.public().node_id();
-        let holding = seat.receiver.map(|_| Holding {
+        let holding = role.receiver.map(|_| HoldingSignature {
             signature: identity.sign(&outcome.receiver_digest(&plan.roster, &node, &pairs)),
             pairs,
         });
-        let deals = seat.dealer.is_some() && plan.key.is_some();
+        let deals = role.dealer.is_some() && plan.key.is_some();
         Self {
             transcript,
             holding,
@@ -72,10 +72,10 @@ impl Certificate {
     /// Returns whether every signature present is a valid signature of `node`.
     pub(super) fn verify(&self, plan: &Plan, node: &NodeId) -> bool {
         let outcome = plan.outcome(self.transcript);
-        let holds = |holding: &Holding| holding.verify(&outcome, &plan.roster, node);
+        let holds = |holding: &HoldingSignature| holding.verify(&outcome, &plan.roster, node);
         let deals = |signature: &[u8; 64]| {
-            let seat = plan.seats.get(node);
-            seat.is_some_and(|seat| seat.identity.verify(&outcome.dealer_digest(), signature))
+            let role = plan.roles.get(node);
+            role.is_some_and(|role| role.identity.verify(&outcome.dealer_digest(), signature))
         };
         self.holding.as_ref().is_none_or(holds) && self.dealing.as_ref().is_none_or(deals)
     }
@@ -83,14 +83,14 @@ impl Certificate {
 
 /// The content of a party's round 3 vote.
 #[derive(Clone, Debug)]
-pub(crate) enum Verdict {
+pub(crate) enum VoteContent {
     Certificate(Box<Certificate>),
     Complaint(Box<Complaint>),
 }
 
 /// The fields expected in a given author's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Form {
+pub(crate) struct VoteLayout {
     pub(super) epoch: Epoch,
     pub(super) attempt: Attempt,
     /// Number of pair ids that a receiver lists; `None` for a party that gets no share.
@@ -103,12 +103,12 @@ pub(crate) struct Form {
     batched: bool,
 }
 
-impl Form {
+impl VoteLayout {
     pub(super) fn of(plan: &Plan, message: &Envelope) -> Self {
         let node = &message.header().from;
-        let seat = plan.seats.get(node);
-        let deals = seat.is_some_and(|seat| seat.dealer.is_some());
-        let receives = seat.is_some_and(|seat| seat.receiver.is_some());
+        let role = plan.roles.get(node);
+        let deals = role.is_some_and(|role| role.dealer.is_some());
+        let receives = role.is_some_and(|role| role.receiver.is_some());
         Self {
             epoch: plan.epoch(),
             attempt: plan.certified_attempt(),
@@ -154,14 +154,14 @@ impl Form {
 pub(crate) struct Vote {
     /// `E_2`: echo of round 2.
     pub(super) echo: [u8; 32],
-    pub(crate) verdict: Verdict,
+    pub(crate) verdict: VoteContent,
 }
 
 impl Vote {
     pub(super) fn encode(&self, plan: &Plan) -> Vec<u8> {
         let mut out = Writer::default();
         match &self.verdict {
-            Verdict::Certificate(certificate) => {
+            VoteContent::Certificate(certificate) => {
                 let proof = certificate.possession.as_ref();
                 if let Some(pairs) = &certificate.bare {
                     let place = (plan.epoch(), plan.certified_attempt());
@@ -183,7 +183,7 @@ impl Vote {
                 }
                 out.bytes(proof.map_or(&[], PossessionProof::as_bytes));
             }
-            Verdict::Complaint(complaint) => {
+            VoteContent::Complaint(complaint) => {
                 out.u8(FORM_COMPLAINT).bytes(&self.echo);
                 complaint.write(&mut out);
             }
@@ -192,7 +192,7 @@ impl Vote {
     }
 
     /// Decodes a vote. `expected` is the layout of its author's certificate.
-    pub(crate) fn decode(expected: Form, bytes: &[u8]) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(expected: VoteLayout, bytes: &[u8]) -> Result<Self, DecodeError> {
         let len = match bytes.first() {
             Some(&FORM_CERTIFICATE) => expected.len(),
             Some(&FORM_COMPLAINT) => 193,
@@ -203,12 +203,12 @@ impl Vote {
         let form = reader.u8("form")?;
         let echo = reader.array("echo")?;
         let verdict = match form {
-            FORM_COMPLAINT => Verdict::Complaint(Box::new(Complaint::read(&mut reader)?)),
+            FORM_COMPLAINT => VoteContent::Complaint(Box::new(Complaint::read(&mut reader)?)),
             _ => {
                 let mut certificate = read_certificate(expected, form, &mut reader)?;
                 let proof = |suite| PossessionProof::read(suite, &mut reader);
                 certificate.possession = expected.possession.map(proof).transpose()?;
-                Verdict::Certificate(Box::new(certificate))
+                VoteContent::Certificate(Box::new(certificate))
             }
         };
         reader.finish("body")?;
@@ -235,7 +235,7 @@ pub(crate) fn bare_body(
 }
 
 fn read_certificate(
-    expected: Form,
+    expected: VoteLayout,
     form: u8,
     reader: &mut Reader<'_>,
 ) -> Result<Certificate, DecodeError> {
@@ -253,7 +253,7 @@ fn read_certificate(
         return Ok(Certificate::bare(transcript, pairs));
     }
     let holding = match expected.holding {
-        Some(_) => Some(Holding { pairs, signature: reader.array("signature")? }),
+        Some(_) => Some(HoldingSignature { pairs, signature: reader.array("signature")? }),
         None => None,
     };
     let dealing = if expected.dealing { Some(reader.array("dealer_signature")?) } else { None };
@@ -286,12 +286,13 @@ impl BareVote {
 pub(crate) fn open_part(plan: &Plan, bytes: &[u8]) -> Result<(Envelope, Certificate), Rejection> {
     let envelope = plan.open(bytes)?;
     let header = *envelope.header();
-    let expected = (plan.kind(Slot::Round3), 3, Recipient::Everyone);
+    let expected = (plan.kind(MessageType::Round3), 3, Recipient::Everyone);
     if (header.kind, header.round, header.to) != expected {
         return Err(Rejection::Unexpected { kind: header.kind });
     }
-    let message = Vote::decode(Form::of(plan, &envelope), envelope.body());
-    let Verdict::Certificate(certificate) = message.map_err(Rejection::Malformed)?.verdict else {
+    let message = Vote::decode(VoteLayout::of(plan, &envelope), envelope.body());
+    let VoteContent::Certificate(certificate) = message.map_err(Rejection::Malformed)?.verdict
+    else {
         return Err(Rejection::InvalidCertificate("a part is a complaint"));
     };
     Ok((envelope, *certificate))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::plan::{Plan, Seat};
+use super::plan::{Plan, Role};
 use crate::Error;
 use crate::codec::DecodeError;
 use crate::echo::echo;
@@ -18,14 +18,14 @@ pub(super) struct Signed<M> {
 
 /// The first message of each participant.
 #[derive(Debug)]
-pub(super) struct Collect<M> {
+pub(super) struct RoundCollector<M> {
     slots: BTreeMap<NodeId, Signed<M>>,
     expected: usize,
 }
 
 /// The result of inserting a message.
 #[derive(Debug)]
-pub(super) enum Insert {
+pub(super) enum InsertOutcome {
     /// The sender's first message.
     New,
     /// A duplicate of the stored message.
@@ -36,7 +36,7 @@ pub(super) enum Insert {
     Malformed(DecodeError),
 }
 
-impl<M> Collect<M> {
+impl<M> RoundCollector<M> {
     pub(super) const fn new(expected: usize) -> Self {
         Self { slots: BTreeMap::new(), expected }
     }
@@ -46,20 +46,20 @@ impl<M> Collect<M> {
         &mut self,
         envelope: Envelope,
         decode: impl FnOnce(&[u8]) -> Result<M, DecodeError>,
-    ) -> Insert {
+    ) -> InsertOutcome {
         if let Some(held) = self.slots.get(&envelope.header().from) {
-            return if held.envelope.says_the_same(&envelope) {
-                Insert::Same
+            return if held.envelope.has_same_content(&envelope) {
+                InsertOutcome::Same
             } else {
-                Insert::Conflict(held.envelope.clone())
+                InsertOutcome::Conflict(held.envelope.clone())
             };
         }
         match decode(envelope.body()) {
             Ok(message) => {
                 self.slots.insert(envelope.header().from, Signed { envelope, message });
-                Insert::New
+                InsertOutcome::New
             }
-            Err(error) => Insert::Malformed(error),
+            Err(error) => InsertOutcome::Malformed(error),
         }
     }
 
@@ -96,13 +96,13 @@ impl<M> Collect<M> {
     }
 
     /// Returns the complete round.
-    pub(super) fn complete(&self, plan: &Plan) -> Result<Complete<'_, M>, Error> {
-        let entry = |(node, seat): (&NodeId, &Seat)| {
-            self.slots.get(node).map(|signed| Entry { node: *node, seat: *seat, signed })
+    pub(super) fn complete(&self, plan: &Plan) -> Result<CompleteRound<'_, M>, Error> {
+        let entry = |(node, role): (&NodeId, &Role)| {
+            self.slots.get(node).map(|signed| Entry { node: *node, role: *role, signed })
         };
-        let entries: Option<Vec<_>> = plan.seats.iter().map(entry).collect();
+        let entries: Option<Vec<_>> = plan.roles.iter().map(entry).collect();
         entries
-            .map(Complete::new)
+            .map(CompleteRound::new)
             .ok_or(Error::Unreachable("a round was closed before it was complete"))
     }
 }
@@ -111,7 +111,7 @@ impl<M> Collect<M> {
 #[derive(Debug)]
 pub(super) struct Entry<'a, M> {
     pub(super) node: NodeId,
-    pub(super) seat: Seat,
+    pub(super) role: Role,
     pub(super) signed: &'a Signed<M>,
 }
 
@@ -121,21 +121,21 @@ impl<'a, M> Entry<'a, M> {
     }
 }
 
-/// A complete round. Only [`Collect::complete`] builds it.
+/// A complete round. Only [`RoundCollector::complete`] builds it.
 #[derive(Debug)]
-pub(super) struct Complete<'a, M> {
+pub(super) struct CompleteRound<'a, M> {
     entries: Vec<Entry<'a, M>>,
     dealers: BTreeMap<PartyIndex, usize>,
     receivers: BTreeMap<PartyIndex, usize>,
 }
 
-impl<'a, M> Complete<'a, M> {
+impl<'a, M> CompleteRound<'a, M> {
     fn new(entries: Vec<Entry<'a, M>>) -> Self {
-        let by = |index: fn(&Seat) -> Option<PartyIndex>| {
-            let place = |(at, entry): (usize, &Entry<'a, M>)| Some((index(&entry.seat)?, at));
+        let by = |index: fn(&Role) -> Option<PartyIndex>| {
+            let place = |(at, entry): (usize, &Entry<'a, M>)| Some((index(&entry.role)?, at));
             entries.iter().enumerate().filter_map(place).collect()
         };
-        Self { dealers: by(|seat| seat.dealer), receivers: by(|seat| seat.receiver), entries }
+        Self { dealers: by(|role| role.dealer), receivers: by(|role| role.receiver), entries }
     }
 
     /// All entries, in node order.

@@ -8,10 +8,10 @@
     reason = "field and group operations wrap by definition"
 )]
 
-use super::collect::Complete;
+use super::collect::CompleteRound;
 use super::plan::Plan;
 use super::round1;
-use super::round2::{self, Dealt, Lane};
+use super::round2::{self, Dealt, ShareChannel};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::group::{Group, Point, Ristretto255};
 use crate::id::{NodeId, PartyIndex, SessionId};
@@ -35,14 +35,15 @@ impl Complaint {
         accused: NodeId,
         accuser: PartyIndex,
         session: SessionId,
-        lane: &Lane<'_>,
+        channel: &ShareChannel<'_>,
         dealt: &Dealt<G>,
     ) -> Result<Self, Error> {
         let receiving = dealt.receiving.as_ref();
-        let receiving = receiving.ok_or(Error::Unreachable("complaint by a party without a receiving key"))?;
-        let shared = *lane.sending_key.point() * receiving.expose_secret();
+        let receiving =
+            receiving.ok_or(Error::Unreachable("complaint by a party without a receiving key"))?;
+        let shared = *channel.sending_key.point() * receiving.expose_secret();
         let fields: [&[u8]; 2] = [session.as_bytes(), accused.as_bytes()];
-        let statement = statement(lane, &shared);
+        let statement = statement(channel, &shared);
         let proof =
             EqualityProof::prove(&context(&fields, accuser), &dealt.hedge, receiving, &statement);
         Ok(Self { accused, shared, proof })
@@ -61,19 +62,19 @@ impl Complaint {
     }
 
     /// Evaluates the complaint and returns the party at fault: the accused or the accuser.
-    pub(super) fn judge<G: Group>(
+    pub(super) fn find_culprit<G: Group>(
         &self,
         plan: &Plan,
         session: SessionId,
         accuser: NodeId,
-        first: &Complete<'_, round1::Commit>,
-        second: &Complete<'_, round2::Reveal<G>>,
+        first: &CompleteRound<'_, round1::Commit>,
+        second: &CompleteRound<'_, round2::Reveal<G>>,
     ) -> Result<(NodeId, Fault), Error> {
         let accuser_is_wrong = (accuser, Fault::FalseComplaint);
         // Only a receiver can complain, and only about a dealer other than itself.
-        let seat = plan.seats.get(&self.accused);
-        let dealer = seat.and_then(|seat| seat.dealer);
-        let (Some(receiver), Some(dealer)) = (plan.seat(&accuser)?.receiver, dealer) else {
+        let role = plan.roles.get(&self.accused);
+        let dealer = role.and_then(|role| role.dealer);
+        let (Some(receiver), Some(dealer)) = (plan.role(&accuser)?.receiver, dealer) else {
             return Ok(accuser_is_wrong);
         };
         if self.accused == accuser {
@@ -81,13 +82,18 @@ impl Complaint {
         }
         let dealt = second.dealer(dealer)?.deal()?;
         let receiving_key = first.receiver(receiver)?.receiving_key()?;
-        let lane =
-            Lane { session, dealer, receiver, sending_key: &dealt.sending_key, receiving_key };
+        let channel = ShareChannel {
+            session,
+            dealer,
+            receiver,
+            sending_key: &dealt.sending_key,
+            receiving_key,
+        };
         let fields: [&[u8]; 2] = [session.as_bytes(), self.accused.as_bytes()];
-        if !self.proof.verify(&context(&fields, receiver), &statement(&lane, &self.shared)) {
+        if !self.proof.verify(&context(&fields, receiver), &statement(&channel, &self.shared)) {
             return Ok(accuser_is_wrong);
         }
-        let share = dealt.share_for(receiver)? - *lane.pad::<G>(&self.shared).expose_secret();
+        let share = dealt.share_for(receiver)? - *channel.pad::<G>(&self.shared).expose_secret();
         let good = Point::mul_base(&share) == dealt.commitment.evaluate_vartime(receiver);
         Ok(if good { accuser_is_wrong } else { (self.accused, Fault::InvalidShare) })
     }
@@ -97,9 +103,12 @@ const fn context<'a>(fields: &'a [&'a [u8]; 2], prover: PartyIndex) -> Context<'
     Context { tag: Tag::DKG_COMPLAINT, fields, prover }
 }
 
-fn statement(lane: &Lane<'_>, shared: &Point<Ristretto255>) -> EqualityStatement<Ristretto255> {
+fn statement(
+    channel: &ShareChannel<'_>,
+    shared: &Point<Ristretto255>,
+) -> EqualityStatement<Ristretto255> {
     EqualityStatement {
-        bases: [Point::generator(), *lane.sending_key.point()],
-        images: [*lane.receiving_key.point(), *shared],
+        bases: [Point::generator(), *channel.sending_key.point()],
+        images: [*channel.receiving_key.point(), *shared],
     }
 }

@@ -14,12 +14,12 @@ use crate::transcript::ciphersuite;
 
 /// The map `s -> +-s + t` applied to every share of a new key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Shift<G: KeyGroup> {
+pub(super) struct ShareTweak<G: KeyGroup> {
     negate: bool,
     add: Scalar<G>,
 }
 
-impl<G: KeyGroup> Shift<G> {
+impl<G: KeyGroup> ShareTweak<G> {
     pub(super) fn none() -> Self {
         Self { negate: false, add: Scalar::zero() }
     }
@@ -27,33 +27,33 @@ impl<G: KeyGroup> Shift<G> {
     /// Constant time in the share; whether it is negated is public.
     pub(super) fn apply(&self, secret: &SecretScalar<G>) -> SecretScalar<G> {
         let signed = if self.negate {
-            SecretScalar::keep(-*secret.expose_secret())
+            SecretScalar::boxed(-*secret.expose_secret())
         } else {
-            SecretScalar::keep(*secret.expose_secret())
+            SecretScalar::boxed(*secret.expose_secret())
         };
-        SecretScalar::keep(*signed.expose_secret() + self.add)
+        SecretScalar::boxed(*signed.expose_secret() + self.add)
     }
 }
 
 /// The adjustment that a curve applies to a new key.
-pub(super) trait Finish: KeyGroup {
+pub(super) trait FinalizeKey: KeyGroup {
     /// Returns the adjusted points and the matching map for the shares.
     fn finish(
         points: PublicPoints<Self>,
         purpose: Purpose,
-    ) -> Result<(PublicPoints<Self>, Shift<Self>), Error>;
+    ) -> Result<(PublicPoints<Self>, ShareTweak<Self>), Error>;
 }
 
-impl Finish for Ed25519 {
+impl FinalizeKey for Ed25519 {
     fn finish(
         points: PublicPoints<Self>,
         _purpose: Purpose,
-    ) -> Result<(PublicPoints<Self>, Shift<Self>), Error> {
-        Ok((points, Shift::none()))
+    ) -> Result<(PublicPoints<Self>, ShareTweak<Self>), Error> {
+        Ok((points, ShareTweak::none()))
     }
 }
 
-impl Finish for Secp256k1 {
+impl FinalizeKey for Secp256k1 {
     /// Commits a BIP 340 key to an empty script tree (BIP 341), so that no dealer can hide a script
     /// path in it: takes the even-y form of `X`, then adds `t0 = int(TapTweak hash of x(X))` to the
     /// key and the shares.
@@ -63,9 +63,9 @@ impl Finish for Secp256k1 {
     fn finish(
         mut points: PublicPoints<Self>,
         purpose: Purpose,
-    ) -> Result<(PublicPoints<Self>, Shift<Self>), Error> {
+    ) -> Result<(PublicPoints<Self>, ShareTweak<Self>), Error> {
         if purpose != Purpose::Bip340 {
-            return Ok((points, Shift::none()));
+            return Ok((points, ShareTweak::none()));
         }
         let negate = !points.group_key.has_even_y();
         if negate {
@@ -77,6 +77,6 @@ impl Finish for Secp256k1 {
         let shift = Point::mul_base(&add);
         points.group_key = points.group_key + shift;
         points.verifying_shares.values_mut().for_each(|point| *point = *point + shift);
-        Ok((points, Shift { negate, add }))
+        Ok((points, ShareTweak { negate, add }))
     }
 }

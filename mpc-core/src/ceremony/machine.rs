@@ -10,17 +10,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use self::reports::Reports;
-use super::certificate::{self, Form};
-use super::coins::session_rng;
-use super::collect::{Collect, Insert};
-use super::finish::Finish;
-use super::front::{Candidate, Certified};
+use super::certificate::{self, VoteLayout};
+use super::collect::{InsertOutcome, RoundCollector};
+use super::finish::FinalizeKey;
+use super::frontend::{Candidate, Certified};
 use super::originals;
 use super::pairing::{Offers, PairStatus, Pairing};
-use super::plan::{Plan, Seat, Slot};
+use super::plan::{MessageType, Plan, Role};
+use super::randomness::session_rng;
 use super::round2::Dealt;
 use super::round3::SummedShare;
-use super::{judge, round1, round2};
+use super::{round1, round2, verifier};
 use crate::claim::Evidence;
 use crate::codec::DecodeError;
 use crate::envelope::{Envelope, Header, Kind, Recipient};
@@ -38,13 +38,13 @@ const MAX_EARLY_BYTES: usize = 1 << 18;
 
 /// Maximum number of forwarded messages buffered per forwarder: enough for both versions of an
 /// equivocated broadcast.
-const MAX_PASSED_ON: usize = 2;
+const MAX_FORWARDED: usize = 2;
 
 /// This node's identity, role and settings in the session.
 #[derive(Debug)]
-pub(super) struct Party {
+pub(super) struct LocalParty {
     pub(super) me: NodeId,
-    pub(super) seat: Seat,
+    pub(super) role: Role,
     pub(super) identity: Arc<IdentityKey>,
     pub(super) timeout_ms: u64,
     /// Whether round messages are emitted as drafts.
@@ -53,7 +53,7 @@ pub(super) struct Party {
 
 /// The session's phase. Advancing consumes the state of the previous round.
 #[derive(Debug)]
-enum Phase<G: Finish> {
+enum Phase<G: FinalizeKey> {
     /// Round 1 has been sent.
     Committed(Box<round1::Committed<G>>),
     /// Round 2 has been sent.
@@ -72,17 +72,17 @@ enum Phase<G: Finish> {
 }
 
 #[derive(Debug)]
-pub(super) struct Machine<G: Finish> {
+pub(super) struct Machine<G: FinalizeKey> {
     pub(super) plan: Plan,
-    party: Party,
+    party: LocalParty,
     pub(super) session: Option<SessionId>,
-    first: Collect<round1::Commit>,
-    second: Collect<round2::Reveal<G>>,
-    third: Collect<certificate::Vote>,
+    first: RoundCollector<round1::Commit>,
+    second: RoundCollector<round2::Reveal<G>>,
+    third: RoundCollector<certificate::Vote>,
     /// The originals published by other parties, for rounds 1 and 2.
-    shown: [Collect<()>; 2],
+    shown: [RoundCollector<()>; 2],
     /// Whether this node has published its originals of rounds 1 and 2.
-    has_shown: [bool; 2],
+    has_published: [bool; 2],
     /// What this node offers its peers for pair setups, until round 1 is complete.
     offers: Option<Offers>,
     /// The pair setups in progress, after round 1.
@@ -91,7 +91,7 @@ pub(super) struct Machine<G: Finish> {
     /// Authenticated messages received before the session id was known.
     early: Vec<Envelope>,
     /// Early messages forwarded by another party: the first few of each forwarder.
-    passed_on: BTreeMap<NodeId, Vec<Envelope>>,
+    forwarded: BTreeMap<NodeId, Vec<Envelope>>,
     /// Parties whose part of the certificate has been checked.
     accepted: BTreeSet<NodeId>,
     phase: Phase<G>,
@@ -101,22 +101,22 @@ pub(super) struct Machine<G: Finish> {
     due: bool,
 }
 
-impl<G: Finish> Machine<G> {
+impl<G: FinalizeKey> Machine<G> {
     pub(super) fn start(
         plan: Plan,
-        party: Party,
+        party: LocalParty,
         constant: Option<&SecretBytes<32>>,
         pairs: BTreeMap<NodeId, PairStatus>,
         fresh: &SecretBytes<32>,
         now_ms: u64,
-    ) -> Result<(Self, Turn), Error> {
+    ) -> Result<(Self, Transition), Error> {
         let dealt = constant.map(SecretBytes::expose_secret);
         let constant = dealt.map(|bytes| SecretScalar::decode("constant", bytes));
         let constant = constant.transpose().map_err(|_| Misuse::WrongKey)?;
         let live = pairs.iter().filter(|(_, pair)| pair.live.is_some());
         let live: Vec<NodeId> = live.map(|(peer, _)| *peer).collect();
         let rng = &mut session_rng(fresh, &party.identity, dealt, plan.ssid0, &live);
-        let offers = if plan.purpose.needs_pairs() && party.seat.receiver.is_some() {
+        let offers = if plan.purpose.needs_pairs() && party.role.receiver.is_some() {
             let peers = plan.roster.nodes().filter(|node| *node != party.me);
             Some(Offers::draw(pairs, peers, rng)?)
         } else {
@@ -124,20 +124,20 @@ impl<G: Finish> Machine<G> {
         };
         let offered = offers.as_ref().map(Offers::public).unwrap_or_default();
         let (committed, message) =
-            round1::Committed::start(&plan, party.seat, constant.as_ref(), offered, rng)?;
+            round1::Committed::start(&plan, party.role, constant.as_ref(), offered, rng)?;
         let parties = plan.participants();
         let mut machine = Self {
             session: None,
-            first: Collect::new(parties),
-            second: Collect::new(parties),
-            third: Collect::new(parties),
-            shown: [Collect::new(parties), Collect::new(parties)],
-            has_shown: [false; 2],
+            first: RoundCollector::new(parties),
+            second: RoundCollector::new(parties),
+            third: RoundCollector::new(parties),
+            shown: [RoundCollector::new(parties), RoundCollector::new(parties)],
+            has_published: [false; 2],
             offers,
             pairing: None,
             reports: Reports::default(),
             early: Vec::new(),
-            passed_on: BTreeMap::new(),
+            forwarded: BTreeMap::new(),
             accepted: BTreeSet::new(),
             phase: Phase::Committed(Box::new(committed)),
             deadline: now_ms.saturating_add(party.timeout_ms),
@@ -148,11 +148,11 @@ impl<G: Finish> Machine<G> {
         };
         let own = machine.broadcast(machine.plan.ssid0, 1, &message.encode())?;
         machine.first.insert(own, |_| Ok(message));
-        let turn = machine.turn(Some(Milestone::Joined));
-        Ok((machine, turn))
+        let transition = machine.transition(Some(Milestone::Joined));
+        Ok((machine, transition))
     }
 
-    pub(super) fn handle(&mut self, input: &Inbound, now_ms: u64) -> Result<Turn, Error> {
+    pub(super) fn handle(&mut self, input: &Inbound, now_ms: u64) -> Result<Transition, Error> {
         match &self.phase {
             Phase::Failed(error) => return Err(error.clone()),
             Phase::Finished => return Err(Rejection::Finished.into()),
@@ -170,13 +170,13 @@ impl<G: Finish> Machine<G> {
         self.conclude(result)
     }
 
-    pub(super) fn tick(&mut self, now_ms: u64) -> Result<Turn, Error> {
+    pub(super) fn tick(&mut self, now_ms: u64) -> Result<Transition, Error> {
         match &self.phase {
             Phase::Failed(error) => {
                 self.due = false;
                 return Err(error.clone());
             }
-            Phase::Finished => return Ok(Turn::default()),
+            Phase::Finished => return Ok(Transition::default()),
             Phase::Committed(_)
             | Phase::Dealt(_)
             | Phase::Prepared(..)
@@ -201,7 +201,7 @@ impl<G: Finish> Machine<G> {
     }
 
     pub(super) fn waiting_for(&self) -> BTreeSet<NodeId> {
-        fn missing<M>(plan: &Plan, round: &Collect<M>) -> BTreeSet<NodeId> {
+        fn missing<M>(plan: &Plan, round: &RoundCollector<M>) -> BTreeSet<NodeId> {
             plan.missing(|node| round.get(node).is_some())
         }
         match &self.phase {
@@ -218,7 +218,7 @@ impl<G: Finish> Machine<G> {
 
     /// Ends the session on a timeout. The round's secrets are wiped with its state; a stored share
     /// is kept.
-    fn time_out(&mut self) -> Result<Turn, Error> {
+    fn time_out(&mut self) -> Result<Transition, Error> {
         let error = self.timeout_error();
         self.outbox.clear();
         self.fail(error.clone());
@@ -228,31 +228,33 @@ impl<G: Finish> Machine<G> {
     fn fail(&mut self, error: Error) {
         self.due = false;
         self.early.clear();
-        self.passed_on.clear();
+        self.forwarded.clear();
         self.phase = Phase::Failed(error);
     }
 
     /// Converts the result of an input into a transition. A fatal error is returned at once unless
     /// final messages must be sent first; then the next tick, due immediately, returns it.
-    fn conclude(&mut self, result: Result<Option<Milestone>, Error>) -> Result<Turn, Error> {
+    fn conclude(&mut self, result: Result<Option<Milestone>, Error>) -> Result<Transition, Error> {
         match result {
-            Ok(milestone) => Ok(self.turn(milestone)),
+            Ok(milestone) => Ok(self.transition(milestone)),
             Err(Error::Rejected(rejection)) => Err(rejection.into()),
             Err(error) => {
-                self.show_accused(&error);
-                let error = error.weighed(|evidence| judge::as_outsider(&self.plan, evidence));
+                self.forward_accused_messages(&error);
+                let error = error.with_verified_evidence(|evidence| {
+                    verifier::verify_as_third_party(&self.plan, evidence)
+                });
                 self.fail(error.clone());
                 if self.outbox.is_empty() {
                     return Err(error);
                 }
                 self.due = true;
-                Ok(self.turn(None))
+                Ok(self.transition(None))
             }
         }
     }
 
-    fn turn(&mut self, milestone: Option<Milestone>) -> Turn {
-        Turn { send: mem::take(&mut self.outbox), milestone }
+    fn transition(&mut self, milestone: Option<Milestone>) -> Transition {
+        Transition { send: mem::take(&mut self.outbox), milestone }
     }
 
     /// Records this node's vote as it was sent, so that all parties build the same certificate.
@@ -279,7 +281,7 @@ impl<G: Finish> Machine<G> {
     }
 
     /// Forwards the accused's broadcasts that the evidence contains to all parties.
-    fn show_accused(&mut self, error: &Error) {
+    fn forward_accused_messages(&mut self, error: &Error) {
         let Error::Aborted(abort) = error else { return };
         let messages = abort.evidence.iter().flat_map(Evidence::messages);
         for bytes in messages {
@@ -289,7 +291,7 @@ impl<G: Finish> Machine<G> {
             let place = envelope.header();
             let is_accused = abort.culprits.iter().any(|(node, _)| *node == place.from);
             if is_accused && place.to == Recipient::Everyone && place.from != self.party.me {
-                pass_on(&mut self.outbox, &envelope);
+                forward(&mut self.outbox, &envelope);
             }
         }
     }
@@ -299,11 +301,11 @@ impl<G: Finish> Machine<G> {
     fn authenticate(&self, input: &Inbound) -> Result<Envelope, Error> {
         let envelope = self.plan.open(&input.bytes)?;
         let header = envelope.header();
-        let is_passed_on = header.to == Recipient::Everyone && self.plan.seat(&input.from).is_ok();
-        if header.from == self.party.me || (header.from != input.from && !is_passed_on) {
+        let is_forwarded = header.to == Recipient::Everyone && self.plan.role(&input.from).is_ok();
+        if header.from == self.party.me || (header.from != input.from && !is_forwarded) {
             return Err(Rejection::WrongSender.into());
         }
-        let pairwise = self.plan.slot(header.kind).is_some_and(Slot::is_pairwise);
+        let pairwise = self.plan.message_type(header.kind).is_some_and(MessageType::is_pairwise);
         let to = if pairwise { Recipient::One(self.party.me) } else { Recipient::Everyone };
         if header.to != to {
             return Err(Rejection::WrongRecipient.into());
@@ -317,46 +319,46 @@ impl<G: Finish> Machine<G> {
         if header.kind == Kind::PairReport {
             return self.accept_report(channel, envelope);
         }
-        let is_passed_on = header.from != *channel;
-        match (self.plan.slot(header.kind), header.round) {
-            (Some(Slot::Round1 | Slot::Originals), 1) => {
+        let is_forwarded = header.from != *channel;
+        match (self.plan.message_type(header.kind), header.round) {
+            (Some(MessageType::Round1 | MessageType::Originals), 1) => {
                 if header.session != self.plan.ssid0 {
                     return Err(Rejection::WrongSession.into());
                 }
             }
             (
                 Some(
-                    slot @ (Slot::Round2
-                    | Slot::Originals
-                    | Slot::Reply
-                    | Slot::TrialExtension
-                    | Slot::TrialMultiply),
+                    message_type @ (MessageType::Round2
+                    | MessageType::Originals
+                    | MessageType::Reply
+                    | MessageType::TrialExtension
+                    | MessageType::TrialMultiply),
                 ),
                 2,
             )
-            | (Some(slot @ Slot::Round3), 3) => match self.session {
-                None if is_passed_on => {
-                    let held = self.passed_on.entry(*channel).or_default();
-                    if held.len() < MAX_PASSED_ON && envelope.as_bytes().len() <= MAX_EARLY_BYTES {
+            | (Some(message_type @ MessageType::Round3), 3) => match self.session {
+                None if is_forwarded => {
+                    let held = self.forwarded.entry(*channel).or_default();
+                    if held.len() < MAX_FORWARDED && envelope.as_bytes().len() <= MAX_EARLY_BYTES {
                         held.push(envelope);
                     }
                     return Ok(());
                 }
-                None => return self.keep_early(envelope),
+                None => return self.buffer_early(envelope),
                 Some(session) if session == header.session => {}
-                Some(_) if is_passed_on => return Err(Rejection::WrongSession.into()),
-                Some(_) => return self.other_session(&header.from, slot),
+                Some(_) if is_forwarded => return Err(Rejection::WrongSession.into()),
+                Some(_) => return self.other_session(&header.from, message_type),
             },
             _ => return Err(Rejection::Unexpected { kind: header.kind }.into()),
         }
         self.place(envelope)
     }
 
-    fn keep_early(&mut self, envelope: Envelope) -> Result<(), Error> {
+    fn buffer_early(&mut self, envelope: Envelope) -> Result<(), Error> {
         let header = envelope.header();
         let held = self.early.iter().filter(|other| other.header().from == header.from);
         if let Some(first) = held.clone().find(|other| other.header() == header) {
-            return if first.says_the_same(&envelope) {
+            return if first.has_same_content(&envelope) {
                 Ok(())
             } else if header.to == Recipient::Everyone {
                 Err(equivocated(first, &envelope))
@@ -379,54 +381,65 @@ impl<G: Finish> Machine<G> {
         let plan = &self.plan;
         let accused = envelope.clone();
         let Header { kind, from, .. } = *accused.header();
-        let insert = match plan.slot(kind) {
-            Some(Slot::Round1) => {
+        let insert = match plan.message_type(kind) {
+            Some(MessageType::Round1) => {
                 self.first.insert(envelope, |body| round1::Commit::decode(plan, &from, body))
             }
-            Some(Slot::Round2) => {
+            Some(MessageType::Round2) => {
                 self.second.insert(envelope, |body| round2::Reveal::decode(plan, &from, body))
             }
-            Some(Slot::Round3) => self
-                .third
-                .insert(envelope, |body| certificate::Vote::decode(Form::of(plan, &accused), body)),
-            Some(Slot::Originals) => return self.place_originals(envelope),
-            Some(slot @ (Slot::Reply | Slot::TrialExtension | Slot::TrialMultiply)) => {
-                return self.place_pairwise(&envelope, slot);
+            Some(MessageType::Round3) => self.third.insert(envelope, |body| {
+                certificate::Vote::decode(VoteLayout::of(plan, &accused), body)
+            }),
+            Some(MessageType::Originals) => return self.store_originals(envelope),
+            Some(
+                message_type @ (MessageType::Reply
+                | MessageType::TrialExtension
+                | MessageType::TrialMultiply),
+            ) => {
+                return self.store_pairwise(&envelope, message_type);
             }
             None => return Err(Rejection::Unexpected { kind }.into()),
         };
         match insert {
-            Insert::New | Insert::Same => Ok(()),
-            Insert::Conflict(first) => Err(equivocated(&first, &accused)),
-            Insert::Malformed(error) => Err(self.malformed(&accused, error)),
+            InsertOutcome::New | InsertOutcome::Same => Ok(()),
+            InsertOutcome::Conflict(first) => Err(equivocated(&first, &accused)),
+            InsertOutcome::Malformed(error) => Err(self.malformed(&accused, error)),
         }
     }
 
     /// Handles a direct message about a pair setup. Only this node can observe a fault in it.
-    fn place_pairwise(&mut self, envelope: &Envelope, slot: Slot) -> Result<(), Error> {
+    fn store_pairwise(
+        &mut self,
+        envelope: &Envelope,
+        message_type: MessageType,
+    ) -> Result<(), Error> {
         let (from, kind) = (envelope.header().from, envelope.header().kind);
-        let pairing = self.pairing.as_mut().filter(|pairing| pairing.makes(&from));
+        let pairing = self.pairing.as_mut().filter(|pairing| pairing.creates_setup_with(&from));
         let Some(pairing) = pairing else {
             return Err(Rejection::Unexpected { kind }.into());
         };
-        pairing.accept(&from, slot, kind, envelope.body());
+        pairing.accept(&from, message_type, kind, envelope.body());
         Ok(())
     }
 
     fn malformed(&self, accused: &Envelope, error: DecodeError) -> Error {
         let message = accused.header().kind;
-        let evidence = match self.plan.slot(message) {
-            Some(Slot::Round1) => judge::round1_evidence(&self.plan, accused),
-            Some(Slot::Round2) => judge::round2_evidence(&self.plan, &self.first, accused),
-            _ => judge::round3_evidence::<()>(&self.plan, &self.first, None, accused),
+        let evidence = match self.plan.message_type(message) {
+            Some(MessageType::Round1) => verifier::round1_evidence(&self.plan, accused),
+            Some(MessageType::Round2) => {
+                verifier::round2_evidence(&self.plan, &self.first, accused)
+            }
+            _ => verifier::round3_evidence::<()>(&self.plan, &self.first, None, accused),
         };
         Abort::proven(accused.header().from, Fault::Malformed { message, error }, evidence).into()
     }
 
     /// This node's own echo of a complete round.
     fn echo(&self, round: u8) -> Result<[u8; 32], Error> {
-        let session =
-            self.session.ok_or(Error::Unreachable("echo requested before the session id is known"))?;
+        let session = self
+            .session
+            .ok_or(Error::Unreachable("echo requested before the session id is known"))?;
         if round == 1 {
             Ok(self.first.complete(&self.plan)?.echo(session, 1))
         } else {
@@ -438,8 +451,8 @@ impl<G: Finish> Machine<G> {
     fn advance(&mut self, now_ms: u64) -> Result<Option<Milestone>, Error> {
         loop {
             if let Some(pairing) = &mut self.pairing {
-                let letters = pairing.advance()?;
-                self.tell(letters)?;
+                let direct_messages = pairing.advance()?;
+                self.send_direct(direct_messages)?;
             }
             // The phase is `Failed` during a transition, so an interrupted one cannot continue half
             // done.
@@ -453,7 +466,7 @@ impl<G: Finish> Machine<G> {
                 }
                 Phase::Prepared(summed, echo) => {
                     let agreed = (&summed.sharing.transcript, &summed.sharing.points);
-                    if let Some(suspects) = self.judge_round3(agreed)? {
+                    if let Some(suspects) = self.verify_round3(agreed)? {
                         self.start_comparing(2, suspects, now_ms)?;
                         continue;
                     }
@@ -480,7 +493,7 @@ impl<G: Finish> Machine<G> {
 
 /// The messages and milestone that result from one input.
 #[derive(Debug, Default)]
-pub(super) struct Turn {
+pub(super) struct Transition {
     pub(super) send: Vec<Outbound>,
     /// The milestone that must be durable before any message of `send` is sent.
     pub(super) milestone: Option<Milestone>,
@@ -500,7 +513,7 @@ pub(super) enum Milestone {
 /// Forwards a faulty message to all parties before this node aborts. If its author sent them a
 /// different version, they detect the equivocation; otherwise they would time out and list this
 /// node as silent.
-fn pass_on(outbox: &mut Vec<Outbound>, accused: &Envelope) {
+fn forward(outbox: &mut Vec<Outbound>, accused: &Envelope) {
     outbox.push(Outbound { to: Recipient::Everyone, bytes: accused.as_bytes().to_vec() });
 }
 

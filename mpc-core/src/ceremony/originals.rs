@@ -3,8 +3,8 @@
 //! Two different originals of one sender prove that it equivocated. A party whose originals do not
 //! hash to the echo that it sent is blamed itself.
 
-use super::collect::Collect;
-use super::plan::{Plan, Slot};
+use super::collect::RoundCollector;
+use super::plan::{MessageType, Plan};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::echo;
 use crate::envelope::{Envelope, Header, Recipient};
@@ -13,7 +13,8 @@ use crate::id::{NodeId, SessionId};
 /// Longest original: a round-2 message of the largest committee takes less than a tenth of this.
 const MAX_ORIGINAL: usize = 1 << 16;
 
-/// Body of [`Slot::Originals`]: the sender's session and its copy of every message of the round, by node.
+/// Body of [`MessageType::Originals`]: the sender's session and its copy of every message of the
+/// round, by node.
 #[derive(Clone, Debug)]
 pub(super) struct Originals {
     pub(super) session: SessionId,
@@ -21,7 +22,7 @@ pub(super) struct Originals {
 }
 
 impl Originals {
-    pub(super) fn new<M>(session: SessionId, round: &Collect<M>) -> Self {
+    pub(super) fn new<M>(session: SessionId, round: &RoundCollector<M>) -> Self {
         Self { session, envelopes: round.encoded() }
     }
 
@@ -45,8 +46,8 @@ impl Originals {
 
     /// Returns whether an original uses another protocol version. This build cannot evaluate such
     /// originals, so their publisher is not blamed and is treated as if it had sent none.
-    pub(super) fn are_foreign(&self, plan: &Plan) -> bool {
-        let kind = plan.kind(Slot::Round1);
+    pub(super) fn use_other_version(&self, plan: &Plan) -> bool {
+        let kind = plan.kind(MessageType::Round1);
         let mut versions = self.envelopes.iter().filter_map(|bytes| bytes.first());
         versions.any(|version| !kind.has_version(*version))
     }
@@ -72,19 +73,19 @@ impl Originals {
 
 /// The expected header of the broadcast of `from` in `round`.
 pub(super) fn header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -> Option<Header> {
-    let (slot, session) = match round {
-        1 => (Slot::Round1, plan.ssid0),
-        2 => (Slot::Round2, session),
-        3 => (Slot::Round3, session),
+    let (message_type, session) = match round {
+        1 => (MessageType::Round1, plan.ssid0),
+        2 => (MessageType::Round2, session),
+        3 => (MessageType::Round3, session),
         _ => return None,
     };
-    Some(Header { kind: plan.kind(slot), session, round, from, to: Recipient::Everyone })
+    Some(Header { kind: plan.kind(message_type), session, round, from, to: Recipient::Everyone })
 }
 
 /// The echo inside a message of the round after the echoed one.
 pub(super) fn claimed_echo(plan: &Plan, claim: &Envelope) -> Option<[u8; 32]> {
     let mut reader = Reader::new(claim.body());
-    if plan.slot(claim.header().kind) == Some(Slot::Round3) {
+    if plan.message_type(claim.header().kind) == Some(MessageType::Round3) {
         reader.u8("form").ok()?;
     }
     reader.array("echo").ok()
@@ -92,7 +93,13 @@ pub(super) fn claimed_echo(plan: &Plan, claim: &Envelope) -> Option<[u8; 32]> {
 
 /// The expected header of the originals of `round` published by `from`. Those of round 1 use
 /// `ssid0`, because parties that saw different nonces disagree on `ssid`.
-pub(super) fn shown_header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -> Header {
+pub(super) fn originals_header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -> Header {
     let session = if round == 1 { plan.ssid0 } else { session };
-    Header { kind: plan.kind(Slot::Originals), session, round, from, to: Recipient::Everyone }
+    Header {
+        kind: plan.kind(MessageType::Originals),
+        session,
+        round,
+        from,
+        to: Recipient::Everyone,
+    }
 }

@@ -16,12 +16,12 @@ use std::sync::Arc;
 
 use rand_core::CryptoRng;
 
-use super::plan::{Plan, Slot};
+use super::plan::{MessageType, Plan};
 use super::round1::PairOffer;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::envelope::Kind;
 use crate::id::{NodeId, PairId, SessionId};
-use crate::pair::base_ot::{self, Draws, Offer, Reply, Run};
+use crate::pair::base_ot::{self, BaseOtContext, Offer, ReceiverRandomness, Reply};
 use crate::pair::extension::{self, Direction};
 use crate::pair::vole::VoleError;
 use crate::pair::{PairRecord, SenderSeeds, vole};
@@ -38,22 +38,22 @@ pub struct PairStatus {
 
 /// The randomness of a new setup with one peer.
 #[derive(Debug)]
-struct Fresh {
+struct FreshSetup {
     offer: Offer,
-    draws: Option<Draws>,
+    draws: Option<ReceiverRandomness>,
     choices: Option<extension::Choices>,
     factors: Option<vole::Factors>,
 }
 
 #[derive(Debug)]
-enum Kept {
+enum SetupSource {
     Live(Arc<PairRecord>),
-    Fresh(Box<Fresh>),
+    Fresh(Box<FreshSetup>),
 }
 
 /// This node's round 1 offers, by peer.
 #[derive(Debug)]
-pub(super) struct Offers(BTreeMap<NodeId, (u32, Kept)>);
+pub(super) struct Offers(BTreeMap<NodeId, (u32, SetupSource)>);
 
 impl Offers {
     /// Draws the randomness for every peer without a live setup, in ascending peer order.
@@ -71,10 +71,10 @@ impl Offers {
                         "a pair setup does not match its peer or generation",
                     ));
                 }
-                Some(record) => Kept::Live(record),
-                None => Kept::Fresh(Box::new(Fresh {
+                Some(record) => SetupSource::Live(record),
+                None => SetupSource::Fresh(Box::new(FreshSetup {
                     offer: Offer::new(rng),
-                    draws: Some(Draws::random(rng)),
+                    draws: Some(ReceiverRandomness::random(rng)),
                     choices: Some(extension::Choices::random(rng)),
                     factors: Some(vole::Factors::random(rng)),
                 })),
@@ -90,11 +90,11 @@ impl Offers {
 
     /// The public offers for round 1, in ascending peer order.
     pub(super) fn public(&self) -> Vec<PairOffer> {
-        let offer = |(generation, kept): &(u32, Kept)| PairOffer {
+        let offer = |(generation, kept): &(u32, SetupSource)| PairOffer {
             generation: *generation,
             offer: match kept {
-                Kept::Live(_) => None,
-                Kept::Fresh(fresh) => Some(*fresh.offer.public()),
+                SetupSource::Live(_) => None,
+                SetupSource::Fresh(fresh) => Some(*fresh.offer.public()),
             },
         };
         self.0.values().map(offer).collect()
@@ -103,8 +103,8 @@ impl Offers {
 
 /// A pair setup in progress.
 #[derive(Debug)]
-struct Making {
-    fresh: Fresh,
+struct PendingSetup {
+    fresh: FreshSetup,
     theirs: PairOffer,
     generation: u32,
     sender: Option<(SenderSeeds, Reply)>,
@@ -121,9 +121,9 @@ struct Making {
 }
 
 /// A message for one peer.
-pub(super) struct Letter {
+pub(super) struct DirectMessage {
     pub(super) to: NodeId,
-    pub(super) slot: Slot,
+    pub(super) message_type: MessageType,
     pub(super) body: Vec<u8>,
 }
 
@@ -138,7 +138,7 @@ pub(super) struct Pairing {
     echo: [u8; 32],
     nonces: BTreeMap<NodeId, [u8; 32]>,
     live: BTreeMap<NodeId, PairId>,
-    making: BTreeMap<NodeId, Making>,
+    pending: BTreeMap<NodeId, PendingSetup>,
 }
 
 impl Pairing {
@@ -152,36 +152,40 @@ impl Pairing {
         nonces: BTreeMap<NodeId, [u8; 32]>,
         offers: Offers,
         mut theirs: BTreeMap<NodeId, PairOffer>,
-    ) -> Result<(Self, Vec<Letter>), Error> {
+    ) -> Result<(Self, Vec<DirectMessage>), Error> {
         let mut pairing = Self {
             me,
-            round1: plan.kind(Slot::Round1),
-            multiply: plan.kind(Slot::TrialMultiply),
+            round1: plan.kind(MessageType::Round1),
+            multiply: plan.kind(MessageType::TrialMultiply),
             session,
             echo,
             nonces,
             live: BTreeMap::new(),
-            making: BTreeMap::new(),
+            pending: BTreeMap::new(),
         };
-        let mut letters = Vec::new();
+        let mut direct_messages = Vec::new();
         for (peer, (last, kept)) in offers.0 {
             let theirs = theirs.remove(&peer).ok_or(Error::Unreachable("a peer made no offer"))?;
             match (kept, theirs.offer) {
-                (Kept::Live(record), None) => {
+                (SetupSource::Live(record), None) => {
                     pairing.live.insert(peer, record.name());
                 }
-                (Kept::Fresh(fresh), Some(offer)) => {
+                (SetupSource::Fresh(fresh), Some(offer)) => {
                     let mut fresh = *fresh;
-                    let run = Run { session, sender: peer, receiver: me };
+                    let run = BaseOtContext { session, sender: peer, receiver: me };
                     let draws =
                         fresh.draws.take().ok_or(Error::Unreachable("a reply is drawn twice"))?;
                     let (seeds, reply) = base_ot::choose(&run, &offer, &draws);
-                    letters.push(Letter { to: peer, slot: Slot::Reply, body: reply.to_bytes() });
+                    direct_messages.push(DirectMessage {
+                        to: peer,
+                        message_type: MessageType::Reply,
+                        body: reply.to_bytes(),
+                    });
                     let generation = last
                         .max(theirs.generation)
                         .checked_add(1)
                         .ok_or(Error::Unreachable("pair generation overflow"))?;
-                    let making = Making {
+                    let pending = PendingSetup {
                         fresh,
                         generation,
                         failed: None,
@@ -195,35 +199,42 @@ impl Pairing {
                         multiplication: None,
                         done: false,
                     };
-                    pairing.making.insert(peer, making);
+                    pairing.pending.insert(peer, pending);
                 }
                 _ => return Err(Abort::unattributed(Fault::StalePair { peer }).into()),
             }
         }
-        Ok((pairing, letters))
+        Ok((pairing, direct_messages))
     }
 
-    /// Keeps the first message of each kind from a peer. If it does not decode, the setup has failed.
-    pub(super) fn accept(&mut self, from: &NodeId, slot: Slot, message: Kind, body: &[u8]) {
-        if let Some(making) = self.making.get_mut(from)
-            && making.failed.is_none()
-            && let Err(error) = making.accept(slot, body)
+    /// Keeps the first message of each kind from a peer. If it does not decode, the setup has
+    /// failed.
+    pub(super) fn accept(
+        &mut self,
+        from: &NodeId,
+        message_type: MessageType,
+        message: Kind,
+        body: &[u8],
+    ) {
+        if let Some(pending) = self.pending.get_mut(from)
+            && pending.failed.is_none()
+            && let Err(error) = pending.accept(message_type, body)
         {
-            making.failed = Some(Abort::local(*from, Fault::Malformed { message, error }));
+            pending.failed = Some(Abort::local(*from, Fault::Malformed { message, error }));
         }
     }
 
     /// Advances the setup with every peer as far as its messages allow.
-    pub(super) fn advance(&mut self) -> Result<Vec<Letter>, Error> {
-        let mut letters = Vec::new();
+    pub(super) fn advance(&mut self) -> Result<Vec<DirectMessage>, Error> {
+        let mut direct_messages = Vec::new();
         let (me, session, echo) = (self.me, self.session, self.echo);
-        for (peer, making) in &mut self.making {
-            if making.failed.is_some() {
+        for (peer, pending) in &mut self.pending {
+            if pending.failed.is_some() {
                 continue;
             }
             let failed = || Some(Abort::unattributed(Fault::PairSetupFailed { peer: *peer }));
-            making.complete(me, *peer, session)?;
-            let Some(record) = &making.record else {
+            pending.complete(me, *peer, session)?;
+            let Some(record) = &pending.record else {
                 continue;
             };
             let name = record.name();
@@ -235,7 +246,7 @@ impl Pairing {
                     .ok_or(Error::Unreachable("a party without a contribution"))?;
                 Ok::<_, Error>(extension::Nonce::new(&session, contribution, direction))
             };
-            if let Some(choices) = making.fresh.choices.take() {
+            if let Some(choices) = pending.fresh.choices.take() {
                 let direction = towards(me, *peer);
                 let nonce = nonce(&me, &direction)?;
                 let (receiver, message) =
@@ -243,25 +254,29 @@ impl Pairing {
                 let mut body = Writer::with_capacity(32 + extension::Extension::BYTES);
                 body.bytes(name.as_bytes());
                 message.write(&mut body);
-                making.receiver = Some(receiver);
-                letters.push(Letter { to: *peer, slot: Slot::TrialExtension, body: body.finish() });
+                pending.receiver = Some(receiver);
+                direct_messages.push(DirectMessage {
+                    to: *peer,
+                    message_type: MessageType::TrialExtension,
+                    body: body.finish(),
+                });
             }
-            if !making.answered
-                && let Some((tried, trial)) = &making.trial
+            if !pending.answered
+                && let Some((tried, trial)) = &pending.trial
             {
                 if *tried != name {
-                    making.failed = failed();
+                    pending.failed = failed();
                     continue;
                 }
                 let direction = towards(*peer, me);
                 let nonce = nonce(peer, &direction)?;
                 let sender = extension::send(record.sender_seeds(), &nonce, &direction, trial);
                 let Ok(sender) = sender else {
-                    making.failed = failed();
+                    pending.failed = failed();
                     continue;
                 };
                 let context = vole::Context::new(&session, &direction, &sender.message_hash());
-                let factors = making
+                let factors = pending
                     .fresh
                     .factors
                     .take()
@@ -270,45 +285,49 @@ impl Pairing {
                 let mut body = Writer::with_capacity(32 + vole::Multiplication::BYTES);
                 body.bytes(&echo);
                 message.write(&mut body);
-                making.answered = true;
-                letters.push(Letter { to: *peer, slot: Slot::TrialMultiply, body: body.finish() });
+                pending.answered = true;
+                direct_messages.push(DirectMessage {
+                    to: *peer,
+                    message_type: MessageType::TrialMultiply,
+                    body: body.finish(),
+                });
             }
             if let (true, Some((seen, message))) =
-                (making.receiver.is_some(), &making.multiplication)
+                (pending.receiver.is_some(), &pending.multiplication)
             {
                 if *seen != echo {
                     let message = self.round1;
-                    making.failed = Some(Abort::local(*peer, Fault::EchoUnsupported { message }));
+                    pending.failed = Some(Abort::local(*peer, Fault::EchoUnsupported { message }));
                     continue;
                 }
-                let Some(receiver) = making.receiver.take() else {
+                let Some(receiver) = pending.receiver.take() else {
                     continue;
                 };
                 let direction = towards(me, *peer);
                 let context = vole::Context::new(&session, &direction, &receiver.message_hash());
                 match vole::receive(receiver, &context, message) {
-                    Ok(_) => making.done = true,
+                    Ok(_) => pending.done = true,
                     Err(VoleError::Malformed(error)) => {
                         let message = self.multiply;
                         let fault = Fault::Malformed { message, error };
-                        making.failed = Some(Abort::local(*peer, fault));
+                        pending.failed = Some(Abort::local(*peer, fault));
                     }
-                    Err(VoleError::CheckFailed) => making.failed = failed(),
+                    Err(VoleError::CheckFailed) => pending.failed = failed(),
                 }
             }
         }
-        Ok(letters)
+        Ok(direct_messages)
     }
 
     /// The first peer whose new setup failed, with the abort. Use it only once the round 1 echoes
     /// are known to match.
     pub(super) fn failure(&self) -> Option<(NodeId, &Abort)> {
-        self.making.iter().find_map(|(peer, making)| Some((*peer, making.failed.as_ref()?)))
+        self.pending.iter().find_map(|(peer, pending)| Some((*peer, pending.failed.as_ref()?)))
     }
 
     /// Returns whether this session creates a new setup with `peer`.
-    pub(super) fn makes(&self, peer: &NodeId) -> bool {
-        self.making.contains_key(peer)
+    pub(super) fn creates_setup_with(&self, peer: &NodeId) -> bool {
+        self.pending.contains_key(peer)
     }
 
     /// Returns whether every new setup has passed its trial.
@@ -318,18 +337,18 @@ impl Pairing {
 
     /// The peers whose setup has not completed its trial.
     pub(super) fn waiting_for(&self) -> BTreeSet<NodeId> {
-        let waits = |(peer, making): (&NodeId, &Making)| {
-            (!(making.done && making.answered)).then_some(*peer)
+        let waits = |(peer, pending): (&NodeId, &PendingSetup)| {
+            (!(pending.done && pending.answered)).then_some(*peer)
         };
-        self.making.iter().filter_map(waits).collect()
+        self.pending.iter().filter_map(waits).collect()
     }
 
     /// The pair id for every peer, in ascending peer order; empty without pair setups.
     pub(super) fn names(&self) -> Vec<PairId> {
         let made = self
-            .making
+            .pending
             .iter()
-            .filter_map(|(peer, making)| Some((*peer, making.record.as_ref()?.name())));
+            .filter_map(|(peer, pending)| Some((*peer, pending.record.as_ref()?.name())));
         let all: BTreeMap<NodeId, PairId> =
             made.chain(self.live.iter().map(|(peer, name)| (*peer, *name))).collect();
         all.into_values().collect()
@@ -337,27 +356,29 @@ impl Pairing {
 
     /// The new setups.
     pub(super) fn into_records(self) -> Vec<PairRecord> {
-        self.making.into_values().filter_map(|making| making.record).collect()
+        self.pending.into_values().filter_map(|pending| pending.record).collect()
     }
 
     /// The new setups, borrowed.
     pub(super) fn records(&self) -> impl Iterator<Item = &PairRecord> {
-        self.making.values().filter_map(|making| making.record.as_ref())
+        self.pending.values().filter_map(|pending| pending.record.as_ref())
     }
 }
 
-impl Making {
+impl PendingSetup {
     /// Stores the first message of each kind. Later ones are ignored: they must not fail a setup
     /// that this node has voted for.
-    fn accept(&mut self, slot: Slot, body: &[u8]) -> Result<(), DecodeError> {
+    fn accept(&mut self, message_type: MessageType, body: &[u8]) -> Result<(), DecodeError> {
         let mut reader = Reader::new(body);
-        match slot {
-            Slot::Reply if self.reply.is_none() => self.reply = Some(Reply::read(&mut reader)?),
-            Slot::TrialExtension if self.trial.is_none() => {
+        match message_type {
+            MessageType::Reply if self.reply.is_none() => {
+                self.reply = Some(Reply::read(&mut reader)?)
+            }
+            MessageType::TrialExtension if self.trial.is_none() => {
                 let name = PairId::from_bytes(reader.array("pid")?);
                 self.trial = Some((name, extension::Extension::read(&mut reader)?));
             }
-            Slot::TrialMultiply if self.multiplication.is_none() => {
+            MessageType::TrialMultiply if self.multiplication.is_none() => {
                 let echo = reader.array("echo")?;
                 let message = vole::Multiplication::read(&mut reader)?;
                 self.multiplication = Some((echo, message.into_owned()));
@@ -377,7 +398,7 @@ impl Making {
         };
         let offer =
             self.theirs.offer.ok_or(Error::Unreachable("a fresh setup without an offer"))?;
-        let run = Run { session, sender: me, receiver: peer };
+        let run = BaseOtContext { session, sender: me, receiver: peer };
         let receiver = self.fresh.offer.complete(&run, reply);
         let mine = (me, self.fresh.offer.public(), &own_reply);
         let name = base_ot::pair_id(self.generation, mine, (peer, &offer, reply));

@@ -20,7 +20,7 @@ use crate::{Error, Misuse, Rejection};
 pub(crate) const MAX_NAME: usize = 16;
 
 /// The inputs from which a [`Plan`] is built.
-pub(crate) struct Terms {
+pub(crate) struct PlanInputs {
     /// Protocol name; the first field hashed into `ssid0`.
     pub(crate) protocol: &'static str,
     pub(crate) kinds: Kinds,
@@ -45,7 +45,8 @@ pub(crate) struct ExistingKey {
     pub(crate) public_key: Vec<u8>,
     pub(crate) chain_code: [u8; 32],
     pub(crate) dealers: BTreeMap<NodeId, Dealer>,
-    /// The key and the dealers' constant terms as points, where they were computed and not merely announced.
+    /// The key and the dealers' constant terms as points, where they were computed and not merely
+    /// announced.
     pub(crate) constants: Option<Box<AnyPoints>>,
 }
 
@@ -57,7 +58,7 @@ pub(crate) struct Dealer {
     /// The encoded point that its constant term must commit to.
     pub(crate) constant: Vec<u8>,
     /// Whether its identity key was generated for this session and so is in no roster.
-    pub(crate) is_guest: bool,
+    pub(crate) has_one_time_identity: bool,
 }
 
 /// The description of a session that evidence carries.
@@ -82,7 +83,7 @@ pub(crate) struct Kinds {
 
 /// A node's role in a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Seat {
+pub(crate) struct Role {
     /// The key that signs its messages.
     pub(crate) identity: IdentityPublic,
     /// Its index as a dealer; in a reshare, its index in the active sharing.
@@ -93,7 +94,7 @@ pub(crate) struct Seat {
 
 /// A protocol message type, independent of the session's envelope kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Slot {
+pub(crate) enum MessageType {
     Round1,
     Round2,
     Round3,
@@ -103,7 +104,7 @@ pub(crate) enum Slot {
     TrialMultiply,
 }
 
-impl Slot {
+impl MessageType {
     const ALL: [Self; 7] = [
         Self::Round1,
         Self::Round2,
@@ -129,7 +130,7 @@ pub(crate) struct Plan {
     pub(super) params: Params,
     /// The committee that gets shares.
     pub(super) roster: Roster,
-    pub(super) seats: BTreeMap<NodeId, Seat>,
+    pub(super) roles: BTreeMap<NodeId, Role>,
     pub(super) key: Option<ExistingKey>,
     pub(super) succession: Option<Succession>,
     pub(super) context: Context,
@@ -138,8 +139,9 @@ pub(crate) struct Plan {
     pub(super) ssid0: SessionId,
 }
 
-impl Terms {
-    /// `ssid0 = H("ssid0"; protocol, suite, purpose, key id, u32 epoch, u32 attempt, (index) list, params_hash, request)`.
+impl PlanInputs {
+    /// `ssid0 = H("ssid0"; protocol, suite, purpose, key id, u32 epoch, u32 attempt, (index) list,
+    /// params_hash, request)`.
     fn first_name(&self, params_hash: [u8; 32]) -> SessionId {
         let (key, epoch) = match &self.succession {
             Some(Succession { previous, .. }) => (*previous.key_id.as_bytes(), previous.epoch),
@@ -159,82 +161,83 @@ impl Terms {
         SessionId::from_bytes(name.digest())
     }
 
-    fn seats(&self) -> BTreeMap<NodeId, Seat> {
-        let mut seats = BTreeMap::new();
+    fn roles(&self) -> BTreeMap<NodeId, Role> {
+        let mut roles = BTreeMap::new();
         for member in self.roster.members() {
-            let seat = Seat {
+            let role = Role {
                 identity: member.identity,
                 dealer: self.key.is_none().then_some(member.index),
                 receiver: Some(member.index),
             };
-            seats.insert(member.identity.node_id(), seat);
+            roles.insert(member.identity.node_id(), role);
         }
         for (node, dealer) in self.key.iter().flat_map(|key| &key.dealers) {
-            let seat = Seat {
+            let role = Role {
                 identity: dealer.identity,
                 dealer: Some(dealer.index),
                 receiver: self.roster.index(node),
             };
-            seats.insert(*node, seat);
+            roles.insert(*node, role);
         }
-        seats
+        roles
     }
 }
 
 impl Plan {
-    pub(crate) fn new(terms: Terms) -> Result<Self, Misuse> {
-        let parties = u16::try_from(terms.roster.len()).unwrap_or(u16::MAX);
-        let params_hash = terms.roster.params_hash(terms.purpose, terms.threshold);
+    pub(crate) fn new(plan_inputs: PlanInputs) -> Result<Self, Misuse> {
+        let parties = u16::try_from(plan_inputs.roster.len()).unwrap_or(u16::MAX);
+        let params_hash =
+            plan_inputs.roster.params_hash(plan_inputs.purpose, plan_inputs.threshold);
         Ok(Self {
-            params: Params::new(terms.threshold, parties)?,
-            seats: terms.seats(),
-            ssid0: terms.first_name(params_hash),
+            params: Params::new(plan_inputs.threshold, parties)?,
+            roles: plan_inputs.roles(),
+            ssid0: plan_inputs.first_name(params_hash),
             params_hash,
-            kinds: terms.kinds,
-            purpose: terms.purpose,
-            roster: terms.roster,
-            key: terms.key,
-            succession: terms.succession,
-            context: terms.context,
+            kinds: plan_inputs.kinds,
+            purpose: plan_inputs.purpose,
+            roster: plan_inputs.roster,
+            key: plan_inputs.key,
+            succession: plan_inputs.succession,
+            context: plan_inputs.context,
         })
     }
 
     /// The envelope kind of a message type in this session.
-    pub(crate) const fn kind(&self, slot: Slot) -> Kind {
-        match slot {
-            Slot::Round1 => self.kinds.round1,
-            Slot::Round2 => self.kinds.round2,
-            Slot::Round3 => self.kinds.round3,
-            Slot::Originals => self.kinds.originals,
-            Slot::Reply => self.kinds.reply,
-            Slot::TrialExtension => self.kinds.trial_extension,
-            Slot::TrialMultiply => self.kinds.trial_multiply,
+    pub(crate) const fn kind(&self, message_type: MessageType) -> Kind {
+        match message_type {
+            MessageType::Round1 => self.kinds.round1,
+            MessageType::Round2 => self.kinds.round2,
+            MessageType::Round3 => self.kinds.round3,
+            MessageType::Originals => self.kinds.originals,
+            MessageType::Reply => self.kinds.reply,
+            MessageType::TrialExtension => self.kinds.trial_extension,
+            MessageType::TrialMultiply => self.kinds.trial_multiply,
         }
     }
 
     /// The message type of an envelope kind in this session.
-    pub(crate) fn slot(&self, kind: Kind) -> Option<Slot> {
-        Slot::ALL.into_iter().find(|slot| self.kind(*slot) == kind)
+    pub(crate) fn message_type(&self, kind: Kind) -> Option<MessageType> {
+        MessageType::ALL.into_iter().find(|message_type| self.kind(*message_type) == kind)
     }
 
     /// Opens the envelope of a participant.
     pub(crate) fn open(&self, bytes: &[u8]) -> Result<Envelope, Rejection> {
-        Envelope::open_with(bytes.to_vec(), |node| self.seats.get(node).map(|seat| seat.identity))
+        Envelope::open_with(bytes.to_vec(), |node| self.roles.get(node).map(|role| role.identity))
     }
 
-    pub(super) fn seat(&self, node: &NodeId) -> Result<Seat, Error> {
-        let seat = self.seats.get(node).copied();
-        seat.ok_or(Error::Unreachable("a participant without a role"))
+    pub(super) fn role(&self, node: &NodeId) -> Result<Role, Error> {
+        let role = self.roles.get(node).copied();
+        role.ok_or(Error::Unreachable("a participant without a role"))
     }
 
     /// All participants, in ascending order.
     pub(super) fn nodes(&self) -> impl ExactSizeIterator<Item = NodeId> + Clone {
-        self.seats.keys().copied()
+        self.roles.keys().copied()
     }
 
     /// The number of participants.
     pub(super) fn participants(&self) -> usize {
-        self.seats.len()
+        self.roles.len()
     }
 
     /// A dealer of an existing key.

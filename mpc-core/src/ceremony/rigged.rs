@@ -4,11 +4,11 @@
     reason = "field and group operations wrap by definition"
 )]
 
-use super::collect::{Collect, Insert};
+use super::collect::{InsertOutcome, RoundCollector};
 use super::complaint::Complaint;
-use super::finish::Finish;
+use super::finish::FinalizeKey;
 use super::plan::Plan;
-use super::round2::{Dealt, Lane};
+use super::round2::{Dealt, ShareChannel};
 use super::round3::{self, Received, Receiver, SummedShare};
 use super::{originals, round1, round2};
 use crate::dkg::plan::NewKey;
@@ -22,27 +22,27 @@ use crate::testing::{Committee, rng};
 use crate::{Error, Fault};
 
 /// A session in which every party has dealt a chosen polynomial.
-struct Run<G: Finish> {
+struct Run<G: FinalizeKey> {
     committee: Committee,
     plan: Plan,
     session: SessionId,
-    first: Collect<round1::Commit>,
-    second: Collect<round2::Reveal<G>>,
+    first: RoundCollector<round1::Commit>,
+    second: RoundCollector<round2::Reveal<G>>,
     dealt: Vec<Dealt<G>>,
 }
 
 /// The polynomial with these coefficients, lowest first.
-fn polynomial<G: Finish>(coefficients: &[Scalar<G>]) -> SecretPolynomial<G> {
+fn polynomial<G: FinalizeKey>(coefficients: &[Scalar<G>]) -> SecretPolynomial<G> {
     SecretPolynomial::from_coefficients(
-        coefficients.iter().map(|value| SecretScalar::keep(*value)).collect(),
+        coefficients.iter().map(|value| SecretScalar::boxed(*value)).collect(),
     )
 }
 
-fn scalar<G: Finish>(value: u64) -> Scalar<G> {
+fn scalar<G: FinalizeKey>(value: u64) -> Scalar<G> {
     Scalar::from_u64(value)
 }
 
-impl<G: Finish> Run<G> {
+impl<G: FinalizeKey> Run<G> {
     fn new(purpose: Purpose, polynomials: Vec<SecretPolynomial<G>>) -> Self {
         let parties = u16::try_from(polynomials.len()).unwrap();
         let committee = Committee::new(parties, 1);
@@ -54,15 +54,16 @@ impl<G: Finish> Run<G> {
             request_id: RequestId::from_bytes([1; 32]),
             attempt: Attempt(0),
         };
-        let plan = Plan::new(key.terms()).unwrap();
-        let (mut first, mut second) = (Collect::new(plan.parties()), Collect::new(plan.parties()));
+        let plan = Plan::new(key.plan_inputs()).unwrap();
+        let (mut first, mut second) =
+            (RoundCollector::new(plan.parties()), RoundCollector::new(plan.parties()));
         let mut rng = rng(2);
         let mut committed = Vec::new();
         for (number, polynomial) in (1_u16..).zip(polynomials) {
-            let seat = *plan.seats.get(&committee.node(number)).unwrap();
+            let role = *plan.roles.get(&committee.node(number)).unwrap();
             let polynomial = Some(polynomial);
             let (state, message) =
-                round1::Committed::start_with(polynomial, &plan, seat, Vec::new(), &mut rng);
+                round1::Committed::start_with(polynomial, &plan, role, Vec::new(), &mut rng);
             let header = originals::header(&plan, plan.ssid0, 1, committee.node(number)).unwrap();
             let envelope = Envelope::sealed(committee.identity(number), header, &message.encode());
             assert!(matches!(
@@ -71,7 +72,7 @@ impl<G: Finish> Run<G> {
                     &committee.node(number),
                     body
                 )),
-                Insert::New
+                InsertOutcome::New
             ));
             committed.push((number, state));
         }
@@ -84,7 +85,7 @@ impl<G: Finish> Run<G> {
             let body = message.encode(&plan);
             let envelope = Envelope::sealed(committee.identity(number), header, &body);
             let decode = |body: &[u8]| round2::Reveal::decode(&plan, &committee.node(number), body);
-            assert!(matches!(second.insert(envelope, decode), Insert::New));
+            assert!(matches!(second.insert(envelope, decode), InsertOutcome::New));
             dealt.push(state);
         }
         Self { committee, plan, session, first, second, dealt }
@@ -95,7 +96,7 @@ impl<G: Finish> Run<G> {
         for entry in second.iter() {
             entry
                 .message()
-                .check(&self.plan, self.session, &entry.node, &entry.seat, first.of(&entry.node)?)
+                .check(&self.plan, self.session, &entry.node, &entry.role, first.of(&entry.node)?)
                 .map_err(|_| Error::Unreachable("a test dealer violated the protocol"))?;
         }
         let receiver = Receiver {
@@ -121,7 +122,7 @@ impl<G: Finish> Run<G> {
     fn complain(&self, accuser: u16, accused: u16) -> Complaint {
         let (dealer, receiver) =
             (PartyIndex::new(accused).unwrap(), PartyIndex::new(accuser).unwrap());
-        let lane = Lane {
+        let channel = ShareChannel {
             session: self.session,
             dealer,
             receiver,
@@ -145,27 +146,27 @@ impl<G: Finish> Run<G> {
             self.committee.node(accused),
             receiver,
             self.session,
-            &lane,
+            &channel,
             self.dealt(accuser),
         )
         .unwrap()
     }
 
-    fn judge(&self, accuser: u16, complaint: &Complaint) -> (u16, Fault) {
+    fn find_culprit(&self, accuser: u16, complaint: &Complaint) -> (u16, Fault) {
         let (first, second) =
             (self.first.complete(&self.plan).unwrap(), self.second.complete(&self.plan).unwrap());
         let node = self.committee.node(accuser);
         let (culprit, fault) =
-            complaint.judge(&self.plan, self.session, node, &first, &second).unwrap();
+            complaint.find_culprit(&self.plan, self.session, node, &first, &second).unwrap();
         (self.plan.roster.index(&culprit).unwrap().get(), fault)
     }
 }
 
-fn random<G: Finish>(seed: u64) -> SecretPolynomial<G> {
+fn random<G: FinalizeKey>(seed: u64) -> SecretPolynomial<G> {
     SecretPolynomial::random(2, &mut rng(seed))
 }
 
-fn a_dealer_whose_share_is_zero<G: Finish>(purpose: Purpose) {
+fn a_dealer_whose_share_is_zero<G: FinalizeKey>(purpose: Purpose) {
     // f(x) = 14 - 7x is zero at party 2.
     let zero_at_two = polynomial(&[scalar(14), -scalar::<G>(7)]);
     let run = Run::<G>::new(purpose, vec![random(1), random(2), zero_at_two]);
@@ -179,12 +180,12 @@ fn a_dealer_whose_share_is_zero<G: Finish>(purpose: Purpose) {
 }
 
 #[test]
-fn a6_a_share_of_zero_is_a_share() {
+fn a6_a_zero_share_is_accepted() {
     a_dealer_whose_share_is_zero::<Ed25519>(Purpose::Ed25519);
     a_dealer_whose_share_is_zero::<Secp256k1>(Purpose::Bip340);
 }
 
-fn sums_at_the_identity<G: Finish>(purpose: Purpose) {
+fn sums_at_the_identity<G: FinalizeKey>(purpose: Purpose) {
     let seven = scalar::<G>(7);
     let cases = [
         // The constant terms cancel: no group key.
@@ -226,14 +227,14 @@ fn a4_cancelling_leading_coefficients_of_two_dealers_do_not_lower_the_threshold(
 }
 
 #[test]
-fn a50_a_complaint_with_a_right_proof_about_a_right_share_convicts_the_accuser() {
+fn a50_a_valid_proof_about_a_valid_share_blames_the_accuser() {
     let run = Run::<Secp256k1>::new(Purpose::Bip340, vec![random(1), random(2), random(3)]);
     for (accuser, accused) in [(1, 2), (3, 1), (2, 3)] {
         let complaint = run.complain(accuser, accused);
-        assert_eq!(run.judge(accuser, &complaint), (accuser, Fault::FalseComplaint));
+        assert_eq!(run.find_culprit(accuser, &complaint), (accuser, Fault::FalseComplaint));
     }
     // Another party cannot use it.
-    assert_eq!(run.judge(2, &run.complain(1, 3)), (2, Fault::FalseComplaint));
+    assert_eq!(run.find_culprit(2, &run.complain(1, 3)), (2, Fault::FalseComplaint));
 }
 
 #[test]
@@ -254,7 +255,7 @@ fn the_transcript_covers_every_public_value() {
         *body.get_mut(at).unwrap() ^= 1;
         let message =
             round2::Reveal::decode(&changed.plan, &changed.committee.node(1), &body).unwrap();
-        let mut second = Collect::new(2);
+        let mut second = RoundCollector::new(2);
         for (node, signed) in changed.second.iter() {
             let replacement = if *node == changed.committee.node(1) {
                 message.clone()

@@ -3,8 +3,8 @@
 
 use rand_core::CryptoRng;
 
-use super::collect::Complete;
-use super::plan::{Plan, Seat};
+use super::collect::CompleteRound;
+use super::plan::{Plan, Role};
 use super::round2;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::group::{EncodedPoint, Group, Ristretto255};
@@ -87,9 +87,9 @@ impl Commit {
     }
 
     pub(super) fn decode(plan: &Plan, from: &NodeId, bytes: &[u8]) -> Result<Self, DecodeError> {
-        let seat = plan.seats.get(from);
-        let seat = seat.ok_or_else(|| DecodeError::new("body", Problem::Unknown))?;
-        let (deals, receives) = (seat.dealer.is_some(), seat.receiver.is_some());
+        let role = plan.roles.get(from);
+        let role = role.ok_or_else(|| DecodeError::new("body", Problem::Unknown))?;
+        let (deals, receives) = (role.dealer.is_some(), role.receiver.is_some());
         let peers = plan.paired_peers(from);
         let fixed = 32_usize
             .saturating_add(if receives { Ristretto255::POINT_BYTES } else { 0 })
@@ -124,7 +124,7 @@ impl Commit {
 }
 
 /// `ssid = H("ssid"; ssid0, (nid_i || n_i) list by node)`.
-pub(super) fn session_id(plan: &Plan, round: &Complete<'_, Commit>) -> SessionId {
+pub(super) fn session_id(plan: &Plan, round: &CompleteRound<'_, Commit>) -> SessionId {
     let mut items: Vec<Vec<u8>> = round
         .iter()
         .map(|entry| [&entry.node.as_bytes()[..], &entry.message().nonce].concat())
@@ -143,7 +143,8 @@ pub(super) struct Opening<'a, G: Group> {
 }
 
 impl<G: Group> Opening<'_, G> {
-    /// `com_i = H("dkg/com"; ssid0, i, n_i, D_i, C_i, E_i, cc_i, rho_i)`. `D_i` is empty for a dealer that gets no share.
+    /// `com_i = H("dkg/com"; ssid0, i, n_i, D_i, C_i, E_i, cc_i, rho_i)`. `D_i` is empty for a
+    /// dealer that gets no share.
     pub(super) fn commit(
         &self,
         plan: &Plan,
@@ -205,7 +206,7 @@ impl<G: Group> Dealing<G> {
 /// State between rounds 1 and 2. Secret; wiped when dropped.
 #[derive(Debug)]
 pub(super) struct Committed<G: Group> {
-    seat: Seat,
+    role: Role,
     dealing: Option<Dealing<G>>,
     receiving: Option<SecretScalar<Ristretto255>>,
     hedge: SecretBytes<32>,
@@ -216,39 +217,40 @@ impl<G: Group> Committed<G> {
     /// commits to them. A dealer of an existing key supplies `constant`.
     pub(super) fn start(
         plan: &Plan,
-        seat: Seat,
+        role: Role,
         constant: Option<&SecretScalar<G>>,
         pairs: Vec<PairOffer>,
         rng: &mut impl CryptoRng,
     ) -> Result<(Self, Commit), Error> {
         let threshold = plan.params.threshold();
-        let polynomial = match (seat.dealer, constant, plan.key.is_some()) {
+        let polynomial = match (role.dealer, constant, plan.key.is_some()) {
             (None, None, _) => None,
             (Some(_), None, false) => Some(SecretPolynomial::random(threshold, rng)),
             (Some(_), Some(constant), true) => {
                 Some(SecretPolynomial::with_constant(constant, threshold, rng))
             }
             _ => {
-                let why = "a share must be supplied by the dealers of an existing key, and only by them";
+                let why =
+                    "a share must be supplied by the dealers of an existing key, and only by them";
                 return Err(Misuse::InvalidKey(why).into());
             }
         };
-        Ok(Self::start_with(polynomial, plan, seat, pairs, rng))
+        Ok(Self::start_with(polynomial, plan, role, pairs, rng))
     }
 
     /// As [`Self::start`], with a polynomial that exists already.
     pub(super) fn start_with(
         polynomial: Option<SecretPolynomial<G>>,
         plan: &Plan,
-        seat: Seat,
+        role: Role,
         pairs: Vec<PairOffer>,
         rng: &mut impl CryptoRng,
     ) -> (Self, Commit) {
-        let dealing = seat
+        let dealing = role
             .dealer
             .zip(polynomial)
             .map(|(index, polynomial)| Dealing::draw(plan, index, polynomial, rng));
-        let receiving_secret = seat.receiver.map(|_| SecretScalar::random(rng));
+        let receiving_secret = role.receiver.map(|_| SecretScalar::random(rng));
         let receiving = receiving_secret
             .as_ref()
             .map(|secret| Receiving { key: EncodedPoint::new(secret.mul_base()), pairs });
@@ -264,7 +266,7 @@ impl<G: Group> Committed<G> {
             opening.commit(plan, dealing.index, &nonce, receiving.as_ref())
         });
         let state =
-            Self { seat, dealing, receiving: receiving_secret, hedge: SecretBytes::random(rng) };
+            Self { role, dealing, receiving: receiving_secret, hedge: SecretBytes::random(rng) };
         let message = Commit { nonce, receiving, commitment };
         (state, message)
     }
@@ -274,7 +276,7 @@ impl<G: Group> Committed<G> {
         self,
         plan: &Plan,
         session: SessionId,
-        round: &Complete<'_, Commit>,
+        round: &CompleteRound<'_, Commit>,
     ) -> Result<(round2::Dealt<G>, round2::Reveal<G>), Error> {
         let echo = round.echo(session, 1);
         let (mut own, mut deal) = (None, None);
@@ -287,9 +289,10 @@ impl<G: Group> Committed<G> {
                 sending: &dealing.sending,
                 sending_key: dealing.sending_key,
             };
-            let coins = (*dealing.chain_code.expose_secret(), *dealing.blind.expose_secret());
-            deal = Some(dealer.deal(dealing.commitment, coins, plan, round)?);
-            own = self.seat.receiver.map(|index| dealing.polynomial.evaluate(index));
+            let chain_code_and_blind =
+                (*dealing.chain_code.expose_secret(), *dealing.blind.expose_secret());
+            deal = Some(dealer.deal(dealing.commitment, chain_code_and_blind, plan, round)?);
+            own = self.role.receiver.map(|index| dealing.polynomial.evaluate(index));
         }
         let dealt = round2::Dealt { receiving: self.receiving, hedge: self.hedge, own };
         Ok((dealt, round2::Reveal { echo, deal }))

@@ -1,11 +1,12 @@
-//! Round 2: reveal the polynomial in the exponent, prove knowledge of it, and send every share encrypted.
+//! Round 2: reveal the polynomial in the exponent, prove knowledge of it, and send every share
+//! encrypted.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
 )]
 
-use super::collect::Complete;
-use super::plan::{Plan, Seat};
+use super::collect::CompleteRound;
+use super::plan::{Plan, Role};
 use super::round1::{self, Opening};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::group::{EncodedPoint, Group, Point, Ristretto255, Scalar};
@@ -81,9 +82,9 @@ impl<G: Group> Reveal<G> {
     where
         G: KeyGroup,
     {
-        let seat = plan.seats.get(from);
-        let seat = seat.ok_or_else(|| DecodeError::new("body", Problem::Unknown))?;
-        let deals = seat.dealer.is_some();
+        let role = plan.roles.get(from);
+        let role = role.ok_or_else(|| DecodeError::new("body", Problem::Unknown))?;
+        let deals = role.dealer.is_some();
         // All lengths follow from t and n, so the total length is checked before anything is
         // parsed.
         let mut reader = Reader::measured("body", bytes, Self::length(plan, deals))?;
@@ -144,10 +145,10 @@ impl<G: Group> Reveal<G> {
         plan: &Plan,
         session: SessionId,
         node: &NodeId,
-        seat: &Seat,
+        role: &Role,
         first: &round1::Commit,
     ) -> Result<(), Fault> {
-        match (&self.deal, seat.dealer) {
+        match (&self.deal, role.dealer) {
             (Some(deal), Some(index)) => deal.check(plan, session, node, index, first),
             _ => Ok(()),
         }
@@ -226,7 +227,7 @@ const fn sending_context<'a>(fields: &'a [&'a [u8]; 1], prover: PartyIndex) -> C
 
 /// The dealer, the receiver and the one-time keys of one encrypted share.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lane<'a> {
+pub(super) struct ShareChannel<'a> {
     pub(super) session: SessionId,
     pub(super) dealer: PartyIndex,
     pub(super) receiver: PartyIndex,
@@ -234,12 +235,13 @@ pub(super) struct Lane<'a> {
     pub(super) receiving_key: &'a EncodedPoint<Ristretto255>,
 }
 
-impl Lane<'_> {
-    /// `Hs("dkg/pad"; ssid, i, j, E_i, D_j, K)`, where `K` is the shared point of both one-time keys.
+impl ShareChannel<'_> {
+    /// `Hs("dkg/pad"; ssid, i, j, E_i, D_j, K)`, where `K` is the shared point of both one-time
+    /// keys.
     pub(super) fn pad<G: Group>(&self, shared: &Point<Ristretto255>) -> SecretScalar<G> {
         let transcript = transcript::wide(Tag::DKG_PAD).field(self.session);
         let transcript = transcript.u16(self.dealer.get()).u16(self.receiver.get());
-        SecretScalar::keep(
+        SecretScalar::boxed(
             transcript.field(self.sending_key).field(self.receiving_key).point(shared).scalar(),
         )
     }
@@ -261,7 +263,7 @@ impl<G: Group> Dealer<'_, G> {
         commitment: Commitment<G>,
         (chain_code, blind): ([u8; 32], [u8; 32]),
         plan: &Plan,
-        round: &Complete<'_, round1::Commit>,
+        round: &CompleteRound<'_, round1::Commit>,
     ) -> Result<Deal<G>, Error> {
         let sending_key = self.sending_key;
         let prove = |((number, secret), public): ((u16, &SecretScalar<G>), &EncodedPoint<G>)| {
@@ -279,7 +281,7 @@ impl<G: Group> Dealer<'_, G> {
         );
         let encrypt = |(receiver, _)| {
             let receiving_key = round.receiver(receiver)?.receiving_key()?;
-            let lane = Lane {
+            let channel = ShareChannel {
                 session: self.session,
                 dealer: self.index,
                 receiver,
@@ -287,7 +289,7 @@ impl<G: Group> Dealer<'_, G> {
                 receiving_key,
             };
             let shared = *receiving_key.point() * self.sending.expose_secret();
-            let pad = lane.pad::<G>(&shared);
+            let pad = channel.pad::<G>(&shared);
             Ok(*self.polynomial.evaluate(receiver).expose_secret() + *pad.expose_secret())
         };
         let shares = plan.roster.by_index().map(encrypt).collect::<Result<_, Error>>()?;

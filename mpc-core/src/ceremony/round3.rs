@@ -6,12 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use super::collect::Complete;
+use super::collect::CompleteRound;
 use super::complaint::Complaint;
-use super::finish::{Finish, Shift};
+use super::finish::{FinalizeKey, ShareTweak};
 use super::plan::Plan;
 use super::round1;
-use super::round2::{self, Dealt, Lane};
+use super::round2::{self, Dealt, ShareChannel};
 use crate::group::{Point, Ristretto255, Scalar};
 use crate::id::{NodeId, PartyIndex, SessionId, SharingId};
 use crate::keys::{KeyFacts, KeyGroup, KeyShare, PublicKeyPackage, PublicPoints};
@@ -41,8 +41,8 @@ pub(super) struct PublicSharing<G: KeyGroup> {
 pub(super) fn agree<G: KeyGroup>(
     plan: &Plan,
     session: SessionId,
-    first: &Complete<'_, round1::Commit>,
-    second: &Complete<'_, round2::Reveal<G>>,
+    first: &CompleteRound<'_, round1::Commit>,
+    second: &CompleteRound<'_, round2::Reveal<G>>,
 ) -> Result<PublicSharing<G>, Error> {
     let deals =
         second.dealers().map(|(_, entry)| entry.message().deal()).collect::<Result<Vec<_>, _>>()?;
@@ -114,24 +114,24 @@ pub(super) struct Receiver<'a, G: KeyGroup> {
     pub(super) plan: &'a Plan,
     pub(super) session: SessionId,
     pub(super) me: NodeId,
-    pub(super) first: &'a Complete<'a, round1::Commit>,
-    pub(super) second: &'a Complete<'a, round2::Reveal<G>>,
+    pub(super) first: &'a CompleteRound<'a, round1::Commit>,
+    pub(super) second: &'a CompleteRound<'a, round2::Reveal<G>>,
 }
 
-impl<G: KeyGroup + Finish> Receiver<'_, G> {
+impl<G: KeyGroup + FinalizeKey> Receiver<'_, G> {
     /// Decrypts, verifies and sums the shares. The round 1 echo and the dealers' proofs have
     /// already been verified.
     pub(super) fn receive(&self, dealt: &Dealt<G>) -> Result<Received<G>, Error> {
-        let seat = self.plan.seat(&self.me)?;
+        let role = self.plan.role(&self.me)?;
         let mut secret = None;
-        if let (Some(index), Some(receiving)) = (seat.receiver, &dealt.receiving) {
-            match self.add_up(index, receiving, dealt)? {
+        if let (Some(index), Some(receiving)) = (role.receiver, &dealt.receiving) {
+            match self.sum_shares(index, receiving, dealt)? {
                 Ok(sum) => secret = Some(sum),
                 Err(complaint) => return Ok(Received::Complain(complaint)),
             }
         }
         let sharing = agree(self.plan, self.session, self.first, self.second)?;
-        let prover = seat.receiver.filter(|_| self.plan.has_possession_proofs());
+        let prover = role.receiver.filter(|_| self.plan.has_possession_proofs());
         let possession = prover.and_then(|index| {
             let share = (secret.as_ref()?, *sharing.points.verifying_shares.get(&index)?);
             let proof = PossessionProof::prove(&sharing.transcript, index, share, &dealt.hedge);
@@ -140,7 +140,7 @@ impl<G: KeyGroup + Finish> Receiver<'_, G> {
         Ok(Received::Certify(Box::new(SummedShare { sharing, secret, possession })))
     }
 
-    fn add_up(
+    fn sum_shares(
         &self,
         index: PartyIndex,
         receiving: &SecretScalar<Ristretto255>,
@@ -148,30 +148,31 @@ impl<G: KeyGroup + Finish> Receiver<'_, G> {
     ) -> Result<Result<SecretScalar<G>, Box<Complaint>>, Error> {
         let receiving_key = self.first.receiver(index)?.receiving_key()?;
         let own = dealt.own.as_ref();
-        let mut sum = SecretScalar::keep(own.map_or_else(Scalar::zero, |own| *own.expose_secret()));
+        let mut sum =
+            SecretScalar::boxed(own.map_or_else(Scalar::zero, |own| *own.expose_secret()));
         let others = self.second.dealers().filter(|(_, entry)| entry.node != self.me);
         for (dealer, entry) in others {
             let deal = entry.message().deal()?;
-            let lane = Lane {
+            let channel = ShareChannel {
                 session: self.session,
                 dealer,
                 receiver: index,
                 sending_key: &deal.sending_key,
                 receiving_key,
             };
-            let pad = lane.pad::<G>(&(*deal.sending_key.point() * receiving.expose_secret()));
-            let share = SecretScalar::keep(deal.share_for(index)? - *pad.expose_secret());
+            let pad = channel.pad::<G>(&(*deal.sending_key.point() * receiving.expose_secret()));
+            let share = SecretScalar::boxed(deal.share_for(index)? - *pad.expose_secret());
             if share.mul_base() != deal.commitment.evaluate_vartime(index) {
-                let complaint = Complaint::new(entry.node, index, self.session, &lane, dealt)?;
+                let complaint = Complaint::new(entry.node, index, self.session, &channel, dealt)?;
                 return Ok(Err(Box::new(complaint)));
             }
-            sum = SecretScalar::keep(*sum.expose_secret() + *share.expose_secret());
+            sum = SecretScalar::boxed(*sum.expose_secret() + *share.expose_secret());
         }
         Ok(Ok(sum))
     }
 }
 
-impl<G: KeyGroup + Finish> SummedShare<G> {
+impl<G: KeyGroup + FinalizeKey> SummedShare<G> {
     /// Returns the public key package and, for a receiver, its key share.
     pub(super) fn finish(
         self,
@@ -195,7 +196,7 @@ impl<G: KeyGroup + Finish> SummedShare<G> {
         let (points, shift) = match &plan.key {
             // An existing key must keep its addresses. An importer knows the whole key, so a tweak
             // would rule nothing out.
-            Some(_) => (sharing.points, Shift::none()),
+            Some(_) => (sharing.points, ShareTweak::none()),
             None => G::finish(sharing.points, plan.purpose)?,
         };
         let package =

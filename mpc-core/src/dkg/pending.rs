@@ -10,21 +10,22 @@ use std::collections::BTreeMap;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
 use super::DkgOutput;
-use crate::ceremony::certificate::{Form, Verdict, Vote};
-use crate::ceremony::front::Certified;
+use crate::ceremony::certificate::{Vote, VoteContent, VoteLayout};
+use crate::ceremony::frontend::Certified;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::{Envelope, Kind, MAX_ENVELOPE, Recipient};
 use crate::id::{KeyId, MAX_PARTIES, NodeId};
 use crate::keys::KeyShare;
 use crate::pair::{PairRecord, RECORD_BYTES};
 use crate::roster::Roster;
-use crate::sharing::{Holding, Outcome, disagreeing_pair, key_id};
+use crate::sharing::{HoldingSignature, Outcome, disagreeing_pair, key_id};
 use crate::{Error, Rejection};
 
 const VERSION: u8 = 1;
 const MAX_SHARE: usize = 1 << 16;
 
-/// The signatures of all parties over one transcript: proof that a key exists and that every party has stored its share.
+/// The signatures of all parties over one transcript: proof that a key exists and that every party
+/// has stored its share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DkgCertificate {
     transcript: [u8; 32],
@@ -35,7 +36,8 @@ impl DkgCertificate {
     /// Assembles a certificate from the signed round 3 messages of all parties.
     ///
     /// # Errors
-    /// A [`Rejection`] when a part is not a certificate of a member, parts disagree, or one is missing.
+    /// A [`Rejection`] when a part is not a certificate of a member, parts disagree, or one is
+    /// missing.
     pub fn from_parts<T: AsRef<[u8]>>(
         roster: &Roster,
         parts: impl IntoIterator<Item = T>,
@@ -149,12 +151,12 @@ impl DkgCertificate {
 fn signed_certificate(
     roster: &Roster,
     envelope: &Envelope,
-) -> Result<([u8; 32], Holding), Rejection> {
+) -> Result<([u8; 32], HoldingSignature), Rejection> {
     let header = envelope.header();
     if (header.kind, header.round, header.to) != (Kind::DkgRound3, 3, Recipient::Everyone) {
         return Err(Rejection::Unexpected { kind: header.kind });
     }
-    let Vote { verdict: Verdict::Certificate(certificate), .. } =
+    let Vote { verdict: VoteContent::Certificate(certificate), .. } =
         decode_any(roster, envelope.body()).map_err(Rejection::Malformed)?
     else {
         return Err(Rejection::InvalidCertificate("a part is a complaint"));
@@ -170,8 +172,8 @@ fn signed_certificate(
 
 /// Decodes a round 3 message of a key with or without pair setups; its length tells them apart.
 fn decode_any(roster: &Roster, body: &[u8]) -> Result<Vote, DecodeError> {
-    let with_pairs = Form::of_new_key(roster.len().saturating_sub(1));
-    Vote::decode(Form::of_new_key(0), body).or_else(|_| Vote::decode(with_pairs, body))
+    let with_pairs = VoteLayout::of_new_key(roster.len().saturating_sub(1));
+    Vote::decode(VoteLayout::of_new_key(0), body).or_else(|_| Vote::decode(with_pairs, body))
 }
 
 fn read_version(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
@@ -271,10 +273,12 @@ impl Pending {
         &self.part
     }
 
-    /// Finishes with the parts of all parties, whoever delivered them. This node's own part may be left out.
+    /// Finishes with the parts of all parties, whoever delivered them. This node's own part may be
+    /// left out.
     ///
     /// # Errors
-    /// A [`Rejection`] when the parts are not the certificate of this share; the stored bytes stay valid.
+    /// A [`Rejection`] when the parts are not the certificate of this share; the stored bytes stay
+    /// valid.
     pub fn finish<T: AsRef<[u8]>>(
         self,
         parts: impl IntoIterator<Item = T>,

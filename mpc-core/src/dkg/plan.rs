@@ -6,7 +6,7 @@
 
 use super::Setup;
 use crate::Misuse;
-use crate::ceremony::plan::{Context, Kinds, MAX_NAME, Plan, Terms};
+use crate::ceremony::plan::{Context, Kinds, MAX_NAME, Plan, PlanInputs};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::Kind;
 use crate::id::{Attempt, Purpose, RequestId};
@@ -74,7 +74,7 @@ impl NewKey {
     }
 
     /// The plan inputs for generating this key.
-    pub(crate) fn terms(self) -> Terms {
+    pub(crate) fn plan_inputs(self) -> PlanInputs {
         let mut context = Writer::default();
         context
             .var(self.purpose.as_str().as_bytes())
@@ -82,7 +82,7 @@ impl NewKey {
             .u32(self.attempt.0)
             .bytes(self.request_id.as_bytes());
         self.roster.write(&mut context);
-        Terms {
+        PlanInputs {
             protocol: "dkg",
             kinds: KINDS,
             purpose: self.purpose,
@@ -99,6 +99,6 @@ impl NewKey {
 
 /// Rebuilds the plan from an evidence context.
 pub(crate) fn read(known: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
-    let terms = NewKey::read(known, Reader::new(context))?.terms();
-    Plan::new(terms).map_err(|_| DecodeError::new("threshold", Problem::Unknown))
+    let plan_inputs = NewKey::read(known, Reader::new(context))?.plan_inputs();
+    Plan::new(plan_inputs).map_err(|_| DecodeError::new("threshold", Problem::Unknown))
 }

@@ -9,9 +9,9 @@ use zeroize::Zeroizing;
 use super::plan::NewKey;
 use super::{DkgCertificate, DkgOutput, Pending, Setup};
 use crate::Error;
-use crate::ceremony::front::{Certified, Front, Uncertified};
+use crate::ceremony::frontend::{Certified, Frontend, Uncertified};
 use crate::ceremony::plan::Plan;
-use crate::ceremony::{Ceremony, Start};
+use crate::ceremony::{Ceremony, LocalInputs};
 use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
 use crate::secret::SecretBytes;
@@ -39,7 +39,7 @@ impl KeyGeneration {
         now_ms: u64,
         timeout_ms: u64,
     ) -> Result<(Self, Step<DkgOutput>), Error> {
-        let plan = Plan::new(NewKey::of_member(&setup)?.terms())?;
+        let plan = Plan::new(NewKey::of_member(&setup)?.plan_inputs())?;
         let fresh = SecretBytes::random(rng);
         Self::enter(plan, setup, identity, fresh, now_ms, timeout_ms)
     }
@@ -53,7 +53,7 @@ impl KeyGeneration {
         now_ms: u64,
         timeout_ms: u64,
     ) -> Result<(Self, Step<DkgOutput>), Error> {
-        let start = Start {
+        let start = LocalInputs {
             me: setup.me,
             identity,
             constant: None,
@@ -106,7 +106,7 @@ struct Member;
 
 const NO_SHARE: Error = Error::Unreachable("a key generation without a share");
 
-impl Front for Member {
+impl Frontend for Member {
     type Output = DkgOutput;
 
     fn record(&self, uncertified: &Uncertified<'_>) -> Result<Zeroizing<Vec<u8>>, Error> {

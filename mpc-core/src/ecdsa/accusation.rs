@@ -7,8 +7,9 @@
 //! EcdsaZeroShare   messages: commitments and extension of the accused
 //! EcdsaOpening     messages: the commitments of all signers, then the opening of the accused
 //! ```
-//! The accuser writes the context, so a verifier trusts only what the accused has signed: the session id of a round 1 message is a
-//! hash of signers and pool id, and that of an opening covers all commitments. Evidence from earlier builds has no pool id.
+//! The accuser writes the context, so a verifier trusts only what the accused has signed: the
+//! session id of a round 1 message is a hash of signers and pool id, and that of an opening covers
+//! all commitments. Evidence from earlier builds has no pool id.
 
 use std::collections::BTreeSet;
 
@@ -19,13 +20,13 @@ use crate::id::{NodeId, PoolId};
 use crate::{Abort, Error, Fault};
 
 /// The accuser's description of the preprocessing run that a claim is about.
-pub(super) struct Run {
+pub(super) struct RunContext {
     pub(super) signers: BTreeSet<NodeId>,
     /// The pool id of the run; unknown to a coordinator.
     pub(super) pool: Option<PoolId>,
 }
 
-impl Run {
+impl RunContext {
     pub(super) fn new(signers: &BTreeSet<NodeId>, pool: Option<PoolId>) -> Self {
         Self { signers: signers.clone(), pool }
     }
@@ -64,7 +65,7 @@ impl Run {
 }
 
 /// Blames the sender of a signed message that does not decode.
-pub(super) fn malformed(run: &Run, accused: &Envelope, error: DecodeError) -> Error {
+pub(super) fn malformed(run: &RunContext, accused: &Envelope, error: DecodeError) -> Error {
     let messages = vec![accused.as_bytes().to_vec()];
     let evidence = Evidence::new(Claim::EcdsaMalformed, run.encode(), messages);
     let fault = Fault::Malformed { message: accused.header().kind, error };
@@ -72,14 +73,14 @@ pub(super) fn malformed(run: &Run, accused: &Envelope, error: DecodeError) -> Er
 }
 
 /// Evidence of a zero share that does not match its commitment.
-pub(super) fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Evidence {
+pub(super) fn zero_share(run: &RunContext, commit: &Envelope, extend: &Envelope) -> Evidence {
     let messages = [commit, extend].map(|envelope| envelope.as_bytes().to_vec());
     Evidence::new(Claim::EcdsaZeroShare, run.encode(), messages.into())
 }
 
 /// Evidence of an opening that does not match its commitment.
 pub(super) fn opening<'a>(
-    run: &Run,
+    run: &RunContext,
     commits: impl Iterator<Item = &'a Envelope>,
     opening: &Envelope,
 ) -> Evidence {

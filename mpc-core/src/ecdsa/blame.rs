@@ -59,12 +59,13 @@ pub struct Verdict {
 
 /// Verifies the explanations of a failed signature.
 ///
-/// `openings` and `responses` are the envelopes of all signers, as they were given to [`combine`]; `explanations` are those received,
-/// from `Responded::explain` of every signer. No secret is involved.
+/// `openings` and `responses` are the envelopes of all signers, as they were given to [`combine`];
+/// `explanations` are those received, from `Responded::explain` of every signer. No secret is
+/// involved.
 ///
 /// # Errors
-/// [`Misuse::NoFault`] if the signature verifies; the error of [`combine`] if it fails for another reason.
-/// [`Error::Rejected`] for an explanation without a valid signature.
+/// [`Misuse::NoFault`] if the signature verifies; the error of [`combine`] if it fails for another
+/// reason. [`Error::Rejected`] for an explanation without a valid signature.
 pub fn blame(
     roster: &Roster,
     request: &SigningRequest,
@@ -73,7 +74,7 @@ pub fn blame(
     responses: &[Vec<u8>],
     explanations: &[Vec<u8>],
 ) -> Result<Verdict, Error> {
-    let case = Case::failed(roster, request, entry, openings, responses)?;
+    let case = FailedSignature::failed(roster, request, entry, openings, responses)?;
     let mut verdict =
         Verdict { guilty: Vec::new(), unexplained: case.openings.keys().copied().collect() };
     for bytes in explanations {
@@ -87,7 +88,7 @@ pub fn blame(
             // third-party verifier lacks.
             let evidence = case.evidence(&envelope);
             let messages = evidence.opened(|bytes| Envelope::open(roster, bytes))?;
-            verdict.guilty.push(match judge(evidence.context(), &messages) {
+            verdict.guilty.push(match verify_evidence(evidence.context(), &messages) {
                 Ok(_) => Abort::proven(from, fault, evidence),
                 Err(_) => Abort::local(from, fault),
             });
@@ -101,7 +102,7 @@ pub fn blame(
 
 /// The public values of a request that the equations need.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Facts {
+struct PublicInputs {
     entry: SessionId,
     request: [u8; 32],
     digest: [u8; 32],
@@ -110,7 +111,7 @@ struct Facts {
     weighted: BTreeMap<NodeId, Point>,
 }
 
-impl Facts {
+impl PublicInputs {
     fn of(request: &SigningRequest, entry: &SessionId) -> Self {
         Self {
             entry: *entry,
@@ -162,8 +163,8 @@ impl Facts {
 }
 
 /// The openings and responses of one session, and the values derived from them.
-struct Case {
-    facts: Facts,
+struct FailedSignature {
+    facts: PublicInputs,
     session: SessionId,
     openings: BTreeMap<NodeId, Signed<Opening>>,
     responses: BTreeMap<NodeId, Signed<Response>>,
@@ -177,7 +178,7 @@ struct Case {
     r: Scalar,
 }
 
-impl Case {
+impl FailedSignature {
     /// Builds the case after confirming that the signature does not verify.
     fn failed(
         roster: &Roster,
@@ -194,7 +195,7 @@ impl Case {
         let session = request.session(entry);
         let open = |bytes: &[u8]| Envelope::open(roster, bytes);
         Self::new(
-            Facts::of(request, entry),
+            PublicInputs::of(request, entry),
             read_openings(open, request, session, openings)?,
             read_responses(open, request, session, responses)?,
         )
@@ -202,7 +203,7 @@ impl Case {
     }
 
     fn new(
-        facts: Facts,
+        facts: PublicInputs,
         openings: BTreeMap<NodeId, Signed<Opening>>,
         responses: BTreeMap<NodeId, Signed<Response>>,
     ) -> Result<Self, DecodeError> {
@@ -362,11 +363,11 @@ const fn context<'a>(fields: &'a [&'a [u8]; 1], prover: NodeId) -> Context<'a, N
 ///
 /// The accused has signed the hash of the public inputs, the echo of the responses and, in its
 /// response, the echo of the openings. Anything not bound by these proves nothing.
-pub(crate) fn judge(
+pub(crate) fn verify_evidence(
     context: &[u8],
     messages: &[Envelope],
 ) -> Result<(NodeId, Fault), EvidenceError> {
-    let facts = Facts::decode(context)?;
+    let facts = PublicInputs::decode(context)?;
     let [rest @ .., accused] = messages else {
         return Err(EvidenceError::NotProven("there is no message"));
     };
@@ -397,10 +398,10 @@ pub(crate) fn judge(
         let envelope = response.clone();
         responded.insert(*node, Signed { envelope, message });
     }
-    let case = Case::new(facts, opened, responded)?;
+    let case = FailedSignature::new(facts, opened, responded)?;
     let from = accused.header().from;
-    let vouched = case.responses.get(&from).map(|held| held.message.echo);
-    if vouched != Some(openings_echo(session, &case.openings)) || !case.is_explained_by(accused) {
+    let echoed = case.responses.get(&from).map(|held| held.message.echo);
+    if echoed != Some(openings_echo(session, &case.openings)) || !case.is_explained_by(accused) {
         return Err(EvidenceError::NotProven("the accused responded to different messages"));
     }
     match case.check(accused) {

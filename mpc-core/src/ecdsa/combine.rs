@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use super::accusation::{self, Run};
-use super::judge::judge;
+use super::accusation::{self, RunContext};
 use super::openings::{check_broadcast, duplicate, nonce_sum, openings_echo, read_openings};
 use super::request::SigningRequest;
+use super::verifier::verify_evidence;
 use super::wire::{Opening, Response, Signed};
 use super::{Point, PointBytes, Scalar};
 use crate::envelope::{Envelope, Kind};
@@ -37,7 +37,8 @@ impl EcdsaSignature {
         out
     }
 
-    /// 0 to 3: bit 0 is the parity of y of the nonce point, bit 1 is set when its x is above the group order.
+    /// 0 to 3: bit 0 is the parity of y of the nonce point, bit 1 is set when its x is above the
+    /// group order.
     #[must_use]
     pub const fn recovery_id(&self) -> u8 {
         self.recovery_id
@@ -72,21 +73,22 @@ pub fn combine(
     openings: &[Vec<u8>],
     responses: &[Vec<u8>],
 ) -> Result<EcdsaSignature, Error> {
-    combine_vouched(request, entry, openings, responses).or_else(|_| {
+    combine_unauthenticated(request, entry, openings, responses).or_else(|_| {
         let open = |bytes: &[u8]| Envelope::open(roster, bytes);
-        combine_with(open, request, entry, openings, responses)
-            .map_err(|error| error.weighed(|evidence| judge(roster, evidence)))
+        combine_with(open, request, entry, openings, responses).map_err(|error| {
+            error.with_verified_evidence(|evidence| verify_evidence(roster, evidence))
+        })
     })
 }
 
 /// As [`combine`], without verifying the envelope signatures.
-pub(super) fn combine_vouched(
+pub(super) fn combine_unauthenticated(
     request: &SigningRequest,
     entry: &SessionId,
     openings: &[Vec<u8>],
     responses: &[Vec<u8>],
 ) -> Result<EcdsaSignature, Error> {
-    combine_with(Envelope::vouched, request, entry, openings, responses)
+    combine_with(Envelope::decode_unverified, request, entry, openings, responses)
 }
 
 fn combine_with(
@@ -106,7 +108,7 @@ fn combine_with(
     }
     match combine_responses(request, &responses) {
         Some(signature) => Ok(signature),
-        None => Err(why_none(request, &openings, &responses)),
+        None => Err(diagnose_failure(request, &openings, &responses)),
     }
 }
 
@@ -130,7 +132,7 @@ fn combine_responses(
 }
 
 /// Diagnoses responses that carry the right echo but yield no signature.
-fn why_none(
+fn diagnose_failure(
     request: &SigningRequest,
     openings: &BTreeMap<NodeId, Signed<Opening>>,
     responses: &BTreeMap<NodeId, Signed<Response>>,
@@ -150,7 +152,11 @@ fn why_none(
         let parts = [("u", &held.message.denominator), ("w", &held.message.numerator)];
         for (field, bytes) in parts {
             if let Err(error) = Scalar::decode(field, bytes) {
-                return accusation::malformed(&Run::new(&signers, None), &held.envelope, error);
+                return accusation::malformed(
+                    &RunContext::new(&signers, None),
+                    &held.envelope,
+                    error,
+                );
             }
         }
     }
@@ -171,8 +177,9 @@ pub(super) fn read_responses(
         if envelope.header().session != session {
             return Err(Abort::unattributed(Fault::RequestMismatch { node: from }).into());
         }
-        let message = Response::decode(envelope.body())
-            .map_err(|error| accusation::malformed(&Run::new(&signers, None), &envelope, error))?;
+        let message = Response::decode(envelope.body()).map_err(|error| {
+            accusation::malformed(&RunContext::new(&signers, None), &envelope, error)
+        })?;
         if let Some(held) = responses.get(&from) {
             let held: &Signed<Response> = held;
             return Err(duplicate(&held.envelope, &envelope));

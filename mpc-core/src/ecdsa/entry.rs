@@ -4,7 +4,7 @@
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::accusation::Run;
+use super::accusation::RunContext;
 use super::wire::{Commit, Signed};
 use super::{PointBytes, SecretScalar};
 use crate::group::{EncodedPoint, Secp256k1};
@@ -31,11 +31,11 @@ pub struct PoolEntry {
     /// Everybody's commitments, this node's included.
     pub(super) commits: BTreeMap<NodeId, Signed<Commit>>,
     pub(super) echo: [u8; 32],
-    pub(super) peers: BTreeMap<NodeId, Shared>,
+    pub(super) peers: BTreeMap<NodeId, PeerProducts>,
 }
 
 /// The part of an entry that concerns one other signer.
-pub(super) struct Shared {
+pub(super) struct PeerProducts {
     pub(super) pair: PairId,
     /// Factors and product shares where this node was the sender.
     pub(super) sent: SenderOutput,
@@ -68,8 +68,8 @@ impl PoolEntry {
     }
 
     /// The description of the run for evidence.
-    pub(super) fn run(&self) -> Run {
-        Run::new(&self.signers, Some(self.pool))
+    pub(super) fn run(&self) -> RunContext {
+        RunContext::new(&self.signers, Some(self.pool))
     }
 
     /// The pair setups used, by peer. Discard the entry when one of them is poisoned or replaced.

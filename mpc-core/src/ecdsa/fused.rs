@@ -1,8 +1,9 @@
 //! Two signers without a pool: preprocessing and signature in three messages each instead of four.
 //!
-//! The second message of preprocessing and the first of the signature travel together, because with two signers no value of an opening
-//! depends on the product that is still missing. The receiver finishes preprocessing with all its checks before it looks at the opening,
-//! so the order of checks is that of the four rounds. (Specification, 7.2.)
+//! The second message of preprocessing and the first of the signature travel together, because with
+//! two signers no value of an opening depends on the product that is still missing. The receiver
+//! finishes preprocessing with all its checks before it looks at the opening, so the order of
+//! checks is that of the four rounds. (Specification, 7.2.)
 //!
 //! ```text
 //! 1  commit, extend         write before: the initial session id
@@ -17,11 +18,11 @@ use std::sync::Arc;
 
 use rand_core::CryptoRng;
 
-use super::combine::{EcdsaSignature, combine_vouched};
-use super::judge::judge;
+use super::combine::{EcdsaSignature, combine_unauthenticated};
 use super::preprocess::{Preprocessing, Setup};
 use super::request::SigningRequest;
 use super::sign::{Early, Opened};
+use super::verifier::verify_evidence;
 use crate::envelope::{Envelope, Kind, Recipient};
 use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
@@ -70,18 +71,19 @@ impl fmt::Debug for Fused {
 }
 
 impl Fused {
-    /// Starts a signature. The caller has approved the request. All randomness is drawn here; all three rounds together may take
-    /// `timeout_ms`.
+    /// Starts a signature. The caller has approved the request. All randomness is drawn here; all
+    /// three rounds together may take `timeout_ms`.
     ///
-    /// Two steps wait for a write: the first for [`crate::session::WriteKind::Replay`], the second for
-    /// [`crate::session::WriteKind::Entry`].
+    /// Two steps wait for a write: the first for [`crate::session::WriteKind::Replay`], the second
+    /// for [`crate::session::WriteKind::Entry`].
     ///
     /// # Security
     /// Randomness is hedged as in [`Preprocessing::start`], and also with the request.
     ///
     /// # Errors
-    /// [`Misuse`] when setup, request and share do not belong together, or there are more than two signers;
-    /// [`Misuse::SharingMismatch`] if the request is for another sharing of the share's key.
+    /// [`Misuse`] when setup, request and share do not belong together, or there are more than two
+    /// signers; [`Misuse::SharingMismatch`] if the request is for another sharing of the share's
+    /// key.
     pub fn start(
         setup: Setup,
         request: SigningRequest,
@@ -143,13 +145,15 @@ impl Fused {
             self.phase = Phase::Opened(Box::new(early.complete(entry)?));
             return Ok(None);
         }
-        let (Phase::Extending, Some(half)) = (&self.phase, self.run.half()) else {
+        let (Phase::Extending, Some(partial_entry)) = (&self.phase, self.run.partial_entry())
+        else {
             return Ok(None);
         };
-        self.name = Some(half.name);
-        let (write, early) = Early::open(&half, &self.share, self.request.clone(), &self.identity)?;
+        self.name = Some(partial_entry.name);
+        let (write, early) =
+            Early::open(&partial_entry, &self.share, self.request.clone(), &self.identity)?;
         self.own_opening = early.bytes().to_vec();
-        send.push(self.tell(self.own_opening.clone()));
+        send.push(self.to_peer(self.own_opening.clone()));
         self.phase = Phase::Early(Box::new(early));
         if let Some(envelope) = self.multiply.take() {
             match self.preprocess(envelope, send) {
@@ -160,13 +164,13 @@ impl Fused {
         Ok(Some(write))
     }
 
-    fn tell(&self, bytes: Vec<u8>) -> Outbound {
+    fn to_peer(&self, bytes: Vec<u8>) -> Outbound {
         Outbound { to: Recipient::One(self.peer), bytes }
     }
 
     /// Buffers the peer's opening or response. Its signature has been verified and is not checked
     /// again.
-    fn keep(&mut self, envelope: &Envelope) -> Result<(), Error> {
+    fn buffer(&mut self, envelope: &Envelope) -> Result<(), Error> {
         let slot = match envelope.header().kind {
             Kind::EcdsaOpen => &mut self.peer_opening,
             _ => &mut self.peer_response,
@@ -187,8 +191,8 @@ impl Fused {
         if matches!(self.phase, Phase::Opened(_))
             && let Phase::Opened(opened) = core::mem::replace(&mut self.phase, Phase::Finished)
         {
-            let response = opened.respond_vouched(&self.identity, &openings)?;
-            send.push(self.tell(response.clone()));
+            let response = opened.respond_authenticated(&self.identity, &openings)?;
+            send.push(self.to_peer(response.clone()));
             self.phase = Phase::Responded(response);
         }
         let (Phase::Responded(ours), Some(theirs), Some(name)) =
@@ -197,13 +201,14 @@ impl Fused {
             return Ok(None);
         };
         let responses = [ours.clone(), theirs.clone()];
-        let signature = combine_vouched(&self.request, name, &openings, &responses)?;
+        let signature = combine_unauthenticated(&self.request, name, &openings, &responses)?;
         self.phase = Phase::Finished;
         Ok(Some(signature))
     }
 
     fn fail(&mut self, error: Error) -> Error {
-        let error = error.weighed(|evidence| judge(&self.roster, evidence));
+        let error =
+            error.with_verified_evidence(|evidence| verify_evidence(&self.roster, evidence));
         self.phase = Phase::Failed(error.clone());
         error
     }
@@ -219,7 +224,7 @@ impl Fused {
             return Err(Rejection::WrongSender.into());
         }
         match envelope.header().kind {
-            Kind::EcdsaOpen | Kind::EcdsaRespond => self.keep(&envelope).map(|()| None),
+            Kind::EcdsaOpen | Kind::EcdsaRespond => self.buffer(&envelope).map(|()| None),
             Kind::EcdsaMultiply if matches!(self.phase, Phase::Extending) => {
                 if self.multiply.is_some() {
                     return Err(Rejection::Replayed.into());

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::accusation::{self, Run};
+use super::accusation::{self, RunContext};
 use super::request::SigningRequest;
 use super::wire::{Opening, Signed, header};
 use super::{Point, PointBytes};
@@ -36,8 +36,9 @@ pub(super) fn read_openings(
             return Err(Abort::unattributed(Fault::RequestMismatch { node }).into());
         }
         let from = envelope.header().from;
-        let message = Opening::decode(&signers, &from, envelope.body())
-            .map_err(|error| accusation::malformed(&Run::new(&signers, None), &envelope, error))?;
+        let message = Opening::decode(&signers, &from, envelope.body()).map_err(|error| {
+            accusation::malformed(&RunContext::new(&signers, None), &envelope, error)
+        })?;
         if let Some(held) = openings.get(&from) {
             let held: &Signed<Opening> = held;
             return Err(duplicate(&held.envelope, &envelope));

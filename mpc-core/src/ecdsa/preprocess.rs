@@ -16,12 +16,12 @@ use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
 pub use self::checks::recheck;
-use super::accusation::Run;
+use super::accusation::RunContext;
 use super::entry::{PoolEntry, ZeroShare};
-use super::judge::judge;
-use super::names::{first_name, nonce_commitment, session_name, zero_commitment};
+use super::hashes::{first_name, nonce_commitment, session_name, zero_commitment};
 use super::request::SigningRequest;
-use super::sign::Half;
+use super::sign::PartialEntry;
+use super::verifier::verify_evidence;
 use super::wire::{Commit, Extend, Signed, header};
 use super::{PointBytes, SecretScalar, has_zero_shares, peers};
 use crate::echo::echo;
@@ -44,7 +44,8 @@ pub struct Setup {
     pub roster: Roster,
     /// This node.
     pub me: NodeId,
-    /// The signers, this node included: exactly as many as the threshold of the keys that the entry is for.
+    /// The signers, this node included: exactly as many as the threshold of the keys that the entry
+    /// is for.
     pub signers: BTreeSet<NodeId>,
     /// 32 fresh bytes chosen for this run, never used before by any of the signers.
     pub pool_id: PoolId,
@@ -70,15 +71,15 @@ impl Setup {
 }
 
 /// This node's secrets for the run.
-struct Own {
+struct LocalSecrets {
     nonce: SecretScalar,
     nonce_point: EncodedPoint<Secp256k1>,
     blind: [u8; 32],
-    peers: BTreeMap<NodeId, Drawn>,
+    peers: BTreeMap<NodeId, PeerSecrets>,
 }
 
 /// This node's secrets for one peer.
-struct Drawn {
+struct PeerSecrets {
     pair: Arc<PairRecord>,
     receiver: Option<extension::Receiver>,
     factors: Option<vole::Factors>,
@@ -94,7 +95,7 @@ struct Extended {
 }
 
 enum Phase {
-    Running(Box<Own>),
+    Running(Box<LocalSecrets>),
     Failed(Error),
     Finished,
 }
@@ -134,8 +135,8 @@ impl Preprocessing {
     /// Both rounds together may take `timeout_ms`.
     ///
     /// # Security
-    /// Takes 32 bytes from `rng` and hedges them with the identity key, the signers, the pool id and
-    /// the pair setups. Runs that differ in any of these have unrelated secrets, even if `rng`
+    /// Takes 32 bytes from `rng` and hedges them with the identity key, the signers, the pool id
+    /// and the pair setups. Runs that differ in any of these have unrelated secrets, even if `rng`
     /// repeats. The same setup with the same 32 bytes gives the same nonce, and two signatures with
     /// it reveal the key: only the refused [`WriteKind::Replay`] write prevents that. See the
     /// [module documentation](super#randomness).
@@ -227,13 +228,14 @@ impl Preprocessing {
             let place = header(Kind::EcdsaExtend, first_name, me, to);
             let bytes = Envelope::seal(&run.identity, &place, &body.encode());
             send.push(Outbound { to, bytes });
-            let kept = Drawn { pair, receiver: Some(receiver), factors: None, zero };
+            let kept = PeerSecrets { pair, receiver: Some(receiver), factors: None, zero };
             drawn.insert(peer, kept);
         }
         for kept in drawn.values_mut() {
             kept.factors = Some(vole::Factors::random(rng));
         }
-        run.phase = Phase::Running(Box::new(Own { nonce, nonce_point, blind, peers: drawn }));
+        run.phase =
+            Phase::Running(Box::new(LocalSecrets { nonce, nonce_point, blind, peers: drawn }));
         let name = Zeroizing::new(first_name.as_bytes().to_vec());
         let effects = Effects { send, output: None };
         Ok((run, Step::after(Write::new(WriteKind::Replay, name), effects)))
@@ -243,11 +245,12 @@ impl Preprocessing {
     /// committed to, so no peer can notice.
     ///
     /// # Security
-    /// Call it before each message is handled wherever this memory may be resumed twice: three multiplications with the same factors give
-    /// them away, and with them the key share that they hide later. The nonce is committed to and stays (specification, 9.7).
+    /// Call it before each message is handled wherever this memory may be resumed twice: three
+    /// multiplications with the same factors give them away, and with them the key share that they
+    /// hide later. The nonce is committed to and stays (specification, 9.7).
     ///
-    /// The factors are hedged, so they differ between runs and peers even if `rng` repeats. Two copies
-    /// of one run get different factors only if `rng` gives them different bytes.
+    /// The factors are hedged, so they differ between runs and peers even if `rng` repeats. Two
+    /// copies of one run get different factors only if `rng` gives them different bytes.
     pub fn redraw(&mut self, rng: &mut impl CryptoRng) {
         let Phase::Running(own) = &mut self.phase else {
             return;
@@ -274,10 +277,10 @@ impl Preprocessing {
     }
 
     /// The partial entry of a two-signer run that is waiting for the peer's multiplication.
-    pub(super) fn half(&self) -> Option<Half<'_>> {
+    pub(super) fn partial_entry(&self) -> Option<PartialEntry<'_>> {
         let (peer, extended) = self.extended.iter().next()?;
         match &self.phase {
-            Phase::Running(own) if !has_zero_shares(&self.signers) => Some(Half {
+            Phase::Running(own) if !has_zero_shares(&self.signers) => Some(PartialEntry {
                 name: self.name?,
                 me: self.me,
                 peer: *peer,
@@ -293,8 +296,8 @@ impl Preprocessing {
     }
 
     /// The description of this run for evidence.
-    fn run(&self) -> Run {
-        Run::new(&self.signers, Some(self.pool))
+    fn run(&self) -> RunContext {
+        RunContext::new(&self.signers, Some(self.pool))
     }
 
     fn direction(&self, receiver: NodeId, sender: NodeId, pair: &PairRecord) -> Direction {
@@ -362,7 +365,8 @@ impl Preprocessing {
             Ok(output) => Ok(Effects { send, output }),
             Err(Error::Rejected(rejection)) => Err(rejection.into()),
             Err(error) => {
-                let error = error.weighed(|evidence| judge(&self.roster, evidence));
+                let error = error
+                    .with_verified_evidence(|evidence| verify_evidence(&self.roster, evidence));
                 Err(self.fail(error))
             }
         }
@@ -428,7 +432,7 @@ impl session::Session for Preprocessing {
         let Phase::Running(own) = &self.phase else {
             return BTreeMap::new();
         };
-        let flag = |(peer, drawn): (&NodeId, &Drawn)| (*peer, drawn.pair.poison.clone());
+        let flag = |(peer, drawn): (&NodeId, &PeerSecrets)| (*peer, drawn.pair.poison.clone());
         own.peers.iter().map(flag).collect()
     }
 }

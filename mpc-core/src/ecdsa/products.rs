@@ -58,7 +58,7 @@ impl Seed<'_> {
 /// # Errors
 /// [`Fault::ProductCheck`] for the first one that does not hold.
 pub(super) fn check(equations: &[Equation], seed: &Seed<'_>) -> Result<(), Error> {
-    if hold_together(equations, seed) {
+    if batch_holds(equations, seed) {
         return Ok(());
     }
     let guilty = equations.iter().find(|equation| !equation.holds());
@@ -70,17 +70,18 @@ pub(super) fn check(equations: &[Equation], seed: &Seed<'_>) -> Result<(), Error
 
 /// Checks the weighted sum of all equations; the first has weight 1. The weights need not stay
 /// secret once the points that they multiply are fixed.
-fn hold_together(equations: &[Equation], seed: &Seed<'_>) -> bool {
+fn batch_holds(equations: &[Equation], seed: &Seed<'_>) -> bool {
     let Some((first, rest)) = equations.split_first() else {
         return true;
     };
-    let mut product = SecretScalar::keep(*first.product.expose_secret());
-    let mut factors = vec![(SecretScalar::keep(*first.factor.expose_secret()), first.committed)];
+    let mut product = SecretScalar::boxed(*first.product.expose_secret());
+    let mut factors = vec![(SecretScalar::boxed(*first.factor.expose_secret()), first.committed)];
     let mut masked = Vec::new();
     for (number, equation) in (1..).zip(rest) {
         let weight = seed.weight(number);
-        let weighted = |secret: &SecretScalar| SecretScalar::keep(*secret.expose_secret() * weight);
-        product = SecretScalar::keep(
+        let weighted =
+            |secret: &SecretScalar| SecretScalar::boxed(*secret.expose_secret() * weight);
+        product = SecretScalar::boxed(
             *product.expose_secret() + *weighted(&equation.product).expose_secret(),
         );
         factors.push((weighted(&equation.factor), equation.committed));
@@ -132,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn true_equations_hold_together() {
+    fn true_equations_pass_the_batch_check() {
         for peers in [0, 1, 2, 9] {
             assert_eq!(blamed(&equations(peers)), None);
         }
@@ -148,12 +149,12 @@ mod tests {
                     |equation, offset| equation.masked = equation.masked + offset,
                     |equation, offset| equation.committed = equation.committed - offset,
                     |equation, _| {
-                        let one = SecretScalar::keep(-Scalar::one());
+                        let one = SecretScalar::boxed(-Scalar::one());
                         equation.product = equation.product.minus(&one);
                     },
                     |equation, _| {
                         equation.factor =
-                            SecretScalar::keep(*equation.factor.expose_secret() + Scalar::one());
+                            SecretScalar::boxed(*equation.factor.expose_secret() + Scalar::one());
                     },
                 ];
                 for change in changes {
@@ -166,7 +167,8 @@ mod tests {
         }
     }
 
-    /// Errors of one peer, or of two that work together, that would cancel out in a sum without weights.
+    /// Errors of one peer, or of two that work together, that would cancel out in a sum without
+    /// weights.
     #[test]
     fn a27_errors_that_cancel_each_other_out_are_found() {
         let offset = Point::generator();

@@ -86,9 +86,9 @@ impl SigningRequest {
     /// A request to sign `payload` with the child of `key` at `path`, by exactly these signers.
     ///
     /// # Errors
-    /// [`Misuse::WrongPurpose`] if the key is not for such a payload; [`Misuse::InvalidSigners`] unless there are exactly as many
-    /// signers as the threshold says, all of them members; [`Misuse::InvalidRequest`] for a path without a child key or a message
-    /// above 1 MiB.
+    /// [`Misuse::WrongPurpose`] if the key is not for such a payload; [`Misuse::InvalidSigners`]
+    /// unless there are exactly as many signers as the threshold says, all of them members;
+    /// [`Misuse::InvalidRequest`] for a path without a child key or a message above 1 MiB.
     pub fn new(
         key: &PublicKeyPackage,
         signers: &BTreeSet<NodeId>,

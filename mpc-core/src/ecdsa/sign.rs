@@ -14,10 +14,10 @@ use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
 use self::arithmetic::{hide_products, key_part, mask};
-use super::entry::{PoolEntry, Shared};
-use super::judge::judge;
+use super::entry::{PeerProducts, PoolEntry};
 use super::openings::{openings_echo, read_openings};
 use super::request::SigningRequest;
+use super::verifier::verify_evidence;
 use super::wire::{Opening, Signed, header};
 use super::{PointBytes, SecretScalar};
 use crate::envelope::{Envelope, Kind, Recipient};
@@ -113,10 +113,10 @@ pub(crate) fn open_unhedged(
     }
     let mut key = key_part(share, &request, &entry.me)?;
     for zero in entry.peers.values().filter_map(|shared| shared.zero.as_ref()) {
-        key = SecretScalar::keep(*key.expose_secret() + *zero.difference.expose_secret());
+        key = SecretScalar::boxed(*key.expose_secret() + *zero.difference.expose_secret());
     }
     let factor = match only_peer(&entry) {
-        Some(peer) => SecretScalar::keep(*peer.received.beta.expose_secret()),
+        Some(peer) => SecretScalar::boxed(*peer.received.beta.expose_secret()),
         None => SecretScalar::random(rng),
     };
     let masked = entry
@@ -134,14 +134,14 @@ pub(crate) fn open_unhedged(
     let session = request.session(&entry.name);
     let own = seal_opening(session, entry.me, identity, opening);
     let bytes = own.envelope.as_bytes().to_vec();
-    let write = burn(&entry.name, &request);
+    let write = spend_entry(&entry.name, &request);
     let opened = Opened { session, request, entry, key, factor, own };
     let held = write.hold((opened, bytes));
     Ok((write, held))
 }
 
 /// The write that spends an entry on a request.
-fn burn(entry: &SessionId, request: &SigningRequest) -> Write {
+fn spend_entry(entry: &SessionId, request: &SigningRequest) -> Write {
     let record = [&entry.as_bytes()[..], request.name()].concat();
     Write::new(WriteKind::Entry, Zeroizing::new(record))
 }
@@ -159,7 +159,7 @@ fn seal_opening(
 
 /// The partial entry of a two-signer run, after this signer has answered the peer's extension and
 /// before the peer has answered its own.
-pub(super) struct Half<'a> {
+pub(super) struct PartialEntry<'a> {
     pub(super) name: SessionId,
     pub(super) me: NodeId,
     pub(super) peer: NodeId,
@@ -171,7 +171,8 @@ pub(super) struct Half<'a> {
     pub(super) sent_points: [PointBytes; 2],
 }
 
-/// An opening that was made before its entry was complete. With two signers it does not depend on the missing part.
+/// An opening that was made before its entry was complete. With two signers it does not depend on
+/// the missing part.
 pub(super) struct Early {
     session: SessionId,
     request: SigningRequest,
@@ -182,23 +183,24 @@ pub(super) struct Early {
 impl Early {
     /// Opens a partial entry. Returns the write that spends it, and the opening.
     pub(super) fn open(
-        half: &Half<'_>,
+        partial_entry: &PartialEntry<'_>,
         share: &KeyShare,
         request: SigningRequest,
         identity: &IdentityKey,
     ) -> Result<(Write, Self), Error> {
-        let key = key_part(share, &request, &half.me)?;
-        let masked = hide_products(half.nonce, &key, half.sent, half.sent_points);
+        let key = key_part(share, &request, &partial_entry.me)?;
+        let masked =
+            hide_products(partial_entry.nonce, &key, partial_entry.sent, partial_entry.sent_points);
         let opening = Opening {
             request: *request.name(),
-            echo: half.echo,
-            nonce: half.nonce_point,
-            blind: half.blind,
-            masked: BTreeMap::from([(half.peer, masked)]),
+            echo: partial_entry.echo,
+            nonce: partial_entry.nonce_point,
+            blind: partial_entry.blind,
+            masked: BTreeMap::from([(partial_entry.peer, masked)]),
         };
-        let session = request.session(&half.name);
-        let own = seal_opening(session, half.me, identity, opening);
-        let write = burn(&half.name, &request);
+        let session = request.session(&partial_entry.name);
+        let own = seal_opening(session, partial_entry.me, identity, opening);
+        let write = spend_entry(&partial_entry.name, &request);
         let early = Self { session, request, key, own };
         Ok((write, early))
     }
@@ -211,27 +213,28 @@ impl Early {
     /// Converts to the regular state once the entry is complete.
     pub(super) fn complete(self, entry: PoolEntry) -> Result<Opened, Error> {
         let factor = only_peer(&entry).map(|peer| *peer.received.beta.expose_secret());
-        let factor = factor.ok_or(Error::Unreachable("early opening with more than two signers"))?;
+        let factor =
+            factor.ok_or(Error::Unreachable("early opening with more than two signers"))?;
         Ok(Opened {
             session: self.session,
             request: self.request,
             entry,
             key: self.key,
-            factor: SecretScalar::keep(factor),
+            factor: SecretScalar::boxed(factor),
             own: self.own,
         })
     }
 }
 
 /// The one peer of a set of two signers.
-fn only_peer(entry: &PoolEntry) -> Option<&Shared> {
+fn only_peer(entry: &PoolEntry) -> Option<&PeerProducts> {
     let mut shared = entry.peers.values();
     shared.next().filter(|_| shared.next().is_none())
 }
 
 impl Opened {
-    /// Checks everybody's openings and responds ("S2", an envelope for all). `openings` are the envelopes of all signers, this one's
-    /// included, in any order.
+    /// Checks everybody's openings and responds ("S2", an envelope for all). `openings` are the
+    /// envelopes of all signers, this one's included, in any order.
     ///
     /// Constant time in all secrets.
     ///
@@ -245,19 +248,19 @@ impl Opened {
         openings: &[Vec<u8>],
     ) -> Result<Vec<u8>, Error> {
         let open = |bytes: &[u8]| self.open_unless_own(roster, bytes);
-        let envelope = self
-            .check_and_answer(open, identity, openings)
-            .map_err(|error| error.weighed(|evidence| judge(roster, evidence)))?;
+        let envelope = self.check_and_answer(open, identity, openings).map_err(|error| {
+            error.with_verified_evidence(|evidence| verify_evidence(roster, evidence))
+        })?;
         Ok(envelope.into_bytes())
     }
 
     /// As [`Self::respond`], for envelopes whose signatures have been verified before.
-    pub(super) fn respond_vouched(
+    pub(super) fn respond_authenticated(
         self,
         identity: &IdentityKey,
         openings: &[Vec<u8>],
     ) -> Result<Vec<u8>, Error> {
-        let envelope = self.check_and_answer(Envelope::vouched, identity, openings)?;
+        let envelope = self.check_and_answer(Envelope::decode_unverified, identity, openings)?;
         Ok(envelope.into_bytes())
     }
 
@@ -274,9 +277,9 @@ impl Opened {
         openings: &[Vec<u8>],
     ) -> Result<(Vec<u8>, Responded), Error> {
         let open = |bytes: &[u8]| self.open_unless_own(roster, bytes);
-        let envelope = self
-            .check_and_answer(open, identity, openings)
-            .map_err(|error| error.weighed(|evidence| judge(roster, evidence)))?;
+        let envelope = self.check_and_answer(open, identity, openings).map_err(|error| {
+            error.with_verified_evidence(|evidence| verify_evidence(roster, evidence))
+        })?;
         let peers = self.entry.peers.into_iter();
         let betas = peers.map(|(peer, shared)| (peer, shared.received.beta));
         let bytes = envelope.as_bytes().to_vec();

@@ -1,4 +1,5 @@
-//! The bodies of the five messages. Lengths follow from the number of signers; values are decoded where they are checked.
+//! The bodies of the five messages. Lengths follow from the number of signers; values are decoded
+//! where they are checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,7 +76,8 @@ impl Commit {
 pub(super) struct Extend {
     pub(super) pair: PairId,
     pub(super) extension: extension::Extension,
-    /// `a`, encoded; secret until the session is over, so it only travels inside the channel of the two nodes.
+    /// `a`, encoded; secret until the session is over, so it only travels inside the channel of the
+    /// two nodes.
     pub(super) zero: Option<zeroize::Zeroizing<[u8; 32]>>,
 }
 

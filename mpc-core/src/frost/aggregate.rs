@@ -4,14 +4,15 @@ use core::fmt;
 use std::collections::BTreeMap;
 
 use super::Erased;
-use super::package::{Inside, Package};
+use super::package::{Package, SuitePackage};
 use super::sign::SignatureShare;
 use super::suite::{Suite, x_only};
 use crate::group::{Group, Scalar};
 use crate::id::PartyIndex;
 use crate::{Abort, Error, Fault, Misuse, Strength};
 
-/// A finished signature that has been verified: 64 bytes, R and z. RFC 8032 for Ed25519, x-only R for BIP 340.
+/// A finished signature that has been verified: 64 bytes, R and z. RFC 8032 for Ed25519, x-only R
+/// for BIP 340.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Signature([u8; 64]);
 
@@ -66,18 +67,18 @@ pub fn aggregate(
     if !shares.keys().eq(package.signers().keys()) {
         return Err(Misuse::InvalidSigners("exactly one share per signer is required").into());
     }
-    let signature = match &package.inside {
-        Erased::Ed25519(inside) => {
+    let signature = match &package.typed {
+        Erased::Ed25519(typed) => {
             let sum =
                 sum(shares, |share| if let Erased::Ed25519(z) = share.0 { Some(z) } else { None })?;
-            let nonce = inside.session.nonce_encoded().as_slice();
-            inside.session.verifies_vartime(&sum).then(|| Signature::join(nonce, sum.encode()))
+            let nonce = typed.session.nonce_encoded().as_slice();
+            typed.session.verifies_vartime(&sum).then(|| Signature::join(nonce, sum.encode()))
         }
-        Erased::Taproot(inside) => {
+        Erased::Taproot(typed) => {
             let sum =
                 sum(shares, |share| if let Erased::Taproot(z) = share.0 { Some(z) } else { None })?;
-            let nonce = x_only(inside.session.nonce_encoded());
-            inside.session.verifies_vartime(&sum).then(|| Signature::join(nonce, sum.encode()))
+            let nonce = x_only(typed.session.nonce_encoded());
+            typed.session.verifies_vartime(&sum).then(|| Signature::join(nonce, sum.encode()))
         }
     };
     signature.map_or_else(|| Err(accuse(package, shares)), Ok)
@@ -104,8 +105,8 @@ fn accuse(package: &Package, shares: &BTreeMap<PartyIndex, SignatureShare>) -> E
 /// Verifies one share on its own (RFC 9591, section 5.4).
 ///
 /// # Errors
-/// [`Misuse::InvalidSigners`] if `index` does not sign. [`Error::Aborted`] with [`Fault::InvalidSignatureShare`] naming its node, if
-/// the share is wrong.
+/// [`Misuse::InvalidSigners`] if `index` does not sign. [`Error::Aborted`] with
+/// [`Fault::InvalidSignatureShare`] naming its node, if the share is wrong.
 ///
 /// # Timing
 /// Variable in its inputs, which are public.
@@ -114,8 +115,10 @@ pub fn verify_share(
     index: PartyIndex,
     share: &SignatureShare,
 ) -> Result<(), Error> {
-    let node =
-        package.signers().get(&index).ok_or(Misuse::InvalidSigners("the index is not among the signers"))?;
+    let node = package
+        .signers()
+        .get(&index)
+        .ok_or(Misuse::InvalidSigners("the index is not among the signers"))?;
     if is_valid(package, index, share) {
         Ok(())
     } else {
@@ -124,13 +127,17 @@ pub fn verify_share(
 }
 
 fn is_valid(package: &Package, index: PartyIndex, share: &SignatureShare) -> bool {
-    fn check<S: Suite>(inside: &Inside<S>, index: PartyIndex, share: &Scalar<S::Group>) -> bool {
-        let stored = inside.points.verifying_shares.get(&index);
-        stored.is_some_and(|stored| inside.session.verifies_share_vartime(index, stored, share))
+    fn check<S: Suite>(
+        typed: &SuitePackage<S>,
+        index: PartyIndex,
+        share: &Scalar<S::Group>,
+    ) -> bool {
+        let stored = typed.points.verifying_shares.get(&index);
+        stored.is_some_and(|stored| typed.session.verifies_share_vartime(index, stored, share))
     }
-    match (&package.inside, &share.0) {
-        (Erased::Ed25519(inside), Erased::Ed25519(share)) => check(inside, index, share),
-        (Erased::Taproot(inside), Erased::Taproot(share)) => check(inside, index, share),
+    match (&package.typed, &share.0) {
+        (Erased::Ed25519(typed), Erased::Ed25519(share)) => check(typed, index, share),
+        (Erased::Taproot(typed), Erased::Taproot(share)) => check(typed, index, share),
         (Erased::Ed25519(_), Erased::Taproot(_)) | (Erased::Taproot(_), Erased::Ed25519(_)) => {
             false
         }

@@ -10,13 +10,13 @@ use crate::id::Purpose;
 
 /// The two points of a commitment, kept both decoded (for arithmetic) and encoded (for hashing).
 #[derive(Clone, Copy)]
-pub(crate) struct Pair<S: Suite> {
+pub(crate) struct CommitmentPair<S: Suite> {
     pub(crate) hiding: Point<S::Group>,
     pub(crate) binding: Point<S::Group>,
     encoded: [PointBytes<S::Group>; 2],
 }
 
-impl<S: Suite> Pair<S> {
+impl<S: Suite> CommitmentPair<S> {
     /// The commitment to two secret nonces, in constant time.
     pub(crate) fn to_secrets(hiding: &Scalar<S::Group>, binding: &Scalar<S::Group>) -> Self {
         let points @ [hiding, binding] = [Point::mul_base(hiding), Point::mul_base(binding)];
@@ -52,12 +52,16 @@ impl<S: Suite> Pair<S> {
     }
 }
 
-/// A signer's public commitment to one pair of nonces: the hiding and the binding point (D, E) of RFC 9591, section 5.1.
+/// A signer's public commitment to one pair of nonces: the hiding and the binding point (D, E) of
+/// RFC 9591, section 5.1.
 ///
-/// 64 bytes for an Ed25519 key, 66 bytes for a BIP 340 key. Decoding admits only canonical encodings of two different points of
-/// the prime-order group, neither of them the identity, so that a value of this type is always safe to compute with.
+/// 64 bytes for an Ed25519 key, 66 bytes for a BIP 340 key. Decoding admits only canonical
+/// encodings of two different points of the prime-order group, neither of them the identity, so
+/// that a value of this type is always safe to compute with.
 #[derive(Clone, Copy)]
-pub struct Commitment(pub(crate) Erased<Pair<Ed25519Sha512>, Pair<Secp256k1Sha256Tr>>);
+pub struct Commitment(
+    pub(crate) Erased<CommitmentPair<Ed25519Sha512>, CommitmentPair<Secp256k1Sha256Tr>>,
+);
 
 impl Commitment {
     /// The encoding: hiding point, then binding point.
@@ -80,8 +84,9 @@ impl Commitment {
     /// Decodes a commitment made for a key of this purpose.
     ///
     /// # Errors
-    /// The field `hiding` or `binding` and what is wrong with it: `Length`, `NotCanonical`, `NotOnCurve`, `Torsion` or `Identity`;
-    /// `Unknown` if both points are the same, and for purposes that do not sign by FROST; `Trailing` if bytes follow.
+    /// The field `hiding` or `binding` and what is wrong with it: `Length`, `NotCanonical`,
+    /// `NotOnCurve`, `Torsion` or `Identity`; `Unknown` if both points are the same, and for
+    /// purposes that do not sign by FROST; `Trailing` if bytes follow.
     ///
     /// # Timing
     /// Variable in `bytes`, which are public.
@@ -94,8 +99,8 @@ impl Commitment {
 
     pub(crate) fn read(purpose: Purpose, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         match purpose {
-            Purpose::Ed25519 => Pair::read(reader).map(Erased::Ed25519).map(Self),
-            Purpose::Bip340 => Pair::read(reader).map(Erased::Taproot).map(Self),
+            Purpose::Ed25519 => CommitmentPair::read(reader).map(Erased::Ed25519).map(Self),
+            Purpose::Bip340 => CommitmentPair::read(reader).map(Erased::Taproot).map(Self),
             Purpose::Ecdsa | Purpose::EcdsaRaw => {
                 Err(DecodeError::new("purpose", Problem::Unknown))
             }

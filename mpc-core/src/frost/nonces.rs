@@ -10,7 +10,7 @@ use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
 use super::Erased;
-use super::commitment::{Commitment, Pair};
+use super::commitment::{Commitment, CommitmentPair};
 use super::suite::Suite;
 use crate::group::{Ed25519, Group, Scalar, Secp256k1};
 use crate::id::{Epoch, KeyId, PartyIndex, Purpose, SessionId};
@@ -24,7 +24,8 @@ pub(super) struct Context<'a> {
     pub(super) value: &'a [u8],
 }
 
-/// The two secret scalars behind a commitment. On the heap, so that moving the owner leaves no copy behind.
+/// The two secret scalars behind a commitment. On the heap, so that moving the owner leaves no copy
+/// behind.
 pub(crate) struct SecretPair<G: Group>(Box<[SecretScalar<G>; 2]>);
 
 impl<G: Group> SecretPair<G> {
@@ -39,11 +40,12 @@ impl<G: Group> SecretPair<G> {
         hiding: &[u8; 32],
         binding: &[u8; 32],
         share: &SecretScalar<G>,
-    ) -> (Self, Pair<S>) {
+    ) -> (Self, CommitmentPair<S>) {
         let share = share.dangerous_to_bytes();
-        let secrets = [hiding, binding].map(|random| SecretScalar::keep(S::h3(random, &share)));
+        let secrets = [hiding, binding].map(|random| SecretScalar::boxed(S::h3(random, &share)));
         let [hiding, binding] = &secrets;
-        let commitment = Pair::to_secrets(hiding.expose_secret(), binding.expose_secret());
+        let commitment =
+            CommitmentPair::to_secrets(hiding.expose_secret(), binding.expose_secret());
         (Self(Box::new(secrets)), commitment)
     }
 
@@ -59,7 +61,7 @@ impl<G: Group> SecretPair<G> {
         share: &SecretScalar<G>,
         context: Option<&Context<'_>>,
         rng: &mut impl CryptoRng,
-    ) -> Result<(Self, Pair<S>), Error> {
+    ) -> Result<(Self, CommitmentPair<S>), Error> {
         let [mut hiding, mut binding] = [Zeroizing::new([0; 32]), Zeroizing::new([0; 32])];
         rng.fill_bytes(hiding.as_mut());
         rng.fill_bytes(binding.as_mut());
@@ -81,9 +83,10 @@ impl<G: Group> SecretPair<G> {
 /// One pair of secret nonces, bound to the key, the epoch and the party that made it.
 ///
 /// # Security
-/// Two signature shares under the same nonces reveal the key share. That is why there is no `Clone`, no encoding and no way to
-/// look inside, and why [`super::sign`] takes the nonces by value: they are gone afterwards whether it succeeds or not. Nonces
-/// live in memory only; a restarted node starts with none. Do not run a copy of a process that holds nonces.
+/// Two signature shares under the same nonces reveal the key share. That is why there is no
+/// `Clone`, no encoding and no way to look inside, and why [`super::sign`] takes the nonces by
+/// value: they are gone afterwards whether it succeeds or not. Nonces live in memory only; a
+/// restarted node starts with none. Do not run a copy of a process that holds nonces.
 pub struct Nonces {
     pub(crate) key_id: KeyId,
     pub(crate) epoch: Epoch,
@@ -121,7 +124,8 @@ impl fmt::Debug for Nonces {
     }
 }
 
-/// Round one: makes a pair of nonces for one signature and the commitment to publish (RFC 9591, section 5.1).
+/// Round one: makes a pair of nonces for one signature and the commitment to publish (RFC 9591,
+/// section 5.1).
 ///
 /// # Security
 /// The nonces are hedged with the share only. A generator that gives the same 64 bytes to two calls
@@ -129,8 +133,8 @@ impl fmt::Debug for Nonces {
 /// [`commit_for_session`] or a [`super::Pool`].
 ///
 /// # Errors
-/// [`Error::RandomnessUnavailable`] if the generator gives the same 32 bytes twice in this call; [`Misuse::InvalidRequest`] for a key that does not sign by
-/// FROST.
+/// [`Error::RandomnessUnavailable`] if the generator gives the same 32 bytes twice in this call;
+/// [`Misuse::InvalidRequest`] for a key that does not sign by FROST.
 ///
 /// # Timing
 /// Constant in the share and the nonces.
@@ -142,9 +146,9 @@ pub fn commit(share: &KeyShare, rng: &mut impl CryptoRng) -> Result<(Nonces, Com
 /// ids give unrelated nonces even if the generator repeats. Other signers need not know the id.
 ///
 /// # Security
-/// The same id with the same random bytes gives the same nonces, which reveals the share even if the
-/// message is the same. Use a new id for every attempt, and store it durably before the commitment
-/// is sent so that a second use can be refused.
+/// The same id with the same random bytes gives the same nonces, which reveals the share even if
+/// the message is the same. Use a new id for every attempt, and store it durably before the
+/// commitment is sent so that a second use can be refused.
 ///
 /// # Errors
 /// Those of [`commit`].
@@ -191,7 +195,7 @@ fn draw<S: Suite>(
     share: &KeyShare,
     context: Option<&Context<'_>>,
     rng: &mut impl CryptoRng,
-) -> Result<(SecretPair<S::Group>, Pair<S>), Error> {
+) -> Result<(SecretPair<S::Group>, CommitmentPair<S>), Error> {
     let (_, secret) =
         share.view().ok_or(Error::Unreachable("the key's curve does not match its purpose"))?;
     SecretPair::generate(secret, context, rng)

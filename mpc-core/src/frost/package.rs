@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use zeroize::Zeroizing;
 
 use super::Erased;
-use super::commitment::{Commitment, Pair};
+use super::commitment::{Commitment, CommitmentPair};
 use super::nonces::SecretPair;
 use super::request::SigningRequest;
 use super::suite::{Ed25519Sha512, Secp256k1Sha256Tr, Suite, x_only};
@@ -26,7 +26,7 @@ use crate::{Abort, Error, Fault, Misuse};
 #[derive(Clone)]
 struct Signer<S: Suite> {
     index: PartyIndex,
-    pair: Pair<S>,
+    pair: CommitmentPair<S>,
     factor: Scalar<S::Group>,
 }
 
@@ -44,12 +44,13 @@ pub(crate) struct BoundCommitments<S: Suite> {
 }
 
 impl<S: Suite> BoundCommitments<S> {
-    /// Binding factors, group commitment and challenge (RFC 9591, sections 4.3 to 4.6). `pairs` are in the order of indices.
+    /// Binding factors, group commitment and challenge (RFC 9591, sections 4.3 to 4.6). `pairs` are
+    /// in the order of indices.
     ///
     /// Returns `None` if the group commitment is the identity, which no signer can cause alone.
     pub(crate) fn new_vartime(
         key: OutputKey<S>,
-        pairs: impl IntoIterator<Item = (PartyIndex, Pair<S>)>,
+        pairs: impl IntoIterator<Item = (PartyIndex, CommitmentPair<S>)>,
         message: &[u8],
     ) -> Option<Self> {
         let mut signers: Vec<_> = pairs
@@ -95,7 +96,7 @@ impl<S: Suite> BoundCommitments<S> {
         (input, self.signer(index).unwrap().factor)
     }
 
-    fn pair(&self, index: PartyIndex) -> Option<Pair<S>> {
+    fn pair(&self, index: PartyIndex) -> Option<CommitmentPair<S>> {
         self.signer(index).map(|signer| signer.pair)
     }
 
@@ -108,7 +109,8 @@ impl<S: Suite> BoundCommitments<S> {
         lagrange_vartime(index, indices, Scalar::zero())
     }
 
-    /// `z = d + factor * e + lambda * challenge * s`, with the signs that the suite asks for. In constant time.
+    /// `z = d + factor * e + lambda * challenge * s`, with the signs that the suite asks for. In
+    /// constant time.
     ///
     /// Returns `None` if `index` is not a signer.
     pub(crate) fn respond(
@@ -154,7 +156,7 @@ impl<S: Suite> BoundCommitments<S> {
 
 /// The bound commitments and the key's public points, for one ciphersuite.
 #[derive(Clone)]
-pub(crate) struct Inside<S: Suite> {
+pub(crate) struct SuitePackage<S: Suite> {
     pub(crate) session: BoundCommitments<S>,
     pub(crate) points: PublicPoints<S::Group>,
 }
@@ -171,7 +173,8 @@ pub struct Package {
     facts: KeyFacts,
     request: SigningRequest,
     nodes: BTreeMap<PartyIndex, NodeId>,
-    pub(crate) inside: Erased<Box<Inside<Ed25519Sha512>>, Box<Inside<Secp256k1Sha256Tr>>>,
+    pub(crate) typed:
+        Erased<Box<SuitePackage<Ed25519Sha512>>, Box<SuitePackage<Secp256k1Sha256Tr>>>,
 }
 
 impl Package {
@@ -179,9 +182,11 @@ impl Package {
     /// 4.6).
     ///
     /// # Errors
-    /// [`Misuse::WrongPurpose`] if key and request differ in purpose. [`Misuse::InvalidSigners`] if there are fewer signers
-    /// than the threshold, one is not a member, or a commitment is for a key of another curve. [`Misuse::TweakUndefined`] for a tweak
-    /// without an output key, [`Misuse::InvalidRequest`] for a path without a child key. [`Fault::IdentityResult`] without culprits if the commitments cancel out: get fresh ones.
+    /// [`Misuse::WrongPurpose`] if key and request differ in purpose. [`Misuse::InvalidSigners`] if
+    /// there are fewer signers than the threshold, one is not a member, or a commitment is for a
+    /// key of another curve. [`Misuse::TweakUndefined`] for a tweak without an output key,
+    /// [`Misuse::InvalidRequest`] for a path without a child key. [`Fault::IdentityResult`] without
+    /// culprits if the commitments cancel out: get fresh ones.
     ///
     /// # Timing
     /// Variable in its inputs, which are public.
@@ -199,7 +204,7 @@ impl Package {
         if nodes.len() != commitments.len() {
             return Err(Misuse::InvalidSigners("a signer is not a member").into());
         }
-        let inside = if let (Some(points), Some(encoded)) = (key.view(), key.public_key_as()) {
+        let typed = if let (Some(points), Some(encoded)) = (key.view(), key.public_key_as()) {
             let output = OutputKey::unchanged(points.group_key, encoded)
                 .child_vartime(key.chain_code(), request.path())?;
             let pair = |commitment| match commitment {
@@ -219,7 +224,7 @@ impl Package {
         } else {
             return Err(Error::Unreachable("a key of neither curve"));
         };
-        Ok(Self { facts: *key.facts(), request: request.clone(), nodes, inside })
+        Ok(Self { facts: *key.facts(), request: request.clone(), nodes, typed })
     }
 
     /// The signing request.
@@ -265,23 +270,24 @@ impl Package {
     /// The commitment of one signer.
     #[must_use]
     pub fn commitment(&self, index: PartyIndex) -> Option<Commitment> {
-        match &self.inside {
-            Erased::Ed25519(inside) => {
-                inside.session.pair(index).map(Erased::Ed25519).map(Commitment)
+        match &self.typed {
+            Erased::Ed25519(typed) => {
+                typed.session.pair(index).map(Erased::Ed25519).map(Commitment)
             }
-            Erased::Taproot(inside) => {
-                inside.session.pair(index).map(Erased::Taproot).map(Commitment)
+            Erased::Taproot(typed) => {
+                typed.session.pair(index).map(Erased::Taproot).map(Commitment)
             }
         }
     }
 
-    /// The key that the signature verifies under, path and tweak included: 32 bytes, for BIP 340 the x coordinate.
+    /// The key that the signature verifies under, path and tweak included: 32 bytes, for BIP 340
+    /// the x coordinate.
     #[must_use]
     pub fn output_key(&self) -> [u8; 32] {
         let mut bytes = [0; 32];
-        let key = match &self.inside {
-            Erased::Ed25519(inside) => inside.session.key.encoded.as_slice(),
-            Erased::Taproot(inside) => x_only(&inside.session.key.encoded),
+        let key = match &self.typed {
+            Erased::Ed25519(typed) => typed.session.key.encoded.as_slice(),
+            Erased::Taproot(typed) => x_only(&typed.session.key.encoded),
         };
         bytes.iter_mut().zip(key).for_each(|(out, byte)| *out = *byte);
         bytes
@@ -292,9 +298,9 @@ fn begin<S: Suite>(
     points: &PublicPoints<S::Group>,
     output: OutputKey<S>,
     commitments: BTreeMap<PartyIndex, Commitment>,
-    pair: impl Fn(Commitment) -> Option<Pair<S>>,
+    pair: impl Fn(Commitment) -> Option<CommitmentPair<S>>,
     request: &SigningRequest,
-) -> Result<Box<Inside<S>>, Error> {
+) -> Result<Box<SuitePackage<S>>, Error> {
     let mut pairs = Vec::with_capacity(commitments.len());
     for (index, commitment) in commitments {
         pairs.push((
@@ -308,7 +314,7 @@ fn begin<S: Suite>(
             culprits: Vec::new(),
             evidence: None,
         })?;
-    Ok(Box::new(Inside { session, points: points.clone() }))
+    Ok(Box::new(SuitePackage { session, points: points.clone() }))
 }
 
 impl fmt::Debug for Package {

@@ -37,8 +37,8 @@ impl Pool {
     /// Makes `count` pairs of nonces and returns their commitments.
     ///
     /// # Errors
-    /// Those of [`super::commit`]; [`Error::RandomnessUnavailable`] also if the generator makes a pair that is here already. What was made
-    /// before the error stays in the pool.
+    /// Those of [`super::commit`]; [`Error::RandomnessUnavailable`] also if the generator makes a
+    /// pair that is here already. What was made before the error stays in the pool.
     pub fn generate(
         &mut self,
         share: &KeyShare,

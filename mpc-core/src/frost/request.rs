@@ -41,8 +41,9 @@ impl SigningRequest {
     /// A request to sign `message` with a key of this purpose, under the key that `tweak` leads to.
     ///
     /// # Errors
-    /// [`Misuse::InvalidRequest`] if keys of this purpose do not sign by FROST, or not with this tweak: Ed25519 keys take
-    /// [`Tweak::None`], BIP 340 keys one of the other two. Also for a message longer than [`MAX_MESSAGE`].
+    /// [`Misuse::InvalidRequest`] if keys of this purpose do not sign by FROST, or not with this
+    /// tweak: Ed25519 keys take [`Tweak::None`], BIP 340 keys one of the other two. Also for a
+    /// message longer than [`MAX_MESSAGE`].
     pub fn new(purpose: Purpose, message: Vec<u8>, tweak: Tweak) -> Result<Self, Misuse> {
         if message.len() > MAX_MESSAGE {
             return Err(Misuse::InvalidRequest("the message is longer than 32768 bytes"));

@@ -35,8 +35,8 @@ pub enum Action {
     },
     /// The signature is complete and verified. No further action follows.
     Done(Signature),
-    /// This signer sent a share that does not verify and will not be asked again. Where the share came in an envelope, make
-    /// evidence of it with [`super::wire::convict`].
+    /// This signer sent a share that does not verify and will not be asked again. Where the share
+    /// came in an envelope, make evidence of it with [`super::wire::convict`].
     Exclude {
         /// The signer.
         index: PartyIndex,
@@ -48,15 +48,15 @@ pub enum Action {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
-    Good,
-    Lied,
+enum SignerStatus {
+    Responsive,
+    Malicious,
     Silent,
 }
 
 #[derive(Debug)]
 struct Signer {
-    standing: Standing,
+    status: SignerStatus,
     /// The attempt that this signer owes a share to.
     owes: Option<Attempt>,
     spare: VecDeque<Commitment>,
@@ -64,12 +64,12 @@ struct Signer {
 
 impl Signer {
     fn is_ready(&self) -> bool {
-        self.standing == Standing::Good && self.owes.is_none() && !self.spare.is_empty()
+        self.status == SignerStatus::Responsive && self.owes.is_none() && !self.spare.is_empty()
     }
 }
 
 #[derive(Debug)]
-struct Open {
+struct AttemptState {
     package: Package,
     shares: BTreeMap<PartyIndex, SignatureShare>,
     /// A member sent an invalid share. The attempt cannot succeed, but its members can still
@@ -77,13 +77,14 @@ struct Open {
     dead: bool,
 }
 
-/// The coordinator of one robust signature. For the same request it runs at most `parties - threshold + 1` attempts.
+/// The coordinator of one robust signature. For the same request it runs at most
+/// `parties - threshold + 1` attempts.
 #[derive(Debug)]
 pub struct Coordinator {
     public: PublicKeyPackage,
     request: SigningRequest,
     signers: BTreeMap<PartyIndex, Signer>,
-    attempts: BTreeMap<Attempt, Open>,
+    attempts: BTreeMap<Attempt, AttemptState>,
     /// Every commitment accepted so far, so that none is used twice, whoever resends it.
     taken: BTreeSet<Vec<u8>>,
     done: bool,
@@ -97,7 +98,10 @@ impl Coordinator {
     pub fn new(public: PublicKeyPackage, request: SigningRequest) -> Result<Self, Misuse> {
         request.check_purpose(&public)?;
         let signer = |index: &PartyIndex| {
-            (*index, Signer { standing: Standing::Good, owes: None, spare: VecDeque::new() })
+            (
+                *index,
+                Signer { status: SignerStatus::Responsive, owes: None, spare: VecDeque::new() },
+            )
         };
         let signers = public.nodes().keys().map(signer).collect();
         Ok(Self {
@@ -114,9 +118,10 @@ impl Coordinator {
     /// only silent becomes eligible again.
     ///
     /// # Errors
-    /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the key does not have,
-    /// [`Rejection::WrongSession`] for a commitment on another curve, [`Rejection::Replayed`] for one that was here before,
-    /// [`Rejection::BufferFull`] if the signer has many unused ones; a signer that returns from silence loses its oldest instead.
+    /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the
+    /// key does not have, [`Rejection::WrongSession`] for a commitment on another curve,
+    /// [`Rejection::Replayed`] for one that was here before, [`Rejection::BufferFull`] if the
+    /// signer has many unused ones; a signer that returns from silence loses its oldest instead.
     pub fn on_commitment(
         &mut self,
         index: PartyIndex,
@@ -128,8 +133,9 @@ impl Coordinator {
         if commitment.purpose() != purpose {
             return Err(Rejection::WrongSession.into());
         }
-        // A silent signer that owes no share can return only with a commitment, so a full buffer must not refuse that.
-        let returns = signer.standing == Standing::Silent && signer.owes.is_none();
+        // A silent signer that owes no share can return only with a commitment, so a full buffer
+        // must not refuse that.
+        let returns = signer.status == SignerStatus::Silent && signer.owes.is_none();
         let is_full = signer.spare.len() >= MAX_SPARE;
         if is_full && !returns {
             return Err(Rejection::BufferFull.into());
@@ -143,7 +149,7 @@ impl Coordinator {
         }
         signer.spare.push_back(commitment);
         if returns {
-            signer.standing = Standing::Good;
+            signer.status = SignerStatus::Responsive;
         }
         self.ask()
     }
@@ -152,9 +158,10 @@ impl Coordinator {
     /// out.
     ///
     /// # Errors
-    /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the key does not have,
-    /// [`Rejection::WrongSession`] if this signer owes no share to this attempt: late, repeated, or never asked.
-    /// [`Error::Aborted`] naming all senders of invalid shares, if too few signers are left.
+    /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the
+    /// key does not have, [`Rejection::WrongSession`] if this signer owes no share to this attempt:
+    /// late, repeated, or never asked. [`Error::Aborted`] naming all senders of invalid shares, if
+    /// too few signers are left.
     pub fn on_share(
         &mut self,
         index: PartyIndex,
@@ -183,7 +190,7 @@ impl Coordinator {
             self.done = true;
             return Ok(vec![Action::Done(signature)]);
         }
-        self.signer(index)?.standing = Standing::Good;
+        self.signer(index)?.status = SignerStatus::Responsive;
         self.ask()
     }
 
@@ -191,17 +198,17 @@ impl Coordinator {
     /// still counts if it arrives.
     ///
     /// # Errors
-    /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the key does not have.
-    /// [`Error::TimedOut`] if fewer than `threshold` signers are neither silent nor excluded; the coordinator continues when one of
-    /// them answers.
+    /// [`Rejection::Finished`] after the end, [`Rejection::UnknownSender`] for an index that the
+    /// key does not have. [`Error::TimedOut`] if fewer than `threshold` signers are neither silent
+    /// nor excluded; the coordinator continues when one of them answers.
     pub fn on_silence(&mut self, index: PartyIndex) -> Result<Vec<Action>, Error> {
         let signer = self.signer(index)?;
-        if signer.standing == Standing::Good {
-            signer.standing = Standing::Silent;
+        if signer.status == SignerStatus::Responsive {
+            signer.status = SignerStatus::Silent;
         }
         let actions = self.ask()?;
-        if actions.is_empty() && self.count(Standing::Good) < self.threshold() {
-            return Err(Error::TimedOut { missing: self.nodes(Standing::Silent) });
+        if actions.is_empty() && self.count(SignerStatus::Responsive) < self.threshold() {
+            return Err(Error::TimedOut { missing: self.nodes(SignerStatus::Silent) });
         }
         Ok(actions)
     }
@@ -230,23 +237,23 @@ impl Coordinator {
         usize::from(self.public.params().threshold())
     }
 
-    fn count(&self, standing: Standing) -> usize {
-        self.signers.values().filter(|signer| signer.standing == standing).count()
+    fn count(&self, status: SignerStatus) -> usize {
+        self.signers.values().filter(|signer| signer.status == status).count()
     }
 
-    fn nodes(&self, standing: Standing) -> BTreeSet<NodeId> {
-        let indices = self.signers.iter().filter(|(_, signer)| signer.standing == standing);
+    fn nodes(&self, status: SignerStatus) -> BTreeSet<NodeId> {
+        let indices = self.signers.iter().filter(|(_, signer)| signer.status == status);
         indices.filter_map(|(index, _)| self.public.node(*index)).collect()
     }
 
     fn exclude(&mut self, index: PartyIndex, attempt: Attempt) -> Result<Vec<Action>, Error> {
         let node = self.public.node(index).ok_or(Error::Unreachable("a signer without a node"))?;
-        self.signer(index)?.standing = Standing::Lied;
-        let left = self.signers.len().saturating_sub(self.count(Standing::Lied));
+        self.signer(index)?.status = SignerStatus::Malicious;
+        let left = self.signers.len().saturating_sub(self.count(SignerStatus::Malicious));
         if left < self.threshold() {
             self.done = true;
             let culprits = self
-                .nodes(Standing::Lied)
+                .nodes(SignerStatus::Malicious)
                 .into_iter()
                 .map(|node| (node, Strength::Local))
                 .collect();
@@ -261,9 +268,9 @@ impl Coordinator {
 
     /// Returns whether the attempt can still succeed: no share was invalid and no pending signer
     /// has timed out.
-    fn is_hopeful(&self, attempt: Attempt, open: &Open) -> bool {
+    fn can_succeed(&self, attempt: Attempt, open: &AttemptState) -> bool {
         let owing = self.signers.values().filter(|signer| signer.owes == Some(attempt));
-        !open.dead && owing.into_iter().all(|signer| signer.standing == Standing::Good)
+        !open.dead && owing.into_iter().all(|signer| signer.status == SignerStatus::Responsive)
     }
 
     /// Starts another attempt if none can still succeed and enough signers are ready.
@@ -272,7 +279,7 @@ impl Coordinator {
     /// it a share. So when `threshold` others are ready, there are at most `parties - threshold`
     /// such attempts.
     fn ask(&mut self) -> Result<Vec<Action>, Error> {
-        if self.attempts.iter().any(|(attempt, open)| self.is_hopeful(*attempt, open)) {
+        if self.attempts.iter().any(|(attempt, open)| self.can_succeed(*attempt, open)) {
             return Ok(Vec::new());
         }
         let ready = self.signers.iter_mut().filter(|(_, signer)| signer.is_ready());
@@ -298,7 +305,7 @@ impl Coordinator {
         }
         self.attempts.insert(
             attempt,
-            Open { package: package.clone(), shares: BTreeMap::new(), dead: false },
+            AttemptState { package: package.clone(), shares: BTreeMap::new(), dead: false },
         );
         Ok(vec![Action::Ask { attempt, package: Box::new(package) }])
     }

@@ -4,7 +4,7 @@ use core::fmt;
 
 use super::Erased;
 use super::nonces::{Nonces, SecretPair};
-use super::package::{Inside, Package};
+use super::package::{Package, SuitePackage};
 use super::suite::Suite;
 use crate::codec::{DecodeError, Problem};
 use crate::group::{Ed25519, Scalar, Secp256k1};
@@ -29,8 +29,8 @@ impl SignatureShare {
     /// Decodes a share made with a key of this purpose.
     ///
     /// # Errors
-    /// The field `z` and what is wrong with it: `Length`, or `NotCanonical` at or above the order; `Unknown` for purposes that do
-    /// not sign by FROST.
+    /// The field `z` and what is wrong with it: `Length`, or `NotCanonical` at or above the order;
+    /// `Unknown` for purposes that do not sign by FROST.
     pub fn decode(purpose: Purpose, bytes: &[u8]) -> Result<Self, DecodeError> {
         match purpose {
             Purpose::Ed25519 => Scalar::decode("z", bytes).map(Erased::Ed25519).map(Self),
@@ -50,18 +50,20 @@ impl fmt::Debug for SignatureShare {
     }
 }
 
-/// Round two: this signer's share of the signature that the package describes (RFC 9591, section 5.2).
+/// Round two: this signer's share of the signature that the package describes (RFC 9591, section
+/// 5.2).
 ///
 /// # Security
-/// The nonces are consumed, whatever the outcome; a refused call cannot be repeated with the same ones. The caller must
-/// have built the package itself, from a request that it has approved itself. A coordinator's package is only a proposal.
+/// The nonces are consumed, whatever the outcome; a refused call cannot be repeated with the same
+/// ones. The caller must have built the package itself, from a request that it has approved itself.
+/// A coordinator's package is only a proposal.
 ///
 /// # Errors
 /// All are [`Misuse`] and nothing was signed: [`Misuse::SharingMismatch`] if the package is for
 /// another sharing of the share's key (see [`crate::keys::Sharing::ensure_matches`]),
 /// [`Misuse::WrongKey`] if share, nonces and package are otherwise not of one key and epoch,
-/// [`Misuse::NonceMismatch`] if the package has another commitment for this signer than the one to these nonces,
-/// [`Misuse::InvalidSigners`] if this signer is not in the package.
+/// [`Misuse::NonceMismatch`] if the package has another commitment for this signer than the one to
+/// these nonces, [`Misuse::InvalidSigners`] if this signer is not in the package.
 ///
 /// # Timing
 /// Constant in the share and the nonces.
@@ -89,17 +91,18 @@ pub fn sign(nonces: Nonces, share: &KeyShare, package: &Package) -> Result<Signa
     if public.facts() != package.facts() {
         return Err(Misuse::WrongKey.into());
     }
-    let listed =
-        package.commitment(index).ok_or(Misuse::InvalidSigners("this node is not among the signers"))?;
+    let listed = package
+        .commitment(index)
+        .ok_or(Misuse::InvalidSigners("this node is not among the signers"))?;
     if listed != nonces.commitment {
         return Err(Misuse::NonceMismatch.into());
     }
-    let answer = match (&package.inside, nonces.secrets) {
-        (Erased::Ed25519(inside), Erased::Ed25519(secrets)) => {
-            Erased::Ed25519(respond(inside, secrets, share)?)
+    let answer = match (&package.typed, nonces.secrets) {
+        (Erased::Ed25519(typed), Erased::Ed25519(secrets)) => {
+            Erased::Ed25519(respond(typed, secrets, share)?)
         }
-        (Erased::Taproot(inside), Erased::Taproot(secrets)) => {
-            Erased::Taproot(respond(inside, secrets, share)?)
+        (Erased::Taproot(typed), Erased::Taproot(secrets)) => {
+            Erased::Taproot(respond(typed, secrets, share)?)
         }
         (Erased::Ed25519(_), Erased::Taproot(_)) | (Erased::Taproot(_), Erased::Ed25519(_)) => {
             return Err(Misuse::WrongKey.into());
@@ -109,15 +112,15 @@ pub fn sign(nonces: Nonces, share: &KeyShare, package: &Package) -> Result<Signa
 }
 
 fn respond<S: Suite>(
-    inside: &Inside<S>,
+    typed: &SuitePackage<S>,
     secrets: SecretPair<S::Group>,
     share: &KeyShare,
 ) -> Result<Scalar<S::Group>, Error> {
     let (points, secret) = share.view().ok_or(Misuse::WrongKey)?;
     // The key enters the challenge, so it must be the share's key; an equal key id is not enough.
-    if points.group_key != inside.points.group_key {
+    if points.group_key != typed.points.group_key {
         return Err(Misuse::WrongKey.into());
     }
-    let answer = inside.session.respond(share.index(), secrets, secret);
+    let answer = typed.session.respond(share.index(), secrets, secret);
     answer.ok_or(Error::Unreachable("a listed signer is missing from the session"))
 }

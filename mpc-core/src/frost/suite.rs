@@ -1,7 +1,8 @@
 //! The ciphersuites: a group and the hashes H1 to H5 of RFC 9591, section 6.
 //!
-//! Three suites exist. Two are those of the RFC, bit for bit; the third adds the x-only encodings of BIP 340 in the shape that
-//! `frost-secp256k1-tr` gave them. Everything else in [`crate::frost`] is written once, over [`Suite`].
+//! Three suites exist. Two are those of the RFC, bit for bit; the third adds the x-only encodings
+//! of BIP 340 in the shape that `frost-secp256k1-tr` gave them. Everything else in [`crate::frost`]
+//! is written once, over [`Suite`].
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -36,7 +37,8 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
 
     /// H1, the binding factor hash.
     fn h1(input: &[u8]) -> Scalar<Self::Group>;
-    /// H2, the challenge: over R, the group key and the message, each in the form that the suite's verifiers hash.
+    /// H2, the challenge: over R, the group key and the message, each in the form that the suite's
+    /// verifiers hash.
     fn h2(
         nonce: &PointBytes<Self::Group>,
         key: &PointBytes<Self::Group>,
@@ -70,7 +72,8 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
     }
 }
 
-/// FROST-ED25519-SHA512-v1 (RFC 9591, section 6.1). Its signatures verify as RFC 8032 Ed25519 signatures.
+/// FROST-ED25519-SHA512-v1 (RFC 9591, section 6.1). Its signatures verify as RFC 8032 Ed25519
+/// signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ed25519Sha512;
 
@@ -108,8 +111,8 @@ impl Suite for Ed25519Sha512 {
 
 /// FROST-secp256k1-SHA256-v1 (RFC 9591, section 6.5).
 ///
-/// No key purpose uses it, because no chain verifies its signatures; it ties the shared code to the RFC's own vectors
-/// for this curve.
+/// No key purpose uses it, because no chain verifies its signatures; it ties the shared code to the
+/// RFC's own vectors for this curve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Secp256k1Sha256;
 

@@ -18,7 +18,8 @@ use crate::group::{Point, PointBytes, Scalar, Secp256k1};
 use crate::hd::{self, DerivationPath, Derive};
 use crate::transcript::ciphersuite::bip340_tagged;
 
-/// The key under which a signature verifies, and the public affine map that takes stored shares to its shares.
+/// The key under which a signature verifies, and the public affine map that takes stored shares to
+/// its shares.
 #[derive(Clone)]
 pub(crate) struct OutputKey<S: Suite> {
     pub(crate) point: Point<S::Group>,
@@ -113,7 +114,8 @@ impl OutputKey<Secp256k1Sha256Tr> {
     /// The output key for this BIP 340 key and the tweak that the request names.
     ///
     /// # Errors
-    /// [`Misuse::TweakUndefined`] where BIP 341 defines no output key; this has probability 2^-127 for a key that nobody chose for it.
+    /// [`Misuse::TweakUndefined`] where BIP 341 defines no output key; this has probability 2^-127
+    /// for a key that nobody chose for it.
     pub(crate) fn tweaked_vartime(self, tweak: Tweak) -> Result<Self, Misuse> {
         let Tweak::TaprootKeyPath { merkle_root } = tweak else {
             return self.applied_vartime(None);
@@ -249,8 +251,9 @@ mod tests {
         }
     }
 
-    /// Children of odd and even keys, under odd and even parents, with and without a tweak: shares, verifying shares and the output
-    /// key go together, and the internal key is the child that BIP 32 gives.
+    /// Children of odd and even keys, under odd and even parents, with and without a tweak: shares,
+    /// verifying shares and the output key go together, and the internal key is the child that BIP
+    /// 32 gives.
     #[test]
     fn a54_all_combinations_of_signs_with_a_path() {
         let path: DerivationPath = "m/0/7".parse().unwrap();

@@ -1,10 +1,11 @@
-//! RFC 9591, appendix E, and the vectors of the Zcash Foundation's crates, with all intermediate values.
+//! RFC 9591, appendix E, and the vectors of the Zcash Foundation's crates, with all intermediate
+//! values.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
 )]
 
-use super::commitment::Pair;
+use super::commitment::CommitmentPair;
 use super::nonces::SecretPair;
 use super::package::BoundCommitments;
 use super::suite::{Ed25519Sha512, Secp256k1Sha256, Secp256k1Sha256Tr, Suite};
@@ -28,7 +29,8 @@ fn scalar<S: Suite>(record: &Record, name: &str) -> SecretScalar<S::Group> {
     SecretScalar::decode("vector", &record.array(name)).unwrap()
 }
 
-/// Runs one set and returns the group key, the message and the signature, after comparing every value on the way.
+/// Runs one set and returns the group key, the message and the signature, after comparing every
+/// value on the way.
 fn run<S: Suite>(case: &Record, signers: &[&Record]) -> (Vec<u8>, Vec<u8>, Vec<u8>) {
     let secret = scalar::<S>(case, "secret");
     let (key, key_encoded, flipped) = S::normalize(&secret.mul_base(), secret.mul_base().encode());
@@ -54,7 +56,7 @@ fn run<S: Suite>(case: &Record, signers: &[&Record]) -> (Vec<u8>, Vec<u8>, Vec<u
         assert_eq!(secrets.encoded(), expected.map(|nonce| nonce.expose_secret().encode()));
         let encoded: Vec<_> = pair.encoded().map(<[u8]>::to_vec).collect();
         assert_eq!(encoded, [signer.bytes("hiding_point"), signer.bytes("binding_point")]);
-        assert!(Pair::<S>::read(&mut Reader::new(&encoded.concat())).is_ok());
+        assert!(CommitmentPair::<S>::read(&mut Reader::new(&encoded.concat())).is_ok());
         nonces.push((index(number), secrets));
         pairs.push((index(number), pair));
     }
@@ -130,7 +132,7 @@ fn cancelling_commitments<S: Suite>() {
     let (_, one) = SecretPair::derive::<S>(&[1; 32], &[2; 32], &secret);
     let key = OutputKey::unchanged(secret.mul_base(), secret.mul_base().encode());
     let identity = Point::identity();
-    let nothing = Pair::<S>::raw(identity, identity, one);
+    let nothing = CommitmentPair::<S>::raw(identity, identity, one);
     assert!(
         BoundCommitments::new_vartime(key, [(index(1), nothing), (index(2), nothing)], b"")
             .is_none()

@@ -10,14 +10,16 @@
 //! path      = u8 0 (the stored key) | u8 steps 1..=16 | steps times u32be index | chain code of X 32
 //! tweak     = u8 0 (none) | u8 1 (plain BIP 340) | u8 2 (BIP 341, no tree) | u8 3 | root 32
 //! ```
-//! A share's session id is the hash of its statement: all its inputs, as its author saw them. A share is thus verified against what its
-//! author signed: an honest signer cannot be framed with a different commitment list, and a share for another list is merely
-//! rejected. A commitment's session id is the hash of the commitment, because a node publishes many and none contradicts another.
+//! A share's session id is the hash of its statement: all its inputs, as its author saw them. A
+//! share is thus verified against what its author signed: an honest signer cannot be framed with a
+//! different commitment list, and a share for another list is merely rejected. A commitment's
+//! session id is the hash of the commitment, because a node publishes many and none contradicts
+//! another.
 
 use super::Erased;
 use super::aggregate::verify_share;
-use super::commitment::{Commitment, Pair};
-use super::package::{BoundCommitments, Inside, Package};
+use super::commitment::{Commitment, CommitmentPair};
+use super::package::{BoundCommitments, Package, SuitePackage};
 use super::request::Tweak;
 use super::sign::SignatureShare;
 use super::suite::{Ed25519Sha512, Secp256k1Sha256Tr, Suite};
@@ -107,8 +109,9 @@ impl CommitmentBody {
 /// Opens a commitment that a member of the key signed for this key and epoch.
 ///
 /// # Errors
-/// [`Rejection`]s of the envelope; [`Rejection::WrongSession`] for another key, epoch or curve; [`Rejection::UnknownSender`] if the
-/// sender has no share of the key. [`Fault::Malformed`] with evidence if the sender signed something that is no commitment.
+/// [`Rejection`]s of the envelope; [`Rejection::WrongSession`] for another key, epoch or curve;
+/// [`Rejection::UnknownSender`] if the sender has no share of the key. [`Fault::Malformed`] with
+/// evidence if the sender signed something that is no commitment.
 pub fn open_commitment(
     roster: &Roster,
     key: &PublicKeyPackage,
@@ -156,19 +159,21 @@ pub fn seal_share(
     share: &SignatureShare,
 ) -> Result<Vec<u8>, Error> {
     let node = identity.public().node_id();
-    let index =
-        package.index_of(&node).ok_or(Misuse::InvalidSigners("this node is not among the signers"))?;
+    let index = package
+        .index_of(&node)
+        .ok_or(Misuse::InvalidSigners("this node is not among the signers"))?;
     let session = session(&statement(package, index, request, attempt)?);
     Ok(Envelope::seal(identity, &header(identity, Kind::FrostShare, session), &share.encode()))
 }
 
-/// Opens the share that a signer of the package signed for this request and attempt. Does not verify it: see
-/// [`super::aggregate()`] and [`convict`].
+/// Opens the share that a signer of the package signed for this request and attempt. Does not
+/// verify it: see [`super::aggregate()`] and [`convict`].
 ///
 /// # Errors
-/// [`Rejection`]s of the envelope; [`Rejection::UnknownSender`] if the sender is not asked in this package;
-/// [`Rejection::WrongSession`] if it is for another key, message, list of commitments, request or attempt.
-/// [`Fault::Malformed`] with evidence if what the sender signed is not a scalar.
+/// [`Rejection`]s of the envelope; [`Rejection::UnknownSender`] if the sender is not asked in this
+/// package; [`Rejection::WrongSession`] if it is for another key, message, list of commitments,
+/// request or attempt. [`Fault::Malformed`] with evidence if what the sender signed is not a
+/// scalar.
 pub fn open_share(
     roster: &Roster,
     package: &Package,
@@ -222,11 +227,11 @@ pub fn convict(
 /// Builds an abort and verifies its evidence as a third party would.
 fn proven(roster: &Roster, node: NodeId, fault: Fault, evidence: Evidence) -> Error {
     let error = Error::from(Abort::proven(node, fault, evidence));
-    error.weighed(|evidence| {
+    error.with_verified_evidence(|evidence| {
         let messages = evidence.opened(|bytes| Envelope::open(roster, bytes))?;
         match evidence.claim() {
-            Claim::FrostCommitment => judge_commitment(evidence.context(), &messages),
-            _ => judge_share(evidence.context(), &messages),
+            Claim::FrostCommitment => verify_commitment_claim(evidence.context(), &messages),
+            _ => verify_share_claim(evidence.context(), &messages),
         }
     })
 }
@@ -247,9 +252,9 @@ fn statement(
     out.u8(purpose_code(package.purpose()))
         .bytes(package.key_id().as_bytes())
         .u32(package.epoch().0);
-    match &package.inside {
-        Erased::Ed25519(inside) => write_key(&mut out, inside, index)?,
-        Erased::Taproot(inside) => write_key(&mut out, inside, index)?,
+    match &package.typed {
+        Erased::Ed25519(typed) => write_key(&mut out, typed, index)?,
+        Erased::Taproot(typed) => write_key(&mut out, typed, index)?,
     }
     let path = package.request().path().indices();
     out.u8(u8::try_from(path.len()).map_err(|_| Error::Unreachable("a path of over 16 steps"))?);
@@ -282,10 +287,10 @@ fn statement(
 
 fn write_key<S: Suite>(
     out: &mut Writer,
-    inside: &Inside<S>,
+    typed: &SuitePackage<S>,
     index: PartyIndex,
 ) -> Result<(), Error> {
-    let points = &inside.points;
+    let points = &typed.points;
     let share = points
         .verifying_shares
         .get(&index)
@@ -297,7 +302,7 @@ fn write_key<S: Suite>(
 }
 
 /// Verifies [`Claim::FrostCommitment`]: the signed body is not a commitment.
-pub(crate) fn judge_commitment(
+pub(crate) fn verify_commitment_claim(
     context: &[u8],
     messages: &[Envelope],
 ) -> Result<(NodeId, Fault), EvidenceError> {
@@ -319,7 +324,7 @@ pub(crate) fn judge_commitment(
 }
 
 /// Verifies [`Claim::FrostShare`]: the signed scalar is not a valid share for its own statement.
-pub(crate) fn judge_share(
+pub(crate) fn verify_share_claim(
     context: &[u8],
     messages: &[Envelope],
 ) -> Result<(NodeId, Fault), EvidenceError> {
@@ -334,16 +339,18 @@ pub(crate) fn judge_share(
     let purpose = purpose_from_code(reader.u8("purpose")?)?;
     let valid = match purpose {
         Purpose::Ed25519 => {
-            judge_with::<Ed25519Sha512>(reader, envelope, |key, tweak| match tweak {
+            verify_share_on_suite::<Ed25519Sha512>(reader, envelope, |key, tweak| match tweak {
                 Tweak::None => Ok(key),
                 Tweak::PlainBip340 | Tweak::TaprootKeyPath { .. } => {
                     Err(DecodeError::new("tweak", Problem::Unknown))
                 }
             })?
         }
-        Purpose::Bip340 => judge_with::<Secp256k1Sha256Tr>(reader, envelope, |key, tweak| {
-            key.tweaked_vartime(tweak).map_err(|_| DecodeError::new("tweak", Problem::Unknown))
-        })?,
+        Purpose::Bip340 => {
+            verify_share_on_suite::<Secp256k1Sha256Tr>(reader, envelope, |key, tweak| {
+                key.tweaked_vartime(tweak).map_err(|_| DecodeError::new("tweak", Problem::Unknown))
+            })?
+        }
         Purpose::Ecdsa | Purpose::EcdsaRaw => {
             return Err(DecodeError::new("purpose", Problem::Unknown).into());
         }
@@ -355,9 +362,9 @@ pub(crate) fn judge_share(
     }
 }
 
-/// Reads the rest of a statement and verifies the share against it. The outer error is about the statement, the inner one about
-/// the share.
-fn judge_with<S: Suite>(
+/// Reads the rest of a statement and verifies the share against it. The outer error is about the
+/// statement, the inner one about the share.
+fn verify_share_on_suite<S: Suite>(
     mut reader: Reader<'_>,
     envelope: &Envelope,
     tweaked: impl Fn(OutputKey<S>, Tweak) -> Result<OutputKey<S>, DecodeError>,
@@ -395,7 +402,7 @@ where
             return Err(DecodeError::new("index", Problem::NotCanonical).into());
         }
         last = index.get();
-        pairs.push((index, Pair::read(&mut reader)?));
+        pairs.push((index, CommitmentPair::read(&mut reader)?));
     }
     reader.array::<32>("request")?;
     reader.u32("attempt")?;

@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn canonical_is_what_compresses_to_itself() {
+    fn canonical_check_matches_recompression() {
         // Every y within 40 of 0 and of 2^255, with and without the sign bit. This includes all 19
         // non-canonical values.
         let mut seen = [0; 2];
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a51_torsion_is_what_the_library_calls_torsion() {
+    fn a51_torsion_check_matches_the_library() {
         for multiple in 0..16_u64 {
             let point = EdwardsPoint::mul_base(&DalekScalar::from(multiple));
             for small in curve25519_dalek::constants::EIGHT_TORSION {

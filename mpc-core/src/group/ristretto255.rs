@@ -156,7 +156,8 @@ impl core::fmt::Debug for Multiples {
 }
 
 impl Point<Ristretto255> {
-    /// Maps 64 uniform bytes to a uniform point whose logarithm nobody knows (RFC 9496, section 4.3.4).
+    /// Maps 64 uniform bytes to a uniform point whose logarithm nobody knows (RFC 9496, section
+    /// 4.3.4).
     #[must_use]
     pub fn from_uniform(bytes: &[u8; 64]) -> Self {
         Self(RistrettoPoint::from_uniform_bytes(bytes))
@@ -177,7 +178,7 @@ mod tests {
     use crate::testing::rng;
 
     #[test]
-    fn multiples_are_products() {
+    fn table_multiplication_matches_plain_multiplication() {
         let rng = &mut rng(1);
         for _ in 0..4 {
             let point = SecretScalar::<Ristretto255>::random(rng).mul_base();
@@ -185,7 +186,7 @@ mod tests {
             let mut scalars = [Scalar::zero(), Scalar::one(), -Scalar::one()].to_vec();
             scalars.extend((0..8).map(|_| Scalar::random(rng)));
             for scalar in scalars {
-                let product = multiples.mul(&SecretScalar::keep(scalar));
+                let product = multiples.mul(&SecretScalar::boxed(scalar));
                 assert_eq!(product, point * &scalar);
             }
         }

@@ -172,7 +172,8 @@ const FIELD_MODULUS: [u8; 32] = {
 };
 
 impl Point<Secp256k1> {
-    /// Whether the y coordinate is even, as BIP 340 asks of public keys and nonces. `true` for the identity.
+    /// Whether the y coordinate is even, as BIP 340 asks of public keys and nonces. `true` for the
+    /// identity.
     #[must_use]
     pub fn has_even_y(&self) -> bool {
         !bool::from(self.0.to_affine().y_is_odd())
@@ -222,7 +223,8 @@ impl PointBytes<Secp256k1> {
     }
 }
 
-/// A cube root of 1 modulo the order, big-endian: multiplying a point by it costs one multiplication of its x coordinate.
+/// A cube root of 1 modulo the order, big-endian: multiplying a point by it costs one
+/// multiplication of its x coordinate.
 const LAMBDA: [u8; 32] = [
     0x53, 0x63, 0xAD, 0x4C, 0xC0, 0x5C, 0x30, 0xE0, 0xA5, 0x26, 0x1C, 0x02, 0x88, 0x12, 0x64, 0x5A,
     0x12, 0x2E, 0x22, 0xEA, 0x20, 0x81, 0x66, 0x78, 0xDF, 0x02, 0x96, 0x7C, 0x1B, 0x23, 0xBD, 0x72,
@@ -242,8 +244,8 @@ impl Scalar<Secp256k1> {
         self.0.invert_vartime().into_option().map(Self)
     }
 
-    /// 32 bytes as a big-endian integer, reduced: subtracts the order at most once. Uniform bytes give a scalar whose
-    /// distance from uniform is below 2^-127.
+    /// 32 bytes as a big-endian integer, reduced: subtracts the order at most once. Uniform bytes
+    /// give a scalar whose distance from uniform is below 2^-127.
     #[must_use]
     pub fn from_be_reduced(bytes: &[u8; 32]) -> Self {
         Self(<KScalar as Reduce<FieldBytes>>::reduce(&FieldBytes::from(*bytes)))
@@ -256,7 +258,7 @@ mod tests {
     use crate::testing::rng;
 
     #[test]
-    fn weights_are_what_they_say() {
+    fn weights_match_their_definition() {
         let one = Scalar::<Secp256k1>::one();
         let lambda = Scalar::<Secp256k1>::weight(0, 1);
         assert!(lambda != one && lambda * lambda * lambda == one);
@@ -265,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_of_products_are_the_same_in_both_kinds_of_time() {
+    fn constant_time_and_variable_time_multi_mul_agree() {
         let rng = &mut rng(1);
         for count in 0..5 {
             let terms: Vec<_> = (0..count)
@@ -274,8 +276,10 @@ mod tests {
                     (scalar, Point::mul_base(&Scalar::random(rng)))
                 })
                 .collect();
-            let secret: Vec<_> =
-                terms.iter().map(|(scalar, point)| (SecretScalar::keep(*scalar), *point)).collect();
+            let secret: Vec<_> = terms
+                .iter()
+                .map(|(scalar, point)| (SecretScalar::boxed(*scalar), *point))
+                .collect();
             let expected: Point<Secp256k1> =
                 terms.iter().map(|(scalar, point)| *point * scalar).sum();
             assert_eq!(Point::multi_mul(&secret), expected);

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::{Group, MAX_POINT_LEN, Point, PointBytes, Scalar};
 use crate::id::MAX_PARTIES;
-use crate::recent::Recent;
+use crate::recent::FifoCache;
 
 /// A scalar is written in 32 digits from -127 to 128, and a carry.
 const DIGITS: usize = 32;
@@ -19,8 +19,8 @@ const LARGEST_DIGIT: usize = 128;
 const USES_BEFORE_TABLE: u8 = 64;
 
 /// Enough for the largest committee, with a margin: 30 MiB for edwards25519, 23 MiB for secp256k1.
-const MOST_TABLES: usize = 48;
-const MOST_COUNTED: usize = 256;
+const MAX_TABLES: usize = 48;
+const MAX_COUNTED_KEYS: usize = 256;
 
 /// `d * 256^i * P` for every place `i` and positive digit `d`.
 #[derive(Debug)]
@@ -70,7 +70,8 @@ impl<G: Group> Table<G> {
             let multiple = size.checked_sub(1).and_then(|at| row.get(at));
             terms.extend(multiple.map(|multiple| (multiple, carry)));
         }
-        // All are fetched in one short loop before the first is added, so that the waits for memory overlap.
+        // All are fetched in one short loop before the first is added, so that the waits for memory
+        // overlap.
         let fetched: Vec<_> = terms.iter().map(|(multiple, _)| **multiple).collect();
         let mut sum = if carry { self.carried } else { Point::identity() };
         for (multiple, (_, negative)) in fetched.into_iter().zip(terms) {
@@ -85,8 +86,8 @@ impl<G: Group> Table<G> {
 pub struct Tables<G: Group> {
     inverses: OnceLock<Vec<Scalar<G>>>,
     generator: OnceLock<Table<G>>,
-    made: Recent<[u8; MAX_POINT_LEN], Arc<Table<G>>, MOST_TABLES>,
-    uses: Recent<[u8; MAX_POINT_LEN], u8, MOST_COUNTED>,
+    made: FifoCache<[u8; MAX_POINT_LEN], Arc<Table<G>>, MAX_TABLES>,
+    uses: FifoCache<[u8; MAX_POINT_LEN], u8, MAX_COUNTED_KEYS>,
 }
 
 impl<G: Group> Tables<G> {
@@ -94,8 +95,8 @@ impl<G: Group> Tables<G> {
         Self {
             inverses: OnceLock::new(),
             generator: OnceLock::new(),
-            made: Recent::new(),
-            uses: Recent::new(),
+            made: FifoCache::new(),
+            uses: FifoCache::new(),
         }
     }
 
@@ -107,7 +108,8 @@ impl<G: Group> Tables<G> {
         if let Some(table) = self.made.get(&name) {
             return Some(table);
         }
-        // Threads that race here miscount, or make one table twice; none waits while another makes it.
+        // Threads that race here miscount, or make one table twice; none waits while another makes
+        // it.
         let uses = self.uses.get(&name).unwrap_or(0);
         if uses < USES_BEFORE_TABLE {
             self.uses.insert(name, uses + 1);
@@ -178,13 +180,13 @@ mod tests {
     }
 
     #[test]
-    fn a_table_is_earned_and_earned_again_after_it_made_room() {
+    fn a_table_is_built_after_enough_uses_and_again_after_eviction() {
         let tables = Tables::<Ed25519>::new();
         let uses_without = |name: u8| {
             let used = || tables.used([name; MAX_POINT_LEN], || Some(Point::generator()));
             (0..u8::MAX).find(|_| used().is_some())
         };
-        for name in (0..).take(MOST_TABLES + 1) {
+        for name in (0..).take(MAX_TABLES + 1) {
             assert_eq!(uses_without(name), Some(USES_BEFORE_TABLE));
         }
         assert_eq!(uses_without(1), Some(0));

@@ -9,19 +9,19 @@ use std::sync::OnceLock;
 
 use super::IdentityPublic;
 use crate::group::{Ed25519, Point, PointBytes, Scalar, Table};
-use crate::recent::Recent;
+use crate::recent::FifoCache;
 use crate::transcript::ciphersuite::sha512;
 
 /// Capacity of the cache: a few seconds of a busy node's signatures, in 2 MiB.
-const MOST_REMEMBERED: usize = 1 << 13;
+const CACHE_CAPACITY: usize = 1 << 13;
 
 /// The cache of valid signatures, keyed by [`Signed::name`].
-type Memory = Recent<([u8; 64], [u8; 32]), (), MOST_REMEMBERED>;
+type SignatureCache = FifoCache<([u8; 64], [u8; 32]), (), CACHE_CAPACITY>;
 
-static MEMORY: OnceLock<Memory> = OnceLock::new();
+static CACHE: OnceLock<SignatureCache> = OnceLock::new();
 
-pub(crate) fn start_remembering() {
-    MEMORY.get_or_init(Memory::new);
+pub(crate) fn enable_cache() {
+    CACHE.get_or_init(SignatureCache::new);
 }
 
 /// A signature with the key and the message to verify it against.
@@ -42,32 +42,32 @@ impl Signed<'_> {
 
     /// Verifies the signature. `decode` supplies the key and is not called if the key has a table.
     pub(crate) fn verify(&self, decode: impl Fn() -> Option<IdentityPublic>) -> bool {
-        self.verify_with(MEMORY.get(), decode)
+        self.verify_with(CACHE.get(), decode)
     }
 
     fn verify_with(
         &self,
-        memory: Option<&Memory>,
+        cache: Option<&SignatureCache>,
         decode: impl Fn() -> Option<IdentityPublic>,
     ) -> bool {
         let name = self.name();
-        if memory.is_some_and(|memory| memory.get(&name).is_some()) {
+        if cache.is_some_and(|cache| cache.get(&name).is_some()) {
             return true;
         }
         let key = PointBytes::from_slice("identity", self.key).ok();
         let point = || decode().map(|key| Point::of_identity_key(key.0.to_edwards()));
         let valid = match key.and_then(|key| Table::of(&key, point)) {
             Some(table) => self.holds(&table, &name),
-            None => decode().is_some_and(|key| key.verify_afresh(self.message, self.signature)),
+            None => decode().is_some_and(|key| key.verify_uncached(self.message, self.signature)),
         };
-        if valid && let Some(memory) = memory {
-            memory.insert(name, ());
+        if valid && let Some(cache) = cache {
+            cache.insert(name, ());
         }
         valid
     }
 
-    /// `S` is canonical, and `S * B - k * A` is not of small order and is encoded as `R`. Bytes that are the encoding of that point
-    /// decode to it, so `R` need not be decoded.
+    /// `S` is canonical, and `S * B - k * A` is not of small order and is encoded as `R`. Bytes
+    /// that are the encoding of that point decode to it, so `R` need not be decoded.
     #[expect(clippy::arithmetic_side_effects, reason = "group operations wrap by definition")]
     fn holds(&self, key: &Table<Ed25519>, (hash, response): &([u8; 64], [u8; 32])) -> bool {
         Scalar::decode("signature", response).is_ok_and(|response| {
@@ -84,20 +84,20 @@ mod tests {
     use curve25519_dalek::{EdwardsPoint, Scalar};
     use ed25519_dalek::{Signature, VerifyingKey};
 
-    use super::{Ed25519, IdentityPublic, Memory, Point, Signed, Table, sha512};
+    use super::{Ed25519, IdentityPublic, Point, SignatureCache, Signed, Table, sha512};
     use crate::testing::rng;
 
     /// A signer that can craft arbitrary signatures, under a key that may have a small-order
     /// component.
-    struct Author {
+    struct CraftingSigner {
         secret: Scalar,
         key: VerifyingKey,
         table: Table<Ed25519>,
-        memory: Memory,
+        cache: SignatureCache,
     }
 
     #[expect(clippy::arithmetic_side_effects, reason = "group operations wrap by definition")]
-    impl Author {
+    impl CraftingSigner {
         fn new(small: EdwardsPoint) -> Self {
             let secret = Scalar::random(&mut rng(1));
             let point = EdwardsPoint::mul_base(&secret) + small;
@@ -105,14 +105,14 @@ mod tests {
                 secret,
                 key: point.into(),
                 table: Table::new(Point::of_identity_key(point)),
-                memory: Memory::new(),
+                cache: SignatureCache::new(),
             }
         }
 
-        fn sign(&self, nonce: Scalar, spelt: [u8; 32], message: &[u8]) -> [u8; 64] {
-            let hash = sha512(&[&spelt, self.key.as_bytes(), message]);
+        fn sign(&self, nonce: Scalar, encoded_nonce: [u8; 32], message: &[u8]) -> [u8; 64] {
+            let hash = sha512(&[&encoded_nonce, self.key.as_bytes(), message]);
             let response = nonce + Scalar::from_bytes_mod_order_wide(&hash) * self.secret;
-            Signature::from_components(spelt, response.to_bytes()).to_bytes()
+            Signature::from_components(encoded_nonce, response.to_bytes()).to_bytes()
         }
 
         fn sign_honestly(&self, message: &[u8]) -> [u8; 64] {
@@ -128,22 +128,22 @@ mod tests {
             assert_eq!(signed.holds(&self.table, &signed.name()), expected);
             for _ in 0..2 {
                 let decode = || IdentityPublic::from_bytes(key).ok();
-                assert_eq!(signed.verify_with(Some(&self.memory), decode), expected);
+                assert_eq!(signed.verify_with(Some(&self.cache), decode), expected);
             }
-            assert_eq!(self.memory.get(&signed.name()).is_some(), expected);
+            assert_eq!(self.cache.get(&signed.name()).is_some(), expected);
             expected
         }
     }
 
     #[test]
     fn parts_of_small_order_in_key_and_nonce() {
-        for author in EIGHT_TORSION.map(Author::new) {
+        for author in EIGHT_TORSION.map(CraftingSigner::new) {
             let valid = |nonce: Scalar| {
                 let cases =
                     (0..24).flat_map(|message| EIGHT_TORSION.map(|small| ([message], small)));
                 let valid = cases.filter(|(message, small)| {
-                    let spelt = (EdwardsPoint::mul_base(&nonce) + small).compress().0;
-                    author.verdict(message, &author.sign(nonce, spelt, message))
+                    let encoded_nonce = (EdwardsPoint::mul_base(&nonce) + small).compress().0;
+                    author.verdict(message, &author.sign(nonce, encoded_nonce, message))
                 });
                 valid.count()
             };
@@ -154,13 +154,13 @@ mod tests {
     }
 
     #[test]
-    fn second_spellings() {
-        let author = Author::new(EdwardsPoint::default());
+    fn non_canonical_encodings_are_rejected() {
+        let author = CraftingSigner::new(EdwardsPoint::default());
         let (mut signed_zero, mut above_prime) = ([0; 32], [0xFF; 32]);
         (signed_zero[0], signed_zero[31]) = (1, 0x80);
         (above_prime[0], above_prime[31]) = (0xEE, 0x7F);
-        for spelt in [signed_zero, above_prime] {
-            assert!(!author.verdict(b"", &author.sign(Scalar::ZERO, spelt, b"")));
+        for encoded_nonce in [signed_zero, above_prime] {
+            assert!(!author.verdict(b"", &author.sign(Scalar::ZERO, encoded_nonce, b"")));
         }
         let negative = EdwardsPoint::mul_base(&-Scalar::ONE).compress().0;
         assert!(!author.verdict(b"", &author.sign(Scalar::ONE, negative, b"")));
@@ -176,8 +176,8 @@ mod tests {
     }
 
     #[test]
-    fn a_remembered_signature_vouches_for_no_other() {
-        let author = Author::new(EdwardsPoint::default());
+    fn a_cached_signature_validates_no_other() {
+        let author = CraftingSigner::new(EdwardsPoint::default());
         let message = &[7; 300];
         let signature = &author.sign_honestly(message);
         assert!(author.verdict(message, signature));
@@ -190,15 +190,15 @@ mod tests {
         let key = &EdwardsPoint::mul_base(&Scalar::ONE).compress().0;
         let other = Signed { key, message, signature };
         let verify =
-            || other.verify_with(Some(&author.memory), || IdentityPublic::from_bytes(key).ok());
+            || other.verify_with(Some(&author.cache), || IdentityPublic::from_bytes(key).ok());
         assert!(!verify());
         // The result comes from the cache.
-        author.memory.insert(other.name(), ());
+        author.cache.insert(other.name(), ());
         assert!(verify());
     }
 
     #[test]
-    fn a_key_of_small_order_earns_no_table() {
+    fn a_key_of_small_order_gets_no_table() {
         let nonce = EdwardsPoint::mul_base(&Scalar::ONE).compress().0;
         let signature = Signature::from_components(nonce, Scalar::ONE.to_bytes()).to_bytes();
         for key in EIGHT_TORSION.map(|small| small.compress().0) {

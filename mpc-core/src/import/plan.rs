@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::Misuse;
-use crate::ceremony::plan::{Context, Dealer, ExistingKey, MAX_NAME, Plan, Terms};
+use crate::ceremony::plan::{Context, Dealer, ExistingKey, MAX_NAME, Plan, PlanInputs};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::dkg::plan::NewKey;
 use crate::id::{PartyIndex, Purpose, RequestId};
@@ -18,7 +18,7 @@ use crate::transcript::{self, Tag};
 const IMPORT: &str = "import";
 /// Protocol name for importing a BIP 340 key untweaked. Earlier builds tweaked it, under the name
 /// [`IMPORT`]; the different names keep old and new nodes from completing an import together.
-const IMPORT_AS_IT_IS: &str = "import/as-it-is";
+const IMPORT_UNTWEAKED: &str = "import/as-it-is";
 
 const MAX_POINT: usize = 33;
 
@@ -64,22 +64,22 @@ impl Announcement {
 /// The plan by which the announced key gets its first sharing.
 pub(super) fn of(key: NewKey, announcement: Announcement) -> Result<Plan, Misuse> {
     let protocol = match key.purpose {
-        Purpose::Bip340 => IMPORT_AS_IT_IS,
+        Purpose::Bip340 => IMPORT_UNTWEAKED,
         _ => IMPORT,
     };
     build(protocol, key, announcement)
 }
 
 /// Returns the import protocol with this name, if any.
-pub(crate) fn protocol_called(name: &[u8]) -> Option<&'static str> {
-    [IMPORT, IMPORT_AS_IT_IS].into_iter().find(|protocol| protocol.as_bytes() == name)
+pub(crate) fn protocol_by_name(name: &[u8]) -> Option<&'static str> {
+    [IMPORT, IMPORT_UNTWEAKED].into_iter().find(|protocol| protocol.as_bytes() == name)
 }
 
 /// Rebuilds the plan from an evidence context.
 pub(crate) fn read(known: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     let refuse = |field| DecodeError::new(field, Problem::Unknown);
     let mut reader = Reader::new(context);
-    let protocol = protocol_called(reader.var("protocol", MAX_NAME)?);
+    let protocol = protocol_by_name(reader.var("protocol", MAX_NAME)?);
     let protocol = protocol.ok_or_else(|| refuse("protocol"))?;
     let announcement = Announcement::read(&mut reader)?;
     build(protocol, NewKey::read(known, reader)?, announcement).map_err(|_| refuse("threshold"))
@@ -94,14 +94,14 @@ fn build(protocol: &'static str, key: NewKey, announcement: Announcement) -> Res
         identity: announcement.dealer,
         index: PartyIndex::new(1)?,
         constant: announcement.public_key.clone(),
-        is_guest: true,
+        has_one_time_identity: true,
     };
     let request = announcement.digest(&key.request_id);
-    let generation = key.terms();
+    let generation = key.plan_inputs();
     let mut context = Writer::default();
     announcement.write(context.var(protocol.as_bytes()));
     context.bytes(&generation.context.bytes);
-    Plan::new(Terms {
+    Plan::new(PlanInputs {
         protocol,
         request,
         key: Some(ExistingKey {

@@ -9,7 +9,7 @@ use crate::testing::{Committee, Stage, TIMEOUT_MS, rng};
 use crate::{Fault, evidence};
 
 #[test]
-fn a_dealer_of_another_key_is_convicted_by_every_member() {
+fn a_dealer_of_another_key_is_blamed_by_every_member() {
     let (committee, rng) = (Committee::new(2, 1), &mut rng(2));
     let identity = Arc::new(IdentityKey::generate(rng));
     let cheat = identity.public().node_id();
@@ -27,7 +27,7 @@ fn a_dealer_of_another_key_is_convicted_by_every_member() {
         attempt: Attempt(0),
         pairs: BTreeMap::new(),
     };
-    let start = Start {
+    let start = LocalInputs {
         me: cheat,
         identity,
         constant: Some(SecretBytes::take(&mut Scalar::<Ed25519>::from_u64(2).encode())),
@@ -40,7 +40,7 @@ fn a_dealer_of_another_key_is_convicted_by_every_member() {
     let everybody = || committee.roster.nodes().chain([cheat]);
     let (mut dealer, mut members) = (Stage::new(everybody()), Stage::new(everybody()));
     let plan = plan::of(NewKey::of(&setup(cheat)), announced.clone()).unwrap();
-    let (ceremony, step) = Ceremony::start(Guest, plan, start).unwrap();
+    let (ceremony, step) = Ceremony::start(ExternalDealer, plan, start).unwrap();
     dealer.enter(cheat, Dealer(ceremony), step);
     for me in committee.roster.nodes() {
         let key = Arc::clone(committee.identity_of(&me));

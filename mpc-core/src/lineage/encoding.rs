@@ -7,7 +7,7 @@
 //! ```
 //! The first byte is 2 if the lineage requires proofs of possession.
 
-use super::{Lineage, MAX_BESIDE, Sharing};
+use super::{Lineage, MAX_SIDE_CERTIFICATES, Sharing};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::id::{Attempt, Epoch, SharingId};
 use crate::keys::PublicKeyPackage;
@@ -34,8 +34,8 @@ impl Lineage {
         for certificate in &self.chain {
             out.var(&certificate.encode());
         }
-        out.u16(count(self.beside.len()));
-        for certificate in self.beside.values() {
+        out.u16(count(self.side_branches.len()));
+        for certificate in self.side_branches.values() {
             out.var(&certificate.encode());
         }
         out.u16(count(self.held.len()));
@@ -75,11 +75,11 @@ impl Lineage {
             }
             lineage.chain.push(certificate);
         }
-        lineage.settle();
+        lineage.recompute_from_chain();
         lineage.proofs_required = version == VERSION_WITH_PROOFS;
         for _ in 0..reader.u16("beside")? {
             let certificate = Certificate::stored(reader.var("certificate", MAX_CERTIFICATE)?)?;
-            lineage.read_beside(certificate)?;
+            lineage.read_side_certificate(certificate)?;
         }
         for sharing in read_sharings("held", &mut reader)? {
             lineage.held.insert(sharing);
@@ -95,16 +95,16 @@ impl Lineage {
     }
 
     /// Adds a side-branch certificate. They must come in ascending order.
-    fn read_beside(&mut self, certificate: Certificate) -> Result<(), DecodeError> {
+    fn read_side_certificate(&mut self, certificate: Certificate) -> Result<(), DecodeError> {
         let sharing = certificate.sharing();
-        let ascending = self.beside.last_key_value().is_none_or(|(last, _)| *last < sharing);
+        let ascending = self.side_branches.last_key_value().is_none_or(|(last, _)| *last < sharing);
         let belongs = certificate.request().key_id() == self.key_id()
             && !self.history.contains(&sharing)
-            && self.beside.len() < MAX_BESIDE;
+            && self.side_branches.len() < MAX_SIDE_CERTIFICATES;
         if !ascending || !belongs {
             return Err(DecodeError::new("beside", Problem::NotCanonical));
         }
-        self.beside.insert(sharing, certificate);
+        self.side_branches.insert(sharing, certificate);
         Ok(())
     }
 }

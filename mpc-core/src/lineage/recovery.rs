@@ -4,7 +4,8 @@ use super::{Lineage, Refusal, Sharing, has_proofs};
 use crate::reshare::Certificate;
 
 impl Lineage {
-    /// As [`Self::resume_chain`], for a sharing of which this node has the share and the certificates.
+    /// As [`Self::resume_chain`], for a sharing of which this node has the share and the
+    /// certificates.
     ///
     /// # Errors
     /// [`Refusal::NotResumable`] if it lacks either; otherwise as [`Self::resume_chain`].
@@ -46,16 +47,16 @@ impl Lineage {
             (last, is_proven) = (certificate.package(), has_proofs(certificate));
         }
         let target = Sharing::of(last);
-        let known = self.chain.iter().chain(self.beside.values());
+        let known = self.chain.iter().chain(self.side_branches.values());
         let proven = known.filter(|known| has_proofs(known));
         let is_rival = |other: &Sharing| *other != target && other.place() >= target.place();
         if let Some(certified) = proven.map(Certificate::sharing).filter(is_rival).max() {
             return Err(Refusal::Passed { certified });
         }
         self.chain = chain;
-        self.beside.clear();
+        self.side_branches.clear();
         self.proofs_required = true;
-        self.settle();
+        self.recompute_from_chain();
         Ok(())
     }
 }

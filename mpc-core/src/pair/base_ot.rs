@@ -1,17 +1,20 @@
 //! The 128 base OTs of one direction of a pair setup, in two messages.
 //!
-//! McQuoid, Rosulek and Roy 2021 with the two-choice function of Masny and Rindal, over ristretto255 (specification, 6.1). The base sender ends with both seeds of every column and later *receives* extended OTs; the base
-//! receiver chooses 128 fresh bits, which become its `delta`, and later *sends* extended OTs.
+//! McQuoid, Rosulek and Roy 2021 with the two-choice function of Masny and Rindal, over
+//! ristretto255 (specification, 6.1). The base sender ends with both seeds of every column and
+//! later *receives* extended OTs; the base receiver chooses 128 fresh bits, which become its
+//! `delta`, and later *sends* extended OTs.
 //!
 //! ```text
 //! A = a*B     phi_(l,1-b) random     phi_(l,b) = beta*B - Hg("bot/popf"; ctx, l, b, phi_(l,1-b))
 //! seed (l,b) = first 16 bytes of H("bot/key"; ctx, l, b, A, phi_(l,0), phi_(l,1), beta*A)
 //! ```
-//! Nothing is verified here: a wrong message only makes seeds differ, which a trial on throw-away values detects before
-//! the setup is certified.
+//! Nothing is verified here: a wrong message only makes seeds differ, which a trial on throw-away
+//! values detects before the setup is certified.
 //!
 //! # Timing
-//! Constant time in choices, seeds and exponents. Points of the messages are decoded in variable time; they are public.
+//! Constant time in choices, seeds and exponents. Points of the messages are decoded in variable
+//! time; they are public.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "group operations wrap by definition; columns are fewer than 2^16"
@@ -30,7 +33,7 @@ use crate::transcript::{self, Tag};
 
 /// The context of every hash of one run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Run {
+pub(crate) struct BaseOtContext {
     pub(crate) session: SessionId,
     /// The base sender.
     pub(crate) sender: NodeId,
@@ -38,7 +41,7 @@ pub(crate) struct Run {
     pub(crate) receiver: NodeId,
 }
 
-impl Run {
+impl BaseOtContext {
     fn popf(&self, column: u16, choice: u8, other: &[u8; 32]) -> Point<Ristretto255> {
         transcript::wide(Tag::BOT_POPF)
             .field(self.session)
@@ -96,7 +99,7 @@ impl Offer {
     }
 
     /// Both seeds of every column.
-    pub(crate) fn complete(&self, run: &Run, reply: &Reply) -> ReceiverSeeds {
+    pub(crate) fn complete(&self, run: &BaseOtContext, reply: &Reply) -> ReceiverSeeds {
         let mut seeds = Box::new([[[0; SEED_BYTES]; 2]; COLUMNS]);
         for (column, (out, (encoded, points))) in
             (0..).zip(seeds.iter_mut().zip(reply.encoded.iter().zip(&reply.points)))
@@ -145,12 +148,12 @@ impl Reply {
 
 /// The base receiver's randomness for one peer and session: the choice bits, and an exponent and a
 /// random point per column.
-pub(crate) struct Draws {
+pub(crate) struct ReceiverRandomness {
     delta: Box<Zeroizing<[u8; COLUMNS / 8]>>,
     columns: Vec<(SecretScalar<Ristretto255>, Point<Ristretto255>)>,
 }
 
-impl Draws {
+impl ReceiverRandomness {
     pub(crate) fn random(rng: &mut impl CryptoRng) -> Self {
         let mut delta = Box::new(Zeroizing::new([0; COLUMNS / 8]));
         rng.fill_bytes(delta.as_mut_slice());
@@ -165,15 +168,15 @@ impl Draws {
 }
 
 // Knowing which point was drawn at random reveals the choice bit.
-impl Drop for Draws {
+impl Drop for ReceiverRandomness {
     fn drop(&mut self) {
         self.columns.iter_mut().for_each(|(_, point)| point.zeroize());
     }
 }
 
-impl ZeroizeOnDrop for Draws {}
+impl ZeroizeOnDrop for ReceiverRandomness {}
 
-impl core::fmt::Debug for Draws {
+impl core::fmt::Debug for ReceiverRandomness {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str("Draws(..)")
     }
@@ -182,9 +185,9 @@ impl core::fmt::Debug for Draws {
 /// Runs the base receiver: returns the chosen seed of every column and the reply. Use `draws` only
 /// once.
 pub(crate) fn choose(
-    run: &Run,
+    run: &BaseOtContext,
     offer: &EncodedPoint<Ristretto255>,
-    draws: &Draws,
+    draws: &ReceiverRandomness,
 ) -> (SenderSeeds, Reply) {
     let delta = &draws.delta;
     let bits = delta.iter().flat_map(|byte| (0..8).map(move |bit| (byte >> bit) & 1));
@@ -207,7 +210,7 @@ pub(crate) fn choose(
         *encoded = [zero, one];
         points.push(Point::select_pair([chosen, *other], swap));
     }
-    let kept = SenderSeeds::keep(delta, seeds);
+    let kept = SenderSeeds::boxed(delta, seeds);
     (kept, Reply { encoded, points })
 }
 
@@ -247,8 +250,8 @@ mod tests {
     use super::*;
     use crate::testing::rng;
 
-    fn run() -> Run {
-        Run {
+    fn run() -> BaseOtContext {
+        BaseOtContext {
             session: SessionId::from_bytes([1; 32]),
             sender: NodeId::from_bytes([2; 32]),
             receiver: NodeId::from_bytes([3; 32]),
@@ -266,7 +269,8 @@ mod tests {
     #[test]
     fn the_receiver_has_the_seed_of_its_choice_and_not_the_other() {
         let offer = Offer::new(&mut rng(1));
-        let (sender, reply) = choose(&run(), offer.public(), &Draws::random(&mut rng(2)));
+        let (sender, reply) =
+            choose(&run(), offer.public(), &ReceiverRandomness::random(&mut rng(2)));
         let receiver = offer.complete(&run(), &read(&reply));
         for (column, (both, one)) in
             receiver.expose_secret().iter().zip(sender.expose_secret()).enumerate()
@@ -280,12 +284,13 @@ mod tests {
     /// Every hash covers session, roles and column, so a message cannot be reused in another
     /// context.
     #[test]
-    fn a23_seeds_of_another_session_or_role_are_others() {
+    fn a23_seeds_differ_by_session_and_role() {
         let offer = Offer::new(&mut rng(1));
-        let (sender, reply) = choose(&run(), offer.public(), &Draws::random(&mut rng(2)));
+        let (sender, reply) =
+            choose(&run(), offer.public(), &ReceiverRandomness::random(&mut rng(2)));
         let reply = read(&reply);
-        let other_session = Run { session: SessionId::from_bytes([9; 32]), ..run() };
-        let other_roles = Run { sender: run().receiver, receiver: run().sender, ..run() };
+        let other_session = BaseOtContext { session: SessionId::from_bytes([9; 32]), ..run() };
+        let other_roles = BaseOtContext { sender: run().receiver, receiver: run().sender, ..run() };
         for moved in [other_session, other_roles] {
             let receiver = offer.complete(&moved, &reply);
             let equal = receiver
@@ -299,9 +304,9 @@ mod tests {
     }
 
     #[test]
-    fn a24_points_that_are_none_or_the_identity_are_refused() {
+    fn a24_invalid_points_and_the_identity_are_refused() {
         let offer = Offer::new(&mut rng(1));
-        let (_, reply) = choose(&run(), offer.public(), &Draws::random(&mut rng(2)));
+        let (_, reply) = choose(&run(), offer.public(), &ReceiverRandomness::random(&mut rng(2)));
         let bytes = reply.to_bytes();
         for (column, bad) in [(0, [0; 32]), (77, [0xFF; 32]), (255, [0; 32])] {
             let mut changed = bytes.clone();
@@ -312,11 +317,11 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_setup_does_not_depend_on_who_computes_it() {
+    fn both_nodes_compute_the_same_pair_id() {
         let (low, high) = (NodeId::from_bytes([1; 32]), NodeId::from_bytes([2; 32]));
         let [one, two] = [Offer::new(&mut rng(1)), Offer::new(&mut rng(2))];
-        let (_, to_one) = choose(&run(), one.public(), &Draws::random(&mut rng(3)));
-        let (_, to_two) = choose(&run(), two.public(), &Draws::random(&mut rng(4)));
+        let (_, to_one) = choose(&run(), one.public(), &ReceiverRandomness::random(&mut rng(3)));
+        let (_, to_two) = choose(&run(), two.public(), &ReceiverRandomness::random(&mut rng(4)));
         let a = (low, one.public(), &to_two);
         let b = (high, two.public(), &to_one);
         assert_eq!(pair_id(1, a, b), pair_id(1, b, a));

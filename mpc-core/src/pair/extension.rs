@@ -27,7 +27,7 @@ pub use self::Extension as Message;
 use super::{COLUMNS, ReceiverSeeds, SenderSeeds};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::id::{NodeId, PairId, SessionId};
-use crate::secret::Place;
+use crate::secret::SecretStorage;
 use crate::transcript::block::Columns;
 use crate::transcript::{self, Tag};
 use check::Matrix;
@@ -45,7 +45,8 @@ const COMPUTATIONAL: usize = 128;
 /// Length of a scalar in bits.
 const SCALAR_BITS: usize = 256;
 
-// Section 5.5: enough transfers that the leakage of a malicious sender does not bias the product, and one mask column is enough.
+// Section 5.5: enough transfers that the leakage of a malicious sender does not bias the product,
+// and one mask column is enough.
 const _: () = assert!(ROWS >= SCALAR_BITS + 3 * 80 + 2 * COMPUTATIONAL && STATISTICAL == 85);
 const _: () = assert!(SCALAR_BITS >= COMPUTATIONAL + 2 * (ROWS.ilog2() as usize + 1));
 const _: () = assert!(CHECK_ROWS == COMPUTATIONAL && COLUMNS == COMPUTATIONAL);
@@ -140,7 +141,7 @@ pub struct CheckFailed;
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Receiver {
     /// Bit `r` is the choice of transfer `r`, lowest first in every byte.
-    choices: Place<[u8; ROWS / 8]>,
+    choices: SecretStorage<[u8; ROWS / 8]>,
     /// [`ROWS`] rows.
     rows: Vec<u128>,
     #[zeroize(skip)]
@@ -175,7 +176,7 @@ impl core::fmt::Debug for Receiver {
 /// The sender's output: rows of 768 OTs, for one multiplication. Wiped when dropped.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Sender {
-    delta: Place<u128>,
+    delta: SecretStorage<u128>,
     /// [`ROWS`] rows.
     rows: Vec<u128>,
     #[zeroize(skip)]
@@ -206,7 +207,8 @@ impl core::fmt::Debug for Sender {
     }
 }
 
-/// The receiver's choices of one extension, and the bits that hide their combinations: 112 bytes, wiped when dropped.
+/// The receiver's choices of one extension, and the bits that hide their combinations: 112 bytes,
+/// wiped when dropped.
 pub struct Choices(Box<Zeroizing<[u8; COLUMN_BYTES]>>);
 
 impl Choices {
@@ -273,8 +275,11 @@ pub fn receive_with(
     rows.truncate(ROWS);
     let mut kept = Zeroizing::new([0; ROWS / 8]);
     kept.iter_mut().zip(choices.iter()).for_each(|(kept, byte)| *kept = *byte);
-    let receiver =
-        Receiver { choices: Place::own(*kept), rows, message: message.hash(&corrections_hash) };
+    let receiver = Receiver {
+        choices: SecretStorage::boxed(*kept),
+        rows,
+        message: message.hash(&corrections_hash),
+    };
     (receiver, message)
 }
 
@@ -315,8 +320,11 @@ pub fn send(
     }
     let expected = hash_rows(&corrections_hash, &combined);
     rows.truncate(ROWS);
-    let sender =
-        Sender { delta: Place::own(delta), rows, message: message.hash(&corrections_hash) };
+    let sender = Sender {
+        delta: SecretStorage::boxed(delta),
+        rows,
+        message: message.hash(&corrections_hash),
+    };
     if bool::from(expected.ct_eq(&message.rows)) { Ok(sender) } else { Err(CheckFailed) }
 }
 

@@ -71,8 +71,8 @@ impl PairRecord {
         &self.sender
     }
 
-    /// The record as bytes, to be sealed at rest:
-    /// `u8 1 | peer 32 | u32 generation | name 32 | both seeds 4096 | delta 16 | chosen seeds 2048`.
+    /// The record as bytes, to be sealed at rest: `u8 1 | peer 32 | u32 generation | name 32 | both
+    /// seeds 4096 | delta 16 | chosen seeds 2048`.
     ///
     /// # Security
     /// Whoever reads these bytes can open everything that was multiplied with this setup.
@@ -114,7 +114,7 @@ impl PairRecord {
             *seed = reader.array("sender_seeds")?;
         }
         reader.finish("record")?;
-        let sender = SenderSeeds::keep(&delta, chosen);
+        let sender = SenderSeeds::boxed(&delta, chosen);
         delta.zeroize();
         Ok(Self {
             peer,
@@ -141,7 +141,7 @@ mod tests {
     use crate::testing::rng;
 
     #[test]
-    fn a_record_is_read_back_and_nothing_else_is_a_record() {
+    fn a_record_round_trips_and_invalid_encodings_are_refused() {
         let nodes = [NodeId::from_bytes([1; 32]), NodeId::from_bytes([2; 32])];
         let [record, _] = PairRecord::deal(nodes, 3, &mut rng(5));
         let bytes = record.dangerous_to_bytes();

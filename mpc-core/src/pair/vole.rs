@@ -1,12 +1,13 @@
 //! **Unstable.** Two-party multiplication by random VOLE: after one message from sender to
 //! receiver, both hold additive shares of products.
 //!
-//! The sender gets random `alpha_k`, `alpha_x` and `t_k`, `t_x`, the receiver a random `beta` and `r_k`, `r_x`, and
-//! `t_c + r_c = alpha_c * beta`. Nothing in it depends on a key or a message: the two columns are one-time factors for the nonce (k)
-//! and the key (x) of a signature. A third column masks the check. (Specification, 6.3.)
+//! The sender gets random `alpha_k`, `alpha_x` and `t_k`, `t_x`, the receiver a random `beta` and
+//! `r_k`, `r_x`, and `t_c + r_c = alpha_c * beta`. Nothing in it depends on a key or a message: the
+//! two columns are one-time factors for the nonce (k) and the key (x) of a signature. A third
+//! column masks the check. (Specification, 6.3.)
 //!
-//! The gadget vector is a hash of the sender's whole message, so the sender commits to everything before it learns with which
-//! weights the receiver's bits are summed.
+//! The gadget vector is a hash of the sender's whole message, so the sender commits to everything
+//! before it learns with which weights the receiver's bits are summed.
 //!
 //! # Timing
 //! Constant time in rows, choices and scalars, on both sides. The messages are public.
@@ -289,8 +290,12 @@ pub fn send(
     let factors = challenges.combine(&factors).encode();
     let gadget = challenges.gadget(context, &check, &factors);
     let [k, x] = zero.weigh(&gadget);
-    let output =
-        SenderOutput { alpha_k, alpha_x, t_k: SecretScalar::keep(-k), t_x: SecretScalar::keep(-x) };
+    let output = SenderOutput {
+        alpha_k,
+        alpha_x,
+        t_k: SecretScalar::boxed(-k),
+        t_x: SecretScalar::boxed(-x),
+    };
     let message = Multiplication { corrections: Cow::Owned(corrections), check, factors };
     (output, message)
 }
@@ -298,7 +303,8 @@ pub fn send(
 /// The receiver's side.
 ///
 /// # Errors
-/// [`VoleError::Malformed`] for a scalar at or above the order, before any secret is used; [`VoleError::CheckFailed`].
+/// [`VoleError::Malformed`] for a scalar at or above the order, before any secret is used;
+/// [`VoleError::CheckFailed`].
 #[expect(
     clippy::needless_pass_by_value,
     reason = "the rows serve one multiplication and are wiped here, whether it succeeds or not"
@@ -347,6 +353,6 @@ pub fn receive(
     for (weight, choice) in gadget.iter().zip(receiver.choices()) {
         beta.add(&weight.only_if(choice));
     }
-    let [r_k, r_x] = rows.weigh(&gadget).map(SecretScalar::keep);
-    Ok(ReceiverOutput { beta: SecretScalar::keep(beta.reduce().scalar()), r_k, r_x })
+    let [r_k, r_x] = rows.weigh(&gadget).map(SecretScalar::boxed);
+    Ok(ReceiverOutput { beta: SecretScalar::boxed(beta.reduce().scalar()), r_k, r_x })
 }

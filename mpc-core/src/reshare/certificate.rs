@@ -22,7 +22,7 @@ use crate::id::{KeyId, NodeId, PairId, SharingId};
 use crate::keys::PublicKeyPackage;
 use crate::known::Known;
 use crate::possession::PossessionProof;
-use crate::sharing::{Holding, Sharing, disagreeing_pair, named_pair};
+use crate::sharing::{HoldingSignature, Sharing, disagreeing_pair, named_pair};
 
 const VERSION: u8 = 1;
 const VERSION_OF_BATCHES: u8 = 2;
@@ -34,7 +34,7 @@ pub(crate) const MAX_CERTIFICATE: usize = 1 << 18;
 
 /// The content of a certificate, without its signatures.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Facts<'a> {
+pub(crate) struct CertificateContent<'a> {
     pub(crate) request: &'a Request,
     /// The new sharing.
     pub(crate) package: &'a PublicKeyPackage,
@@ -46,7 +46,7 @@ pub(crate) struct Facts<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     node: NodeId,
-    holding: Option<Holding>,
+    holding: Option<HoldingSignature>,
     dealing: Option<[u8; 64]>,
     bare: Option<BareVote>,
     possession: Option<PossessionProof>,
@@ -69,7 +69,7 @@ impl Part {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Signatures {
     /// Signatures over this sharing alone: those of the members, and those of the dealers.
-    Single(BTreeMap<NodeId, Holding>, BTreeMap<NodeId, [u8; 64]>),
+    Single(BTreeMap<NodeId, HoldingSignature>, BTreeMap<NodeId, [u8; 64]>),
     Batched(Votes),
 }
 
@@ -88,7 +88,10 @@ pub struct Certificate {
 
 impl Certificate {
     /// Assembles parts that a session has already verified.
-    pub(crate) fn collected(facts: &Facts<'_>, parts: impl IntoIterator<Item = Part>) -> Self {
+    pub(crate) fn collected(
+        facts: &CertificateContent<'_>,
+        parts: impl IntoIterator<Item = Part>,
+    ) -> Self {
         let (mut holdings, mut dealings) = (BTreeMap::new(), BTreeMap::new());
         let (mut votes, mut proofs) = (Vec::new(), BTreeMap::new());
         for part in parts {
@@ -118,7 +121,7 @@ impl Certificate {
     /// # Errors
     /// [`Rejection::InvalidCertificate`] or [`Rejection::BadSignature`].
     pub(crate) fn from_parts(
-        facts: &Facts<'_>,
+        facts: &CertificateContent<'_>,
         parts: impl IntoIterator<Item = Part>,
     ) -> Result<Self, Rejection> {
         let certificate = Self::collected(facts, parts);
@@ -142,7 +145,8 @@ impl Certificate {
         }
     }
 
-    /// Checks that it continues `active`, a sharing that the caller has held or verified, and gives the new public record.
+    /// Checks that it continues `active`, a sharing that the caller has held or verified, and gives
+    /// the new public record.
     ///
     /// # Errors
     /// [`Rejection::InvalidCertificate`] if it continues another one.
@@ -154,7 +158,8 @@ impl Certificate {
         }
     }
 
-    /// The public record of the sharing that it activates. It means nothing before [`Self::verify`] has tied it to a known sharing.
+    /// The public record of the sharing that it activates. It means nothing before [`Self::verify`]
+    /// has tied it to a known sharing.
     pub(crate) const fn package(&self) -> &PublicKeyPackage {
         &self.package
     }
@@ -210,8 +215,8 @@ impl Certificate {
         out.finish()
     }
 
-    /// Decodes a certificate and checks everything that can be checked without knowing the sharing it continues: the transcript, all
-    /// signatures, and the proofs of possession.
+    /// Decodes a certificate and checks everything that can be checked without knowing the sharing
+    /// it continues: the transcript, all signatures, and the proofs of possession.
     ///
     /// # Errors
     /// `Malformed`, `InvalidCertificate` or `BadSignature`.
@@ -289,7 +294,7 @@ impl Certificate {
                 .map(|_| reader.array("pid").map(PairId::from_bytes))
                 .collect::<Result<_, _>>()?;
             let signature = reader.array("signature")?;
-            holdings.insert(node, Holding { pairs, signature });
+            holdings.insert(node, HoldingSignature { pairs, signature });
         }
         for node in request.dealers() {
             dealings.insert(node, reader.array("dealer_signature")?);
@@ -365,7 +370,7 @@ impl Certificate {
 
     fn check_single(
         &self,
-        holdings: &BTreeMap<NodeId, Holding>,
+        holdings: &BTreeMap<NodeId, HoldingSignature>,
         dealings: &BTreeMap<NodeId, [u8; 64]>,
     ) -> Result<(), Rejection> {
         let request = &self.request;

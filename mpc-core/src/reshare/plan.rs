@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::request::Request;
 use crate::Misuse;
-use crate::ceremony::plan::{Context, Dealer, ExistingKey, Kinds, MAX_NAME, Plan, Terms};
+use crate::ceremony::plan::{Context, Dealer, ExistingKey, Kinds, MAX_NAME, Plan, PlanInputs};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::Kind;
 use crate::group::{Ed25519, Point, Scalar, Secp256k1};
@@ -40,7 +40,7 @@ pub(super) fn of(request: &Request) -> Result<Plan, Misuse> {
     }?;
     let mut context = Writer::default();
     context.var(PROTOCOL.as_bytes()).bytes(&request.encode());
-    Plan::new(Terms {
+    Plan::new(PlanInputs {
         protocol: PROTOCOL,
         kinds: KINDS,
         purpose: active.purpose(),
@@ -86,7 +86,7 @@ fn weigh<G: KeyGroup>(request: &Request, share: &KeyShare) -> Result<SecretBytes
     let weights = weights::<G>(request)?;
     let weight = weights.get(&share.index()).ok_or(Misuse::NotAMember)?;
     let (_, secret) = share.view::<G>().ok_or(Misuse::WrongKey)?;
-    let weighed = SecretScalar::keep(*weight * *secret.expose_secret());
+    let weighed = SecretScalar::boxed(*weight * *secret.expose_secret());
     Ok(SecretBytes::take(&mut weighed.dangerous_to_bytes()))
 }
 
@@ -112,7 +112,7 @@ fn dealers<G: KeyGroup>(
             identity: request.identity(&node)?,
             index,
             constant: constant.encode().as_slice().to_vec(),
-            is_guest: false,
+            has_one_time_identity: false,
         };
         Some((node, dealer))
     };

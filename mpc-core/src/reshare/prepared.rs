@@ -4,14 +4,14 @@
 //! u8 1 | u32be length, request | u32be length, new package | digest of the messages 32 | u32be length, own part
 //!      | u32be length, share (empty at a dealer that gets none) | u16 count | count times a pair record
 //! ```
-//! From the moment a participant has signed, this must not be lost until a certificate of this sharing or a higher one is durable: no
-//! timeout and no abort deletes it. (Specification, 9.2.)
+//! From the moment a participant has signed, this must not be lost until a certificate of this
+//! sharing or a higher one is durable: no timeout and no abort deletes it. (Specification, 9.2.)
 
 use core::fmt;
 
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
-use super::{Certificate, Facts, Output, Part, Request, plan};
+use super::{Certificate, CertificateContent, Output, Part, Request, plan};
 use crate::ceremony::certificate;
 use crate::ceremony::plan::Plan;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
@@ -40,7 +40,7 @@ impl Prepared {
     /// Encodes the record that must be durable before `part`, this node's signed round 3 message,
     /// is sent.
     pub(crate) fn encode<'a>(
-        facts: &Facts<'_>,
+        facts: &CertificateContent<'_>,
         part: &[u8],
         share: Option<&KeyShare>,
         pairs: impl Iterator<Item = &'a PairRecord>,
@@ -70,7 +70,8 @@ impl Prepared {
         Self::dangerous_from_bytes_known(bytes, &Known::NOTHING)
     }
 
-    /// As [`Self::dangerous_from_bytes`]; public records and keys that are known are not checked again.
+    /// As [`Self::dangerous_from_bytes`]; public records and keys that are known are not checked
+    /// again.
     ///
     /// # Errors
     /// The first field that is wrong.
@@ -146,10 +147,12 @@ impl Prepared {
         &self.part
     }
 
-    /// Finishes with the parts of all participants, whoever delivered them. This node's own part may be left out, unless it is a draft.
+    /// Finishes with the parts of all participants, whoever delivered them. This node's own part
+    /// may be left out, unless it is a draft.
     ///
     /// # Errors
-    /// A [`Rejection`] when the parts are not the certificate of this sharing; the stored bytes stay valid.
+    /// A [`Rejection`] when the parts are not the certificate of this sharing; the stored bytes
+    /// stay valid.
     pub fn finish<T: AsRef<[u8]>>(
         self,
         parts: impl IntoIterator<Item = T>,
@@ -163,8 +166,11 @@ impl Prepared {
         for part in parts {
             collected.push(self.open(&plan, part.as_ref(), &mut session)?);
         }
-        let facts =
-            Facts { request: &self.request, package: &self.package, messages: &self.messages };
+        let facts = CertificateContent {
+            request: &self.request,
+            package: &self.package,
+            messages: &self.messages,
+        };
         let certificate = Certificate::from_parts(&facts, collected)?;
         Ok(self.output(certificate))
     }
@@ -172,7 +178,8 @@ impl Prepared {
     /// Finishes with the certificate.
     ///
     /// # Errors
-    /// [`Rejection::InvalidCertificate`] for the certificate of another sharing; the stored bytes stay valid.
+    /// [`Rejection::InvalidCertificate`] for the certificate of another sharing; the stored bytes
+    /// stay valid.
     pub fn activate(self, certificate: &Certificate) -> Result<Output, Error> {
         if certificate.sharing() != self.sharing() || *certificate.request() != self.request {
             let why = "the certificate is for another sharing";

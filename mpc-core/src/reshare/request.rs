@@ -24,8 +24,10 @@ const MAX_PACKAGE: usize = 1 << 16;
 
 /// A reshare request, which every participant must approve. Public; valid by construction.
 ///
-/// Invariants: 1. every dealer holds a share of the active sharing; 2. there are at least as many dealers as that sharing's threshold;
-/// 3. the new threshold fits the new committee; 4. the active sharing is not of the last epoch there can be.
+/// Invariants: 1. every dealer holds a share of the active sharing; 2. there are at least as many
+/// dealers as that sharing's threshold;
+/// 3. the new threshold fits the new committee; 4. the active sharing is not of the last epoch
+///    there can be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     active: PublicKeyPackage,
@@ -52,8 +54,8 @@ pub struct Proposal {
     pub threshold: u16,
     /// The attempt number within the next epoch. A higher number supersedes a stalled attempt.
     pub attempt: Attempt,
-    /// Whether all pairs of the new committee make new pair setups. Keys without pair setups ignore it. To renew many keys of one
-    /// committee, ask for it with the first only.
+    /// Whether all pairs of the new committee make new pair setups. Keys without pair setups ignore
+    /// it. To renew many keys of one committee, ask for it with the first only.
     pub fresh_pairs: bool,
     /// 32 fresh bytes, never used before.
     pub request_id: RequestId,
@@ -64,8 +66,8 @@ impl Request {
     /// release without [`Self::with_possession_proofs`], call that too.
     ///
     /// # Errors
-    /// [`Misuse::InvalidSigners`] for dealers that cannot deal, [`Misuse::InvalidParams`] for a threshold that does not fit, and
-    /// [`Misuse::InvalidKey`] at the last epoch.
+    /// [`Misuse::InvalidSigners`] for dealers that cannot deal, [`Misuse::InvalidParams`] for a
+    /// threshold that does not fit, and [`Misuse::InvalidKey`] at the last epoch.
     pub fn new(proposal: Proposal) -> Result<Self, Misuse> {
         let Proposal { active, dealers, roster, threshold, attempt, fresh_pairs, request_id } =
             proposal;

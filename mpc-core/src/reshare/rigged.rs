@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Participant, Proposal, Request, Resharing, Setup, plan};
-use crate::ceremony::{Ceremony, Start};
+use crate::ceremony::{Ceremony, LocalInputs};
 use crate::group::{Ed25519, Group, Scalar, Secp256k1};
 use crate::id::{Attempt, Purpose, RequestId};
 use crate::keys::KeyShare;
@@ -33,7 +33,7 @@ fn rigged<G: Group>(purpose: Purpose, constant: &Scalar<G>) {
         let (me, identity) = (committee.node(number), Arc::clone(committee.identity(number)));
         let mut rng = rng(u64::from(number));
         let (session, step) = if number == 2 {
-            let start = Start {
+            let start = LocalInputs {
                 me,
                 identity,
                 constant: Some(SecretBytes::take(&mut constant.encode())),
@@ -43,8 +43,8 @@ fn rigged<G: Group>(purpose: Purpose, constant: &Scalar<G>) {
                 timeout_ms: TIMEOUT_MS,
                 batched: false,
             };
-            let (front, plan) = (Participant(Box::new(request.clone())), plan::of(&request));
-            let (ceremony, step) = Ceremony::start(front, plan.unwrap(), start).unwrap();
+            let (frontend, plan) = (Participant(Box::new(request.clone())), plan::of(&request));
+            let (ceremony, step) = Ceremony::start(frontend, plan.unwrap(), start).unwrap();
             (Resharing(ceremony), step)
         } else {
             let bytes = simulator.output(number).share.dangerous_to_bytes();
@@ -76,7 +76,7 @@ fn rigged<G: Group>(purpose: Purpose, constant: &Scalar<G>) {
 }
 
 #[test]
-fn a65_a_dealer_that_would_change_the_key_is_convicted() {
+fn a65_a_dealer_that_would_change_the_key_is_blamed() {
     rigged::<Ed25519>(Purpose::Ed25519, &Scalar::one());
     rigged::<Secp256k1>(Purpose::Bip340, &Scalar::from_u64(77));
     rigged::<Secp256k1>(Purpose::Ecdsa, &Scalar::one());

@@ -146,7 +146,7 @@ impl Signers {
             let mut source = rng(seed.wrapping_mul(1000).wrapping_add(number));
             let (run, step) = Preprocessing::start_unhedged(setup, identity, &mut source, 0, 1000)
                 .expect("a setup");
-            letters.extend(post(*node, carry_out(step).send));
+            letters.extend(post(*node, execute(step).send));
             runs.insert(*node, run);
             results.insert(*node, None);
         }
@@ -157,7 +157,7 @@ impl Signers {
                 };
                 match run.handle(Inbound { from, bytes }, 1) {
                     Ok(step) => {
-                        let effects = carry_out(step);
+                        let effects = execute(step);
                         letters.extend(post(to, effects.send));
                         if let Some(entry) = effects.output {
                             results.insert(to, Some(Ok(entry)));
@@ -262,10 +262,12 @@ impl Signers {
     }
 }
 
-fn carry_out<O>(step: Step<O>) -> Effects<O> {
+fn execute<O>(step: Step<O>) -> Effects<O> {
     match step.split() {
         Ready::Now(effects) => effects,
-        Ready::AfterWrite(write, held) => held.release(write.stored()).expect("the write's own commit token"),
+        Ready::AfterWrite(write, held) => {
+            held.release(write.stored()).expect("the write's own commit token")
+        }
     }
 }
 

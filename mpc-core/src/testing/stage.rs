@@ -68,11 +68,11 @@ impl<S: Session> Stage<S> {
     /// Lets a node enter with its first step.
     pub fn enter(&mut self, node: NodeId, session: S, step: Step<S::Output>) {
         self.sessions.insert(node, session);
-        self.carry_out(node, step);
+        self.execute(node, step);
     }
 
     /// Performs a step's write and queues its messages.
-    fn carry_out(&mut self, node: NodeId, step: Step<S::Output>) {
+    fn execute(&mut self, node: NodeId, step: Step<S::Output>) {
         let effects = match step.split() {
             Ready::Now(effects) => effects,
             Ready::AfterWrite(write, held) => {
@@ -98,7 +98,8 @@ impl<S: Session> Stage<S> {
         }
     }
 
-    /// Hands a message to its receiver. A rejection is returned; an error that ends the session goes to the results.
+    /// Hands a message to its receiver. A rejection is returned; an error that ends the session
+    /// goes to the results.
     ///
     /// # Errors
     /// The error of the session.
@@ -113,7 +114,7 @@ impl<S: Session> Stage<S> {
 
     fn take(&mut self, node: NodeId, result: Result<Step<S::Output>, Error>) -> Result<(), Error> {
         match result {
-            Ok(step) => self.carry_out(node, step),
+            Ok(step) => self.execute(node, step),
             Err(error) => {
                 if !matches!(error, Error::Rejected(_)) {
                     self.results.entry(node).or_insert_with(|| Err(error.clone()));

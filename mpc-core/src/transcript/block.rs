@@ -1,7 +1,8 @@
 //! Hashes of fixed short inputs that fit one SHA-256 block: the expanders of the pair protocols.
 //!
-//! There are three, told apart by length and place of use, and none of their inputs can be the start of a tagged hash, which is
-//! always longer than a block. Each costs one compression. (Specification, 6.2 and 6.3.)
+//! There are three, told apart by length and place of use, and none of their inputs can be the
+//! start of a tagged hash, which is always longer than a block. Each costs one compression.
+//! (Specification, 6.2 and 6.3.)
 //!
 //! | function | input | bytes |
 //! |---|---|---|
@@ -81,7 +82,8 @@ impl<const DONE: usize> Blocks<DONE> {
         Self { words, vectors: Vectors::detect() }
     }
 
-    /// Puts the same bytes into all blocks, `first` being the number of the word that they start with.
+    /// Puts the same bytes into all blocks, `first` being the number of the word that they start
+    /// with.
     fn put(&mut self, first: usize, bytes: &[u8; 32]) {
         for (word, bytes) in self.words[first..].iter_mut().zip(bytes.as_chunks().0) {
             *word = [u32::from_be_bytes(*bytes); LANES];
@@ -120,8 +122,8 @@ impl<const DONE: usize> Blocks<DONE> {
 /// Words of a pseudorandom column.
 pub const COLUMN_WORDS: usize = 14;
 
-/// The pseudorandom columns of seeds: `SHA256(seed || nonce || u8(c))` for c = 0, 1, 2, 3, one after the other, cut to 112 bytes.
-/// Wiped when dropped.
+/// The pseudorandom columns of seeds: `SHA256(seed || nonce || u8(c))` for c = 0, 1, 2, 3, one
+/// after the other, cut to 112 bytes. Wiped when dropped.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Columns(Blocks<0>);
 
@@ -169,7 +171,8 @@ impl core::fmt::Debug for Columns {
     }
 }
 
-/// `SHA256(key || u16(c))` for counters from 0, a public function of a public key: the check matrix, the gadget.
+/// `SHA256(key || u16(c))` for counters from 0, a public function of a public key: the check
+/// matrix, the gadget.
 #[derive(Clone)]
 pub struct Counted(Blocks<8>);
 
@@ -204,8 +207,8 @@ impl core::fmt::Debug for Counted {
 /// Columns of a multiplication.
 const COLUMNS: usize = 3;
 
-/// `SHA256(context || row || u16(number) || u8(column))`: the one-time pads of a multiplication. Wiped when dropped, because the
-/// rows are secret.
+/// `SHA256(context || row || u16(number) || u8(column))`: the one-time pads of a multiplication.
+/// Wiped when dropped, because the rows are secret.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Pads(Blocks<8>);
 
@@ -304,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn each_is_plain_sha256_of_its_fields() {
+    fn each_expander_is_plain_sha256_of_its_fields() {
         let key = &[9; 32];
         columns(Columns::new(key), key);
         counted(&Counted::new(key), key);
@@ -313,7 +316,7 @@ mod tests {
 
     /// Runs the scalar fallback, whatever the test machine supports.
     #[test]
-    fn each_is_the_same_without_vectors() {
+    fn each_expander_gives_the_same_output_without_simd() {
         let key = &[10; 32];
         let mut narrow = (Columns::new(key), Counted::new(key), Pads::new(key));
         narrow.0.0.vectors = None;

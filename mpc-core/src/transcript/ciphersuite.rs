@@ -1,6 +1,7 @@
 //! Untagged hashes that published ciphersuites prescribe (RFC 9591, RFC 9380, BIP 340, BIP 341).
 //!
-//! Their encodings are theirs: use these only to build the functions of such a suite, never for a statement of our own.
+//! Their encodings are theirs: use these only to build the functions of such a suite, never for a
+//! statement of our own.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256, Sha512};
@@ -45,9 +46,11 @@ pub fn bip340_tagged(tag: &str, parts: &[&[u8]]) -> [u8; 32] {
     parts.iter().fold(start, |hash, part| hash.chain_update(part)).finalize().into()
 }
 
-/// `expand_message_xmd` of RFC 9380, section 5.3.1, with SHA-256, for 48 bytes (one field element of 256 bits).
+/// `expand_message_xmd` of RFC 9380, section 5.3.1, with SHA-256, for 48 bytes (one field element
+/// of 256 bits).
 ///
-/// The message is the concatenation of `parts`, the domain separation tag that of `dst`, at most 255 bytes.
+/// The message is the concatenation of `parts`, the domain separation tag that of `dst`, at most
+/// 255 bytes.
 #[must_use]
 pub fn expand_message_xmd_sha256_48(parts: &[&[u8]], dst: &[&[u8]]) -> [u8; 48] {
     let dst: Vec<u8> = dst.concat();

@@ -64,7 +64,7 @@ fn subsets(nodes: &[NodeId]) -> impl Iterator<Item = BTreeSet<NodeId>> {
 }
 
 #[test]
-fn no_made_up_run_convicts_an_honest_signer() {
+fn no_forged_context_blames_an_honest_signer() {
     for threshold in [2, 3, 4] {
         let signers = Signers::deal(Purpose::Ecdsa, threshold, 4, 70);
         let all: Vec<u16> = (1..=threshold).collect();
@@ -154,7 +154,7 @@ fn a_message_of_another_length_is_not_kept() {
 
 /// Uses messages whose length is valid for a different number of signers.
 #[test]
-fn what_is_called_transferable_is_proven() {
+fn transferable_evidence_always_verifies() {
     let signers = Signers::deal(Purpose::Ecdsa, 3, 4, 70);
     let set = signers.set(&[1, 2, 3]);
     let cheater = *set.first().unwrap();

@@ -42,7 +42,8 @@ fn bump(body: &mut [u8], at: usize) {
 }
 
 impl Run {
-    /// A session of the first `threshold` nodes with a child key; openings and responses may be changed by their authors.
+    /// A session of the first `threshold` nodes with a child key; openings and responses may be
+    /// changed by their authors.
     fn new(
         threshold: u16,
         path: &[u32],
@@ -129,7 +130,7 @@ impl Run {
 
     /// Asserts that exactly this node is blamed for `fault`, and that a third party with the roster
     /// agrees.
-    fn convicted(&self, verdict: &Verdict, node: NodeId, fault: &Fault) {
+    fn blamed(&self, verdict: &Verdict, node: NodeId, fault: &Fault) {
         let [abort] = &verdict.guilty[..] else { panic!("{} are guilty", verdict.guilty.len()) };
         assert_eq!(&abort.fault, fault);
         assert_eq!(abort.culprits, [(node, Strength::Transferable)]);
@@ -159,7 +160,7 @@ const NUMERATOR: usize = 32;
 const DENOMINATOR: usize = 0;
 
 #[test]
-fn a_wrong_response_convicts_its_author_alone() {
+fn a_wrong_response_blames_only_its_author() {
     for threshold in [2, 3, 5] {
         for path in [&[][..], &[0, 7]] {
             for (cheat, at) in [(0, DENOMINATOR), (usize::from(threshold) - 1, NUMERATOR)] {
@@ -168,7 +169,7 @@ fn a_wrong_response_convicts_its_author_alone() {
                 let explanations = run.explain();
                 let verdict = run.blame(&explanations).unwrap();
                 assert!(verdict.unexplained.is_empty());
-                run.convicted(&verdict, run.node(cheat), &Fault::InvalidSignatureShare);
+                run.blamed(&verdict, run.node(cheat), &Fault::InvalidSignatureShare);
             }
         }
     }
@@ -178,7 +179,7 @@ fn a_wrong_response_convicts_its_author_alone() {
 const MASK: usize = 129 + 32 + 32 + 33 + 33;
 
 #[test]
-fn a_wrong_mask_convicts_its_author_alone() {
+fn a_wrong_mask_blames_only_its_author() {
     for cheat in 0..3 {
         let opening = move |signers: &Signers, number, bytes: Vec<u8>| {
             if number == cheat { rewrite(signers, &bytes, |body| bump(body, MASK)) } else { bytes }
@@ -187,7 +188,7 @@ fn a_wrong_mask_convicts_its_author_alone() {
         assert_eq!(run.combine(), invalid_signature());
         let explanations = run.explain();
         let verdict = run.blame(&explanations).unwrap();
-        run.convicted(&verdict, run.node(cheat), &Fault::InvalidSignatureShare);
+        run.blamed(&verdict, run.node(cheat), &Fault::InvalidSignatureShare);
     }
 }
 
@@ -204,7 +205,7 @@ fn two_cheats_are_both_named() {
 }
 
 #[test]
-fn every_changed_field_of_an_explanation_convicts_its_author_alone() {
+fn every_changed_field_of_an_explanation_blames_only_its_author() {
     // The cheater also falsifies its explanation; no changed field lets it escape blame.
     let mut run = Run::new(3, &[], as_it_is, cheat_in_response(1, NUMERATOR));
     let explanations = run.explain();
@@ -223,7 +224,7 @@ fn every_changed_field_of_an_explanation_convicts_its_author_alone() {
                 _ => bump(body, start + at),
             });
             let verdict = run.blame(&changed).unwrap();
-            run.convicted(&verdict, run.node(1), &proof);
+            run.blamed(&verdict, run.node(1), &proof);
         }
         // Not a point, the identity, a scalar out of range.
         for (at, bytes) in [(0, &[5; 33][..]), (33, &[0; 33]), (198, &[0xFF; 32])] {
@@ -234,7 +235,7 @@ fn every_changed_field_of_an_explanation_convicts_its_author_alone() {
             let verdict = run.blame(&changed).unwrap();
             let [abort] = &verdict.guilty[..] else { panic!("one is guilty") };
             assert!(matches!(abort.fault, Fault::Malformed { .. }), "{}", abort.fault);
-            run.convicted(&verdict, run.node(1), &abort.fault.clone());
+            run.blamed(&verdict, run.node(1), &abort.fault.clone());
         }
     }
     for cut in [0, 31, 64, body.body().len() - 1] {
@@ -243,12 +244,12 @@ fn every_changed_field_of_an_explanation_convicts_its_author_alone() {
         let verdict = run.blame(&changed).unwrap();
         let fault = verdict.guilty[0].fault.clone();
         assert!(matches!(fault, Fault::Malformed { .. }));
-        run.convicted(&verdict, run.node(1), &fault);
+        run.blamed(&verdict, run.node(1), &fault);
     }
 }
 
 #[test]
-fn other_facts_are_seen_by_whoever_knows_the_key_and_convince_no_stranger() {
+fn an_explanation_of_other_public_inputs_is_blamed_only_locally() {
     let mut run = Run::new(2, &[], as_it_is, cheat_in_response(0, NUMERATOR));
     let mut explanations = run.explain();
     explanations[0] = rewrite(&run.signers, &explanations[0], |body| body[40] ^= 1);
@@ -260,7 +261,7 @@ fn other_facts_are_seen_by_whoever_knows_the_key_and_convince_no_stranger() {
 }
 
 #[test]
-fn silence_and_explanations_of_something_else_explain_nothing() {
+fn a_missing_or_unrelated_explanation_leaves_the_signer_unexplained() {
     let mut run = Run::new(3, &[], as_it_is, cheat_in_response(1, DENOMINATOR));
     let explanations = run.explain();
     let silent = [explanations[0].clone(), explanations[2].clone()];
@@ -285,7 +286,7 @@ fn silence_and_explanations_of_something_else_explain_nothing() {
 }
 
 #[test]
-fn nothing_is_explained_unless_a_signature_failed_over_ones_own_response() {
+fn a_signer_explains_only_its_own_response_to_a_failed_signature() {
     let mut run = Run::new(2, &[], as_it_is, as_it_is);
     assert_eq!(run.combine(), Ok(()));
     let roster = run.signers.committee.roster.clone();
@@ -307,7 +308,7 @@ fn nothing_is_explained_unless_a_signature_failed_over_ones_own_response() {
 }
 
 #[test]
-fn evidence_over_made_up_values_convicts_nobody() {
+fn evidence_with_forged_public_inputs_blames_nobody() {
     let mut run = Run::new(2, &[], as_it_is, cheat_in_response(0, NUMERATOR));
     let explanations = run.explain();
     let verdict = run.blame(&explanations).unwrap();

@@ -34,7 +34,7 @@ fn agree(package: &PublicKeyPackage, path: &[u32]) {
 }
 
 #[test]
-fn a56_the_edges_of_the_range_are_derived_as_by_others() {
+fn a56_boundary_indices_match_another_library() {
     let package = Signers::deal(Purpose::Ecdsa, 2, 2, 1).public;
     for step in [0, 1, 0x7FFF_FFFE, 0x7FFF_FFFF] {
         agree(&package, &[step]);

@@ -102,7 +102,7 @@ fn count_of(recoveries: &BTreeMap<u8, usize>) -> usize {
 }
 
 #[test]
-fn a33_a_bare_digest_needs_a_key_that_is_for_nothing_else() {
+fn a33_a_bare_digest_needs_a_dedicated_key() {
     let funds = Signers::deal(Purpose::Ecdsa, 2, 2, 92);
     let raw = Signers::deal(Purpose::EcdsaRaw, 2, 2, 93);
     let id = RequestId::from_bytes([1; 32]);
@@ -176,7 +176,7 @@ fn a34_an_entry_serves_its_own_signers_only() {
 }
 
 #[test]
-fn a29_the_entry_is_burnt_before_anything_leaves() {
+fn a29_the_entry_is_spent_durably_before_anything_is_sent() {
     // The opening is held until the store confirms the write of entry and request; the state can
     // respond once.
     let signers = Signers::deal(Purpose::Ecdsa, 2, 2, 99);

@@ -111,7 +111,8 @@ fn two_signers_need_three_messages_and_both_get_the_signature() {
 
 #[test]
 fn a38_nothing_of_the_nonce_is_opened_before_the_peer_has_committed_and_proven() {
-    // Until the peer's extension has been checked no opening leaves; until its multiplication has been checked no response.
+    // Until the peer's extension has been checked no opening leaves; until its multiplication has
+    // been checked no response.
     let (signers, set, request) = stage();
     let kind = |letter: &Letter| {
         let roster = &signers.committee.roster;
@@ -203,7 +204,7 @@ fn a17_a19_a27_the_fused_form_checks_the_same_values() {
 }
 
 #[test]
-fn a41_the_fused_form_of_two_requests_ends_without_consequences() {
+fn a41_the_fused_form_aborts_without_blame_on_different_requests() {
     let (signers, set, request) = stage();
     let path = DerivationPath::new([44, 1]).unwrap();
     let other = signers.request(&set, &path, &Payload::Keccak256(b"fused"));
@@ -226,7 +227,7 @@ fn a41_the_fused_form_of_two_requests_ends_without_consequences() {
 }
 
 #[test]
-fn the_fused_form_is_for_two() {
+fn the_fused_form_requires_two_signers() {
     let signers = Signers::deal(Purpose::Ecdsa, 3, 3, 121);
     let set = signers.set(&[1, 2, 3]);
     let path = DerivationPath::new([]).unwrap();
@@ -248,7 +249,7 @@ fn the_fused_form_is_for_two() {
 }
 
 #[test]
-fn silence_ends_the_fused_form_in_time() {
+fn the_fused_form_times_out_at_its_deadline() {
     let (signers, set, request) = stage();
     let me = *set.first().unwrap();
     let peer = *set.last().unwrap();

@@ -122,7 +122,7 @@ fn a_key_comes_with_a_setup_for_every_pair_and_signs() {
 }
 
 #[test]
-fn so_it_is_for_six_and_seven_nodes() {
+fn keys_of_six_and_seven_nodes_come_with_setups_and_sign() {
     signs_with_fresh_setups(2, 6, 6, &[3, 6]);
     signs_with_fresh_setups(4, 7, 7, &[1, 2, 5, 7]);
 }
@@ -160,7 +160,7 @@ fn signs_with_fresh_setups(threshold: u16, parties: u16, seed: u64, quorum: &[u1
 }
 
 #[test]
-fn a_second_key_goes_on_with_the_setups_of_the_first() {
+fn a_second_key_reuses_the_setups_of_the_first() {
     let first = finished(Purpose::Ecdsa, 2, 3, 6);
     let committee = first.committee.clone();
     let pairs = live(outputs(first));
@@ -235,7 +235,7 @@ fn setups_with_different_seeds_are_found_when_the_key_is_certified() {
 }
 
 #[test]
-fn what_is_stored_before_the_certificate_leaves_holds_the_new_setups() {
+fn the_pending_share_record_contains_the_new_setups() {
     let run = finished(Purpose::Ecdsa, 2, 3, 16);
     let node = run.committee.node(1);
     let stored = run.stores[&node].iter().find(|stored| stored.kind == WriteKind::Share).unwrap();
@@ -290,7 +290,7 @@ fn a_setup_that_fails_its_trial_is_discarded_and_nobody_is_poisoned() {
 }
 
 #[test]
-fn a24_a_reply_that_is_no_point_is_the_senders_fault() {
+fn a24_an_invalid_point_in_a_reply_blames_its_sender() {
     let mut found = 0;
     for at in 0..12 {
         let run = meddled(Kind::DkgReply, at * 32, true);
@@ -310,7 +310,7 @@ fn a24_a_reply_that_is_no_point_is_the_senders_fault() {
 }
 
 #[test]
-fn a19_what_a_relay_changes_is_dropped() {
+fn a19_a_message_changed_by_a_relay_is_dropped() {
     for kind in [Kind::DkgReply, Kind::DkgTrialExtension, Kind::DkgTrialMultiply] {
         let mut run = meddled(kind, 0, false);
         let one = run.committee.node(1);

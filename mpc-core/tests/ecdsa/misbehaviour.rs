@@ -15,7 +15,7 @@ use super::signing::verify;
 
 /// The type of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Holds {
+enum FieldType {
     Bytes,
     Scalar,
     Point,
@@ -27,13 +27,13 @@ struct Field {
     name: &'static str,
     start: usize,
     len: usize,
-    holds: Holds,
+    holds: FieldType,
 }
 
 /// The fields of a body for this number of signers, as specified.
 fn fields(kind: Kind, signers: usize) -> Vec<Field> {
-    use Holds::{Bytes, Point, Scalar};
-    type Part = (&'static str, usize, Holds);
+    use FieldType::{Bytes, Point, Scalar};
+    type Part = (&'static str, usize, FieldType);
     let three = signers > 2;
     let (head, list): (&[Part], &[Part]) = match kind {
         Kind::EcdsaCommit if three => {
@@ -105,15 +105,15 @@ fn apply(body: &mut Vec<u8>, field: &Field, change: Change) {
             body.pop();
         }
         (Change::Longer, _) => body.push(0),
-        (Change::Invalid, Holds::Scalar) => body[field.start..field.start + 32].fill(0xFF),
-        (Change::Invalid, Holds::Point) => body[range].fill(0),
-        (_, Holds::Bytes) => body[field.start] ^= 1,
-        (Change::Other, Holds::Scalar) => {
+        (Change::Invalid, FieldType::Scalar) => body[field.start..field.start + 32].fill(0xFF),
+        (Change::Invalid, FieldType::Point) => body[range].fill(0),
+        (_, FieldType::Bytes) => body[field.start] ^= 1,
+        (Change::Other, FieldType::Scalar) => {
             let range = field.start..field.start + 32;
             let old = Scalar::<Secp256k1>::decode("old", &body[range.clone()]).unwrap();
             body[range].copy_from_slice(&(old + Scalar::one()).encode());
         }
-        (Change::Other, Holds::Point) => {
+        (Change::Other, FieldType::Point) => {
             let old = Point::<Secp256k1>::decode("old", &body[range.clone()]).unwrap();
             body[range].copy_from_slice((old + Point::generator()).encode().as_slice());
         }
@@ -214,16 +214,15 @@ impl Stage {
 
     /// Checks that no honest node is blamed, no setup between honest nodes is poisoned, and
     /// transferable evidence verifies.
-    fn check_justice(&self, error: &Error) {
+    fn check_attribution(&self, error: &Error) {
         assert!(error.culprits().iter().all(|culprit| *culprit == self.cheater), "{error:?}");
         let Error::Aborted(abort) = error else { panic!("every change ends a session: {error:?}") };
         assert!(abort.poisons().is_none_or(|peer| peer == self.cheater));
         for (culprit, strength) in &abort.culprits {
             if *strength == Strength::Transferable {
                 let bytes = abort.evidence.as_ref().unwrap().encode();
-                let (convicted, _) =
-                    evidence::verify(&self.signers.committee.roster, &bytes).unwrap();
-                assert_eq!(convicted, *culprit);
+                let (blamed, _) = evidence::verify(&self.signers.committee.roster, &bytes).unwrap();
+                assert_eq!(blamed, *culprit);
             }
         }
     }
@@ -237,7 +236,7 @@ enum Outcome {
     /// Blamed with evidence.
     Proven,
     /// Blamed locally.
-    Named,
+    BlamedLocally,
     /// Nobody is blamed.
     Nobody,
 }
@@ -246,7 +245,7 @@ fn outcome(abort: &Abort) -> Outcome {
     match (abort.poisons(), abort.culprits.first()) {
         (Some(_), Some((_, Strength::Local))) => Outcome::Poisoned,
         (None, Some((_, Strength::Transferable))) => Outcome::Proven,
-        (None, Some((_, Strength::Local))) => Outcome::Named,
+        (None, Some((_, Strength::Local))) => Outcome::BlamedLocally,
         (None, None) => Outcome::Nobody,
         other => panic!("no such outcome: {other:?}"),
     }
@@ -261,15 +260,15 @@ fn fault(error: &Error) -> (&Fault, Outcome) {
 
 /// The outcome that the attack catalogue expects for a changed field.
 fn expected(kind: Kind, field: &Field, change: Change) -> Outcome {
-    use Outcome::{Named, Nobody, Poisoned, Proven};
+    use Outcome::{BlamedLocally, Nobody, Poisoned, Proven};
     if matches!(change, Change::Shorter | Change::Longer) {
         return Proven;
     }
     match (kind, field.name, change) {
         // An opening that is not a point fails the commitment like one with a different point.
         (Kind::EcdsaOpen, "R" | "Z" | "rho", _) => Proven,
-        (Kind::EcdsaRespond, "R", _) => Named,
-        (_, _, Change::Invalid) if field.holds != Holds::Bytes => Proven,
+        (Kind::EcdsaRespond, "R", _) => BlamedLocally,
+        (_, _, Change::Invalid) if field.holds != FieldType::Bytes => Proven,
         (Kind::EcdsaCommit, "n", _) => Poisoned,
         (Kind::EcdsaCommit, "cz", _) | (Kind::EcdsaExtend, "a", _) => Proven,
         (Kind::EcdsaExtend, "U" | "xt" | "hV", _) => Poisoned,
@@ -289,7 +288,7 @@ fn changes(field: &Field) -> impl Iterator<Item = Change> {
     let first = field.start == 0;
     CHANGES.into_iter().filter(move |change| match change {
         Change::Other => true,
-        Change::Invalid => field.holds != Holds::Bytes,
+        Change::Invalid => field.holds != FieldType::Bytes,
         Change::Shorter | Change::Longer => first,
     })
 }
@@ -317,7 +316,7 @@ fn a17_a27_a28_a42_every_field_of_preprocessing_is_checked_and_only_its_author_n
                     );
                     let mut worst = Outcome::Nobody;
                     for error in errors {
-                        stage.check_justice(error);
+                        stage.check_attribution(error);
                         let (_, outcome) = fault(error);
                         if outcome != Outcome::Nobody {
                             worst = outcome;
@@ -345,7 +344,7 @@ fn a27_a35_a42_every_field_of_the_online_rounds_is_checked_and_only_its_author_n
                     let mut worst = Outcome::Nobody;
                     for result in &outcomes {
                         let error = result.as_ref().expect_err(&what);
-                        stage.check_justice(error);
+                        stage.check_attribution(error);
                         let (_, outcome) = fault(error);
                         if outcome != Outcome::Nobody {
                             worst = outcome;
@@ -369,7 +368,7 @@ fn a10_a19_a_change_that_one_signer_sees_never_sets_honest_signers_against_each_
                 let results = stage.preprocess(kind, &field, Change::Other, &audience);
                 for result in results.values().flatten() {
                     if let Err(error) = result {
-                        stage.check_justice(error);
+                        stage.check_attribution(error);
                     }
                 }
                 assert!(!results.values().all(|result| matches!(result, Some(Ok(_)))), "{field:?}");
@@ -379,7 +378,7 @@ fn a10_a19_a_change_that_one_signer_sees_never_sets_honest_signers_against_each_
 }
 
 #[test]
-fn a10_two_signed_commitments_convict_their_author() {
+fn a10_two_signed_commitments_blame_their_author() {
     let stage = Stage::new(3);
     let victim = stage.honest().last().unwrap();
     let field = fields(Kind::EcdsaCommit, 3)[0];
@@ -394,7 +393,7 @@ fn a10_two_signed_commitments_convict_their_author() {
         vec![letter]
     });
     let Some(Err(error)) = &results[&victim] else { panic!("two commitments were taken") };
-    stage.check_justice(error);
+    stage.check_attribution(error);
     let message = Kind::EcdsaCommit;
     assert_eq!(fault(error), (&Fault::Equivocated { message }, Outcome::Proven));
 }
@@ -512,7 +511,7 @@ fn a40_records_of_another_generation_are_stale_not_poison() {
 }
 
 #[test]
-fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
+fn a32_a40_a41_signers_of_different_requests_abort_without_blame() {
     for threshold in [2, 3] {
         let stage = Stage::new(threshold);
         let path = DerivationPath::new([5]).unwrap();
@@ -647,7 +646,7 @@ fn a36_responses_of_two_signatures_do_not_mix() {
 }
 
 #[test]
-fn every_body_has_the_length_of_the_catalogue() {
+fn every_body_has_its_specified_length() {
     for threshold in [2, 3, 4] {
         let stage = Stage::new(threshold);
         let len = |kind| {
@@ -680,7 +679,7 @@ fn every_body_has_the_length_of_the_catalogue() {
 }
 
 #[test]
-fn two_signed_openings_convict_their_author() {
+fn two_signed_openings_blame_their_author() {
     let stage = Stage::new(3);
     let committee = &stage.signers.committee;
     // The first opening is the cheater's; it is shown both only to the others.

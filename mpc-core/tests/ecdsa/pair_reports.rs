@@ -1,4 +1,5 @@
-//! A failed pair setup names the pair at every honest participant, and a false report does no more than that.
+//! A failed pair setup names the pair at every honest participant, and a false report does no more
+//! than that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -98,7 +99,8 @@ fn reported(committee: &Committee, reporter: u16, peer: u16) -> Error {
     Abort::unattributed(Fault::PairFailureReported { pair }).into()
 }
 
-/// The two nodes that an error at `me` names. Only a message that does not decode accuses its sender.
+/// The two nodes that an error at `me` names. Only a message that does not decode accuses its
+/// sender.
 fn named_pair(me: NodeId, error: &Error) -> BTreeSet<NodeId> {
     let Error::Aborted(abort) = error else { panic!("no pair is named: {error:?}") };
     assert!(abort.poisons().is_none() && abort.evidence.is_none());
@@ -353,7 +355,8 @@ fn a_slow_pair_setup_is_reported_and_still_succeeds() {
     run.assert_all_succeeded();
 }
 
-/// The cheat delays round 1 at an honest node, whose setups are then overdue too, and which gets reports before it knows the session.
+/// The cheat delays round 1 at an honest node, whose setups are then overdue too, and which gets
+/// reports before it knows the session.
 #[test]
 fn a_delay_does_not_turn_a_report_against_an_honest_pair() {
     let mut was_corrected = false;
@@ -418,7 +421,8 @@ fn a_node_that_stops_during_its_setups_is_still_listed_as_silent() {
     }
 }
 
-/// Node 1 leaves without a vote. It passes the report on, or those who hold the cheat's vote would list it as silent.
+/// Node 1 leaves without a vote. It passes the report on, or those who hold the cheat's vote would
+/// list it as silent.
 #[test]
 fn a_false_report_to_one_node_names_the_pair_everywhere() {
     let mut run = key_generation(Purpose::Ecdsa);

@@ -25,7 +25,8 @@ type Change<'a> = &'a dyn Fn(&mut Vec<u8>);
 
 const SEED: u64 = 21;
 
-/// Live setups for all pairs but the one of parties 1 and 3, of which `last` says which generation each of them has stored last.
+/// Live setups for all pairs but the one of parties 1 and 3, of which `last` says which generation
+/// each of them has stored last.
 fn start(seed: u64, last: [u32; 2]) -> Simulator {
     let committee = Committee::new(3, SEED);
     let node = |index| committee.node(index);
@@ -81,7 +82,7 @@ fn abort(run: &Simulator, index: u16) -> &Abort {
     abort
 }
 
-fn convicted(run: &Simulator, index: u16, fault: &Fault) {
+fn blamed(run: &Simulator, index: u16, fault: &Fault) {
     let abort = abort(run, index);
     let cheat = run.committee.node(3);
     assert_eq!(abort.fault, *fault);
@@ -120,7 +121,7 @@ fn bodies(mut run: Simulator, kind: Kind, from: u16) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a24_offers_are_broadcast_and_convict() {
+fn a24_a_bad_offer_is_blamed_with_evidence() {
     let kind = Kind::DkgRound1;
     let at = about(&Committee::new(3, SEED), 3, 1);
     let offer = at + 5..at + 37;
@@ -140,22 +141,23 @@ fn a24_offers_are_broadcast_and_convict() {
         let run = cheated(kind, None, |body| {
             body[offer.clone()].copy_from_slice(&bytes);
         });
-        (1..3).for_each(|index| convicted(&run, index, &fault));
+        (1..3).for_each(|index| blamed(&run, index, &fault));
     }
     for (reuse, fault) in [
         (1, malformed(kind, "offer", Problem::NotCanonical)),
         (2, malformed(kind, "reuse", Problem::Unknown)),
     ] {
         let run = cheated(kind, None, |body| body[at + 4] = reuse);
-        (1..3).for_each(|index| convicted(&run, index, &fault));
+        (1..3).for_each(|index| blamed(&run, index, &fault));
     }
     let run = cheated(kind, None, |body| body[at + 3] ^= 8);
-    (1..3).for_each(|index| convicted(&run, index, &equivocated));
+    (1..3).for_each(|index| blamed(&run, index, &equivocated));
 }
 
-/// Everybody sees the flags of every pair: the run stops everywhere at once, and no share is left behind.
+/// Everybody sees the flags of every pair: the run stops everywhere at once, and no share is left
+/// behind.
 #[test]
-fn a_setup_that_only_one_end_goes_on_with_stops_everybody() {
+fn a_setup_that_only_one_end_reuses_stops_all_parties() {
     let at = about(&Committee::new(3, SEED), 3, 1);
     let run = cheated(Kind::DkgRound1, None, |body| {
         body[at + 4] = 1;
@@ -273,9 +275,10 @@ fn every_field_of_the_trial() {
     assert_eq!((*message, error.problem), expected);
 }
 
-/// Two versions of an offer, and trials that fail long before round 2 is complete: the trial must not hide who lied.
+/// Two versions of an offer, and trials that fail long before round 2 is complete: the trial must
+/// not hide who lied.
 #[test]
-fn a20_an_equivocated_offer_convicts_though_the_trial_fails_first() {
+fn a20_an_equivocated_offer_is_blamed_though_the_trial_fails_first() {
     let mut run = start(1, [0; 2]);
     let old = bodies(start(2, [0; 2]), Kind::DkgRound1, 3).swap_remove(0);
     let [one, cheat] = [1, 3].map(|index| run.committee.node(index));
@@ -298,10 +301,11 @@ fn a20_an_equivocated_offer_convicts_though_the_trial_fails_first() {
     run.network.extend(late);
     run.run();
     let message = Kind::DkgRound1;
-    (1..3).for_each(|index| convicted(&run, index, &Fault::Equivocated { message }));
+    (1..3).for_each(|index| blamed(&run, index, &Fault::Equivocated { message }));
 }
 
-/// A second reply, another one, changes nothing; and messages about a setup that is not being made are refused.
+/// A second reply, another one, changes nothing; and messages about a setup that is not being made
+/// are refused.
 #[test]
 fn a61_repeated_and_foreign_messages_change_nothing() {
     let mut run = start(1, [0; 2]);
@@ -332,7 +336,7 @@ fn a61_repeated_and_foreign_messages_change_nothing() {
 
 /// A correctly signed certificate with a different pair id for party 1.
 #[test]
-fn names_that_differ_stop_the_key_and_make_no_certificate() {
+fn different_pair_ids_abort_without_a_certificate() {
     let mut run = start(1, [0; 2]);
     let [one, two, cheat] = [1, 2, 3].map(|index| run.committee.node(index));
     let peers: Vec<_> = run.committee.roster.nodes().collect();

@@ -1,4 +1,5 @@
-//! Honest signers: every quorum signs, with and without derivation, and independent libraries verify.
+//! Honest signers: every quorum signs, with and without derivation, and independent libraries
+//! verify.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +58,7 @@ fn every_quorum_of_every_committee_up_to_seven_signs() {
 
 /// A bad envelope signature is ignored if the result verifies, and blames nobody if it does not.
 #[test]
-fn only_the_result_vouches_for_responses_and_only_their_signatures_accuse() {
+fn envelope_signatures_are_checked_only_when_combining_fails() {
     for threshold in [2, 3] {
         let signers = Signers::deal(Purpose::Ecdsa, threshold, 3, 1);
         let set = signers.set(&(1..=threshold).collect::<Vec<_>>());

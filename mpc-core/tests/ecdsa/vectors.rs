@@ -1,4 +1,5 @@
-//! Known answers of an independent model: every body of every message of whole signatures. See tests/vectors/README.md.
+//! Known answers of an independent model: every body of every message of whole signatures. See
+//! tests/vectors/README.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -177,7 +178,8 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Runs preprocessing with the model's draws. Every message is compared; how many there were comes too.
+    /// Runs preprocessing with the model's draws. Every message is compared; how many there were
+    /// comes too.
     fn preprocess(&self) -> (BTreeMap<u16, PoolEntry>, usize) {
         let mut letters = std::collections::VecDeque::new();
         let mut runs = BTreeMap::new();

@@ -85,7 +85,7 @@ fn every_share_is_verified_under_the_child() {
 }
 
 #[test]
-fn a_liar_does_not_stop_the_signature_of_a_child() {
+fn a_malicious_signer_does_not_stop_signing_with_a_child_key() {
     for (seed, (purpose, request)) in (300..).zip(requests()) {
         let committee = Committee::deal(purpose, 2, 3, seed);
         let request = request.with_path(path("m/9"));
@@ -134,7 +134,7 @@ fn a_liar_does_not_stop_the_signature_of_a_child() {
 }
 
 #[test]
-fn a50_evidence_about_the_share_of_a_child_knows_the_path() {
+fn a50_evidence_about_a_child_key_share_includes_the_path() {
     for (seed, (purpose, request)) in (400..).zip(requests()) {
         let committee = Committee::deal(purpose, 2, 3, seed);
         let request = request.with_path(path("m/4/2"));

@@ -1,4 +1,5 @@
-//! Signatures made together with the Zcash Foundation's crates: each party runs one of the two implementations, in every mixture.
+//! Signatures made together with the Zcash Foundation's crates: each party runs one of the two
+//! implementations, in every mixture.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,8 @@ impl frost_ed25519::rand_core::CryptoRng for Theirs {}
 
 macro_rules! mixed {
     ($name:ident, $theirs:ident, $group:ident) => {
-        /// Signs with every subset of every size from the threshold up, in every mixture. Returns the number of signatures.
+        /// Signs with every subset of every size from the threshold up, in every mixture. Returns
+        /// the number of signatures.
         fn $name(threshold: u16, parties: u16, request: &SigningRequest, seed: u64) -> usize {
             use $theirs::{Identifier, SigningPackage, keys, round1, round2};
 

@@ -13,17 +13,17 @@ use super::committee::{Committee, accepts, index, request, rng};
 
 /// A signer's behaviour when it is asked for a share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Manner {
+enum Behaviour {
     Answers,
     Lies,
-    Sleeps,
+    Silent,
 }
 
 /// A coordinator and its signers, connected directly by the test.
 struct Run {
     committee: Committee,
     request: SigningRequest,
-    manners: BTreeMap<PartyIndex, Manner>,
+    behaviours: BTreeMap<PartyIndex, Behaviour>,
     pools: BTreeMap<PartyIndex, Pool>,
     coordinator: Coordinator,
     rng: ChaCha20Rng,
@@ -33,13 +33,13 @@ struct Run {
 }
 
 impl Run {
-    fn new(purpose: Purpose, threshold: u16, manners: &[Manner], seed: u64) -> Self {
-        let parties = u16::try_from(manners.len()).unwrap();
+    fn new(purpose: Purpose, threshold: u16, behaviours: &[Behaviour], seed: u64) -> Self {
+        let parties = u16::try_from(behaviours.len()).unwrap();
         let committee = Committee::deal(purpose, threshold, parties, seed);
         let request = request(purpose, b"robust");
         let coordinator = Coordinator::new(committee.public.clone(), request.clone()).unwrap();
         Self {
-            manners: (1..).map(index).zip(manners.iter().copied()).collect(),
+            behaviours: (1..).map(index).zip(behaviours.iter().copied()).collect(),
             pools: (1..=parties).map(|number| (index(number), Pool::new())).collect(),
             committee,
             request,
@@ -76,14 +76,14 @@ impl Run {
         let nonces =
             self.pools.get_mut(&index).unwrap().take(&package.commitment(index).unwrap()).unwrap();
         let share = frost::sign(nonces, &self.committee.shares[&index], package).unwrap();
-        match self.manners[&index] {
-            Manner::Answers => Some(share),
-            Manner::Lies => {
+        match self.behaviours[&index] {
+            Behaviour::Answers => Some(share),
+            Behaviour::Lies => {
                 let mut bytes = share.encode();
                 bytes[15] ^= 1;
                 Some(SignatureShare::decode(package.purpose(), &bytes).unwrap())
             }
-            Manner::Sleeps => None,
+            Behaviour::Silent => None,
         }
     }
 
@@ -108,7 +108,7 @@ impl Run {
                     assert!(self.signature.replace(signature).is_none(), "two signatures");
                 }
                 Action::Exclude { index, node, .. } => {
-                    assert_eq!(self.manners[&index], Manner::Lies);
+                    assert_eq!(self.behaviours[&index], Behaviour::Lies);
                     assert_eq!(self.committee.public.node(index), Some(node));
                     assert!(self.excluded.insert(index), "excluded twice");
                 }
@@ -137,7 +137,7 @@ impl Run {
         assert!(self.packages.iter().any(|package| accepts(package, &signature)));
         assert!(self.packages.iter().all(|package| *package.request() == self.request));
         let bound =
-            self.manners.len() + 1 - usize::from(self.committee.public.params().threshold());
+            self.behaviours.len() + 1 - usize::from(self.committee.public.params().threshold());
         assert!(
             self.coordinator.attempts() <= bound,
             "{} attempts, {bound} allowed",
@@ -158,15 +158,15 @@ impl Run {
 #[test]
 fn one_silent_or_lying_signer_of_three_does_not_stop_a_signature() {
     for purpose in [Purpose::Ed25519, Purpose::Bip340] {
-        for fault in [Manner::Lies, Manner::Sleeps] {
+        for fault in [Behaviour::Lies, Behaviour::Silent] {
             for faulty in 0..3 {
                 for order in [[1, 2, 3], [3, 2, 1], [2, 1, 3], [2, 3, 1]] {
-                    let mut manners = [Manner::Answers; 3];
-                    manners[faulty] = fault;
-                    let mut run = Run::new(purpose, 2, &manners, 1);
+                    let mut behaviours = [Behaviour::Answers; 3];
+                    behaviours[faulty] = fault;
+                    let mut run = Run::new(purpose, 2, &behaviours, 1);
                     run.publish(&order).unwrap();
                     run.check();
-                    assert!(run.excluded.len() <= usize::from(fault == Manner::Lies));
+                    assert!(run.excluded.len() <= usize::from(fault == Behaviour::Lies));
                 }
             }
         }
@@ -175,7 +175,7 @@ fn one_silent_or_lying_signer_of_three_does_not_stop_a_signature() {
 
 #[test]
 fn without_faults_there_is_one_attempt() {
-    let mut run = Run::new(Purpose::Ed25519, 3, &[Manner::Answers; 5], 2);
+    let mut run = Run::new(Purpose::Ed25519, 3, &[Behaviour::Answers; 5], 2);
     run.publish(&[5, 1, 4, 2, 3]).unwrap();
     run.check();
     assert_eq!(run.coordinator.attempts(), 1);
@@ -185,22 +185,24 @@ fn without_faults_there_is_one_attempt() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// With `threshold` honest signers there is a signature within `parties - threshold + 1` attempts, whoever the others are
-    /// and in whatever order commitments arrive; with fewer there is none, and only liars are accused.
+    /// With `threshold` honest signers there is a signature within `parties - threshold + 1`
+    /// attempts, whoever the others are and in whatever order commitments arrive; with fewer there
+    /// is none, and only liars are accused.
     #[test]
     fn liveness_and_bound(
         (parties, threshold) in (2_u16..=7).prop_flat_map(|parties| (Just(parties), 2..=parties)),
-        faults in prop::collection::vec(prop::sample::select(vec![Manner::Answers, Manner::Answers, Manner::Lies, Manner::Sleeps]), 7),
+        faults in prop::collection::vec(prop::sample::select(vec![Behaviour::Answers, Behaviour::Answers, Behaviour::Lies, Behaviour::Silent]), 7),
         order in Just((1_u16..=7).collect::<Vec<_>>()).prop_shuffle(),
         seed in any::<u64>(),
     ) {
-        let manners = &faults[..usize::from(parties)];
-        let honest = manners.iter().filter(|manner| **manner == Manner::Answers).count();
-        let mut run = Run::new(Purpose::Ed25519, threshold, manners, seed);
+        let behaviours = &faults[..usize::from(parties)];
+        let honest = behaviours.iter().filter(|manner| **manner == Behaviour::Answers).count();
+        let mut run = Run::new(Purpose::Ed25519, threshold, behaviours, seed);
         let order: Vec<_> = order.into_iter().filter(|number| *number <= parties).collect();
         let outcome = run.publish(&order);
         if honest >= usize::from(threshold) {
-            // Silence may be reported while the honest ones have not even published; that is not final.
+            // Silence may be reported while the honest ones have not even published; that is not
+            // final.
             let goes_on = matches!(outcome, Ok(()) | Err(Error::TimedOut { .. }));
             prop_assert!(goes_on, "{:?}", outcome);
             for number in 1..=parties {
@@ -214,7 +216,7 @@ proptest! {
             if let Err(Error::Aborted(abort)) = &outcome {
                 prop_assert_eq!(&abort.fault, &Fault::InvalidSignatureShare);
                 for (node, strength) in &abort.culprits {
-                    prop_assert_eq!(run.manners[&run.committee.public.index_of(node).unwrap()], Manner::Lies);
+                    prop_assert_eq!(run.behaviours[&run.committee.public.index_of(node).unwrap()], Behaviour::Lies);
                     prop_assert_eq!(*strength, Strength::Local);
                 }
             }
@@ -318,7 +320,7 @@ fn a49_late_repeated_and_foreign_inputs_change_nothing() {
 
 #[test]
 fn a_silent_signer_with_a_full_buffer_returns_with_a_fresh_commitment() {
-    let mut run = Run::new(Purpose::Ed25519, 2, &[Manner::Answers; 3], 9);
+    let mut run = Run::new(Purpose::Ed25519, 2, &[Behaviour::Answers; 3], 9);
     run.publish(&[1; 16]).unwrap();
     assert!(run.coordinator.on_silence(index(1)).unwrap().is_empty());
     run.publish(&[1]).unwrap();
@@ -349,7 +351,7 @@ fn spare_commitments_are_bounded_and_the_purpose_is_checked() {
 }
 
 #[test]
-fn a_commitment_on_another_curve_costs_the_others_nothing() {
+fn a_commitment_on_another_curve_does_not_affect_other_signers() {
     let committee = Committee::deal(Purpose::Ed25519, 2, 3, 9);
     let other = Committee::deal(Purpose::Bip340, 2, 3, 9);
     let request = request(Purpose::Ed25519, b"curves");
@@ -369,8 +371,8 @@ fn a_commitment_on_another_curve_costs_the_others_nothing() {
 #[test]
 fn a50_too_many_liars_are_all_named_and_nobody_else() {
     for purpose in [Purpose::Ed25519, Purpose::Bip340] {
-        let manners = [Manner::Answers, Manner::Lies, Manner::Answers, Manner::Lies];
-        let mut run = Run::new(purpose, 3, &manners, 10);
+        let behaviours = [Behaviour::Answers, Behaviour::Lies, Behaviour::Answers, Behaviour::Lies];
+        let mut run = Run::new(purpose, 3, &behaviours, 10);
         let Err(Error::Aborted(abort)) = run.publish(&[1, 2, 3, 4]) else { panic!("no abort") };
         let liars: BTreeSet<_> =
             [2, 4].map(|number| run.committee.public.node(index(number)).unwrap()).into();

@@ -112,7 +112,10 @@ fn a39_the_set_of_signers_is_checked_before_anything_else() {
             build(only(&[1])),
             Err(Misuse::InvalidSigners("fewer than the threshold").into())
         );
-        assert_eq!(build(only(&[1, 4])), Err(Misuse::InvalidSigners("a signer is not a member").into()));
+        assert_eq!(
+            build(only(&[1, 4])),
+            Err(Misuse::InvalidSigners("a signer is not a member").into())
+        );
         assert_eq!(
             build(only(&[1, 2, 3, 4])),
             Err(Misuse::InvalidSigners("a signer is not a member").into())
@@ -123,7 +126,7 @@ fn a39_the_set_of_signers_is_checked_before_anything_else() {
 }
 
 #[test]
-fn a36_nothing_comes_out_of_a_wrong_sum_and_every_liar_is_named() {
+fn a36_an_invalid_aggregate_is_withheld_and_every_culprit_is_named() {
     for purpose in FROST {
         let committee = Committee::deal(purpose, 4, 5, 4);
         let request = request(purpose, b"message");
@@ -154,7 +157,8 @@ fn a36_shares_must_be_exactly_those_of_the_package() {
         let (nonces, commitments) = committee.commit(&[1, 3], 8);
         let (package, shares) =
             committee.respond(nonces, &commitments, &request(purpose, b"message")).unwrap();
-        let refused = Err(Misuse::InvalidSigners("exactly one share per signer is required").into());
+        let refused =
+            Err(Misuse::InvalidSigners("exactly one share per signer is required").into());
         let mut missing = shares.clone();
         missing.remove(&index(3));
         assert_eq!(frost::aggregate(&package, &missing), refused);
@@ -166,12 +170,15 @@ fn a36_shares_must_be_exactly_those_of_the_package() {
         assert_eq!(frost::aggregate(&package, &moved), refused);
         assert!(accepts(&package, &frost::aggregate(&package, &shares).unwrap()));
         let stranger = frost::verify_share(&package, index(2), &shares[&index(1)]);
-        assert_eq!(stranger, Err(Misuse::InvalidSigners("the index is not among the signers").into()));
+        assert_eq!(
+            stranger,
+            Err(Misuse::InvalidSigners("the index is not among the signers").into())
+        );
     }
 }
 
 #[test]
-fn a44_nonces_answer_only_to_the_list_that_contains_them() {
+fn a44_nonces_sign_only_a_list_that_contains_their_commitment() {
     for purpose in FROST {
         let committee = Committee::deal(purpose, 2, 3, 9);
         let request = request(purpose, b"message");
@@ -181,7 +188,8 @@ fn a44_nonces_answer_only_to_the_list_that_contains_them() {
         let forged = Package::new(&committee.public, other.clone(), &request).unwrap();
         let refused = frost::sign(nonces.remove(&index(1)).unwrap(), committee.share(1), &forged);
         assert_eq!(refused, Err(Misuse::NonceMismatch.into()));
-        // The refused nonces are gone; the other signer's still work, under a list that has them and anybody's new ones.
+        // The refused nonces are gone; the other signer's still work, under a list that has them
+        // and anybody's new ones.
         let mixed =
             BTreeMap::from([(index(1), other[&index(1)]), (index(2), commitments[&index(2)])]);
         let package = Package::new(&committee.public, mixed, &request).unwrap();
@@ -267,7 +275,7 @@ pub(crate) fn with_facts(share: &KeyShare, change: impl Fn(&mut KeyFacts)) -> Ke
 }
 
 #[test]
-fn a45_every_input_changes_every_answer() {
+fn a45_every_input_changes_every_signature_share() {
     for purpose in FROST {
         let committee = Committee::deal(purpose, 2, 4, 17);
         let answer =
@@ -344,7 +352,8 @@ fn a46_a_stuck_generator_is_refused_and_a_weak_one_is_hedged() {
             assert_eq!(refused, Err(Error::RandomnessUnavailable));
             assert!(pool.is_empty());
         }
-        // The same random bytes at two signers still give different nonces, because the share is hashed with them.
+        // The same random bytes at two signers still give different nonces, because the share is
+        // hashed with them.
         let [one, two] =
             [1, 2].map(|number| frost::commit(committee.share(number), &mut rng(21)).unwrap().1);
         assert_ne!(one, two);

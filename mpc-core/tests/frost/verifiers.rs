@@ -40,7 +40,8 @@ fn rfc8032() {
 
 #[test]
 fn a52_small_order_keys_sign_nothing() {
-    // Under the identity and the other small-order keys, (R, s) = (identity, 0) satisfies the equation without a factor of 8.
+    // Under the identity and the other small-order keys, (R, s) = (identity, 0) satisfies the
+    // equation without a factor of 8.
     let identity = {
         let mut bytes = [0; 32];
         bytes[0] = 1;

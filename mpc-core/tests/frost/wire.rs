@@ -341,7 +341,7 @@ fn share_matrix_malformed() {
 }
 
 #[test]
-fn share_matrix_wrong_values_convict_their_author() {
+fn share_matrix_wrong_values_blame_their_author() {
     for purpose in FROST {
         let signing = Signing::new(purpose, 20);
         let right = signing.shares[&index(1)];
@@ -385,13 +385,14 @@ fn share_matrix_wrong_values_convict_their_author() {
 }
 
 #[test]
-fn a50_an_honest_share_convicts_nobody_whatever_is_claimed_about_it() {
+fn a50_an_honest_share_blames_nobody_under_any_claim() {
     for purpose in FROST {
         let signing = Signing::new(purpose, 40);
         let sealed = signing.seal(1, &signing.shares[&index(1)]);
         let wrong = SignatureShare::decode(purpose, &[1; 32]).unwrap();
         let genuine = signing.convict(&signing.seal(1, &wrong)).unwrap().evidence.unwrap().encode();
-        // version, claim, length of the context, context, count of messages, length of the message, message
+        // version, claim, length of the context, context, count of messages, length of the message,
+        // message
         let context_end = genuine.len() - 2 - 4 - sealed.len();
         let forged = [&genuine[..context_end + 6], &sealed].concat();
         let judged = |bytes: &[u8]| evidence::verify(&signing.committee.roster, bytes);
@@ -527,7 +528,7 @@ fn a48_negated_and_copied_commitments_lead_to_their_publisher() {
 }
 
 #[test]
-fn a61_what_was_signed_for_one_session_is_refused_in_every_other() {
+fn a61_a_share_for_one_session_is_refused_in_every_other() {
     for purpose in FROST {
         let signing = Signing::new(purpose, 80);
         let committee = &signing.committee;
@@ -605,12 +606,15 @@ fn envelopes_of_the_wrong_sort_are_refused_and_accuse_nobody() {
             ATTEMPT,
             &signing.shares[&index(1)],
         );
-        assert_eq!(refused, Err(Misuse::InvalidSigners("this node is not among the signers").into()));
+        assert_eq!(
+            refused,
+            Err(Misuse::InvalidSigners("this node is not among the signers").into())
+        );
     }
 }
 
 #[test]
-fn a_share_under_another_round_is_no_second_spelling_of_it() {
+fn a_share_with_another_round_number_is_refused() {
     for purpose in [Purpose::Ed25519, Purpose::Bip340] {
         let signing = Signing::new(purpose, 40);
         let sealed = signing.seal(1, &signing.shares[&index(1)]);

@@ -23,7 +23,7 @@ fn seal(identity: &IdentityKey, exchange: &ExchangeKey, name: &NodeKeys, to: &[u
 }
 
 #[test]
-fn node_keys_are_encrypted_and_both_are_those_that_are_named() {
+fn node_keys_are_encrypted_and_must_match_both_public_keys() {
     let [identity, other_identity] = [1, 2].map(|seed| IdentityKey::generate(&mut rng(seed)));
     let [exchange, other_exchange, recovery] =
         [3, 4, 5].map(|seed| ExchangeKey::generate(&mut rng(seed)));
@@ -39,7 +39,7 @@ fn node_keys_are_encrypted_and_both_are_those_that_are_named() {
 }
 
 #[test]
-fn a_part_tells_its_threshold_which_is_at_least_two() {
+fn a_recovery_part_has_a_threshold_of_at_least_two() {
     let key = ExchangeKey::generate(&mut rng(1));
     let mut bytes = split(&key, Params::new(3, 4).unwrap(), &mut rng(2))[0].dangerous_to_bytes();
     let threshold =

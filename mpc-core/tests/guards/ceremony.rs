@@ -17,18 +17,18 @@ const EARLY_BYTES: usize = 1 << 18;
 const ROUND3: u8 = 4;
 const ECHO: u8 = 5;
 
-type Said = BTreeMap<(u16, Kind), Vec<u8>>;
+type Messages = BTreeMap<(u16, Kind), Vec<u8>>;
 
 /// Member 1 at the start of a session, and every party's messages of an honest run.
 struct Member {
     run: Simulator,
-    honest: Said,
+    honest: Messages,
 }
 
 impl Member {
     fn new() -> Self {
         let [mut rehearsal, run] = [(); 2].map(|()| Simulator::start(Purpose::Ed25519, 2, 3, 1));
-        let mut member = Self { run, honest: Said::new() };
+        let mut member = Self { run, honest: Messages::new() };
         rehearsal.run_with(|_, flight| {
             member.run.network.push_back(flight.clone());
             vec![flight]
@@ -38,7 +38,7 @@ impl Member {
     }
 
     /// The messages sent since the last call, by author and kind.
-    fn sent(&mut self) -> Said {
+    fn sent(&mut self) -> Messages {
         let flights = std::mem::take(&mut self.run.network);
         let committee = &self.run.committee;
         let entry = |Flight { bytes, .. }| {
@@ -53,14 +53,14 @@ impl Member {
         self.sent().remove(&(1, DkgOriginals))
     }
 
-    fn give(&mut self, channel: u16, bytes: Vec<u8>) -> Result<(), Error> {
+    fn deliver_from(&mut self, channel: u16, bytes: Vec<u8>) -> Result<(), Error> {
         let [from, to] = [channel, 1].map(|number| self.run.committee.node(number));
         self.run.deliver(Flight { from, to, bytes })
     }
 
-    fn hear(&mut self, authors: &[u16], kind: Kind) {
+    fn receive_honest(&mut self, authors: &[u16], kind: Kind) {
         for author in authors {
-            self.give(*author, self.honest[&(*author, kind)].clone()).unwrap();
+            self.deliver_from(*author, self.honest[&(*author, kind)].clone()).unwrap();
         }
     }
 
@@ -81,16 +81,16 @@ impl Member {
         let shown = self.run.committee.reseal(&self.honest[&(2, DkgRound2)], |header, _| {
             header.kind = DkgOriginals;
         });
-        self.give(2, shown).unwrap();
+        self.deliver_from(2, shown).unwrap();
     }
 
     fn cheated_by_3() -> Self {
         let mut member = Self::new();
-        member.hear(&[2, 3], DkgRound1);
+        member.receive_honest(&[2, 3], DkgRound1);
         member.sent();
         let empty =
             member.run.committee.reseal(&member.honest[&(3, DkgRound2)], |_, body| body.clear());
-        member.give(3, empty).unwrap();
+        member.deliver_from(3, empty).unwrap();
         member
     }
 }
@@ -102,7 +102,7 @@ fn refusal(claim: u8, messages: &[&Vec<u8>]) -> EvidenceError {
 }
 
 #[test]
-fn a_stranger_passes_nothing_on() {
+fn a_non_participant_cannot_forward_messages() {
     let mut member = Member::new();
     let from = NodeId::from_bytes([1; 32]);
     let bytes = member.honest[&(3, DkgRound1)].clone();
@@ -111,42 +111,42 @@ fn a_stranger_passes_nothing_on() {
 }
 
 #[test]
-fn two_early_messages_of_bounded_size_may_be_passed_on() {
+fn two_early_messages_of_bounded_size_may_be_forwarded() {
     for (before, length, is_kept) in
         [(1, 1000, true), (2, EARLY_BYTES, false), (2, EARLY_BYTES + 1, true)]
     {
         let mut member = Member::new();
         for _ in 0..before {
-            member.give(2, member.stray(DkgRound2, length)).unwrap();
+            member.deliver_from(2, member.stray(DkgRound2, length)).unwrap();
         }
-        member.give(2, member.honest[&(3, DkgRound2)].clone()).unwrap();
-        member.hear(&[2, 3], DkgRound1);
+        member.deliver_from(2, member.honest[&(3, DkgRound2)].clone()).unwrap();
+        member.receive_honest(&[2, 3], DkgRound1);
         let three = member.run.committee.node(3);
         assert_eq!(member.session().waiting_for().contains(&three), !is_kept);
     }
 }
 
 #[test]
-fn early_messages_fill_their_room_to_the_byte() {
+fn the_early_message_buffer_has_an_exact_byte_limit() {
     let mut member = Member::new();
-    let mut give = |length| member.give(3, member.stray(DkgRound2, length));
-    assert_eq!(give(EARLY_BYTES + 1), Err(Rejection::BufferFull.into()));
-    assert_eq!(give(EARLY_BYTES), Ok(()));
+    let mut deliver_from = |length| member.deliver_from(3, member.stray(DkgRound2, length));
+    assert_eq!(deliver_from(EARLY_BYTES + 1), Err(Rejection::BufferFull.into()));
+    assert_eq!(deliver_from(EARLY_BYTES), Ok(()));
 }
 
 #[test]
-fn only_its_authors_round_2_of_another_session_calls_for_originals() {
+fn only_an_unforwarded_round_2_of_another_session_triggers_originals() {
     for (channel, kind, shows) in
         [(3, DkgRound2, true), (2, DkgRound2, false), (3, DkgRound3, false)]
     {
         let mut early = Member::new();
-        early.give(channel, early.stray(kind, 1000)).unwrap();
-        early.hear(&[2, 3], DkgRound1);
+        early.deliver_from(channel, early.stray(kind, 1000)).unwrap();
+        early.receive_honest(&[2, 3], DkgRound1);
         assert_eq!(early.originals().is_some(), shows, "{kind} by {channel}");
 
         let mut late = Member::new();
-        late.hear(&[2, 3], DkgRound1);
-        let refused = late.give(channel, late.stray(kind, 1000));
+        late.receive_honest(&[2, 3], DkgRound1);
+        let refused = late.deliver_from(channel, late.stray(kind, 1000));
         assert_eq!(refused, Err(Rejection::WrongSession.into()));
         assert_eq!(late.originals().is_some(), shows, "{kind} by {channel}");
     }
@@ -155,9 +155,9 @@ fn only_its_authors_round_2_of_another_session_calls_for_originals() {
 /// Originals of an incomplete round would not match the later echo, and would get an honest member
 /// blamed.
 #[test]
-fn originals_of_an_open_round_are_not_shown() {
+fn originals_of_an_incomplete_round_are_not_published() {
     let mut member = Member::new();
-    member.hear(&[2, 3], DkgRound1);
+    member.receive_honest(&[2, 3], DkgRound1);
     member.ask_for_round_2();
     assert_eq!(member.originals(), None);
 }
@@ -167,12 +167,12 @@ fn honest_originals_back_the_echo_of_either_round() {
     let mut member = Member::new();
     let said = member.honest.clone();
     let backed = EvidenceError::NotProven("the echo is backed by the originals");
-    member.hear(&[2, 3], DkgRound1);
-    member.give(3, member.stray(DkgRound2, 1000)).unwrap_err();
+    member.receive_honest(&[2, 3], DkgRound1);
+    member.deliver_from(3, member.stray(DkgRound2, 1000)).unwrap_err();
     let shown = member.originals().unwrap();
     assert_eq!(refusal(ECHO, &[&said[&(1, DkgRound2)], &shown]), backed);
 
-    member.hear(&[2, 3], DkgRound2);
+    member.receive_honest(&[2, 3], DkgRound2);
     member.ask_for_round_2();
     let shown = member.originals().unwrap();
     let first = [1, 2, 3].map(|author| &said[&(author, DkgRound1)]);
@@ -181,7 +181,7 @@ fn honest_originals_back_the_echo_of_either_round() {
 }
 
 #[test]
-fn a_vote_is_judged_by_what_its_own_author_had_seen_of_round_1() {
+fn a_vote_is_verified_against_its_authors_view_of_round_1() {
     let Member { run, mut honest } = Member::new();
     let committee = &run.committee;
     let other = committee.reseal(&honest[&(1, DkgRound2)], |_, body| body[0] ^= 1);
@@ -203,7 +203,7 @@ fn a_vote_is_judged_by_what_its_own_author_had_seen_of_round_1() {
 }
 
 #[test]
-fn only_messages_of_the_accused_are_passed_on() {
+fn only_messages_of_the_accused_are_forwarded() {
     let sent: Vec<_> = Member::cheated_by_3().sent().into_keys().collect();
     assert_eq!(sent, [(3, DkgRound1), (3, DkgRound2)]);
 }
@@ -213,7 +213,7 @@ fn every_round_has_the_whole_timeout() {
     let mut member = Member::new();
     let from = member.run.committee.node(3);
     for (kind, now_ms) in [(DkgRound1, TIMEOUT_MS - 1), (DkgRound2, TIMEOUT_MS + 1)] {
-        member.hear(&[2], kind);
+        member.receive_honest(&[2], kind);
         let bytes = member.honest[&(3, kind)].clone();
         assert!(member.session().handle(Inbound { from, bytes }, now_ms).is_ok());
         assert_eq!(member.session().deadline_ms(), Some(now_ms + TIMEOUT_MS));
@@ -224,7 +224,7 @@ fn every_round_has_the_whole_timeout() {
 fn the_last_to_vote_finishes_without_another_message() {
     let mut member = Member::new();
     for kind in [DkgRound1, DkgRound3, DkgRound2] {
-        member.hear(&[2, 3], kind);
+        member.receive_honest(&[2, 3], kind);
     }
     assert_eq!(member.run.output(1).certificate.parts().len(), 3);
 }

@@ -86,7 +86,7 @@ fn a_reshare_certifies_the_sharing_that_was_asked_for() {
 }
 
 #[test]
-fn neither_who_leaves_nor_who_joins_may_be_missing_from_a_certificate() {
+fn a_certificate_needs_leaving_dealers_and_joining_members() {
     let mut world = World::new(Purpose::Ed25519, 2, 2, 3);
     let request = world.request(&[1, 2], &[1, 3], 2, 0);
     let mut stage = world.start(&request);

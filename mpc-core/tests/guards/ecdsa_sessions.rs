@@ -52,21 +52,21 @@ fn fused(signers: &Signers) -> Stage<Fused> {
 }
 
 /// Runs the stage to its end and returns the messages that member 1 received.
-fn heard(signers: &Signers, stage: &mut Stage<impl Session>) -> BTreeMap<Kind, Flight> {
-    let mut heard = BTreeMap::new();
+fn received(signers: &Signers, stage: &mut Stage<impl Session>) -> BTreeMap<Kind, Flight> {
+    let mut received = BTreeMap::new();
     stage.run_with(|flight| {
         if flight.to == signers.committee.node(1) {
-            heard.insert(header(&signers.committee, &flight.bytes).kind, flight.clone());
+            received.insert(header(&signers.committee, &flight.bytes).kind, flight.clone());
         }
         vec![flight]
     });
-    heard
+    received
 }
 
 fn hears_its_peer_only<S: Session>(start: fn(&Signers) -> Stage<S>) {
     let signers = signers();
     let (committee, mut stage) = (&signers.committee, start(&signers));
-    for (kind, flight) in heard(&signers, &mut start(&signers)) {
+    for (kind, flight) in received(&signers, &mut start(&signers)) {
         for (author, channel) in [(2, 3), (3, 2), (3, 3), (1, 1)] {
             let bytes = committee.reseal(&flight.bytes, |header, _| {
                 header.from = committee.node(author);
@@ -83,7 +83,7 @@ fn hears_its_peer_only<S: Session>(start: fn(&Signers) -> Stage<S>) {
 }
 
 #[test]
-fn both_sessions_hear_their_peer_only() {
+fn both_sessions_accept_messages_only_from_their_peer() {
     hears_its_peer_only(preprocessing);
     hears_its_peer_only(fused);
 }
@@ -109,7 +109,7 @@ fn ends_once<S: Session>(start: fn(&Signers) -> Stage<S>) {
 }
 
 #[test]
-fn both_sessions_end_at_their_deadline_and_stay_as_they_ended() {
+fn both_sessions_time_out_at_their_deadline_and_keep_their_result() {
     ends_once(preprocessing);
     ends_once(fused);
 }
@@ -117,10 +117,10 @@ fn both_sessions_end_at_their_deadline_and_stay_as_they_ended() {
 #[test]
 fn a_peer_is_waited_for_until_the_last_of_its_messages() {
     let signers = signers();
-    let heard = heard(&signers, &mut preprocessing(&signers));
-    for last in heard.values() {
+    let received = received(&signers, &mut preprocessing(&signers));
+    for last in received.values() {
         let (mut stage, me, peer) = (preprocessing(&signers), last.to, last.from);
-        for flight in heard.values().filter(|flight| *flight != last) {
+        for flight in received.values().filter(|flight| *flight != last) {
             stage.deliver(flight.clone()).unwrap();
         }
         assert_eq!(stage.sessions[&me].waiting_for(), [peer].into());
@@ -134,9 +134,9 @@ fn a_peer_is_waited_for_until_the_last_of_its_messages() {
 #[test]
 fn a_private_message_may_be_repeated_and_not_changed() {
     let signers = signers();
-    let heard = heard(&signers, &mut preprocessing(&signers));
+    let received = received(&signers, &mut preprocessing(&signers));
     let mut stage = preprocessing(&signers);
-    for flight in [&heard[&EcdsaExtend], &heard[&EcdsaMultiply]] {
+    for flight in [&received[&EcdsaExtend], &received[&EcdsaMultiply]] {
         for _ in 0..2 {
             assert_eq!(stage.deliver(flight.clone()), Ok(()));
         }
@@ -146,7 +146,7 @@ fn a_private_message_may_be_repeated_and_not_changed() {
 }
 
 #[test]
-fn preprocessing_needs_the_setup_with_its_very_peer() {
+fn preprocessing_needs_the_setup_of_the_right_peer() {
     let signers = signers();
     let [me, peer, other] = [1, 2, 3].map(|number| signers.committee.node(number));
     for filed_under in [peer, other] {
@@ -162,8 +162,8 @@ fn preprocessing_needs_the_setup_with_its_very_peer() {
 fn a_repeated_check_poisons_for_a_wrong_extension_of_its_session_and_setup() {
     let signers = signers();
     let committee = &signers.committee;
-    let heard = heard(&signers, &mut preprocessing(&signers));
-    let (commit, extend) = (&heard[&EcdsaCommit].bytes, &heard[&EcdsaExtend].bytes);
+    let received = received(&signers, &mut preprocessing(&signers));
+    let (commit, extend) = (&received[&EcdsaCommit].bytes, &received[&EcdsaExtend].bytes);
     let [me, peer] = [1, 2].map(|number| committee.node(number));
     let (pair, set) = (signers.pair(&me, &peer), [me, peer].into());
     let check = |extend: &[u8]| recheck(&committee.roster, &me, pair, &set, commit, extend);

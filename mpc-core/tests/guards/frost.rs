@@ -44,7 +44,7 @@ fn nobody_else_is_asked_while_an_attempt_may_succeed() {
 }
 
 #[test]
-fn a_fresh_commitment_forgives_silence_and_no_lie() {
+fn a_fresh_commitment_readmits_a_silent_signer_but_not_a_malicious_one() {
     let (mut coordinator, mut commit) = coordinator();
     coordinator.on_silence(index(1)).unwrap();
     commit(&mut coordinator, [1, 2]);

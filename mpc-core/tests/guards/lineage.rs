@@ -40,7 +40,7 @@ fn stored(
 }
 
 #[test]
-fn an_origin_is_in_the_first_place_and_gives_the_key_its_name() {
+fn the_first_sharing_has_epoch_zero_and_determines_the_key_id() {
     let (world, _) = attempts(0);
     for base in [
         with_facts(&world.base, |facts| {
@@ -53,7 +53,7 @@ fn an_origin_is_in_the_first_place_and_gives_the_key_its_name() {
 }
 
 #[test]
-fn the_highest_32_attempts_are_kept_beside_the_chain() {
+fn the_highest_32_attempts_are_kept_as_side_branches() {
     let (world, all) = attempts(34);
     let lineage = Lineage::adopt(world.base.clone(), all.clone(), &world.id(1)).unwrap();
     assert_eq!(lineage.certificate_of(&all[0].sharing()), None);
@@ -75,7 +75,7 @@ fn a_stored_chain_has_one_certificate_for_each_epoch() {
 }
 
 #[test]
-fn a_certificate_takes_the_place_of_the_note_that_it_was_signed() {
+fn a_certificate_replaces_the_record_of_the_signed_attempt() {
     let (world, chain) = attempts(1);
     let (sharing, me) = (chain[0].sharing(), world.id(1));
     let mut lineage = Lineage::new(world.base.clone(), true);

@@ -58,7 +58,7 @@ fn a_setup_of_another_peer_or_generation_is_not_taken() {
 }
 
 #[test]
-fn everybody_is_told_of_its_own_stale_setup() {
+fn each_party_reports_its_own_stale_setup() {
     let lost = start(3, &[(1, 2, 1), (1, 3, 2)]);
     let different = start(2, &[(1, 2, 1), (2, 1, 2)]);
     for (mut run, others) in [(lost, 2..=3), (different, 2..=2)] {
@@ -71,7 +71,7 @@ fn everybody_is_told_of_its_own_stale_setup() {
 }
 
 #[test]
-fn a_setup_that_is_kept_has_no_offer() {
+fn a_reused_setup_has_no_offer() {
     let mut run = start(2, &[(1, 2, 1), (2, 1, 1)]);
     let flight = run.network.pop_front().unwrap();
     let bytes = run.committee.reseal(&flight.bytes, |_, body| *body.last_mut().unwrap() = 1);
@@ -82,7 +82,7 @@ fn a_setup_that_is_kept_has_no_offer() {
 }
 
 #[test]
-fn a_reply_for_a_setup_that_is_kept_ends_nothing() {
+fn a_reply_for_a_reused_setup_does_not_end_the_session() {
     let mut run = start(2, &[(1, 2, 1), (2, 1, 1)]);
     for flight in std::mem::take(&mut run.network) {
         run.deliver(flight).unwrap();

@@ -179,7 +179,7 @@ fn reshare(purpose: Purpose, with_proofs: bool) -> String {
     let mut stage = world.start(&request);
     stage.run_with(|flight| block.pass(flight));
     block.writes(&stage, world.id(2));
-    world.take_over(&mut stage);
+    world.activate_results(&mut stage);
     block.value("lineage", &world.node(2).lineage.as_ref().unwrap().encode());
     block.text
 }
@@ -195,7 +195,7 @@ fn batch() -> String {
         _ => vec![flight],
     });
     block.writes(&stages[0], world.id(2));
-    world.take_over(&mut stages[0]);
+    world.activate_results(&mut stages[0]);
     block.value("lineage", &world.node(2).lineage.as_ref().unwrap().encode());
     block.text
 }

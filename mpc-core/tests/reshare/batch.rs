@@ -106,7 +106,7 @@ fn certificate(stage: &Stage<Session>) -> Vec<u8> {
 }
 
 /// Asserts that all others blame `cheat`, with evidence that anyone can verify.
-fn assert_convicted(world: &World, stage: &Stage<Session>, cheat: u16, fault: &Fault) {
+fn assert_blamed(world: &World, stage: &Stage<Session>, cheat: u16, fault: &Fault) {
     for number in NODES.into_iter().filter(|number| *number != cheat) {
         let result = &stage.results[&world.id(number)];
         let Err(Error::Aborted(abort)) = result else { panic!("node {number}: {result:?}") };
@@ -145,15 +145,15 @@ fn a_node_signs_once_in_each_round_and_every_certificate_has_these_signatures() 
             assert_eq!(made.len(), if purpose.needs_pairs() { 2 } else { 0 });
             assert!(made.all(|pair| decoded.pair(&world.id(2), &pair.peer()) == Some(pair.name())));
         }
-        world.take_over(&mut stages[1]);
-        world.assert_whole();
+        world.activate_results(&mut stages[1]);
+        world.assert_key_intact();
         let lineage = world.node(4).lineage.as_ref().unwrap();
         assert_eq!(Lineage::decode(&lineage.encode()).as_ref(), Ok(lineage));
     }
 }
 
 #[test]
-fn every_byte_of_a_certificate_and_of_a_message_counts() {
+fn every_byte_of_a_certificate_and_of_a_message_is_authenticated() {
     let mut world = all_batching(Purpose::Ed25519);
     let (_, mut stages) = begin(&mut world, 3);
     let mut last = Vec::new();
@@ -187,7 +187,7 @@ fn every_byte_of_a_certificate_and_of_a_message_counts() {
 }
 
 #[test]
-fn trees_of_every_shape_are_what_the_specification_says() {
+fn trees_of_every_shape_match_the_specification() {
     let hash = |tag: &str, fields: &[&[u8]]| -> [u8; 32] {
         let tag = Sha256::digest(format!("TS1/v1/{tag}"));
         let mut hash = Sha256::new().chain_update(tag).chain_update(tag);
@@ -275,7 +275,7 @@ fn one_participant_without_batches_keeps_the_certificate_in_its_first_form() {
 }
 
 #[test]
-fn a_wrong_share_of_one_key_convicts_its_dealer_and_stops_no_other() {
+fn a_wrong_share_of_one_key_blames_its_dealer_and_stops_no_other() {
     let mut world = all_batching(Purpose::Ed25519);
     let (_, mut stages) = begin(&mut world, 3);
     run(&world, &mut stages, |at, mut flight| {
@@ -291,14 +291,14 @@ fn a_wrong_share_of_one_key_convicts_its_dealer_and_stops_no_other() {
         });
         vec![flight]
     });
-    assert_convicted(&world, &stages[1], 1, &Fault::InvalidShare);
+    assert_blamed(&world, &stages[1], 1, &Fault::InvalidShare);
     for at in [0, 2] {
         Certificate::decode(&certificate(&stages[at])).unwrap();
     }
 }
 
 #[test]
-fn two_bodies_or_two_forms_for_one_place_are_equivocation() {
+fn two_bodies_or_two_forms_under_one_header_are_equivocation() {
     let changes: [Change; 2] = [
         |world, bytes| rebatch(world, bytes, |body| body[70] ^= 1),
         |world, bytes| reseal(world, bytes, |_, _| ()),
@@ -313,7 +313,7 @@ fn two_bodies_or_two_forms_for_one_place_are_equivocation() {
             }
             vec![flight]
         });
-        assert_convicted(&world, &stages[0], 2, &Fault::Equivocated { message });
+        assert_blamed(&world, &stages[0], 2, &Fault::Equivocated { message });
         certificate(&stages[1]);
     }
 }
@@ -334,7 +334,7 @@ fn a_message_under_two_roots_is_one_message() {
 }
 
 #[test]
-fn a_vote_of_the_wrong_form_convicts_its_author() {
+fn a_vote_of_the_wrong_form_blames_its_author() {
     let signed: Change = |world, bytes| {
         rebatch(world, bytes, |body| {
             body[0] = 1;
@@ -367,12 +367,12 @@ fn a_vote_of_the_wrong_form_convicts_its_author() {
             }
             vec![flight]
         });
-        assert_convicted(&world, &stages[0], 4, &fault);
+        assert_blamed(&world, &stages[0], 4, &fault);
     }
 }
 
 #[test]
-fn another_form_of_round_1_that_is_signed_afterwards_convicts_no_honest_voter() {
+fn another_form_of_round_1_signed_afterwards_blames_no_honest_voter() {
     let mut world = all_batching(Purpose::Ed25519);
     let (requests, mut stages) = begin(&mut world, 1);
     let mut said = BTreeMap::new();

@@ -50,7 +50,8 @@ fn frost_signs(shares: &[Arc<KeyShare>]) {
     frost::aggregate(&package, &answers.collect()).unwrap();
 }
 
-/// Signs with the shares of these nodes by ECDSA, over the setups that the reshares made; [`ecdsa::combine`] verifies.
+/// Signs with the shares of these nodes by ECDSA, over the setups that the reshares made;
+/// [`ecdsa::combine`] verifies.
 fn ecdsa_signs(world: &World, numbers: &[u16]) {
     let active = world.active();
     let members: Vec<u16> = active.nodes().values().map(|node| world.number(node)).collect();
@@ -103,7 +104,7 @@ fn ecdsa_signs(world: &World, numbers: &[u16]) {
 
 /// Every quorum of the active sharing signs; for ECDSA the first and the last.
 fn assert_signs(world: &World) {
-    world.assert_whole();
+    world.assert_key_intact();
     let active = world.active();
     let threshold = usize::from(active.params().threshold());
     let all = holders(world);
@@ -195,7 +196,8 @@ proptest! {
             for share in &mixed {
                 *epochs.entry(share.public().epoch()).or_default() += 1;
             }
-            // Two shares of each of two 2-of-n sharings do give the key at some indices, as two of them do alone.
+            // Two shares of each of two 2-of-n sharings do give the key at some indices, as two of
+            // them do alone.
             let has_quorum = mixed.iter().any(|share| {
                 epochs[&share.public().epoch()] >= share.public().params().threshold()
             });
@@ -207,7 +209,7 @@ proptest! {
 }
 
 #[test]
-fn a66_a_share_of_another_epoch_does_not_sign_along() {
+fn a66_a_share_of_another_epoch_cannot_join_a_signature() {
     let all = all_shares(Purpose::Ed25519, &[(3, 2)]);
     let of = |epoch: u32, index: u16| {
         let mut found = all

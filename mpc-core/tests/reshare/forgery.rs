@@ -126,7 +126,7 @@ fn forged(victim: &PublicKeyPackage, attempt: u32) -> Certificate {
 }
 
 #[test]
-fn a_certificate_of_strangers_is_no_conflict_and_no_fork() {
+fn a_certificate_of_outsiders_is_neither_a_conflict_nor_a_fork() {
     let mut world = world();
     let certificate = forged(&world.base, 0);
     world.reshare(&[1, 2], &[1, 2, 3], 2);
@@ -143,7 +143,7 @@ fn a_certificate_of_strangers_is_no_conflict_and_no_fork() {
 }
 
 #[test]
-fn a_chain_that_leaves_the_history_two_epochs_below_is_refused_also_over_an_attempt_beside_it() {
+fn a_fork_two_epochs_deep_is_refused_even_through_a_side_branch() {
     let mut world = world();
     let low = world.request(&[1, 2], &[1, 2, 3], 2, 1);
     let high = world.request(&[1, 2], &[1, 2, 3], 2, 2);
@@ -152,7 +152,7 @@ fn a_chain_that_leaves_the_history_two_epochs_below_is_refused_also_over_an_atte
     // Some nodes continue from 1.1 to 2.5.
     let mut over_low = world.start(&low);
     over_low.run();
-    world.take_over(&mut over_low);
+    world.activate_results(&mut over_low);
     let first = world.node(1).lineage.clone().unwrap().chain()[0].clone();
     let fork = world.request(&[1, 2], &[1, 2, 3], 2, 5);
     let fork = certify(&mut world, &fork);
@@ -201,7 +201,7 @@ fn a_newcomer_can_join_whatever_attempts_others_have_signed() {
 }
 
 #[test]
-fn strangers_continue_no_later_sharing_by_naming_it() {
+fn outsiders_cannot_continue_a_later_sharing_by_naming_it() {
     let mut world = world();
     let request = world.request(&[1, 2], &[1, 2, 3], 2, 1);
     let (chain, me) = ([certify(&mut world, &request)], world.id(1));

@@ -209,7 +209,7 @@ fn leaves_again(outputs: &[DkgOutput], public: &PublicKeyPackage, secret: &[u8; 
 }
 
 #[test]
-fn a_known_key_is_dealt_to_members_and_put_together_again() {
+fn an_imported_key_can_be_exported_again() {
     imports::<Ed25519>(Purpose::Ed25519);
     imports::<Secp256k1>(Purpose::Ecdsa);
     imports::<Secp256k1>(Purpose::Bip340);
@@ -217,7 +217,8 @@ fn a_known_key_is_dealt_to_members_and_put_together_again() {
 
 #[test]
 fn a_taproot_key_signs_for_the_output_key_that_it_had() {
-    // BIP 341, wallet test vectors, key path spending without a script tree: private key, and output key.
+    // BIP 341, wallet test vectors, key path spending without a script tree: private key, and
+    // output key.
     let private = "6b973d88838f27366ed61c9ad6367663045cb456e28335c109e30717ae0c6baa";
     let output_key = "53a1f6e454df1aa2776a2814a721372d6258050de330b3c6d10ee8f4e0dda343";
     let secret: [u8; 32] = hex::decode(private).unwrap().try_into().unwrap();
@@ -251,7 +252,7 @@ fn a_taproot_key_signs_for_the_output_key_that_it_had() {
 }
 
 #[test]
-fn a_dealer_cannot_bring_another_key() {
+fn a_dealer_cannot_import_another_key() {
     let import = Import::new::<Ed25519>(Purpose::Ed25519, 2, 3, 40);
     let other = Scalar::<Ed25519>::from_u64(41).encode();
     assert!(matches!(import.deal(other), Err(Error::Misuse(Misuse::InvalidKey(_)))));
@@ -264,7 +265,7 @@ fn a_dealer_cannot_bring_another_key() {
 }
 
 #[test]
-fn a_dealer_that_deals_a_wrong_share_is_convicted_offline() {
+fn a_dealer_of_a_wrong_share_is_blamed_with_evidence() {
     let import = Import::new::<Ed25519>(Purpose::Ed25519, 2, 3, 40);
     let secret = Scalar::<Ed25519>::from_u64(40).encode();
     let dealer = Arc::clone(&import.dealer);

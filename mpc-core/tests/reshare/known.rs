@@ -7,7 +7,7 @@ use quorate_core::reshare::{Certificate, Prepared, Request};
 use super::world::World;
 
 #[test]
-fn whatever_is_known_every_encoding_means_the_same_and_every_changed_byte_is_refused_alike() {
+fn known_records_do_not_change_what_decodes_or_is_refused() {
     for purpose in [Purpose::Ed25519, Purpose::Ecdsa] {
         let mut world = World::new(purpose, 2, 3, 4);
         let request = world.request(&[1, 2], &[1, 2, 4], 2, 0);

@@ -31,7 +31,7 @@ fn activated(learned: Learned) -> quorate_core::lineage::Activation {
 }
 
 #[test]
-fn a63_whoever_sees_the_certificate_moves_and_only_then_is_the_old_share_erased() {
+fn a63_the_old_share_is_erased_only_when_the_certificate_activates_the_new_one() {
     let mut world = world();
     let request = world.request(&[1, 2], &[1, 2, 3], 2, 0);
     let certificate = certify(&mut world, &request);
@@ -50,7 +50,7 @@ fn a63_whoever_sees_the_certificate_moves_and_only_then_is_the_old_share_erased(
 }
 
 #[test]
-fn a_removed_holder_erases_and_a_member_without_its_share_says_so() {
+fn a_removed_holder_erases_its_share_and_a_member_reports_a_lost_one() {
     let mut world = world();
     let request = world.request(&[1, 2], &[1, 2, 4], 2, 0);
     let certificate = certify(&mut world, &request);
@@ -138,7 +138,7 @@ fn a63_a_certificate_that_forks_off_below_is_refused() {
     let forked = certify(&mut world, &fork);
     let mut stage = world.start(&first);
     stage.run();
-    world.take_over(&mut stage);
+    world.activate_results(&mut stage);
     world.reshare(&[1, 2, 3], &[1, 2, 3], 2);
     let (mut one, me) = (lineage(&world, 1), world.id(1));
     assert_eq!(one.sharing().epoch.0, 2);
@@ -151,7 +151,7 @@ fn a63_a_certificate_that_forks_off_below_is_refused() {
     two.learn(forked, &two_id).unwrap();
     let mut stage = other.start(&fork);
     stage.run();
-    other.take_over(&mut stage);
+    other.activate_results(&mut stage);
     let next = other.request(&[1, 2], &[1, 2, 3], 2, 5);
     let above = certify(&mut other, &next);
     let active = one.sharing();
@@ -161,14 +161,14 @@ fn a63_a_certificate_that_forks_off_below_is_refused() {
 }
 
 #[test]
-fn a_node_follows_others_that_went_on_from_a_lower_attempt() {
+fn a_node_follows_others_that_continued_from_a_lower_attempt() {
     let mut world = world();
     let low = world.request(&[1, 2], &[1, 2, 3], 2, 1);
     let high = world.request(&[1, 2], &[1, 2, 3], 2, 2);
     let certified = certify(&mut world, &high);
     let mut stage = world.start(&low);
     stage.run();
-    world.take_over(&mut stage);
+    world.activate_results(&mut stage);
     let first = world.node(1).lineage.clone().unwrap().chain()[0].clone();
     // Everybody knows 1.1 only, and prepares 2.0 on top of it.
     let next = world.request(&[1, 2, 3], &[1, 2, 3], 2, 0);
@@ -256,7 +256,7 @@ fn a_node_that_was_away_follows_the_chain_from_its_lowest_certificate() {
 }
 
 #[test]
-fn two_sharings_for_one_place_are_a_conflict() {
+fn two_sharings_for_one_epoch_and_attempt_are_a_conflict() {
     let mut world = world();
     let one = world.request(&[1, 2], &[1, 2, 3], 2, 0);
     let other = world.request(&[1, 2], &[1, 2, 3], 2, 0);
@@ -271,7 +271,7 @@ fn two_sharings_for_one_place_are_a_conflict() {
 /// In a 3-of-5 key, the fifth node signs for two otherwise disjoint committees. Both reach the same
 /// epoch and attempt.
 #[test]
-fn two_committees_that_share_one_liar_find_each_other_out() {
+fn two_committees_that_share_one_cheater_detect_their_conflict() {
     let mut world = World::new(Purpose::Ed25519, 3, 5, 5);
     let sides = [[1, 2, 5], [3, 4, 5]];
     let mut attempts = 0_u32..;
@@ -327,7 +327,7 @@ fn two_committees_that_share_one_liar_find_each_other_out() {
 }
 
 #[test]
-fn what_was_signed_stays_signed_when_another_attempt_becomes_active() {
+fn a_signed_attempt_stays_used_when_another_becomes_active() {
     let mut world = world();
     let (mut line, me) = (lineage(&world, 1), world.id(1));
     let requests = [0, 1].map(|attempt| world.request(&[1, 2], &[1, 2, 3], 2, attempt));
@@ -356,7 +356,7 @@ fn what_was_signed_stays_signed_when_another_attempt_becomes_active() {
 }
 
 #[test]
-fn a67_a_new_member_checks_the_chain_to_the_making_of_the_key() {
+fn a67_a_new_member_checks_the_chain_back_to_key_generation() {
     let mut world = world();
     world.reshare(&[1, 2], &[1, 2, 3], 2);
     world.reshare(&[1, 2], &[1, 2, 3], 2);
@@ -400,7 +400,7 @@ fn a67_no_certificate_without_every_signature_for_exactly_this_content() {
 }
 
 #[test]
-fn a_lineage_is_stored_whole() {
+fn a_lineage_round_trips() {
     let mut world = world();
     world.reshare(&[1, 2], &[1, 2, 3], 2);
     let request = world.request(&[1, 2], &[1, 2, 3], 2, 4);
@@ -445,7 +445,7 @@ fn no_more_attempts_are_signed_than_can_be_stored() {
 }
 
 #[test]
-fn a_lineage_has_one_encoding_and_contradicts_nothing() {
+fn non_canonical_or_inconsistent_lineages_are_refused() {
     let mut world = world();
     let requests = [0, 1].map(|attempt| world.request(&[1, 2], &[1, 2, 3], 2, attempt));
     let [low, high] = requests.map(|request| certify(&mut world, &request));

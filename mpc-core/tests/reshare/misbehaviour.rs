@@ -46,7 +46,7 @@ fn with_changed(
 
 /// Asserts that all honest nodes blame `cheat`, with evidence that anyone can verify, and that
 /// nobody has a new sharing.
-fn assert_convicted(
+fn assert_blamed(
     world: &World,
     stage: &Stage<Session>,
     cheat: u16,
@@ -65,7 +65,7 @@ fn assert_convicted(
         let (named, proven) = evidence::verify(&world.roster(&all), &proof).unwrap();
         assert_eq!((named, &proven), (id, &abort.fault), "node {number}");
     }
-    world.assert_whole();
+    world.assert_key_intact();
 }
 
 fn malformed(kind: Kind) -> impl Fn(&Fault) -> bool {
@@ -87,7 +87,7 @@ fn a65_a_commitment_vector_of_another_length_is_refused_by_its_length() {
         ];
         for change in changes {
             let stage = with_changed(&mut world, 1, Kind::ReshareRound2, change);
-            assert_convicted(&world, &stage, 1, malformed(Kind::ReshareRound2));
+            assert_blamed(&world, &stage, 1, malformed(Kind::ReshareRound2));
         }
     }
 }
@@ -99,24 +99,24 @@ fn every_field_of_round_one_is_bound() {
     // Its echo of round 1 shows that it had said something else.
     let stage = with_changed(&mut world, 2, Kind::ReshareRound1, |body| body[70] ^= 1);
     let message = Kind::ReshareRound1;
-    assert_convicted(&world, &stage, 2, |fault| *fault == Fault::Equivocated { message });
+    assert_blamed(&world, &stage, 2, |fault| *fault == Fault::Equivocated { message });
     for len in [0, 32, 64, 95] {
         let stage = with_changed(&mut world, 2, Kind::ReshareRound1, |body| {
             body.truncate(len);
         });
-        assert_convicted(&world, &stage, 2, malformed(Kind::ReshareRound1));
+        assert_blamed(&world, &stage, 2, malformed(Kind::ReshareRound1));
     }
     // A member that does not deal may not send a commitment, a dealer that is no member no key.
     for cheat in [4, 1] {
         let stage = with_changed(&mut world, cheat, Kind::ReshareRound1, |body| {
             body.extend([7; 32]);
         });
-        assert_convicted(&world, &stage, cheat, malformed(Kind::ReshareRound1));
+        assert_blamed(&world, &stage, cheat, malformed(Kind::ReshareRound1));
     }
 }
 
 #[test]
-fn a67_a_wrong_share_for_one_member_convicts_its_dealer_everywhere() {
+fn a67_a_wrong_share_for_one_member_blames_its_dealer_everywhere() {
     for purpose in [Purpose::Ed25519, Purpose::Bip340] {
         let mut world = World::new(purpose, 2, 3, 4);
         for member in 0..3 {
@@ -124,31 +124,32 @@ fn a67_a_wrong_share_for_one_member_convicts_its_dealer_everywhere() {
                 let at = body.len() - 32 * (3 - member) + 16;
                 body[at] ^= 1;
             });
-            assert_convicted(&world, &stage, 1, |fault| *fault == Fault::InvalidShare);
+            assert_blamed(&world, &stage, 1, |fault| *fault == Fault::InvalidShare);
         }
     }
 }
 
 #[test]
-fn a_wrong_signature_of_a_member_or_dealer_convicts_it() {
+fn a_wrong_signature_of_a_member_or_dealer_blames_it() {
     let mut world = World::new(Purpose::Ed25519, 2, 3, 4);
     let invalid = |fault: &Fault| matches!(fault, Fault::InvalidProof { proof: "certificate", .. });
-    // Node 1 signs as a dealer, node 4 as a member, node 2 as both: 105 bytes and then the signatures.
+    // Node 1 signs as a dealer, node 4 as a member, node 2 as both: 105 bytes and then the
+    // signatures.
     for (cheat, at) in [(1, 110), (4, 110), (2, 110), (2, 180)] {
         let stage = with_changed(&mut world, cheat, Kind::ReshareRound3, |body| body[at] ^= 1);
-        assert_convicted(&world, &stage, cheat, invalid);
+        assert_blamed(&world, &stage, cheat, invalid);
     }
     let stage = with_changed(&mut world, 4, Kind::ReshareRound3, |body| body[40] ^= 1);
-    assert_convicted(&world, &stage, 4, |fault| *fault == Fault::CertificateMismatch);
+    assert_blamed(&world, &stage, 4, |fault| *fault == Fault::CertificateMismatch);
     // Epoch and attempt have to be those of the request.
     for at in [68, 72] {
         let stage = with_changed(&mut world, 4, Kind::ReshareRound3, |body| body[at] ^= 1);
-        assert_convicted(&world, &stage, 4, malformed(Kind::ReshareRound3));
+        assert_blamed(&world, &stage, 4, malformed(Kind::ReshareRound3));
     }
 }
 
 #[test]
-fn an_equivocating_dealer_is_convicted_by_its_two_messages() {
+fn an_equivocating_dealer_is_blamed_with_its_two_messages() {
     let mut world = World::new(Purpose::Ed25519, 2, 3, 4);
     let request = world.request(&DEALERS, &MEMBERS, 2, 0);
     let mut stage = world.start(&request);
@@ -165,13 +166,13 @@ fn an_equivocating_dealer_is_convicted_by_its_two_messages() {
         .into();
     assert!(accused.iter().any(|named| named == &[cheat]), "{accused:?}");
     assert!(accused.iter().all(|named| named.is_empty() || named == &[cheat]));
-    world.assert_whole();
+    world.assert_key_intact();
 }
 
 /// Corrupts each 32-byte block of both rounds, by one bit and undecodably. Nobody waits for a
 /// deadline.
 #[test]
-fn a_dealer_that_cheats_one_member_alone_is_named_by_all() {
+fn a_dealer_that_cheats_only_one_member_is_blamed_by_all() {
     let mut world = World::new(Purpose::Ed25519, 2, 3, 4);
     let request = world.request(&DEALERS, &MEMBERS, 2, 0);
     let (cheat, victim) = (world.id(2), world.id(3));
@@ -191,13 +192,13 @@ fn a_dealer_that_cheats_one_member_alone_is_named_by_all() {
                 }
                 vec![flight]
             });
-            assert_convicted(&world, &stage, 2, |_| true);
+            assert_blamed(&world, &stage, 2, |_| true);
         }
     }
 }
 
 #[test]
-fn a68_a_member_that_keeps_its_signature_back_only_delays() {
+fn a68_a_member_that_withholds_its_signature_only_delays() {
     let mut world = World::new(Purpose::Ed25519, 2, 3, 4);
     let request = world.request(&DEALERS, &MEMBERS, 2, 0);
     let mut stage = world.start(&request);
@@ -222,7 +223,7 @@ fn a68_a_member_that_keeps_its_signature_back_only_delays() {
             "kept until a higher one is certified"
         );
     }
-    world.assert_whole();
+    world.assert_key_intact();
     // Attempt 1 without it. What it says later about attempt 0 changes nothing there.
     let request = world.request(&DEALERS, &[1, 2, 3], 2, 1);
     let mut again = world.start(&request);
@@ -232,8 +233,8 @@ fn a68_a_member_that_keeps_its_signature_back_only_delays() {
     let inbound = quorate_core::session::Inbound { from: late.from, bytes: late.bytes };
     let refused = again.sessions.get_mut(&two).unwrap().handle(inbound, 0);
     assert!(matches!(refused, Err(Error::Rejected(_))));
-    world.take_over(&mut again);
-    world.assert_whole();
+    world.activate_results(&mut again);
+    world.assert_key_intact();
 }
 
 #[test]

@@ -41,8 +41,8 @@ fn all_schemes_reshare_with_proofs_alone_and_in_batches() {
         let request = world.request(&[2, 3, 4], &[2, 3], 2, 0);
         let mut stages = [world.start(&request)];
         super::batch::run(&world, &mut stages, |_, flight| vec![flight]);
-        world.take_over(&mut stages[0]);
-        world.assert_whole();
+        world.activate_results(&mut stages[0]);
+        world.assert_key_intact();
         let lineage = world.node(2).lineage.clone().unwrap();
         assert_eq!(Lineage::decode(&lineage.encode()).as_ref(), Ok(&lineage));
         for (certificate, form) in lineage.chain().iter().zip([1, 2]) {
@@ -155,7 +155,7 @@ fn a_forged_sibling_erases_nothing_and_an_operator_resumes_the_key() {
     }
     world.with_proofs = true;
     world.reshare(&[4, 5, 6], &[4, 5, 6], 2);
-    world.assert_whole();
+    world.assert_key_intact();
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn a_sharing_with_proofs_has_no_successor_without_them() {
 }
 
 #[test]
-fn a_place_stays_signed_through_a_forgery_and_its_recovery() {
+fn a_signed_attempt_stays_used_through_a_forgery_and_its_recovery() {
     let mut world = World::new(Purpose::Ed25519, 2, 3, 3);
     let (mut lineage, me) = (world.node(3).lineage.clone().unwrap(), world.id(3));
     let leaving = world.request(&[1, 2, 3], &[1, 2], 2, 0);
@@ -256,7 +256,7 @@ fn a_node_follows_a_fork_of_many_epochs_with_proofs() {
             let request = world.request(&[1, 2], &[1, 2, 3], 2, attempt);
             let mut stage = world.start(&request);
             stage.run();
-            world.take_over(&mut stage);
+            world.activate_results(&mut stage);
         }
         (world.node(3).lineage.clone().unwrap(), world.id(3))
     };
@@ -272,7 +272,7 @@ fn a_node_follows_a_fork_of_many_epochs_with_proofs() {
 }
 
 #[test]
-fn a_second_sharing_for_an_old_place_does_not_stop_the_key() {
+fn a_second_sharing_for_an_old_epoch_does_not_stop_the_key() {
     let mut world = proving(Purpose::Ed25519, 3);
     let withheld = world.request(&[1, 2], &[1, 2], 2, 0);
     let (withheld, _) = world.certify(&withheld);

@@ -13,10 +13,10 @@ const PURPOSES: [Purpose; 3] = [Purpose::Ed25519, Purpose::Bip340, Purpose::Ecds
 fn a_refresh_keeps_the_key_and_changes_every_share() {
     for purpose in PURPOSES {
         let mut world = World::new(purpose, 2, 3, 3);
-        world.assert_whole();
+        world.assert_key_intact();
         let old: Vec<_> = world.nodes.values().map(|node| node.share.clone().unwrap()).collect();
         world.reshare(&[1, 2, 3], &[1, 2, 3], 2);
-        world.assert_whole();
+        world.assert_key_intact();
         for (node, old) in world.nodes.values().zip(old) {
             let share = node.share.clone().unwrap();
             assert_ne!(share.dangerous_to_bytes()[..35], old.dangerous_to_bytes()[..35]);
@@ -32,13 +32,13 @@ fn members_come_and_go_and_any_quorum_of_holders_deals() {
         let mut world = World::new(purpose, 2, 3, 6);
         // 2 of 3 to 3 of 5 without node 3, indices unlike before.
         world.reshare(&[1, 2], &[5, 4, 1, 6, 2], 3);
-        world.assert_whole();
+        world.assert_key_intact();
         assert!(world.node(3).share.is_none(), "its share is erased");
         // Node 1 only deals.
         world.reshare(&[1, 5, 6], &[3, 4], 2);
-        world.assert_whole();
+        world.assert_key_intact();
         world.reshare(&[3, 4], &[1, 2, 3, 4], 2);
-        world.assert_whole();
+        world.assert_key_intact();
         let chain = world.node(4).lineage.as_ref().unwrap().chain().len();
         assert_eq!(chain, 3);
     }
@@ -69,9 +69,9 @@ fn ecdsa_pairs_are_renewed_by_the_first_key_and_used_again_by_the_next() {
     let (one, two) = (world.id(1), world.id(2));
     let certificate = &stage.results[&one].as_ref().unwrap().certificate;
     assert_eq!(certificate.pair(&one, &two), Some(renewed));
-    world.take_over(&mut stage);
+    world.activate_results(&mut stage);
     assert_eq!(name(&world), renewed);
-    world.assert_whole();
+    world.assert_key_intact();
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_share_is_durable_before_its_signature_leaves_and_dealers_store_without_one(
 }
 
 #[test]
-fn a_node_that_misses_the_last_round_finishes_from_what_it_stored() {
+fn a_node_that_misses_the_last_round_finishes_from_its_stored_record() {
     let mut world = World::new(Purpose::Ecdsa, 2, 3, 4);
     let request = world.request(&[1, 2], &[2, 3, 4], 2, 0);
     let mut stage = world.start(&request);
@@ -130,8 +130,8 @@ fn a_node_that_misses_the_last_round_finishes_from_what_it_stored() {
     let mut results = std::mem::take(&mut stage.results);
     results.insert(late, Ok(output));
     stage.results = results;
-    world.take_over(&mut stage);
-    world.assert_whole();
+    world.activate_results(&mut stage);
+    world.assert_key_intact();
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn nobody_waits_for_holders_that_do_not_take_part() {
 }
 
 #[test]
-fn requests_that_cannot_be_are_refused() {
+fn invalid_requests_are_refused() {
     let world = World::new(Purpose::Ed25519, 2, 3, 4);
     let proposal = || quorate_core::reshare::Proposal {
         active: world.active(),
@@ -178,7 +178,7 @@ fn requests_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn whoever_brings_the_wrong_share_does_not_get_in() {
+fn a_dealer_with_the_wrong_share_cannot_start() {
     let mut world = World::new(Purpose::Ed25519, 2, 3, 4);
     let request = world.request(&[1, 2], &[1, 2, 4], 2, 0);
     let (one, four) = (world.id(1), world.id(4));

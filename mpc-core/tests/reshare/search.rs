@@ -1,11 +1,12 @@
 //! Exhaustive search over the real `Lineage` with real certificates.
 //!
 //! Nodes interact only through certificates, so the search follows one honest node through every
-//! role that it can have in each attempt. Everybody else is hostile: they withhold any vote, deliver
-//! certificates in any order and any number of times, and forge certificates with the identity keys
-//! of former holders. If that node always ends at the highest certified sharing, all honest nodes
-//! agree. Two exceptions exist without proofs of possession: a node may report a certificate that it
-//! has not signed instead of following it, and a forged one may stop it until an operator steps in.
+//! role that it can have in each attempt. Everybody else is hostile: they withhold any vote,
+//! deliver certificates in any order and any number of times, and forge certificates with the
+//! identity keys of former holders. If that node always ends at the highest certified sharing, all
+//! honest nodes agree. Two exceptions exist without proofs of possession: a node may report a
+//! certificate that it has not signed instead of following it, and a forged one may stop it until
+//! an operator steps in.
 
 mod scenario;
 
@@ -98,8 +99,8 @@ impl Search<'_> {
         learned
     }
 
-    /// Shows all genuine certificates, lowest first. After each, the node must be at the highest one
-    /// that it has seen, which covers every choice of certificates that are withheld for ever.
+    /// Shows all genuine certificates, lowest first. After each, the node must be at the highest
+    /// one that it has seen, which covers every choice of certificates that are withheld for ever.
     fn check_agreement(&mut self, state: &State) {
         let (mut state, scenario) = (state.clone(), self.scenario);
         for (at, step) in scenario.steps.iter().enumerate() {

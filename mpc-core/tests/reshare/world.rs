@@ -211,11 +211,12 @@ impl World {
         let request = self.request(dealers, members, threshold, 0);
         let mut stage = self.start(&request);
         stage.run();
-        self.take_over(&mut stage);
+        self.activate_results(&mut stage);
     }
 
-    /// Outputs become shares, records and lineages; nodes that did not take part learn the certificate.
-    pub(crate) fn take_over(&mut self, stage: &mut Stage<Session>) {
+    /// Outputs become shares, records and lineages; nodes that did not take part learn the
+    /// certificate.
+    pub(crate) fn activate_results(&mut self, stage: &mut Stage<Session>) {
         let results = std::mem::take(&mut stage.results);
         let mut certificate = None;
         for (id, result) in results {
@@ -255,7 +256,7 @@ impl World {
     }
 
     /// Every quorum of shares of the active sharing gives the key, and no smaller set does.
-    pub(crate) fn assert_whole(&self) {
+    pub(crate) fn assert_key_intact(&self) {
         let active = self.active();
         assert_eq!(active.public_key(), self.base.public_key());
         assert_eq!(active.chain_code(), self.base.chain_code());

@@ -4,43 +4,47 @@
 use core::mem;
 use std::collections::BTreeSet;
 
-use super::{Machine, Phase, equivocated, pass_on};
-use crate::ceremony::collect::Insert;
-use crate::ceremony::finish::Finish;
-use crate::ceremony::judge;
+use super::{Machine, Phase, equivocated, forward};
+use crate::ceremony::collect::InsertOutcome;
+use crate::ceremony::finish::FinalizeKey;
 use crate::ceremony::originals::{self, Originals};
-use crate::ceremony::plan::Slot;
+use crate::ceremony::plan::MessageType;
+use crate::ceremony::verifier;
 use crate::envelope::{Envelope, Recipient};
 use crate::id::NodeId;
 use crate::session::Outbound;
 use crate::{Abort, Error, Fault, Rejection};
 
-impl<G: Finish> Machine<G> {
+impl<G: FinalizeKey> Machine<G> {
     /// Handles a message for another session. In round 2 its sender may have seen other nonces, so
     /// this node publishes its round 1 originals.
-    pub(super) fn other_session(&mut self, from: &NodeId, slot: Slot) -> Result<(), Error> {
-        if slot == Slot::Round2
+    pub(super) fn other_session(
+        &mut self,
+        from: &NodeId,
+        message_type: MessageType,
+    ) -> Result<(), Error> {
+        if message_type == MessageType::Round2
             && self.second.get(from).is_none()
             && matches!(self.phase, Phase::Dealt(_))
         {
-            self.show_originals(1)?;
+            self.publish_originals(1)?;
         }
         Err(Rejection::WrongSession.into())
     }
 
     /// Publishes the originals of a complete round, at most once.
-    pub(super) fn show_originals(&mut self, round: u8) -> Result<(), Error> {
+    pub(super) fn publish_originals(&mut self, round: u8) -> Result<(), Error> {
         let Some(session) = self.session else {
             return Ok(());
         };
-        let [shown_first, shown_second] = &mut self.has_shown;
-        let (has_shown, originals) = match round {
+        let [shown_first, shown_second] = &mut self.has_published;
+        let (has_published, originals) = match round {
             1 => (shown_first, Originals::new(session, &self.first)),
             _ if self.second.is_complete() => (shown_second, Originals::new(session, &self.second)),
             _ => return Ok(()),
         };
-        if !mem::replace(has_shown, true) {
-            let header = originals::shown_header(&self.plan, session, round, self.party.me);
+        if !mem::replace(has_published, true) {
+            let header = originals::originals_header(&self.plan, session, round, self.party.me);
             let bytes = Envelope::seal(&self.party.identity, &header, &originals.encode());
             self.outbox.push(Outbound { to: Recipient::Everyone, bytes });
         }
@@ -53,11 +57,11 @@ impl<G: Finish> Machine<G> {
         suspects: BTreeSet<NodeId>,
         now_ms: u64,
     ) -> Result<(), Error> {
-        self.show_originals(round)?;
+        self.publish_originals(round)?;
         let claims = suspects.iter().filter_map(|node| self.claim(round, node));
         let claims: Vec<Envelope> = claims.map(|(claim, _)| claim.clone()).collect();
         for claim in &claims {
-            pass_on(&mut self.outbox, claim);
+            forward(&mut self.outbox, claim);
         }
         self.next_deadline(now_ms);
         self.phase = Phase::Comparing(suspects.clone());
@@ -65,19 +69,19 @@ impl<G: Finish> Machine<G> {
         Ok(())
     }
 
-    pub(super) fn place_originals(&mut self, envelope: Envelope) -> Result<(), Error> {
+    pub(super) fn store_originals(&mut self, envelope: Envelope) -> Result<(), Error> {
         let (round, from) = (envelope.header().round, envelope.header().from);
         let again = envelope.clone();
         let [first, second] = &mut self.shown;
         let shown = if round == 1 { first } else { second };
         match shown.insert(envelope, |_| Ok(())) {
-            Insert::New => {
+            InsertOutcome::New => {
                 self.compare(round, from)?;
-                self.show_originals(round)
+                self.publish_originals(round)
             }
-            Insert::Same => Ok(()),
-            Insert::Conflict(first) => Err(equivocated(&first, &again)),
-            Insert::Malformed(_) => Err(Error::Unreachable("originals are kept undecoded")),
+            InsertOutcome::Same => Ok(()),
+            InsertOutcome::Conflict(first) => Err(equivocated(&first, &again)),
+            InsertOutcome::Malformed(_) => Err(Error::Unreachable("originals are kept undecoded")),
         }
     }
 
@@ -92,7 +96,7 @@ impl<G: Finish> Machine<G> {
             return Ok(());
         };
         let originals = Originals::decode(&self.plan, shown.body()).ok();
-        if originals.as_ref().is_some_and(|shown| shown.are_foreign(&self.plan)) {
+        if originals.as_ref().is_some_and(|shown| shown.use_other_version(&self.plan)) {
             return Ok(());
         }
         let opened = originals
@@ -100,7 +104,7 @@ impl<G: Finish> Machine<G> {
             .and_then(|originals| originals.open(&self.plan, round))
             .unwrap_or_default();
         if let Some(error) = opened.iter().find_map(|theirs| self.contradicts(round, theirs)) {
-            self.show_originals(round)?;
+            self.publish_originals(round)?;
             return Err(error);
         }
         let Some((claim, claimed)) = self.claim(round, &node) else {
@@ -110,11 +114,15 @@ impl<G: Finish> Machine<G> {
             return Ok(());
         }
         let fault = Fault::EchoUnsupported {
-            message: self.plan.kind(if round == 1 { Slot::Round1 } else { Slot::Round2 }),
+            message: self.plan.kind(if round == 1 {
+                MessageType::Round1
+            } else {
+                MessageType::Round2
+            }),
         };
         let linked = shown.body().first_chunk() == Some(claim.header().session.as_bytes());
         Err(if linked {
-            let evidence = judge::echo_evidence(&self.plan, &self.first, claim, shown);
+            let evidence = verifier::echo_evidence(&self.plan, &self.first, claim, shown);
             Abort::proven(node, fault, evidence).into()
         } else {
             Abort::local(node, fault).into()
@@ -134,7 +142,7 @@ impl<G: Finish> Machine<G> {
         } else {
             &self.second.get(from)?.envelope
         };
-        (ours.header() == theirs.header() && !ours.says_the_same(theirs))
+        (ours.header() == theirs.header() && !ours.has_same_content(theirs))
             .then(|| equivocated(ours, theirs))
     }
 

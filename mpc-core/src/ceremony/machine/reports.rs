@@ -14,8 +14,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Machine, Phase, pass_on};
-use crate::ceremony::finish::Finish;
+use super::{Machine, Phase, forward};
+use crate::ceremony::finish::FinalizeKey;
 use crate::ceremony::pairing::Pairing;
 use crate::codec::{DecodeError, Problem, Reader};
 use crate::envelope::{Envelope, Header, Kind, Recipient};
@@ -111,7 +111,7 @@ impl Reports {
     }
 }
 
-impl<G: Finish> Machine<G> {
+impl<G: FinalizeKey> Machine<G> {
     /// Keeps a report. An invalid one is rejected without consequence for its sender.
     pub(super) fn accept_report(
         &mut self,
@@ -165,7 +165,7 @@ impl<G: Finish> Machine<G> {
         };
         // Its author may have sent it to this node alone.
         let envelope = signed.envelope.clone();
-        pass_on(&mut self.outbox, &envelope);
+        forward(&mut self.outbox, &envelope);
         Err(reported(pair))
     }
 

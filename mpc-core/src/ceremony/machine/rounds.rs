@@ -3,17 +3,17 @@
 use core::mem;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Machine, Milestone, Phase, pass_on};
-use crate::ceremony::certificate::{self, Certificate, Verdict};
+use super::{Machine, Milestone, Phase, forward};
+use crate::ceremony::certificate::{self, Certificate, VoteContent};
 use crate::ceremony::collect::Signed;
 use crate::ceremony::complaint::Complaint;
-use crate::ceremony::finish::Finish;
-use crate::ceremony::front::{Candidate, Certified, Uncertified};
-use crate::ceremony::pairing::{Letter, Pairing};
-use crate::ceremony::plan::Slot;
+use crate::ceremony::finish::FinalizeKey;
+use crate::ceremony::frontend::{Candidate, Certified, Uncertified};
+use crate::ceremony::pairing::{DirectMessage, Pairing};
+use crate::ceremony::plan::MessageType;
 use crate::ceremony::round2::Dealt;
 use crate::ceremony::round3::{self, Received, SummedShare};
-use crate::ceremony::{judge, round1, round2};
+use crate::ceremony::{round1, round2, verifier};
 use crate::envelope::{Envelope, Header, Recipient};
 use crate::id::{NodeId, SessionId};
 use crate::keys::{PublicKeyPackage, PublicPoints};
@@ -23,18 +23,18 @@ use crate::{Abort, Error, Fault};
 
 /// Maximum difference between the last pair generations that two nodes report. A node that has lost
 /// its store reports 0.
-const MAX_APART: u32 = 1 << 16;
+const MAX_GENERATION_GAP: u32 = 1 << 16;
 
 /// Returns whether a new setup may follow these two generations.
 ///
 /// The next generation is the higher one plus 1, so a peer that could report any number could block
 /// all further setups by reporting the maximum. A peer that deliberately jumps by the allowed
 /// distance must be replaced if the other node later loses its store.
-const fn is_near(one: u32, other: u32) -> bool {
-    one < u32::MAX && one.abs_diff(other) <= MAX_APART
+const fn generations_compatible(one: u32, other: u32) -> bool {
+    one < u32::MAX && one.abs_diff(other) <= MAX_GENERATION_GAP
 }
 
-impl<G: Finish> Machine<G> {
+impl<G: FinalizeKey> Machine<G> {
     pub(super) fn next_deadline(&mut self, now_ms: u64) {
         self.deadline = now_ms.saturating_add(self.party.timeout_ms);
     }
@@ -57,8 +57,8 @@ impl<G: Finish> Machine<G> {
         self.next_deadline(now_ms);
         let own = self.broadcast(session, 2, &message.encode(&self.plan))?;
         self.second.insert(own, |_| Ok(message));
-        let passed_on = mem::take(&mut self.passed_on).into_values().flatten();
-        let of_session = passed_on.filter(|envelope| envelope.header().session == session);
+        let forwarded = mem::take(&mut self.forwarded).into_values().flatten();
+        let of_session = forwarded.filter(|envelope| envelope.header().session == session);
         let early: Vec<Envelope> = of_session.chain(mem::take(&mut self.early)).collect();
         for envelope in early {
             let header = *envelope.header();
@@ -68,8 +68,8 @@ impl<G: Finish> Machine<G> {
                     Ok(()) | Err(Error::Rejected(_)) => {}
                     Err(error) => return Err(error),
                 }
-            } else if self.plan.slot(header.kind) == Some(Slot::Round2) {
-                self.show_originals(1)?;
+            } else if self.plan.message_type(header.kind) == Some(MessageType::Round2) {
+                self.publish_originals(1)?;
             }
         }
         Ok(())
@@ -94,7 +94,8 @@ impl<G: Finish> Machine<G> {
             let reverse = offered.get(&(*peer, *node));
             !reverse.is_some_and(|reverse| {
                 reverse.offer.is_some() == offer.offer.is_some()
-                    && (offer.offer.is_none() || is_near(offer.generation, reverse.generation))
+                    && (offer.offer.is_none()
+                        || generations_compatible(offer.generation, reverse.generation))
             })
         };
         let differing: Vec<(NodeId, NodeId)> =
@@ -111,10 +112,10 @@ impl<G: Finish> Machine<G> {
             .filter(|((_, peer), _)| *peer == me)
             .map(|((node, _), offer)| (node, offer));
         let theirs = about_me.collect();
-        let (pairing, letters) =
+        let (pairing, direct_messages) =
             Pairing::start(&self.plan, me, session, echo, nonces, offers, theirs)?;
         self.pairing = Some(pairing);
-        self.tell(letters)
+        self.send_direct(direct_messages)
     }
 
     /// Builds the error for two nodes whose pair setups differ. Neither is blamed.
@@ -123,7 +124,7 @@ impl<G: Finish> Machine<G> {
         // One of them may have offered something else to this node alone.
         for node in [one, other] {
             if let Some(offer) = self.first.get(&node) {
-                pass_on(&mut self.outbox, &offer.envelope);
+                forward(&mut self.outbox, &offer.envelope);
             }
         }
         let fault = if one == me {
@@ -138,11 +139,11 @@ impl<G: Finish> Machine<G> {
     }
 
     /// Signs and queues direct messages.
-    pub(super) fn tell(&mut self, letters: Vec<Letter>) -> Result<(), Error> {
+    pub(super) fn send_direct(&mut self, direct_messages: Vec<DirectMessage>) -> Result<(), Error> {
         let session =
             self.session.ok_or(Error::Unreachable("pair setup before the session id is known"))?;
-        for Letter { to, slot, body } in letters {
-            let (to, kind) = (Recipient::One(to), self.plan.kind(slot));
+        for DirectMessage { to, message_type, body } in direct_messages {
+            let (to, kind) = (Recipient::One(to), self.plan.kind(message_type));
             let header = Header { kind, session, round: 2, from: self.party.me, to };
             let bytes = Envelope::seal(&self.party.identity, &header, &body);
             self.outbox.push(Outbound { to, bytes });
@@ -166,10 +167,10 @@ impl<G: Finish> Machine<G> {
         for entry in second.iter().filter(|entry| entry.node != self.party.me) {
             let opened = first.of(&entry.node)?;
             let message = entry.message();
-            let checked = message.check(&self.plan, session, &entry.node, &entry.seat, opened);
+            let checked = message.check(&self.plan, session, &entry.node, &entry.role, opened);
             if let Err(fault) = checked {
                 let accused = &entry.signed.envelope;
-                let evidence = judge::round2_evidence(&self.plan, &self.first, accused);
+                let evidence = verifier::round2_evidence(&self.plan, &self.first, accused);
                 return Err(Abort::proven(entry.node, fault, evidence).into());
             }
         }
@@ -200,9 +201,9 @@ impl<G: Finish> Machine<G> {
         complaint: Box<Complaint>,
     ) -> Result<(), Error> {
         let accused = complaint.accused;
-        let message = certificate::Vote { echo, verdict: Verdict::Complaint(complaint) };
+        let message = certificate::Vote { echo, verdict: VoteContent::Complaint(complaint) };
         let own = self.broadcast(session, 3, &message.encode(&self.plan))?;
-        let evidence = judge::round3_evidence(&self.plan, &self.first, Some(&self.second), &own);
+        let evidence = verifier::round3_evidence(&self.plan, &self.first, Some(&self.second), &own);
         Err(Abort::proven(accused, Fault::InvalidShare, evidence).into())
     }
 
@@ -217,16 +218,16 @@ impl<G: Finish> Machine<G> {
             self.session.ok_or(Error::Unreachable("round 3 before the session id is known"))?;
         let pairs = self.pairing.as_ref().map(Pairing::names).unwrap_or_default();
         let (transcript, messages) = (summed.sharing.transcript, summed.sharing.messages);
-        let (seat, possession) = (self.party.seat, summed.possession.take());
-        let (package, share) = summed.finish(&self.plan, seat.receiver)?;
+        let (role, possession) = (self.party.role, summed.possession.take());
+        let (package, share) = summed.finish(&self.plan, role.receiver)?;
         let certificate = if self.first.is_batched() {
             Certificate::bare(transcript, pairs)
         } else {
-            Certificate::sign(&self.plan, &seat, &self.party.identity, transcript, pairs)
+            Certificate::sign(&self.plan, &role, &self.party.identity, transcript, pairs)
         };
         let message = certificate::Vote {
             echo,
-            verdict: Verdict::Certificate(Box::new(Certificate { possession, ..certificate })),
+            verdict: VoteContent::Certificate(Box::new(Certificate { possession, ..certificate })),
         };
         let own = self.broadcast(session, 3, &message.encode(&self.plan))?;
         let candidate = Box::new(Candidate { package, share, transcript, messages });
@@ -238,7 +239,8 @@ impl<G: Finish> Machine<G> {
         Ok(Milestone::Signed)
     }
 
-    /// The public record of the sharing that this node has voted for, while it waits for the others.
+    /// The public record of the sharing that this node has voted for, while it waits for the
+    /// others.
     pub(in crate::ceremony) fn candidate(&self) -> Option<&PublicKeyPackage> {
         match &self.phase {
             Phase::Signed(candidate) => Some(&candidate.package),
@@ -261,7 +263,7 @@ impl<G: Finish> Machine<G> {
 
     /// Verifies the round 3 messages received so far. Returns the parties whose echo differs, if
     /// any.
-    pub(super) fn judge_round3(
+    pub(super) fn verify_round3(
         &self,
         agreed: (&[u8; 32], &PublicPoints<G>),
     ) -> Result<Option<BTreeSet<NodeId>>, Error> {
@@ -275,20 +277,20 @@ impl<G: Finish> Machine<G> {
                 continue;
             }
             let verdict = match &signed.message.verdict {
-                Verdict::Certificate(certificate) => {
+                VoteContent::Certificate(certificate) => {
                     let (plan, is_batched) = (&self.plan, self.first.is_batched());
                     let checked =
-                        judge::check_certificate(plan, *node, certificate, agreed, is_batched);
+                        verifier::check_certificate(plan, *node, certificate, agreed, is_batched);
                     checked.err().map(|fault| (*node, fault))
                 }
-                Verdict::Complaint(complaint) => {
+                VoteContent::Complaint(complaint) => {
                     let (first, second) =
                         (self.first.complete(&self.plan)?, self.second.complete(&self.plan)?);
-                    Some(complaint.judge(&self.plan, session, *node, &first, &second)?)
+                    Some(complaint.find_culprit(&self.plan, session, *node, &first, &second)?)
                 }
             };
             if let Some((culprit, fault)) = verdict {
-                let evidence = judge::round3_evidence(
+                let evidence = verifier::round3_evidence(
                     &self.plan,
                     &self.first,
                     Some(&self.second),
@@ -315,8 +317,8 @@ impl<G: Finish> Machine<G> {
     /// The certificates received so far, each with its envelope.
     fn certificates(&self) -> impl Iterator<Item = (&Envelope, &Certificate)> {
         self.third.iter().filter_map(|(_, signed)| match &signed.message.verdict {
-            Verdict::Certificate(certificate) => Some((&signed.envelope, &**certificate)),
-            Verdict::Complaint(_) => None,
+            VoteContent::Certificate(certificate) => Some((&signed.envelope, &**certificate)),
+            VoteContent::Complaint(_) => None,
         })
     }
 
@@ -327,7 +329,7 @@ impl<G: Finish> Machine<G> {
     ) -> Result<Option<Milestone>, Error> {
         let points = candidate.package.view::<G>();
         let points = points.ok_or(Error::Unreachable("a sharing of another curve"))?;
-        if let Some(suspects) = self.judge_round3((&candidate.transcript, points))? {
+        if let Some(suspects) = self.verify_round3((&candidate.transcript, points))? {
             self.start_comparing(2, suspects, now_ms)?;
             return Ok(None);
         }

@@ -3,7 +3,7 @@
 use rand_core::CryptoRng;
 
 use super::message::{Explanation, Factor};
-use super::{Case, Proof, Statement, context};
+use super::{FailedSignature, Proof, Statement, context};
 use crate::ecdsa::SecretScalar;
 use crate::ecdsa::sign::Responded;
 use crate::envelope::Envelope;
@@ -14,14 +14,16 @@ use crate::secret::SecretBytes;
 use crate::{Error, Misuse};
 
 impl Responded {
-    /// Explains this signer's response after a signature that does not verify ("BLAME", an envelope for all). `openings` and `responses`
-    /// are the envelopes of all signers, this one's included, in any order.
+    /// Explains this signer's response after a signature that does not verify ("BLAME", an envelope
+    /// for all). `openings` and `responses` are the envelopes of all signers, this one's included,
+    /// in any order.
     ///
     /// Consumes the state: a response is explained once. Constant time in all secrets.
     ///
     /// # Errors
-    /// [`Misuse::NoFault`] if the signature verifies; the error of [`super::combine`] if it fails for another reason;
-    /// [`Misuse::InvalidSigners`] if this signer's own response was changed. Nothing is revealed then.
+    /// [`Misuse::NoFault`] if the signature verifies; the error of [`super::combine`] if it fails
+    /// for another reason; [`Misuse::InvalidSigners`] if this signer's own response was changed.
+    /// Nothing is revealed then.
     pub fn explain(
         self,
         roster: &Roster,
@@ -33,7 +35,8 @@ impl Responded {
         if identity.public().node_id() != self.me {
             return Err(Misuse::IdentityMismatch.into());
         }
-        let case = Case::failed(roster, &self.request, &self.entry, openings, responses)?;
+        let case =
+            FailedSignature::failed(roster, &self.request, &self.entry, openings, responses)?;
         // This signer's response contains the echo of the openings that it checked, and all
         // responses have the same echo.
         let own = case.responses.get(&self.me);
@@ -57,13 +60,14 @@ impl Responded {
         responses: &[Vec<u8>],
         rng: &mut impl CryptoRng,
     ) -> Result<Vec<u8>, Error> {
-        let case = Case::failed(roster, &self.request, &self.entry, openings, responses)?;
+        let case =
+            FailedSignature::failed(roster, &self.request, &self.entry, openings, responses)?;
         self.sign(&case, identity, rng)
     }
 
     fn sign(
         &self,
-        case: &Case,
+        case: &FailedSignature,
         identity: &IdentityKey,
         rng: &mut impl CryptoRng,
     ) -> Result<Vec<u8>, Error> {
@@ -83,7 +87,7 @@ impl Responded {
     }
 }
 
-impl Case {
+impl FailedSignature {
     /// Computes a factor's images and the proof of their consistency.
     fn show(
         &self,

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{Extended, Phase, Preprocessing};
-use crate::ecdsa::accusation::{self, Run};
-use crate::ecdsa::entry::{PoolEntry, Shared, ZeroShare};
-use crate::ecdsa::judge::is_committed;
+use crate::ecdsa::accusation::{self, RunContext};
+use crate::ecdsa::entry::{PeerProducts, PoolEntry, ZeroShare};
+use crate::ecdsa::verifier::is_committed;
 use crate::ecdsa::wire::{Extend, Multiply, header};
 use crate::ecdsa::{Point, Scalar, SecretScalar, has_zero_shares};
 use crate::envelope::{Envelope, Kind, Recipient};
@@ -27,7 +27,7 @@ impl Preprocessing {
         else {
             return Err(Error::Unreachable("answering an extension that has not arrived"));
         };
-        let run = || Run::new(&self.signers, Some(self.pool));
+        let run = || RunContext::new(&self.signers, Some(self.pool));
         let message = Extend::decode(has_zero_shares(&self.signers), envelope.body())
             .map_err(|error| accusation::malformed(&run(), envelope, error))?;
         let Phase::Running(own) = &mut self.phase else {
@@ -43,7 +43,7 @@ impl Preprocessing {
         let zero = match (&message.zero, drawn.zero.take()) {
             (Some(bytes), Some((share, point))) => {
                 let theirs = Scalar::decode("a", bytes.as_ref())
-                    .map(SecretScalar::keep)
+                    .map(SecretScalar::boxed)
                     .map_err(|error| accusation::malformed(&run(), envelope, error))?;
                 let theirs_point = theirs.mul_base().encode();
                 let (first_name, committed) = (&self.first_name, &commit.message);
@@ -118,7 +118,7 @@ impl Preprocessing {
                         }
                     }
                 })?;
-            let entry = Shared {
+            let entry = PeerProducts {
                 pair: drawn.pair.name(),
                 sent: extended.sent,
                 sent_points: extended.sent_points,

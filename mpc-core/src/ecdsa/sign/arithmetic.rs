@@ -8,9 +8,9 @@
 use zeroize::Zeroizing;
 
 use super::Opened;
-use super::checks::Verified;
+use super::checks::VerifiedOpenings;
 use crate::Misuse;
-use crate::ecdsa::entry::Shared;
+use crate::ecdsa::entry::PeerProducts;
 use crate::ecdsa::request::SigningRequest;
 use crate::ecdsa::wire::{Extra, Masked, Response};
 use crate::ecdsa::{PointBytes, SecretScalar};
@@ -19,7 +19,8 @@ use crate::id::NodeId;
 use crate::keys::KeyShare;
 use crate::pair::vole::SenderOutput;
 
-/// `lambda_i * s_i`, after checking that the share is this signer's share of the key of the request.
+/// `lambda_i * s_i`, after checking that the share is this signer's share of the key of the
+/// request.
 pub(super) fn key_part(
     share: &KeyShare,
     request: &SigningRequest,
@@ -34,7 +35,7 @@ pub(super) fn key_part(
     {
         return Err(Misuse::WrongKey);
     }
-    Ok(SecretScalar::keep(*lambda * *secret.expose_secret()))
+    Ok(SecretScalar::boxed(*lambda * *secret.expose_secret()))
 }
 
 /// Nonce and key minus the factors that this node multiplied for a peer.
@@ -61,7 +62,7 @@ pub(super) fn mask(
     nonce: &SecretScalar,
     key: &SecretScalar,
     factor: &SecretScalar,
-    shared: &Shared,
+    shared: &PeerProducts,
 ) -> Masked {
     let extra = shared
         .zero
@@ -72,7 +73,7 @@ pub(super) fn mask(
 
 impl Opened {
     /// `u_i` and `w_i`.
-    pub(super) fn answer(&self, verified: &Verified, echo: [u8; 32]) -> Response {
+    pub(super) fn answer(&self, verified: &VerifiedOpenings, echo: [u8; 32]) -> Response {
         let entry = &self.entry;
         let factor = *self.factor.expose_secret();
         // With two signers the common factor is the multiplication's `beta`, and there are no masks

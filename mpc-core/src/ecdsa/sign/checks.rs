@@ -10,10 +10,10 @@ use zeroize::Zeroizing;
 
 use super::Opened;
 use crate::codec::DecodeError;
-use crate::ecdsa::entry::Shared;
-use crate::ecdsa::judge::opens;
+use crate::ecdsa::entry::PeerProducts;
 use crate::ecdsa::openings::{key_points, openings_echo};
 use crate::ecdsa::products::{self, Equation, Seed};
+use crate::ecdsa::verifier::opens;
 use crate::ecdsa::wire::{Opening, Signed};
 use crate::ecdsa::{Point, PointBytes, Scalar, SecretScalar, accusation, has_zero_shares, peers};
 use crate::envelope::Kind;
@@ -21,7 +21,7 @@ use crate::id::NodeId;
 use crate::{Abort, Error, Fault, Misuse};
 
 /// The values derived from the verified openings.
-pub(super) struct Verified {
+pub(super) struct VerifiedOpenings {
     /// `R`.
     pub(super) nonce: PointBytes,
     /// `r`.
@@ -37,7 +37,7 @@ impl Opened {
     pub(super) fn verify(
         &self,
         openings: &BTreeMap<NodeId, Signed<Opening>>,
-    ) -> Result<Verified, Error> {
+    ) -> Result<VerifiedOpenings, Error> {
         let entry = &self.entry;
         for (node, held) in openings {
             if held.message.request != *self.request.name() {
@@ -96,8 +96,8 @@ impl Opened {
         let seed = Seed { openings: openings_echo(self.session, openings), secret: &entry.nonce };
         products::check(&equations, &seed)?;
         let (encoded, r) = signature_nonce(&nonces.into_values().sum())?;
-        let [nonces, keys] = products.map(|product| SecretScalar::keep(*product));
-        Ok(Verified { nonce: encoded, r, products: [nonces, keys], masks })
+        let [nonces, keys] = products.map(|product| SecretScalar::boxed(*product));
+        Ok(VerifiedOpenings { nonce: encoded, r, products: [nonces, keys], masks })
     }
 
     /// Decodes a field of a signed opening. A failure provably blames the sender.
@@ -159,7 +159,7 @@ impl Opened {
         &self,
         peer: &NodeId,
         held: &Signed<Opening>,
-        shared: &Shared,
+        shared: &PeerProducts,
         [nonce, key]: [(Point, Scalar); 2],
     ) -> Result<[Equation; 2], Error> {
         let masked = held
@@ -176,8 +176,8 @@ impl Opened {
             Ok::<_, Error>(Equation {
                 peer: *peer,
                 value,
-                product: SecretScalar::keep(scalar * *beta + *share.expose_secret()),
-                factor: SecretScalar::keep(*beta * factor),
+                product: SecretScalar::boxed(scalar * *beta + *share.expose_secret()),
+                factor: SecretScalar::boxed(*beta * factor),
                 committed,
                 masked: self.decode(held, |_| masked.decode(point))?,
             })

@@ -86,7 +86,7 @@ impl Residue {
         }
         add_words(&mut sum, &self.0);
         add_words(&mut sum, &plus.0);
-        settle(sum)
+        canonicalize(sum)
     }
 
     /// `self + other` if `choice` is set, else `self`; reduced.
@@ -95,7 +95,7 @@ impl Residue {
         let [a, b, c, d] = self.0;
         let mut sum = [a, b, c, d, 0];
         add_words(&mut sum, &other.only_if(choice).0);
-        settle(sum)
+        canonicalize(sum)
     }
 
     /// This residue if `choice` is set, else 0.
@@ -118,7 +118,8 @@ impl core::fmt::Debug for Residue {
     }
 }
 
-/// A sum of products of residues, as an integer of 576 bits: room for 2^63 terms. Wiped when dropped.
+/// A sum of products of residues, as an integer of 576 bits: room for 2^63 terms. Wiped when
+/// dropped.
 #[derive(Default, Zeroize, ZeroizeOnDrop)]
 pub struct LazySum {
     words: [u64; 2 * WORDS + 1],
@@ -159,7 +160,7 @@ impl LazySum {
         debug_assert!(self.words[2 * WORDS] <= 8, "few terms");
         let sum: [u64; 7] = fold(&self.words); // below 2^390
         let sum: [u64; 5] = fold(&sum); // below 2^264
-        settle(sum)
+        canonicalize(sum)
     }
 
     /// The sum, reduced.
@@ -169,7 +170,7 @@ impl LazySum {
         let sum: [u64; 8] = fold(&self.words); // below 2^450
         let sum: [u64; 6] = fold(&sum); // below 2^324
         let sum: [u64; 5] = fold(&sum); // below 2^257
-        settle(sum)
+        canonicalize(sum)
     }
 }
 
@@ -189,7 +190,8 @@ fn add_words<const N: usize>(sum: &mut [u64; N], term: &[u64]) {
     }
 }
 
-/// `low + high * C` of `high * 2^256 + low`: the same class, about 127 bits shorter. `OUT` words have room for it.
+/// `low + high * C` of `high * 2^256 + low`: the same class, about 127 bits shorter. `OUT` words
+/// have room for it.
 #[inline(always)]
 fn fold<const IN: usize, const OUT: usize>(value: &[u64; IN]) -> [u64; OUT] {
     let mut sum = [0; OUT];
@@ -211,7 +213,7 @@ fn fold<const IN: usize, const OUT: usize>(value: &[u64; IN]) -> [u64; OUT] {
 
 /// The canonical member of the class of an integer below 2^264.
 #[inline(always)]
-fn settle(value: [u64; WORDS + 1]) -> Residue {
+fn canonicalize(value: [u64; WORDS + 1]) -> Residue {
     // The fold leaves less than 2^256 + 2^8 C, which is less than twice the order. Subtracting the
     // order means adding C and dropping 2^256; it is needed exactly if the sum reaches 2^256.
     let value: [u64; WORDS + 1] = fold(&value);

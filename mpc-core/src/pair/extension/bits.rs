@@ -47,8 +47,8 @@ fn square(columns: &[Column], place: usize) -> [u64; HALF] {
     square
 }
 
-/// Exchanges the two off-diagonal `N` by `N` squares of every `2N` by `2N` square on the way to a transpose. `mask` has the
-/// lower `N` of every `2N` bits.
+/// Exchanges the two off-diagonal `N` by `N` squares of every `2N` by `2N` square on the way to a
+/// transpose. `mask` has the lower `N` of every `2N` bits.
 fn exchange<const N: usize>(square: &mut [u64; HALF], mask: u64) {
     for block in square.chunks_exact_mut(2 * N) {
         let (upper, lower) = block.split_at_mut(N);

@@ -15,14 +15,16 @@ const _: () = assert!(ROWS.is_multiple_of(TABLES * GROUP));
 const DIGESTS: u16 = 384;
 const _: () = assert!(DIGESTS as usize * 32 == CHECK_ROWS * ROWS / 8);
 
-/// Combination `e` takes the transfers whose bit is set in row `e` of the matrix, and then check transfer `e`.
+/// Combination `e` takes the transfers whose bit is set in row `e` of the matrix, and then check
+/// transfer `e`.
 ///
-/// Kept as `ROWS / 8` groups of [`CHECK_ROWS`] bytes: byte `e` of group `g` has the bits of transfers `8g..8g + 8` in combination
-/// `e`, lowest first.
+/// Kept as `ROWS / 8` groups of [`CHECK_ROWS`] bytes: byte `e` of group `g` has the bits of
+/// transfers `8g..8g + 8` in combination `e`, lowest first.
 pub(super) struct Matrix(Vec<u8>);
 
 impl Matrix {
-    /// The matrix of a message, from the hash of its corrections: no column can be chosen after the matrix is known.
+    /// The matrix of a message, from the hash of its corrections: no column can be chosen after the
+    /// matrix is known.
     pub(super) fn new(corrections_hash: &[u8; 32]) -> Self {
         let seed = transcript::hash(Tag::OTX_X).field(corrections_hash).digest();
         let digests = Counted::new(&seed).take(DIGESTS);
@@ -54,8 +56,8 @@ impl Matrix {
         combined
     }
 
-    /// Combinations of one row per transfer, `rows` being those of all transfers. Constant time in the rows: the places looked up
-    /// are those of the public matrix.
+    /// Combinations of one row per transfer, `rows` being those of all transfers. Constant time in
+    /// the rows: the places looked up are those of the public matrix.
     pub(super) fn combine_rows(&self, rows: &[u128]) -> [u128; CHECK_ROWS] {
         debug_assert_eq!(rows.len(), ROWS + CHECK_ROWS, "all transfers");
         let mut combined = [0; CHECK_ROWS];
@@ -80,7 +82,8 @@ impl Matrix {
     }
 }
 
-/// The sums of all subsets of 8 rows, in the order of the subsets' bits. `sums` starts with the empty one.
+/// The sums of all subsets of 8 rows, in the order of the subsets' bits. `sums` starts with the
+/// empty one.
 fn subset_sums(rows: &[u128], sums: &mut [u128; 1 << GROUP]) {
     for (number, row) in rows.iter().enumerate() {
         let (without, rest) = sums.split_at_mut(1 << number);

@@ -12,7 +12,8 @@ fn direction() -> Direction {
     }
 }
 
-/// A receiver that changes the corrections at `places` (column, row) and computes everything else to fit.
+/// A receiver that changes the corrections at `places` (column, row) and computes everything else
+/// to fit.
 fn cheat(seeds: &ReceiverSeeds, nonce: &Nonce, places: &[(usize, usize)]) -> Extension {
     let choices: [u8; COLUMN_BYTES] = bytes(77, COLUMN_BYTES).try_into().unwrap();
     let mut columns = [bits::Column::default(); COLUMNS];
@@ -88,7 +89,8 @@ fn a20_every_transfer_is_covered_by_the_check() {
 
 #[test]
 fn a20_two_deviations_do_not_cancel() {
-    // Two columns with bits of delta set and the same row: the XOR of the differences would be zero if columns were added up.
+    // Two columns with bits of delta set and the same row: the XOR of the differences would be zero
+    // if columns were added up.
     let (ours, theirs) = deal_seeds(&mut rng(13));
     let nonce = Nonce::new(&SessionId::from_bytes([4; 32]), &[8; 32], &direction());
     let delta = u128::from_le_bytes(*theirs.delta());

@@ -137,7 +137,8 @@ fn a17_many_inconsistent_rows_are_always_found() {
 
 #[test]
 fn a27_deviations_in_two_columns_do_not_cancel() {
-    // +1 in the mask and -1 in another column would cancel if the columns were added without challenges.
+    // +1 in the mask and -1 in another column would cancel if the columns were added without
+    // challenges.
     for column in [0, 1] {
         let (receiver, sender, context) = extended(400);
         let used = choices(&receiver).iter().position(|choice| *choice);
@@ -150,7 +151,7 @@ fn a27_deviations_in_two_columns_do_not_cancel() {
 }
 
 #[test]
-fn a21_the_gadget_depends_on_everything_the_sender_says() {
+fn a21_the_gadget_depends_on_the_senders_whole_message() {
     let context = Context([1; 32]);
     let mut corrections = vec![2; Multiplication::CORRECTIONS];
     let challenges = Challenges::new(&context, &corrections);

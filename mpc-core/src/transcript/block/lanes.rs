@@ -110,7 +110,8 @@ impl<S: Simd> Word for u32x16<S> {
     }
 }
 
-/// One round, with the sum of its constant and its word of the schedule (FIPS 180-4, section 6.2.2).
+/// One round, with the sum of its constant and its word of the schedule (FIPS 180-4, section
+/// 6.2.2).
 #[inline(always)]
 fn round<W: Word>([a, b, c, d, e, f, g, h]: [W; 8], input: W) -> [W; 8] {
     let high = e.rotate::<6, 26>() ^ e.rotate::<11, 21>() ^ e.rotate::<25, 7>();
@@ -181,8 +182,8 @@ impl Vectors {
         }
     }
 
-    /// The states that 16 blocks lead to from `start`. Word by word, the words of all blocks side by side. In all blocks, the first
-    /// `DONE` words are the same.
+    /// The states that 16 blocks lead to from `start`. Word by word, the words of all blocks side
+    /// by side. In all blocks, the first `DONE` words are the same.
     pub(super) fn compress<const DONE: usize>(
         self,
         start: &[u32; 8],

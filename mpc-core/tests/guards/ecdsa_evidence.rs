@@ -18,7 +18,7 @@ const ZERO_SHARE: u8 = 9;
 const BLAME: u8 = 11;
 
 #[test]
-fn messages_of_round_1_convict_only_in_their_place() {
+fn round_1_messages_are_evidence_only_with_the_right_header() {
     let signers = Signers::deal(Purpose::Ecdsa, 3, 3, 1);
     let committee = &signers.committee;
     let (victim, cheat) = (committee.node(1), committee.node(2));
@@ -35,27 +35,27 @@ fn messages_of_round_1_convict_only_in_their_place() {
         vec![letter]
     });
     let genuine = abort(results[&victim].as_ref().unwrap());
-    let convicts = |claim, messages: &[&Vec<u8>]| {
+    let blames = |claim, messages: &[&Vec<u8>]| {
         evidence::verify(&committee.roster, &accusation(claim, genuine, messages)).is_ok()
     };
     let (commit, extend) = (&said[&Kind::EcdsaCommit], &said[&Kind::EcdsaExtend]);
-    assert!(convicts(ZERO_SHARE, &[commit, extend]));
-    assert!(!convicts(ZERO_SHARE, &[commit, &elsewhere(committee, extend)]));
+    assert!(blames(ZERO_SHARE, &[commit, extend]));
+    assert!(!blames(ZERO_SHARE, &[commit, &elsewhere(committee, extend)]));
 
     // In another session it would be the right length for two signers.
     let short = committee.reseal(commit, |_, body| body.truncate(64));
-    assert!(convicts(MALFORMED, &[&short]));
+    assert!(blames(MALFORMED, &[&short]));
     for misplaced in [
         elsewhere(committee, &short),
         committee.reseal(&short, |header, _| header.round = 2),
         committee.reseal(&short, |header, _| header.to = Recipient::One(victim)),
     ] {
-        assert!(!convicts(MALFORMED, &[&misplaced]));
+        assert!(!blames(MALFORMED, &[&misplaced]));
     }
 }
 
 #[test]
-fn an_explanation_convicts_only_among_messages_of_its_session() {
+fn an_explanation_is_evidence_only_with_messages_of_its_session() {
     let signers = Signers::deal(Purpose::Ecdsa, 2, 2, 1);
     let (committee, set, rng) = (&signers.committee, signers.set(&[1, 2]), &mut rng(1));
     let (roster, cheat) = (&committee.roster, *set.first().unwrap());

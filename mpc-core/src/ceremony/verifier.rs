@@ -5,14 +5,14 @@
 //! messages determine `ssid`, and the echo in the accused message identifies the messages that its
 //! author had seen.
 
-use super::certificate::{Certificate, Form, Verdict};
-use super::collect::{Collect, Complete, Insert};
-use super::finish::Finish;
+use super::certificate::{Certificate, VoteContent, VoteLayout};
+use super::collect::{CompleteRound, InsertOutcome, RoundCollector};
+use super::finish::FinalizeKey;
 use super::originals::{self, Originals};
-use super::plan::{Plan, Slot};
+use super::plan::{MessageType, Plan};
 use super::{certificate, round1, round2, round3};
 use crate::Fault;
-use crate::claim::{Claim, Evidence, EvidenceError, Judgement, judge_equivocation};
+use crate::claim::{Claim, Evidence, EvidenceError, EvidenceResult, verify_equivocation};
 use crate::codec::DecodeError;
 use crate::envelope::Envelope;
 use crate::group::{Ed25519, Secp256k1};
@@ -25,33 +25,37 @@ const fn not_proven(why: &'static str) -> EvidenceError {
 
 /// Verifies a claim about the session with this plan, which must be the one that the evidence's
 /// context describes.
-pub(crate) fn judge(plan: &Plan, evidence: &Evidence) -> Judgement {
+pub(crate) fn verify_evidence(plan: &Plan, evidence: &Evidence) -> EvidenceResult {
     let messages = evidence.opened(|bytes| plan.open(bytes))?;
     match plan.purpose.suite() {
-        Suite::Ed25519 => judge_in::<Ed25519>(evidence.claim(), plan, &messages),
-        Suite::Secp256k1 => judge_in::<Secp256k1>(evidence.claim(), plan, &messages),
+        Suite::Ed25519 => verify_on_curve::<Ed25519>(evidence.claim(), plan, &messages),
+        Suite::Secp256k1 => verify_on_curve::<Secp256k1>(evidence.claim(), plan, &messages),
     }
 }
 
 /// Verifies a participant's own evidence as a third party would.
-pub(super) fn as_outsider(plan: &Plan, evidence: &Evidence) -> Judgement {
+pub(super) fn verify_as_third_party(plan: &Plan, evidence: &Evidence) -> EvidenceResult {
     if evidence.claim() != Claim::Equivocation {
-        return judge(&(plan.context.read)(&plan.roster, evidence.context())?, evidence);
+        return verify_evidence(&(plan.context.read)(&plan.roster, evidence.context())?, evidence);
     }
     let messages = evidence.opened(|bytes| plan.open(bytes))?;
-    let (culprit, fault) = judge_equivocation(evidence.context(), &messages)?;
-    if plan.dealer(&culprit).is_some_and(|dealer| dealer.is_guest) {
+    let (culprit, fault) = verify_equivocation(evidence.context(), &messages)?;
+    if plan.dealer(&culprit).is_some_and(|dealer| dealer.has_one_time_identity) {
         return Err(not_proven("the accused is in no roster"));
     }
     Ok((culprit, fault))
 }
 
-fn judge_in<G: Finish>(claim: Claim, plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_on_curve<G: FinalizeKey>(
+    claim: Claim,
+    plan: &Plan,
+    messages: &[Envelope],
+) -> EvidenceResult {
     match claim {
-        Claim::DkgRound1 => judge_round1(plan, messages),
-        Claim::DkgRound2 => judge_round2::<G>(plan, messages),
-        Claim::DkgRound3 => judge_round3::<G>(plan, messages),
-        Claim::DkgEcho => judge_echo(plan, messages),
+        Claim::DkgRound1 => verify_round1(plan, messages),
+        Claim::DkgRound2 => verify_round2::<G>(plan, messages),
+        Claim::DkgRound3 => verify_round3::<G>(plan, messages),
+        Claim::DkgEcho => verify_echo(plan, messages),
         Claim::Equivocation
         | Claim::EcdsaBlame
         | Claim::EcdsaMalformed
@@ -70,7 +74,7 @@ pub(super) fn round1_evidence(plan: &Plan, accused: &Envelope) -> Evidence {
 /// Evidence against a round 2 message: all of round 1, then the message.
 pub(super) fn round2_evidence(
     plan: &Plan,
-    first: &Collect<round1::Commit>,
+    first: &RoundCollector<round1::Commit>,
     accused: &Envelope,
 ) -> Evidence {
     let mut messages = first.encoded();
@@ -82,12 +86,12 @@ pub(super) fn round2_evidence(
 /// message.
 pub(super) fn round3_evidence<M>(
     plan: &Plan,
-    first: &Collect<round1::Commit>,
-    second: Option<&Collect<M>>,
+    first: &RoundCollector<round1::Commit>,
+    second: Option<&RoundCollector<M>>,
     accused: &Envelope,
 ) -> Evidence {
     let mut messages = first.encoded();
-    messages.extend(second.map(Collect::encoded).unwrap_or_default());
+    messages.extend(second.map(RoundCollector::encoded).unwrap_or_default());
     messages.push(accused.as_bytes().to_vec());
     Evidence::new(Claim::DkgRound3, plan.context.bytes.clone(), messages)
 }
@@ -96,11 +100,11 @@ pub(super) fn round3_evidence<M>(
 /// round 2 only), the message with the echo, and the originals.
 pub(super) fn echo_evidence(
     plan: &Plan,
-    first: &Collect<round1::Commit>,
+    first: &RoundCollector<round1::Commit>,
     claim: &Envelope,
     shown: &Envelope,
 ) -> Evidence {
-    let mut messages = if plan.slot(claim.header().kind) == Some(Slot::Round3) {
+    let mut messages = if plan.message_type(claim.header().kind) == Some(MessageType::Round3) {
         first.encoded()
     } else {
         Vec::new()
@@ -129,14 +133,14 @@ fn collect<M>(
     round: u8,
     messages: &[Envelope],
     decode: impl Fn(&Plan, &NodeId, &[u8]) -> Result<M, DecodeError>,
-) -> Result<Collect<M>, EvidenceError> {
-    let mut round_messages = Collect::new(plan.participants());
+) -> Result<RoundCollector<M>, EvidenceError> {
+    let mut round_messages = RoundCollector::new(plan.participants());
     for envelope in messages {
         expect(plan, session, round, envelope)?;
         let from = envelope.header().from;
         match round_messages.insert(envelope.clone(), |body| decode(plan, &from, body)) {
-            Insert::New => {}
-            Insert::Same | Insert::Conflict(_) | Insert::Malformed(_) => {
+            InsertOutcome::New => {}
+            InsertOutcome::Same | InsertOutcome::Conflict(_) | InsertOutcome::Malformed(_) => {
                 return Err(not_proven("a supporting message is duplicated or does not decode"));
             }
         }
@@ -148,7 +152,10 @@ fn collect<M>(
     }
 }
 
-fn full<'a, M>(plan: &Plan, round: &'a Collect<M>) -> Result<Complete<'a, M>, EvidenceError> {
+fn full<'a, M>(
+    plan: &Plan,
+    round: &'a RoundCollector<M>,
+) -> Result<CompleteRound<'a, M>, EvidenceError> {
     round.complete(plan).map_err(|_| not_proven("a round is not complete"))
 }
 
@@ -156,7 +163,7 @@ fn malformed(accused: &Envelope, error: DecodeError) -> Fault {
     Fault::Malformed { message: accused.header().kind, error }
 }
 
-fn judge_round1(plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_round1(plan: &Plan, messages: &[Envelope]) -> EvidenceResult {
     let [accused] = messages else {
         return Err(not_proven("one message is needed"));
     };
@@ -172,7 +179,7 @@ fn judge_round1(plan: &Plan, messages: &[Envelope]) -> Judgement {
 fn open_round1<'a>(
     plan: &Plan,
     messages: &'a [Envelope],
-) -> Result<(Collect<round1::Commit>, &'a [Envelope], &'a Envelope), EvidenceError> {
+) -> Result<(RoundCollector<round1::Commit>, &'a [Envelope], &'a Envelope), EvidenceError> {
     let enough = not_proven("messages are missing");
     let (accused, others) = messages.split_last().ok_or_else(|| enough.clone())?;
     let (first, between) = others.split_at_checked(plan.participants()).ok_or(enough)?;
@@ -180,7 +187,7 @@ fn open_round1<'a>(
     Ok((first, between, accused))
 }
 
-fn judge_round2<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_round2<G: FinalizeKey>(plan: &Plan, messages: &[Envelope]) -> EvidenceResult {
     let (first, between, accused) = open_round1(plan, messages)?;
     if !between.is_empty() {
         return Err(not_proven("too many messages"));
@@ -200,20 +207,20 @@ fn judge_round2<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
         .iter()
         .find(|entry| entry.node == culprit)
         .ok_or_else(|| not_proven("the accused is missing"))?;
-    match message.check(plan, session, &culprit, &entry.seat, entry.message()) {
+    match message.check(plan, session, &culprit, &entry.role, entry.message()) {
         Ok(()) => Err(not_proven("the message is valid")),
         Err(fault) => Ok((culprit, fault)),
     }
 }
 
-fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_round3<G: FinalizeKey>(plan: &Plan, messages: &[Envelope]) -> EvidenceResult {
     let (first, between, accused) = open_round1(plan, messages)?;
     let is_batched = first.is_batched();
     let first = full(plan, &first)?;
     let session = round1::session_id(plan, &first);
     expect(plan, session, 3, accused)?;
     let culprit = accused.header().from;
-    let message = match certificate::Vote::decode(Form::of(plan, accused), accused.body()) {
+    let message = match certificate::Vote::decode(VoteLayout::of(plan, accused), accused.body()) {
         Ok(message) => message,
         Err(error) => return Ok((culprit, malformed(accused, error))),
     };
@@ -233,15 +240,15 @@ fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
         return Err(not_proven("the accused had seen another round 1"));
     }
     match &message.verdict {
-        Verdict::Complaint(complaint) => {
+        VoteContent::Complaint(complaint) => {
             if saw_another(&complaint.accused) {
                 return Err(not_proven("the dealer had seen another round 1"));
             }
             complaint
-                .judge(plan, session, culprit, &first, &second)
+                .find_culprit(plan, session, culprit, &first, &second)
                 .map_err(|_| not_proven("the complaint cannot be evaluated"))
         }
-        Verdict::Certificate(certificate) => {
+        VoteContent::Certificate(certificate) => {
             let sharing = round3::agree(plan, session, &first, &second);
             let sharing = sharing.map_err(|_| not_proven("there is nothing to certify"))?;
             let agreed = (&sharing.transcript, &sharing.points);
@@ -255,7 +262,7 @@ fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
 
 /// Checks a party's certificate against the transcript. It must be bare if and only if all of round
 /// 1 was batch-signed.
-pub(super) fn check_certificate<G: Finish>(
+pub(super) fn check_certificate<G: FinalizeKey>(
     plan: &Plan,
     node: NodeId,
     certificate: &Certificate,
@@ -278,18 +285,18 @@ pub(super) fn check_certificate<G: Finish>(
     Ok(())
 }
 
-fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_echo(plan: &Plan, messages: &[Envelope]) -> EvidenceResult {
     let [others @ .., claim, shown] = messages else {
         return Err(not_proven("messages are missing"));
     };
-    let (round, later, message) = match plan.slot(claim.header().kind) {
-        Some(Slot::Round2) => (1, 2, plan.kind(Slot::Round1)),
-        Some(Slot::Round3) => (2, 3, plan.kind(Slot::Round2)),
+    let (round, later, message) = match plan.message_type(claim.header().kind) {
+        Some(MessageType::Round2) => (1, 2, plan.kind(MessageType::Round1)),
+        Some(MessageType::Round3) => (2, 3, plan.kind(MessageType::Round2)),
         _ => return Err(not_proven("the first message carries no echo")),
     };
     let session = claim.header().session;
     expect(plan, session, later, claim)?;
-    let expected = originals::shown_header(plan, session, round, claim.header().from);
+    let expected = originals::originals_header(plan, session, round, claim.header().from);
     if *shown.header() != expected {
         return Err(not_proven("the originals are of another sender, round or session"));
     }
@@ -313,7 +320,7 @@ fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {
         return Err(not_proven("the originals are of another session"));
     }
     let originals = Originals::decode(plan, shown.body()).ok();
-    if originals.as_ref().is_some_and(|shown| shown.are_foreign(plan)) {
+    if originals.as_ref().is_some_and(|shown| shown.use_other_version(plan)) {
         return Err(not_proven("the originals are in another version of the protocol"));
     }
     let backed = originals.and_then(|originals| originals.echo(plan, round));

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::accusation::Run;
-use super::names::{first_name, nonce_commitment, session_name, zero_commitment};
+use super::accusation::RunContext;
+use super::hashes::{first_name, nonce_commitment, session_name, zero_commitment};
 use super::wire::{Commit, Extend, Multiply, Opening, Response, header};
 use super::{Point, PointBytes, Scalar, has_zero_shares};
 use crate::Fault;
-use crate::claim::{Claim, Evidence, EvidenceError, Judgement, judge_equivocation};
+use crate::claim::{Claim, Evidence, EvidenceError, EvidenceResult, verify_equivocation};
 use crate::codec::DecodeError;
 use crate::envelope::{Envelope, Kind, Recipient};
 use crate::id::{NodeId, SessionId};
@@ -15,12 +15,12 @@ use crate::roster::Roster;
 use crate::transcript::{self, Tag};
 
 /// Verifies a claim against a signer in any of the four rounds.
-pub(crate) fn judge(roster: &Roster, evidence: &Evidence) -> Judgement {
+pub(crate) fn verify_evidence(roster: &Roster, evidence: &Evidence) -> EvidenceResult {
     let messages = evidence.opened(|bytes| Envelope::open(roster, bytes))?;
     if evidence.claim() == Claim::Equivocation {
-        return judge_equivocation(evidence.context(), &messages);
+        return verify_equivocation(evidence.context(), &messages);
     }
-    let run = Run::decode(evidence.context())?;
+    let run = RunContext::decode(evidence.context())?;
     let is_of_signer = |message: &Envelope| run.signers.contains(&message.header().from);
     if !messages.iter().all(is_of_signer) {
         return Err(EvidenceError::NotProven("a message is not from a signer"));
@@ -72,7 +72,7 @@ fn decode_opening(opening: &Opening) -> Result<(), DecodeError> {
 }
 
 /// Returns whether the header has the round and the recipient type that its kind requires.
-fn is_in_place(envelope: &Envelope) -> bool {
+fn has_valid_header(envelope: &Envelope) -> bool {
     let place = envelope.header();
     let broadcast = !matches!(place.kind, Kind::EcdsaExtend | Kind::EcdsaMultiply);
     *place == header(place.kind, place.session, place.from, place.to)
@@ -81,7 +81,7 @@ fn is_in_place(envelope: &Envelope) -> bool {
 
 /// Returns whether a round 1 message belongs to this run. Its sender signed the session id, which
 /// binds the signer set.
-fn is_of(run: &Run, session: &SessionId) -> bool {
+fn belongs_to_run(run: &RunContext, session: &SessionId) -> bool {
     let name = run.pool.map(|pool| first_name(&run.signers, &pool));
     name.as_ref() == Some(session)
 }
@@ -114,18 +114,18 @@ pub(super) fn opens(
         })
 }
 
-fn malformed(run: &Run, accused: &Envelope) -> Judgement {
+fn malformed(run: &RunContext, accused: &Envelope) -> EvidenceResult {
     let signers = &run.signers;
-    if !is_in_place(accused) {
+    if !has_valid_header(accused) {
         return Err(EvidenceError::NotProven("the message header is not valid for its kind"));
     }
     // A message's length depends on the number of signers. Unless its sender has signed that
     // number, the message is a fault only if it is malformed for every possible number.
     let place = accused.header();
     let in_round_1 = matches!(place.kind, Kind::EcdsaCommit | Kind::EcdsaExtend);
-    let wrong_for_all = (in_round_1 && is_of(run, &place.session))
+    let wrong_for_all = (in_round_1 && belongs_to_run(run, &place.session))
         || (2..=crate::id::MAX_PARTIES).all(|count| {
-            let others = stand_ins(signers, accused.header().from, count);
+            let others = placeholder_signers(signers, accused.header().from, count);
             decode_all(&others, accused).is_err()
         });
     match decode_all(signers, accused) {
@@ -139,7 +139,11 @@ fn malformed(run: &Run, accused: &Envelope) -> Judgement {
 
 /// Builds a set of `count` signers that includes the accused. The others' ids do not affect
 /// lengths.
-fn stand_ins(signers: &BTreeSet<NodeId>, accused: NodeId, count: u16) -> BTreeSet<NodeId> {
+fn placeholder_signers(
+    signers: &BTreeSet<NodeId>,
+    accused: NodeId,
+    count: u16,
+) -> BTreeSet<NodeId> {
     let made_up = (0_u8..=255).map(|number| NodeId::from_bytes([number; 32]));
     let mut set = BTreeSet::from([accused]);
     for node in signers.iter().copied().chain(made_up) {
@@ -150,7 +154,7 @@ fn stand_ins(signers: &BTreeSet<NodeId>, accused: NodeId, count: u16) -> BTreeSe
     set
 }
 
-fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
+fn zero_share(run: &RunContext, commit: &Envelope, extend: &Envelope) -> EvidenceResult {
     let signers = &run.signers;
     let (first, second) = (*commit.header(), *extend.header());
     let Recipient::One(to) = second.to else {
@@ -164,7 +168,7 @@ fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
     }
     // Commitments are ordered by the peers' positions in the signer set, so that set must be
     // authentic.
-    if !is_of(run, &first.session) {
+    if !belongs_to_run(run, &first.session) {
         return Err(EvidenceError::NotProven(
             "the accused has not signed that these are the signers",
         ));
@@ -182,7 +186,7 @@ fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
     Ok((first.from, Fault::ZeroShareMismatch))
 }
 
-fn opening(signers: &BTreeSet<NodeId>, commits: &[Envelope], accused: &Envelope) -> Judgement {
+fn opening(signers: &BTreeSet<NodeId>, commits: &[Envelope], accused: &Envelope) -> EvidenceResult {
     let mut committed = BTreeMap::new();
     let mut first_name: Option<SessionId> = None;
     for envelope in commits {

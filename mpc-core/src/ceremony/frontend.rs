@@ -13,7 +13,7 @@ use crate::pair::PairRecord;
 use crate::roster::Roster;
 
 /// Builds the stored records and the output of one kind of ceremony.
-pub(crate) trait Front {
+pub(crate) trait Frontend {
     type Output;
 
     /// Encodes the record that must be durable before this node's signature is sent.
