@@ -285,7 +285,7 @@ impl Backup {
     /// Decodes a backup without verifying it.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         if reader.u8("version")? != VERSION {

@@ -139,7 +139,7 @@ impl Evidence {
     /// Decodes the bytes without checking what they claim.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         if bytes.len() > MAX_EVIDENCE {
             return Err(DecodeError::new("evidence", Problem::Length));

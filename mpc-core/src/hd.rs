@@ -10,8 +10,8 @@
 //! shares of the child.
 //!
 //! # Security
-//! Whoever has one child's secret key and the chain code, which is public inside the group, has the
-//! parent's: exporting a child is exporting the root.
+//! Anyone who has one child's secret key and the chain code, which is public inside the group, has
+//! the parent's: exporting a child is exporting the root.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"

@@ -324,7 +324,7 @@ impl PublicKeyPackage {
     /// Decodes a package and checks its invariants.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let package = Self::read(&mut reader)?;
@@ -500,7 +500,7 @@ impl KeyShare {
     /// The share as bytes, to be sealed at rest: `u8 1 | u16 index | secret 32 | package`.
     ///
     /// # Security
-    /// Whoever reads these bytes holds the share.
+    /// Anyone who reads these bytes holds the share.
     #[must_use]
     pub fn dangerous_to_bytes(&self) -> Zeroizing<Vec<u8>> {
         let secret = match &self.secret {
@@ -517,7 +517,8 @@ impl KeyShare {
     /// Decodes a share and checks it against its verifying share.
     ///
     /// # Errors
-    /// The first field that is wrong; `secret` with `Unknown` when it belongs to another package.
+    /// A [`DecodeError`] for the first invalid field; `secret` with `Unknown` when it belongs to
+    /// another package.
     pub fn dangerous_from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::dangerous_from_bytes_known(bytes, &Known::NOTHING)
     }

@@ -118,7 +118,7 @@ impl Roster {
     /// Decodes a roster and checks its invariants.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let roster = Self::read(&mut reader)?;

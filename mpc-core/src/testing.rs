@@ -54,7 +54,7 @@ impl Script {
         self
     }
 
-    /// How many bytes are left.
+    /// The number of bytes left.
     #[must_use]
     pub fn remaining(&self) -> usize {
         self.0.len()

@@ -147,7 +147,7 @@ impl RecoveryPart {
     /// Decodes a part.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn dangerous_from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::measured("part", bytes, PART_BYTES)?;
         if reader.u8("version")? != VERSION {

@@ -71,12 +71,12 @@ fn a_modified_backup_is_rejected() {
     for at in (0..40).chain((40..bytes.len()).step_by(97)) {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
-        let judged = Backup::decode(&changed)
+        let result = Backup::decode(&changed)
             .map_err(BackupError::from)
             .and_then(|backup| backup.verify(public, index(1), &recovery.public()));
         assert!(
-            matches!(judged, Err(BackupError::Unproven | BackupError::Malformed(_))),
-            "byte {at}: {judged:?}"
+            matches!(result, Err(BackupError::Unproven | BackupError::Malformed(_))),
+            "byte {at}: {result:?}"
         );
     }
     for len in [0, 1, 16, 17, bytes.len() - 1] {

@@ -83,7 +83,7 @@ pub(super) struct Machine<G: FinalizeKey> {
     shown: [RoundCollector<()>; 2],
     /// Whether this node has published its originals of rounds 1 and 2.
     has_published: [bool; 2],
-    /// What this node offers its peers for pair setups, until round 1 is complete.
+    /// This node's pair setup offers, until round 1 is complete.
     offers: Option<Offers>,
     /// The pair setups in progress, after round 1.
     pairing: Option<Pairing>,

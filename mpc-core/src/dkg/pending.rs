@@ -225,7 +225,7 @@ impl Pending {
     /// Decodes the bytes of a [`crate::session::WriteKind::Share`] write.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn dangerous_from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         read_version(&mut reader)?;

@@ -246,7 +246,7 @@ impl Preprocessing {
     ///
     /// # Security
     /// Call it before each message is handled wherever this memory may be resumed twice: three
-    /// multiplications with the same factors give them away, and with them the key share that they
+    /// multiplications with the same factors reveal them, and with them the key share that they
     /// hide later. The nonce is committed to and stays (specification, 9.7).
     ///
     /// The factors are hedged, so they differ between runs and peers even if `rng` repeats. Two

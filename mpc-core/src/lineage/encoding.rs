@@ -55,7 +55,8 @@ impl Lineage {
     /// are.
     ///
     /// # Errors
-    /// The first field that is wrong; `chain` for certificates that do not continue each other.
+    /// A [`DecodeError`] for the first invalid field; `chain` for certificates that do not continue
+    /// each other.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let version = reader.u8("version")?;

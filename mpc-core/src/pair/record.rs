@@ -75,7 +75,7 @@ impl PairRecord {
     /// seeds 4096 | delta 16 | chosen seeds 2048`.
     ///
     /// # Security
-    /// Whoever reads these bytes can open everything that was multiplied with this setup.
+    /// Anyone who reads these bytes can open everything that was multiplied with this setup.
     #[must_use]
     pub fn dangerous_to_bytes(&self) -> Zeroizing<Vec<u8>> {
         let mut out = Writer::with_capacity(RECORD_BYTES);
@@ -92,7 +92,7 @@ impl PairRecord {
     /// Decodes a record.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn dangerous_from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::measured("record", bytes, RECORD_BYTES)?;
         if reader.u8("version")? != VERSION {

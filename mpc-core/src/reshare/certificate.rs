@@ -247,7 +247,7 @@ impl Certificate {
     /// records.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn key_of(bytes: &[u8]) -> Result<KeyId, DecodeError> {
         Request::key_of(Self::read_request(&mut Reader::new(bytes))?)
     }

@@ -65,7 +65,7 @@ impl Prepared {
     /// Decodes the bytes of a [`crate::session::WriteKind::Share`] write of a reshare.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn dangerous_from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::dangerous_from_bytes_known(bytes, &Known::NOTHING)
     }
@@ -74,7 +74,7 @@ impl Prepared {
     /// again.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn dangerous_from_bytes_known(
         bytes: &[u8],
         known: &Known<'_>,

@@ -234,7 +234,7 @@ impl Request {
     /// Decodes a request and checks its invariants.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::decode_known(bytes, &Known::NOTHING)
     }
@@ -242,7 +242,7 @@ impl Request {
     /// As [`Self::decode`]; records and keys that are known are not checked again.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn decode_known(bytes: &[u8], known: &Known<'_>) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let request = Self::read(&mut reader, known)?;
@@ -254,7 +254,7 @@ impl Request {
     /// records.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn key_of(bytes: &[u8]) -> Result<KeyId, DecodeError> {
         let (_, active) = Self::read_start(&mut Reader::new(bytes))?;
         PublicKeyPackage::key_of(active)

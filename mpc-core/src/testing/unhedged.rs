@@ -17,7 +17,7 @@ use crate::session::{Step, Write};
 /// [`Preprocessing::start`] without hedging.
 ///
 /// # Errors
-/// The same.
+/// Those of the hedged operation.
 pub fn start_preprocessing(
     setup: Setup,
     identity: Arc<IdentityKey>,
@@ -31,7 +31,7 @@ pub fn start_preprocessing(
 /// [`ecdsa::open`] without hedging.
 ///
 /// # Errors
-/// The same.
+/// Those of the hedged operation.
 pub fn open_entry(
     entry: PoolEntry,
     share: &KeyShare,
@@ -45,7 +45,7 @@ pub fn open_entry(
 /// [`backup::create`] without hedging.
 ///
 /// # Errors
-/// The same.
+/// Those of the hedged operation.
 pub fn create_backup(
     share: &KeyShare,
     recipient: &[u8; 32],
@@ -57,7 +57,7 @@ pub fn create_backup(
 /// [`export::seal`] without hedging.
 ///
 /// # Errors
-/// The same.
+/// Those of the hedged operation.
 pub fn seal_export(
     share: &KeyShare,
     recipient: &[u8; 32],

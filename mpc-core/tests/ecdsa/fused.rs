@@ -149,9 +149,9 @@ fn a38_order_of_arrival_does_not_matter_to_the_fused_form() {
                 let old = if due { held.take() } else { None };
                 [letter].into_iter().chain(old).collect()
             });
-            assert!(run.results.values().all(Result::is_ok), "letter {late} late by {by}");
+            assert!(run.results.values().all(Result::is_ok), "message {late} late by {by}");
             if held.is_none() {
-                assert_eq!(run.results.len(), 2, "letter {late} late by {by}");
+                assert_eq!(run.results.len(), 2, "message {late} late by {by}");
             }
         }
     }

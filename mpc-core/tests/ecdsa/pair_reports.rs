@@ -500,7 +500,7 @@ fn an_invalid_report_is_rejected() {
             run.report(session, &run.body(3, VICTIM), 1),
             run.report(session, &run.body(FAILED, CHEAT), 1),
             run.report(session, &[FAILED; 33], 1),
-            // Only a failure is passed on.
+            // Only a failure is forwarded.
             Flight {
                 from: run.committee.node(3),
                 ..run.report(session, &run.body(OVERDUE, VICTIM), 1)

@@ -187,7 +187,7 @@ proptest! {
 
     /// With `threshold` honest signers there is a signature within `parties - threshold + 1`
     /// attempts, whoever the others are and in whatever order commitments arrive; with fewer there
-    /// is none, and only liars are accused.
+    /// is none, and only malicious signers are blamed.
     #[test]
     fn liveness_and_bound(
         (parties, threshold) in (2_u16..=7).prop_flat_map(|parties| (Just(parties), 2..=parties)),
