@@ -22,7 +22,7 @@
 //! DKG/R2    E_1 32 | C t points | E 32 | cc 32 | rho 32 | pop t times (point, scalar) | poe 64 | ct n times 32, by index
 //! DKG/R3    1 | E_2 32 | T 32 | epoch 4 | attempt 4 | signature 64            certificate
 //!           2 | E_2 32 | accused 32 | K 32 | T_1 32 | T_2 32 | z 32            complaint
-//! DKG/ORIG  ssid 32 | n times (u32be length, envelope of the round), in ascending order of the node names
+//! DKG/ORIG  ssid 32 | n times (u32be length, envelope of the round), in ascending order of node id
 //! ```
 //! # Pair setups
 //! (Specification, 6.1.) Keys for Ed25519 and BIP 340 need nothing pairwise. With ECDSA keys every

@@ -1,5 +1,4 @@
-//! The groups used for keys, commitments and share encryption. No other module sees the curve
-//! libraries' types.
+//! The groups used for keys, commitments and share encryption, as wrappers of the curve libraries.
 //!
 //! [`Scalar`] and [`Point`] are thin wrappers with the same interface for every curve. Decoding is
 //! strict: one encoding for each value, never the identity, never a point outside the prime-order

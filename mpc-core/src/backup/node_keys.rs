@@ -1,4 +1,4 @@
-//! Encryption of a node's identity key and exchange key to a recovery key.
+//! Encryption of a node's identity key and export key to a recovery key.
 //!
 //! A restored share can sign or be reshared only on a machine that authenticates as the committee
 //! member, so the node's keys are backed up with it. This ciphertext is not publicly verifiable;
