@@ -1,12 +1,13 @@
-//! The echo of a broadcast round: what every later message of its receivers repeats, so that parties that were told different
-//! things find out before a secret depends on it. (Specification, 3.1.)
+//! Echo broadcast: a hash of a broadcast round that its receivers repeat in later messages, so that
+//! equivocation is detected before a secret depends on it. (Specification, 3.1.)
 
 use std::collections::BTreeMap;
 
 use crate::id::{NodeId, SessionId};
 use crate::transcript::{self, Tag};
 
-/// `H("echo"; ssid, u8 round, (nid_i || envh_i) list by node)`, from the signed values of the messages of a round.
+/// `H("echo"; ssid, u8 round, (nid_i || envh_i) list by node)`, from the signed values of the
+/// messages of a round.
 pub(crate) fn echo(
     session: SessionId,
     round: u8,

@@ -1,4 +1,4 @@
-//! The envelope of every message: who says what to whom in which session, signed.
+//! The signed envelope of every message: kind, session, round, sender, recipient and body.
 //!
 //! ```text
 //! u8 version = 1 | u8 kind length | kind | session 32 | u8 round | from 32 | to 32 | u32be body length | body | signature 64
@@ -6,7 +6,8 @@
 //! ```
 //! `to` is 32 bytes of 0xFF for a broadcast. (Specification, 3.1.)
 //!
-//! The three rounds of a reshare have a second form, in which many messages share a signature: see [`sign_drafts`].
+//! The three rounds of a reshare have a second form, in which many messages share a signature: see
+//! [`sign_drafts`].
 
 mod batch;
 
@@ -25,7 +26,8 @@ use crate::transcript::{self, Tag};
 /// Version of the protocol in every envelope.
 pub const VERSION: u8 = 1;
 
-/// In the place of [`VERSION`]: a seal stands in the place of the signature. Older builds take it for another version.
+/// The version byte of an envelope with a batch seal instead of a signature. Older builds see an
+/// unknown version.
 const BATCHED: u8 = 0x80 | VERSION;
 
 /// Longest body in bytes.
@@ -38,7 +40,7 @@ const BROADCAST: [u8; 32] = [0xFF; 32];
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $name:ident = $text:literal;)*) => {
-        /// What a message is.
+        /// The type of a message.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum Kind {
@@ -46,7 +48,7 @@ macro_rules! kinds {
         }
 
         impl Kind {
-            /// Every kind there is.
+            /// All kinds.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
             /// The name that is signed.
@@ -63,7 +65,7 @@ macro_rules! kinds {
 kinds! {
     /// Key generation: signed originals, after an echo did not match.
     DkgOriginals = "DKG/ORIG";
-    /// Key generation: reply to an offer of base transfers, for one node.
+    /// Key generation: reply to a base OT offer, for one node.
     DkgReply = "DKG/R2P";
     /// Key generation, round 1: commitment.
     DkgRound1 = "DKG/R1";
@@ -79,7 +81,7 @@ kinds! {
     EcdsaExplain = "SIG/BLAME";
     /// Threshold ECDSA, preprocessing round 1: commitments.
     EcdsaCommit = "SIG/P1B";
-    /// Threshold ECDSA, preprocessing round 1: extension of base transfers, for one node.
+    /// Threshold ECDSA, preprocessing round 1: OT extension, for one node.
     EcdsaExtend = "SIG/P1P";
     /// Threshold ECDSA, preprocessing round 2: multiplication, for one node.
     EcdsaMultiply = "SIG/P2";
@@ -89,7 +91,7 @@ kinds! {
     EcdsaRespond = "SIG/S2";
     /// Reshare: signed originals, after an echo did not match.
     ReshareOriginals = "RESHARE/ORIG";
-    /// Reshare: reply to an offer of base transfers, for one node.
+    /// Reshare: reply to a base OT offer, for one node.
     ReshareReply = "RESHARE/R2P";
     /// Reshare, round 1: commitment.
     ReshareRound1 = "RESHARE/R1";
@@ -105,7 +107,8 @@ kinds! {
     FrostCommitment = "FROST.C";
     /// Share of a signature.
     FrostShare = "FROST.Z";
-    /// Key generation, import or reshare: the sender's new pair setup with one peer has failed or is overdue.
+    /// Key generation, import or reshare: the sender's new pair setup with one peer has failed or
+    /// is overdue.
     PairReport = "PAIR/REPORT";
 }
 
@@ -116,7 +119,7 @@ impl Kind {
         Self::ALL.iter().copied().find(|kind| kind.as_str().as_bytes() == name)
     }
 
-    /// Whether a message of this kind that begins with this byte can be read here.
+    /// Returns whether this build accepts the version byte for this kind.
     pub(crate) const fn has_version(self, version: u8) -> bool {
         let is_batchable =
             matches!(self, Self::ReshareRound1 | Self::ReshareRound2 | Self::ReshareRound3);
@@ -130,7 +133,7 @@ impl fmt::Display for Kind {
     }
 }
 
-/// For whom a message is.
+/// The recipient of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Recipient {
     /// A broadcast.
@@ -155,7 +158,7 @@ impl Recipient {
 /// Everything of an envelope except body and signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// What the message is.
+    /// The type of the message.
     pub kind: Kind,
     /// The session it belongs to.
     pub session: SessionId,
@@ -193,18 +196,20 @@ impl Header {
     }
 }
 
-/// A message whose signature has been verified under the sender's identity key. Keeps the signed bytes, for evidence.
+/// A message whose signature has been verified under the sender's identity key. Keeps the signed
+/// bytes, for evidence.
 #[derive(Clone)]
 pub struct Envelope {
     header: Header,
     digest: [u8; 32],
     body: core::ops::Range<usize>,
     bytes: Vec<u8>,
-    /// Of this node's own message whose `bytes` are a draft.
+    /// Set for this node's own message while `bytes` is an unsigned draft.
     unsigned: Option<Arc<Unsigned>>,
 }
 
-/// A draft is signed with others on its way out. The copy that its session keeps is signed, by itself, only if it has to be shown.
+/// Signs a draft on demand. The outgoing draft is batch-signed; the session's own copy is signed
+/// separately, and only if it must be shown to others.
 struct Unsigned {
     identity: Arc<IdentityKey>,
     signed: OnceLock<Vec<u8>>,
@@ -219,20 +224,21 @@ impl PartialEq for Envelope {
 impl Eq for Envelope {}
 
 impl Envelope {
-    /// Signs and encodes a message. `header.from` must be the node of `identity`; otherwise nobody will accept it.
+    /// Signs and encodes a message. `header.from` must be the node of `identity`; otherwise nobody
+    /// will accept it.
     #[must_use]
     pub fn seal(identity: &IdentityKey, header: &Header, body: &[u8]) -> Vec<u8> {
         Self::sealed(identity, *header, body).bytes
     }
 
-    /// As [`Self::seal`], as a value.
+    /// As [`Self::seal`], returning an `Envelope`.
     pub(crate) fn sealed(identity: &IdentityKey, header: Header, body: &[u8]) -> Self {
         Self::sealed_with(identity, header, body.len(), |out| {
             out.bytes(body);
         })
     }
 
-    /// As [`Self::sealed`], with a body of about `size` bytes that is written into its place.
+    /// As [`Self::sealed`], with a body of about `size` bytes that is written in place.
     pub(crate) fn sealed_with(
         identity: &IdentityKey,
         header: Header,
@@ -247,7 +253,7 @@ impl Envelope {
         Self { header, digest, body, bytes: out.finish(), unsigned: None }
     }
 
-    /// A message for [`sign_drafts`]: all of it but the seal.
+    /// Creates a draft for [`sign_drafts`]: a batched envelope without its seal.
     pub(crate) fn draft(identity: &Arc<IdentityKey>, header: Header, body: &[u8]) -> Self {
         let mut out = Writer::default();
         header.write(BATCHED, &mut out);
@@ -264,15 +270,17 @@ impl Envelope {
         }
     }
 
-    /// Whether these bytes still wait for [`sign_drafts`].
+    /// Returns whether these bytes are a draft that [`sign_drafts`] has yet to sign.
     pub(crate) fn is_draft(bytes: &[u8]) -> bool {
         Parsed::read_draft(bytes).is_some()
     }
 
-    /// Decodes an envelope and verifies its signature under the key that `roster` has for its sender.
+    /// Decodes an envelope and verifies its signature under the key that `roster` has for its
+    /// sender.
     ///
     /// # Errors
-    /// `VersionMismatch`, `Malformed`, `UnknownSender` or `BadSignature`. None of them accuses anybody.
+    /// `VersionMismatch`, `Malformed`, `UnknownSender` or `BadSignature`. None of them accuses
+    /// anybody.
     pub fn open(roster: &Roster, bytes: &[u8]) -> Result<Self, Rejection> {
         Self::open_owned(roster, bytes.to_vec())
     }
@@ -300,8 +308,9 @@ impl Envelope {
         Ok(Self { header, digest, body, bytes, unsigned: None })
     }
 
-    /// Decodes an envelope whose signed value somebody else vouches for; its signature is not looked at.
-    pub(crate) fn vouched(bytes: &[u8]) -> Result<Self, Rejection> {
+    /// Decodes an envelope without verifying its signature. The caller must authenticate it by
+    /// other means.
+    pub(crate) fn decode_unverified(bytes: &[u8]) -> Result<Self, Rejection> {
         let (parsed, _) = Parsed::read(bytes)?;
         Ok(Self {
             header: parsed.header,
@@ -343,18 +352,19 @@ impl Envelope {
         })
     }
 
-    /// This node's own message as its session gives it out: a draft stays one.
+    /// The bytes that the session emits for this node's own message; a draft stays unsigned.
     pub(crate) fn outgoing(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Whether it is signed in a batch, be it one of a single message.
+    /// Returns whether the envelope is batch-signed, even in a batch of one.
     pub(crate) fn is_batched(&self) -> bool {
         self.bytes.first() == Some(&BATCHED)
     }
 
-    /// Whether two messages for one place are the same but for their signatures. The form counts: echoes cover it.
-    pub(crate) fn says_the_same(&self, other: &Self) -> bool {
+    /// Returns whether two messages with the same header differ only in their signatures. Batched
+    /// and unbatched messages count as different, because echoes cover the version byte.
+    pub(crate) fn has_same_content(&self, other: &Self) -> bool {
         self.is_batched() == other.is_batched() && self.body() == other.body()
     }
 
@@ -390,7 +400,8 @@ struct Parsed<'a> {
 }
 
 impl<'a> Parsed<'a> {
-    /// What stands before the body besides the name of the kind: version, two lengths, session, round, sender and receiver.
+    /// Length of the fields before the body, excluding the kind: version, two lengths, session,
+    /// round, sender and receiver.
     const FIXED: usize = 1 + 1 + 4 + 32 + 1 + 32 + 32;
 
     fn read(bytes: &'a [u8]) -> Result<(Self, Signature), Rejection> {
@@ -402,7 +413,7 @@ impl<'a> Parsed<'a> {
         };
         let signature = signature.map_err(Rejection::Malformed)?;
         reader.finish("envelope").map_err(Rejection::Malformed)?;
-        // Evidence could not carry it.
+        // A longer envelope would not fit into evidence.
         if bytes.len() > MAX_ENVELOPE {
             let long = DecodeError::new("envelope", Problem::Length);
             return Err(Rejection::Malformed(long));
@@ -444,7 +455,7 @@ impl<'a> Parsed<'a> {
         self.header.digest(self.version, self.body)
     }
 
-    /// Where the body is.
+    /// The byte range of the body.
     fn place(&self) -> core::ops::Range<usize> {
         let start = Self::FIXED.saturating_add(self.header.kind.as_str().len());
         start..start.saturating_add(self.body.len())
@@ -481,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sealed_opens() {
+    fn a_sealed_envelope_round_trips() {
         let (keys, roster, header) = setting();
         let bytes = Envelope::seal(&keys[0], &header, b"body");
         let envelope = Envelope::open(&roster, &bytes).unwrap();
@@ -520,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_cannot_speak_for_another() {
+    fn a_spoofed_sender_is_rejected() {
         let (keys, roster, header) = setting();
         assert_eq!(
             Envelope::open(&roster, &Envelope::seal(&keys[1], &header, b"body")),

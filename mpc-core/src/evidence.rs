@@ -1,19 +1,22 @@
 //! Evidence: signed messages that prove a fault to anybody who has the roster.
 //!
-//! Evidence is self-contained. It carries the messages of the accused, as signed, and whatever else is needed to evaluate
-//! them; [`verify`] trusts nothing but the roster. It never contains a secret.
+//! Evidence is self-contained. It carries the messages of the accused, as signed, and whatever else
+//! is needed to evaluate them; [`verify`] trusts nothing but the roster. It never contains a
+//! secret.
 //!
 //! ```text
 //! u8 version = 1 | u8 claim | u32be length | context | u16be count | for each message: u32be length | envelope
 //! ```
-//! Each [`Claim`] defines its context and its messages; the protocol that the claim belongs to judges them. The context of
-//! a key generation names purpose, threshold, attempt, request and committee, from which a judge derives the session.
+//! Each [`Claim`] defines its context and its messages; the protocol that the claim belongs to
+//! verifies them. The context of a key generation names purpose, threshold, attempt, request and
+//! committee, from which the verifier derives the session id.
 //!
-//! A session calls a fault transferable only after the judge that is called here has convicted (specification, 3.2). For a reshare give a
-//! roster that has the accused: the old one, if it is a dealer that leaves.
+//! A session reports a fault as transferable only after the same verifier has accepted its evidence
+//! (specification, 3.2). For a reshare pass a roster that contains the accused: the old roster, for
+//! a dealer that leaves the committee.
 
 use crate::ceremony::plan::Plan;
-use crate::claim::judge_equivocation;
+use crate::claim::verify_equivocation;
 pub use crate::claim::{Claim, Evidence, EvidenceError, MAX_EVIDENCE};
 use crate::codec::{DecodeError, Reader};
 use crate::envelope::Envelope;
@@ -22,7 +25,7 @@ use crate::roster::Roster;
 use crate::{Fault, ceremony, dkg, ecdsa, frost, import, reshare};
 
 impl Evidence {
-    /// Checks the claim: who did what.
+    /// Verifies the evidence and returns the culprit and its fault.
     ///
     /// # Errors
     /// [`EvidenceError`] when nothing is proven.
@@ -30,21 +33,22 @@ impl Evidence {
         let context = self.context();
         let opened = || self.opened(|bytes| Envelope::open(roster, bytes));
         match self.claim() {
-            Claim::Equivocation => judge_equivocation(context, &opened()?),
+            Claim::Equivocation => verify_equivocation(context, &opened()?),
             Claim::DkgRound1 | Claim::DkgRound2 | Claim::DkgRound3 | Claim::DkgEcho => {
-                ceremony::judge::judge(&plan(roster, context)?, self)
+                ceremony::verifier::verify_evidence(&plan(roster, context)?, self)
             }
             Claim::EcdsaMalformed | Claim::EcdsaZeroShare | Claim::EcdsaOpening => {
-                ecdsa::judge::judge(roster, self)
+                ecdsa::verifier::verify_evidence(roster, self)
             }
-            Claim::EcdsaBlame => ecdsa::blame::judge(context, &opened()?),
-            Claim::FrostCommitment => frost::wire::judge_commitment(context, &opened()?),
-            Claim::FrostShare => frost::wire::judge_share(context, &opened()?),
+            Claim::EcdsaBlame => ecdsa::blame::verify_evidence(context, &opened()?),
+            Claim::FrostCommitment => frost::wire::verify_commitment_claim(context, &opened()?),
+            Claim::FrostShare => frost::wire::verify_share_claim(context, &opened()?),
         }
     }
 }
 
-/// Decodes and checks evidence: who did what. Needs nothing but the roster of the key.
+/// Decodes and verifies evidence, and returns the culprit and its fault. Needs only the key's
+/// roster.
 ///
 /// # Errors
 /// [`EvidenceError`] when nothing is proven.
@@ -52,12 +56,13 @@ pub fn verify(roster: &Roster, bytes: &[u8]) -> Result<(NodeId, Fault), Evidence
     Evidence::decode(bytes)?.judge(roster)
 }
 
-/// The plan that a context names. It begins with the name of its protocol; that of a key generation with the purpose.
+/// Rebuilds the plan from a context, which starts with the protocol name or, for a key generation,
+/// the purpose.
 fn plan(roster: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     let name = Reader::new(context).var("purpose", ceremony::plan::MAX_NAME)?;
     if name == reshare::plan::PROTOCOL.as_bytes() {
         reshare::plan::read(roster, context)
-    } else if import::plan::protocol_called(name).is_some() {
+    } else if import::plan::protocol_by_name(name).is_some() {
         import::plan::read(roster, context)
     } else {
         dkg::plan::read(roster, context)

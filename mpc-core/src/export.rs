@@ -1,8 +1,10 @@
-//! Export: the emergency exit. Holders give their shares to one recipient, who puts the key together.
+//! Emergency key export: holders encrypt their shares to one recipient, who reconstructs the key.
+//! The API calls such an encrypted share a *gift*.
 //!
-//! After it the key is known in one place, for ever; move the funds. Whether an export may happen is decided by people at every node;
-//! this module only makes sure that nobody but the recipient can read what a holder gives, and that a holder that gives something else
-//! is named. (Specification, 9.3.)
+//! Afterwards the whole key has been in one place and must be treated as exposed; move the funds.
+//! Approvers authorise an export at every node. This module only ensures that nobody but the
+//! recipient can decrypt a share, and that a holder that sends a wrong one is identified.
+//! (Specification, 9.3.)
 //!
 //! ```text
 //! u8 1 | key id 32 | sharing 32 | u16 index | E 32 | ct 32
@@ -28,61 +30,63 @@ use crate::transcript::{self, Tag};
 
 const VERSION: u8 = 1;
 
-/// Why an export gives no key.
+/// Error of an export.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ExportError {
-    /// The recipient's key is no ristretto255 point, or the share is not of the curve of its record.
+    /// The recipient's key is not a ristretto255 point, or the share's curve does not match its
+    /// record.
     #[error("the recipient or the share does not decode: {0}")]
     Malformed(#[from] DecodeError),
-    /// Fewer different holders than the threshold have given their share.
-    #[error("{got} shares, {needed} are needed; {} gifts were refused", refused.len())]
+    /// Fewer than a threshold of distinct holders supplied a valid share.
+    #[error("{got} shares, {needed} are needed; {} encrypted shares were rejected", refused.len())]
     TooFew {
-        /// How many shares there are.
+        /// The number of valid shares.
         got: usize,
         /// The threshold.
         needed: u16,
-        /// What was refused.
+        /// The rejected shares.
         refused: Vec<RefusedGift>,
     },
 }
 
-/// Something that a holder gave and that is not its share. The others count without it.
+/// An encrypted share that was rejected. The others still count.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedGift {
-    /// Its position among the gifts, from 0.
+    /// Its position in the input, from 0.
     pub position: usize,
-    /// Whose share it claims to be, as far as that can be read.
+    /// The claimed holder, if that can be decoded.
     pub node: Option<NodeId>,
-    /// What is wrong with it.
+    /// The reason for the rejection.
     pub why: GiftFault,
 }
 
-/// What is wrong with a gift.
+/// The reason why an encrypted share was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GiftFault {
     /// It does not decode.
     #[error("does not decode: {0}")]
     Malformed(#[from] DecodeError),
-    /// It is about another key or sharing, or about an index that is not a member's.
-    #[error("is about another key or sharing")]
+    /// It belongs to another key or sharing, or its index is not a member's.
+    #[error("belongs to another key or sharing")]
     OtherSharing,
     /// It is not the share, or was made for another recipient or reason.
-    #[error("is not the share, or was given for another recipient or reason")]
+    #[error("is not the share, or was encrypted for another recipient or reason")]
     WrongShare,
 }
 
-/// A key that was put together.
+/// A reconstructed key.
 #[derive(Debug)]
 pub struct Opened {
     /// The canonical encoding of its scalar (secp256k1 big-endian, Ed25519 little-endian).
     pub secret: SecretBytes<32>,
-    /// What was refused on the way.
+    /// The encrypted shares that were rejected.
     pub refused: Vec<RefusedGift>,
 }
 
-/// Encrypts this node's share for the recipient. `reason` is 32 bytes that say what was approved, the digest of the order.
+/// Encrypts this node's share to the recipient. `reason` binds it to the approval: the 32-byte
+/// digest of the key operation.
 ///
 /// 131 bytes. Constant time in the share. The ephemeral key is hedged with the share.
 ///
@@ -120,7 +124,7 @@ fn seal_on<G: KeyGroup>(
 ) -> Result<Vec<u8>, ExportError> {
     let other = DecodeError::new("share", Problem::Unknown);
     let (_, secret) = share.view::<G>().ok_or(other)?;
-    let lane = Lane {
+    let context = PadContext {
         key: share.public().key_id(),
         sharing: share.public().sharing(),
         index: share.index(),
@@ -129,21 +133,22 @@ fn seal_on<G: KeyGroup>(
         sent: sending.mul_base().encode(),
     };
     let agreed = identity::exchange_point(recipient)? * sending.expose_secret();
-    let padded = *secret.expose_secret() + lane.pad::<G>(&agreed);
+    let padded = *secret.expose_secret() + context.pad::<G>(&agreed);
     let mut out = Writer::with_capacity(131);
     out.u8(VERSION)
-        .bytes(lane.key.as_bytes())
-        .bytes(lane.sharing.as_bytes())
-        .u16(lane.index.get())
-        .bytes(lane.sent.as_slice())
+        .bytes(context.key.as_bytes())
+        .bytes(context.sharing.as_bytes())
+        .u16(context.index.get())
+        .bytes(context.sent.as_slice())
         .bytes(&padded.encode());
     Ok(out.finish())
 }
 
-/// Opens what holders gave and puts the key together, which is checked against the public key. One bad gift does not spoil the others.
+/// Decrypts the holders' shares, reconstructs the key and checks it against the public key. Invalid
+/// shares are skipped.
 ///
 /// # Errors
-/// [`ExportError::TooFew`] with what was refused.
+/// [`ExportError::TooFew`], with the rejected shares.
 pub fn open<T: AsRef<[u8]>>(
     gifts: impl IntoIterator<Item = T>,
     recipient: &ExchangeKey,
@@ -175,10 +180,10 @@ fn open_on<G: KeyGroup, T: AsRef<[u8]>>(
     let needed = package.params().threshold();
     let indices: BTreeSet<PartyIndex> = shares.keys().copied().collect();
     let weights = polynomial::lagrange_at_zero::<G>(&indices).unwrap_or_default();
-    let mut key = SecretScalar::<G>::keep(Scalar::zero());
+    let mut key = SecretScalar::<G>::boxed(Scalar::zero());
     for (index, share) in &shares {
         let weight = weights.get(index).copied().unwrap_or_else(Scalar::zero);
-        key = SecretScalar::keep(*key.expose_secret() + weight * *share.expose_secret());
+        key = SecretScalar::boxed(*key.expose_secret() + weight * *share.expose_secret());
     }
     let enough = indices.len() >= usize::from(needed);
     let whole = package.view::<G>().map(|points| points.group_key) == Some(key.mul_base());
@@ -200,27 +205,27 @@ fn open_one<G: KeyGroup>(
 ) -> Result<(PartyIndex, SecretScalar<G>), Refused> {
     let nobody = |error: DecodeError| (None, GiftFault::Malformed(error));
     let public = recipient.public();
-    let (lane, padded) = read::<G>(gift, &public, reason).map_err(nobody)?;
-    let node = package.node(lane.index);
+    let (context, padded) = read::<G>(gift, &public, reason).map_err(nobody)?;
+    let node = package.node(context.index);
     let points = package.view::<G>();
-    let expected = points.and_then(|points| points.verifying_shares.get(&lane.index));
-    let here = lane.key == package.key_id() && lane.sharing == package.sharing();
+    let expected = points.and_then(|points| points.verifying_shares.get(&context.index));
+    let here = context.key == package.key_id() && context.sharing == package.sharing();
     let Some(expected) = expected.filter(|_| here) else {
         return Err((node, GiftFault::OtherSharing));
     };
-    let sent = lane.sent.decode("sent");
+    let sent = context.sent.decode("sent");
     let sent = sent.map_err(|error| (node, GiftFault::Malformed(error)))?;
     let agreed = sent * recipient.secret().expose_secret();
-    let share = SecretScalar::<G>::new(padded - lane.pad::<G>(&agreed));
+    let share = SecretScalar::<G>::new(padded - context.pad::<G>(&agreed));
     if share.mul_base() == *expected {
-        Ok((lane.index, share))
+        Ok((context.index, share))
     } else {
         Err((node, GiftFault::WrongShare))
     }
 }
 
-/// What one gift is about: everything that its pad is bound to.
-struct Lane<'a> {
+/// The values that the pad of one encrypted share is bound to.
+struct PadContext<'a> {
     key: KeyId,
     sharing: SharingId,
     index: PartyIndex,
@@ -229,7 +234,7 @@ struct Lane<'a> {
     sent: PointBytes<Ristretto255>,
 }
 
-impl Lane<'_> {
+impl PadContext<'_> {
     fn pad<G: KeyGroup>(&self, agreed: &Point<Ristretto255>) -> Scalar<G> {
         transcript::wide(Tag::EXPORT)
             .field(self.key)
@@ -247,7 +252,7 @@ fn read<'a, G: KeyGroup>(
     bytes: &[u8],
     recipient: &'a [u8; 32],
     reason: &'a [u8; 32],
-) -> Result<(Lane<'a>, Scalar<G>), DecodeError> {
+) -> Result<(PadContext<'a>, Scalar<G>), DecodeError> {
     let mut reader = Reader::measured("gift", bytes, 131)?;
     if reader.u8("version")? != VERSION {
         return Err(DecodeError::new("version", Problem::Unknown));
@@ -259,6 +264,6 @@ fn read<'a, G: KeyGroup>(
     let sent = PointBytes::from_slice("sent", reader.bytes("sent", 32)?)?;
     let padded = Scalar::decode("padded", reader.bytes("padded", 32)?)?;
     reader.finish("gift")?;
-    let lane = Lane { key, sharing, index, recipient, reason, sent };
-    Ok((lane, padded))
+    let context = PadContext { key, sharing, index, recipient, reason, sent };
+    Ok((context, padded))
 }

@@ -1,12 +1,12 @@
-//! The groups that keys, commitments and share encryption live in. The curve libraries end here.
+//! The groups used for keys, commitments and share encryption, as wrappers of the curve libraries.
 //!
-//! [`Scalar`] and [`Point`] are thin wrappers with one meaning for every curve. Decoding is strict: one spelling for each
-//! value, never the identity, never a point outside the prime-order subgroup (specification, 2). What has been
-//! decoded need not be checked again.
+//! [`Scalar`] and [`Point`] are thin wrappers with the same interface for every curve. Decoding is
+//! strict: one encoding for each value, never the identity, never a point outside the prime-order
+//! subgroup (specification, 2). What has been decoded need not be checked again.
 //!
 //! # Timing
-//! Everything is constant time except functions whose name ends in `_vartime`, decoding and `is_identity`, which see public
-//! values only.
+//! Everything is constant time except functions whose name ends in `_vartime`, decoding and
+//! `is_identity`, which see public values only.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -34,7 +34,7 @@ use crate::secret::SecretScalar;
 /// Longest point encoding, in bytes.
 const MAX_POINT_LEN: usize = 33;
 
-/// 32 bytes with a zero behind, at compile time.
+/// Appends a zero byte, at compile time.
 const fn padded(bytes: &[u8; 32]) -> [u8; MAX_POINT_LEN] {
     let mut out = [0; MAX_POINT_LEN];
     let (head, _) = out.split_at_mut(32);
@@ -51,8 +51,8 @@ mod raw {
 
     use crate::codec::Problem;
 
-    /// What a curve library has to provide. Reachable only inside this module, so no other module can depend on a
-    /// curve library's types.
+    /// The operations required of a curve library. Private to this module, so no other module can
+    /// depend on a curve library's types.
     pub trait Curve: Copy + fmt::Debug + PartialEq + Eq + Send + Sync + 'static {
         type Scalar: Copy
             + Send
@@ -74,7 +74,7 @@ mod raw {
 
         const POINT_LEN: usize;
 
-        /// Those of this process.
+        /// The process-wide precomputed tables.
         fn tables() -> &'static super::table::Tables<Self>
         where
             Self: super::Group;
@@ -93,11 +93,13 @@ mod raw {
         fn point_generator() -> Self::Point;
         /// The encoding of the generator, in the first `POINT_LEN` bytes.
         const GENERATOR: [u8; super::MAX_POINT_LEN];
-        /// Decodes and checks everything except that it is not the identity. `bytes` has `POINT_LEN` bytes.
+        /// Decodes and checks everything except that it is not the identity. `bytes` has
+        /// `POINT_LEN` bytes.
         fn point_decode(bytes: &[u8]) -> Result<Self::Point, Problem>;
         /// Writes exactly `POINT_LEN` bytes to the front of `out`.
         fn point_encode(point: &Self::Point, out: &mut [u8; super::MAX_POINT_LEN]);
-        /// As [`Self::point_encode`] for as many points as `out` has places, with one field inversion where the encoding allows it.
+        /// As [`Self::point_encode`] for `out.len()` points, with one field inversion where the
+        /// encoding allows it.
         fn point_encode_all(points: &[Self::Point], out: &mut [[u8; super::MAX_POINT_LEN]]);
         fn point_is_identity(point: &Self::Point) -> bool;
         fn point_mul(point: &Self::Point, scalar: &Self::Scalar) -> Self::Point;
@@ -121,7 +123,8 @@ mod raw {
     }
 }
 
-/// A group of prime order with a fixed generator. Implemented by [`Ed25519`], [`Ristretto255`] and [`Secp256k1`] only.
+/// A group of prime order with a fixed generator. Implemented by [`Ed25519`], [`Ristretto255`] and
+/// [`Secp256k1`] only.
 pub trait Group: raw::Curve {
     /// The name of the group.
     const NAME: &'static str;
@@ -190,7 +193,8 @@ impl<G: Group> Scalar<G> {
     /// Decodes 32 bytes: big-endian for secp256k1, little-endian for the others. Zero is accepted.
     ///
     /// # Errors
-    /// `Length` unless there are 32 bytes, `NotCanonical` at or above the order; `field` is the name to report.
+    /// `Length` unless there are 32 bytes, `NotCanonical` at or above the order; `field` is the
+    /// name to report.
     pub fn decode(field: &'static str, bytes: &[u8]) -> Result<Self, DecodeError> {
         let bytes = bytes.try_into().map_err(|_| DecodeError::new(field, Problem::Length))?;
         G::scalar_decode(bytes)
@@ -307,7 +311,8 @@ impl<G: Group> Point<G> {
     /// Decodes exactly [`Self::BYTES`] bytes.
     ///
     /// # Errors
-    /// `Length`, `NotCanonical`, `NotOnCurve`, `Torsion` or `Identity`; `field` is the name to report.
+    /// `Length`, `NotCanonical`, `NotOnCurve`, `Torsion` or `Identity`; `field` is the name to
+    /// report.
     pub fn decode(field: &'static str, bytes: &[u8]) -> Result<Self, DecodeError> {
         if bytes.len() != Self::BYTES {
             return Err(DecodeError::new(field, Problem::Length));
@@ -321,7 +326,8 @@ impl<G: Group> Point<G> {
         }
     }
 
-    /// The fixed-length encoding. The identity of secp256k1 is written as 33 zero bytes, which nobody accepts.
+    /// The fixed-length encoding. The identity of secp256k1 is written as 33 zero bytes, which
+    /// decoding rejects.
     #[must_use]
     pub fn encode(&self) -> PointBytes<G> {
         let mut bytes = [0; MAX_POINT_LEN];
@@ -355,7 +361,8 @@ impl<G: Group> Point<G> {
         Self(G::point_double_mul_vartime(&a.0, &point.0, &b.0))
     }
 
-    /// The sum of `scalar * point` over all terms, for less than the price of each by itself. Constant time.
+    /// The sum of `scalar * point` over all terms, for less than the price of each by itself.
+    /// Constant time.
     #[must_use]
     pub fn multi_mul(terms: &[(SecretScalar<G>, Self)]) -> Self {
         Self(G::point_multi_mul(terms))
@@ -364,7 +371,8 @@ impl<G: Group> Point<G> {
     /// The sum of `scalar * point` over all terms, for public values.
     #[must_use]
     pub fn multi_mul_vartime(terms: &[(Scalar<G>, Self)]) -> Self {
-        // The Lagrange coefficients of neighbouring indices are small integers, for which the libraries would double all the way.
+        // Lagrange coefficients of adjacent indices are small integers, for which the libraries
+        // would still do all 256 doublings.
         let small = |(scalar, point): &(Scalar<G>, Self)| match scalar.small_vartime() {
             Some(factor) => Some(point.mul_small_vartime(factor)),
             None => Some(-point.mul_small_vartime((-*scalar).small_vartime()?)),
@@ -435,7 +443,8 @@ impl<G: Group> core::iter::Sum for Point<G> {
     }
 }
 
-/// The encoding of a point: [`Point::BYTES`] bytes. Not necessarily decodable when read from a peer.
+/// The encoding of a point: [`Point::BYTES`] bytes. Not necessarily decodable when read from a
+/// peer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PointBytes<G: Group> {
     bytes: [u8; MAX_POINT_LEN],
@@ -443,7 +452,7 @@ pub struct PointBytes<G: Group> {
 }
 
 impl<G: Group> PointBytes<G> {
-    /// Takes bytes of the right length without asking whether they are a point.
+    /// Wraps bytes of the right length without checking that they encode a point.
     ///
     /// # Errors
     /// `Length` unless there are exactly [`Point::BYTES`] bytes.
@@ -569,7 +578,7 @@ mod tests {
     }
 
     #[test]
-    fn small_factors_and_joint_encodings_give_what_the_libraries_give() {
+    fn small_factors_and_batch_encodings_match_the_libraries() {
         shortcuts::<Ed25519>();
         shortcuts::<Ristretto255>();
         shortcuts::<Secp256k1>();

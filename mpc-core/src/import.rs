@@ -1,11 +1,13 @@
-//! Import: shares of a key that somebody knows already.
+//! Import of an existing private key into threshold shares.
 //!
-//! A dealer with the secret deals it to the members and to nobody else, in a session that is a key generation in every other respect:
-//! commitments, encrypted shares, complaints, echoes, pair setups and certificates. The operators have told the members which key to
-//! expect, so a dealer cannot bring another one.
+//! One dealer that knows the secret deals it to the members. In every other respect the session is
+//! a key generation: commitments, encrypted shares, complaints, echoes, pair setups and
+//! certificates. The operators tell the members which public key to expect, so the dealer cannot
+//! substitute another.
 //!
-//! An imported key is never as good as one that nobody has seen: whoever kept a copy can sign alone, for ever. Refresh it at once and
-//! move the funds to a generated key as soon as that can be done. (Specification, 9.3.)
+//! An imported key is weaker than a generated one: anyone who kept a copy can sign alone,
+//! permanently. Refresh it at once and move the funds to a generated key as soon as possible.
+//! (Specification, 9.3.)
 
 pub(crate) mod plan;
 #[cfg(test)]
@@ -18,8 +20,8 @@ use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
 pub use self::plan::Announcement;
-use crate::ceremony::front::{Certified, Front, Uncertified};
-use crate::ceremony::{Ceremony, Start};
+use crate::ceremony::frontend::{Certified, Frontend, Uncertified};
+use crate::ceremony::{Ceremony, LocalInputs};
 use crate::dkg::plan::NewKey;
 use crate::dkg::{DkgCertificate, DkgOutput, KeyGeneration, Setup};
 use crate::group::{Ed25519, Group, Secp256k1};
@@ -30,8 +32,8 @@ use crate::session::{self, Inbound, Step};
 use crate::{Error, Misuse};
 
 impl KeyGeneration {
-    /// Starts the import of a key, at a member that gets a share of it. As [`Self::start`] in every other respect; the dealer runs
-    /// [`Dealer`] with the same values.
+    /// Starts the import of a key, at a member that gets a share of it. As [`Self::start`] in every
+    /// other respect; the dealer runs [`Dealer`] with the same values.
     ///
     /// # Errors
     /// As [`Self::start`], and [`Misuse::InvalidRoster`] if the dealer is a member.
@@ -49,17 +51,18 @@ impl KeyGeneration {
     }
 }
 
-/// The dealer's side of an import. It stores nothing, so its steps never wait for a write; if it is interrupted, start again with
-/// another attempt.
+/// The dealer's side of an import. It stores nothing, so its steps never wait for a write; if it is
+/// interrupted, start again with another attempt.
 #[derive(Debug)]
-pub struct Dealer(Ceremony<Guest>);
+pub struct Dealer(Ceremony<ExternalDealer>);
 
 impl Dealer {
-    /// Starts an import. `secret` is the scalar in the canonical encoding of its curve (secp256k1 big-endian, Ed25519 little-endian);
-    /// `identity` is the one-time key of the announcement, and `setup.me` is its node. It makes no pair setups.
+    /// Starts an import. `secret` is the scalar in the canonical encoding of its curve (secp256k1
+    /// big-endian, Ed25519 little-endian); `identity` is the one-time key of the announcement, and
+    /// `setup.me` is its node. It makes no pair setups.
     ///
     /// # Errors
-    /// [`Misuse`] when the setup contradicts itself, or the secret is not that of the announced key.
+    /// [`Misuse`] if the setup is inconsistent, or the secret is not that of the announced key.
     pub fn start(
         setup: Setup,
         announcement: Announcement,
@@ -74,7 +77,7 @@ impl Dealer {
             Suite::Secp256k1 => check::<Secp256k1>(&secret, &announcement),
         }?;
         let plan = plan::of(NewKey::of(&setup), announcement)?;
-        let start = Start {
+        let start = LocalInputs {
             me: setup.me,
             identity,
             constant: Some(secret),
@@ -84,33 +87,34 @@ impl Dealer {
             timeout_ms,
             batched: false,
         };
-        let (ceremony, step) = Ceremony::start(Guest, plan, start)?;
+        let (ceremony, step) = Ceremony::start(ExternalDealer, plan, start)?;
         Ok((Self(ceremony), step.without_write()))
     }
 
-    /// The name of the session before round 1 is complete.
+    /// The initial session id (`ssid0`).
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
         self.0.first_name()
     }
 }
 
-/// Whether this is the secret of the announced key: the members would convict a dealer that has merely taken the wrong file.
+/// Checks that the secret matches the announced key. Otherwise the members would blame a dealer
+/// that merely used the wrong file.
 fn check<G: Group>(secret: &SecretBytes<32>, announcement: &Announcement) -> Result<(), Misuse> {
     let secret = SecretScalar::<G>::decode("secret", secret.expose_secret());
-    let secret = secret.map_err(|_| Misuse::InvalidKey("the secret is no scalar"))?;
+    let secret = secret.map_err(|_| Misuse::InvalidKey("the secret is not a valid scalar"))?;
     if secret.mul_base().encode().as_slice() == announcement.public_key {
         Ok(())
     } else {
-        Err(Misuse::InvalidKey("the secret is not that of the key"))
+        Err(Misuse::InvalidKey("the secret does not match the announced public key"))
     }
 }
 
-/// A participant that keeps nothing.
+/// The importing dealer, which stores nothing.
 #[derive(Debug)]
-struct Guest;
+struct ExternalDealer;
 
-impl Front for Guest {
+impl Frontend for ExternalDealer {
     type Output = DkgCertificate;
 
     fn record(&self, _: &Uncertified<'_>) -> Result<Zeroizing<Vec<u8>>, Error> {

@@ -1,10 +1,12 @@
-//! Refresh and reshare: new shares of an existing key, for the same committee or another one, with the same or another threshold.
+//! Refresh and reshare: new shares of an existing key, for the same committee or another one, with
+//! the same or another threshold.
 //!
 //! # Protocol
-//! (Specification, 9.1 and 9.2.) It is a key generation with other seats. Dealers, at least as many holders of the active
-//! sharing as its threshold, deal polynomials whose constant terms are their weighted shares; since everybody knows the verifying
-//! shares, a dealer that would change the key is convicted. The members of the new committee add up what they get. Nobody needs to be
-//! online but the dealers and the new members.
+//! (Specification, 9.1 and 9.2.) The protocol is that of key generation, with different roles.
+//! Dealers, at least as many holders of the active sharing as its threshold, deal polynomials whose
+//! constant terms are their weighted shares; since everybody knows the verifying shares, a dealer
+//! that would change the key is identified. The members of the new committee sum the subshares that
+//! they receive. Nobody needs to be online but the dealers and the new members.
 //!
 //! ```text
 //! RESHARE/R1   n 32 | D 32 (member) | com 32 (dealer) | n' - 1 times (last generation 4 | reuse 1 | A 32) (member, ECDSA)
@@ -12,21 +14,25 @@
 //! RESHARE/R3   1 | E_2 32 | T' 32 | epoch 4 | attempt 4 | (member:) n' - 1 times pid 32 (ECDSA) | signature 64 | (dealer:) signature 64
 //!              2 | complaint as in a key generation
 //! ```
-//! With [`Request::with_possession_proofs`], a member's vote ends with a proof that it knows its new share.
+//! With [`Request::with_possession_proofs`], a member's vote ends with a proof that it knows its
+//! new share.
 //!
 //! # Batches
-//! Sessions of many keys can share one signature in each round, and with it the signatures of their certificates: see
-//! [`Resharing::start_batched`]. (Specification, 9.1.1.)
+//! Sessions of many keys can share one signature in each round, and with it the signatures of their
+//! certificates: see [`Resharing::start_batched`]. (Specification, 9.1.1.)
 //!
 //! # Activation
-//! A new sharing counts with its [`Certificate`]: the signatures of all new members, each given after its share was durable, and of all
-//! dealers, each given after it had checked the request. Until then the old sharing stays what it is; a holder erases its share only
-//! when it durably holds a certificate that it has signed, or that descends from that share. [`crate::lineage`] has these rules.
+//! A new sharing becomes valid with its [`Certificate`]: the signatures of all new members, each
+//! given after its share was durable, and of all dealers, each given after it had checked the
+//! request. Until then the old sharing stays active; a holder erases its share only when it durably
+//! holds a certificate that it has signed, or that descends from that share. [`crate::lineage`] has
+//! these rules.
 //!
 //! # Security
-//! Fewer than the threshold of the old committee cannot learn the key or move it to others: at least one honest holder has signed as a
-//! dealer. A dealer outside the new committee stores the session, without a share, before it signs, because it may sign only one
-//! result for one epoch and attempt.
+//! Fewer than the threshold of the old committee cannot learn the key or move it to others: at
+//! least one honest holder has signed as a dealer. A dealer outside the new committee stores the
+//! session, without a share, before it signs, because it may sign only one result for one epoch and
+//! attempt.
 
 mod certificate;
 pub(crate) mod plan;
@@ -44,12 +50,12 @@ use zeroize::Zeroizing;
 
 pub use self::Resharing as Session;
 pub use self::certificate::Certificate;
-pub(crate) use self::certificate::{Facts, MAX_CERTIFICATE, Part};
+pub(crate) use self::certificate::{CertificateContent, MAX_CERTIFICATE, Part};
 pub use self::prepared::Prepared;
 pub use self::request::{Proposal, Request};
-use crate::ceremony::front::{Candidate, Certified, Front, Uncertified};
+use crate::ceremony::frontend::{Candidate, Certified, Frontend, Uncertified};
 use crate::ceremony::pairing::PairStatus;
-use crate::ceremony::{Ceremony, Start};
+use crate::ceremony::{Ceremony, LocalInputs};
 use crate::envelope::Envelope;
 use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
@@ -59,40 +65,42 @@ use crate::secret::SecretBytes;
 use crate::session::{self, Inbound, Step};
 use crate::{Error, Misuse};
 
-/// A reshare, as one node enters it.
+/// One node's inputs to a reshare.
 #[derive(Debug)]
 pub struct Setup {
-    /// What is to be done; the same at everybody.
+    /// The request, equal at all participants.
     pub request: Request,
     /// This node.
     pub me: NodeId,
     /// Its share of the active sharing, if it deals.
     pub share: Option<Arc<KeyShare>>,
-    /// What this node has with the other members of the new committee, as in [`crate::dkg::Setup::pairs`]. Live setups are left aside if
-    /// the request is for fresh ones.
+    /// This node's pair setups with the other members of the new committee, as in
+    /// [`crate::dkg::Setup::pairs`]. Live setups are not reused if the request asks for fresh ones.
     pub pairs: BTreeMap<NodeId, PairStatus>,
 }
 
-/// What a reshare made.
+/// The result of a reshare.
 #[derive(Debug)]
 pub struct Output {
-    /// Activates the new sharing wherever it is shown.
+    /// Activates the new sharing at any node that receives it.
     pub certificate: Certificate,
     /// This node's new share; none at a dealer that is not a member of the new committee. Secret.
     pub share: Option<KeyShare>,
-    /// The pair setups that were made on the way, to be active with the certificate. Secret.
+    /// The pair setups created in this session, active with the certificate. Secret.
     pub pairs: Vec<PairRecord>,
 }
 
-/// A reshare of one node.
+/// One node's session of a reshare.
 #[derive(Debug)]
 pub struct Resharing(Ceremony<Participant>);
 
 impl Resharing {
-    /// Starts a reshare. The first step waits for the write of the session's name, as in a key generation
-    /// ([`crate::dkg::KeyGeneration::start`]). Every round may take `timeout_ms`. All randomness is drawn here.
+    /// Starts a reshare. The first step waits for the write of the initial session id, as in a key
+    /// generation ([`crate::dkg::KeyGeneration::start`]). Every round may take `timeout_ms`. All
+    /// randomness is drawn here.
     ///
-    /// The request must have been approved at this node, by its operator or its policy, before it is given in here.
+    /// The request must have been approved at this node, by its operator or its policy, before this
+    /// call.
     ///
     /// # Errors
     /// [`Misuse`] when the setup contradicts the request; [`Misuse::SharingMismatch`] if a dealer's
@@ -107,12 +115,15 @@ impl Resharing {
         Self::enter(setup, identity, rng, (now_ms, timeout_ms), false)
     }
 
-    /// As [`Self::start`], for one of many reshares that go through their rounds together. Its messages are drafts: pass all that such
-    /// sessions have released through [`crate::envelope::sign_drafts`] at once, send them, and show each session its vote with
-    /// [`Self::note_sent`].
+    /// As [`Self::start`], for one of many reshares that go through their rounds together. Its
+    /// messages are drafts: pass all that such sessions have released through
+    /// [`crate::envelope::sign_drafts`] at once, send them, and pass each session its signed vote
+    /// with [`Self::note_sent`].
     ///
-    /// If every participant starts so, the certificate has a form that older builds of this crate cannot read, and it stays in the key's
-    /// chain for ever. If one does not, the certificate is that of [`Self::start`]; older builds still cannot read this session's messages.
+    /// If every participant starts a batched session, the certificate has a form that older builds
+    /// of this crate cannot read, and it stays in the key's chain permanently. If one does not, the
+    /// certificate is that of [`Self::start`]; older builds still cannot read this session's
+    /// messages.
     ///
     /// # Errors
     /// As [`Self::start`].
@@ -150,7 +161,7 @@ impl Resharing {
             (true, _) => return Err(Misuse::WrongKey.into()),
             (false, _) => None,
         };
-        let start = Start {
+        let start = LocalInputs {
             me,
             identity,
             constant,
@@ -165,42 +176,48 @@ impl Resharing {
         Ok((Self(ceremony), step))
     }
 
-    /// The name of the session before round 1 is complete: what the replay cache holds.
+    /// The initial session id (`ssid0`), which the replay cache stores.
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
         self.0.first_name()
     }
 
-    /// The name of the session once round 1 is complete.
+    /// The final session id (`ssid`), once round 1 is complete.
     #[must_use]
     pub const fn name(&self) -> Option<SessionId> {
         self.0.name()
     }
 
-    /// The public record of the new sharing, from the write of its share until its certificate is complete. It does not count yet.
+    /// The public record of the new sharing, from the write of its share until its certificate is
+    /// complete. It is not valid yet.
     #[must_use]
     pub fn candidate(&self) -> Option<&PublicKeyPackage> {
         self.0.candidate()
     }
 
-    /// Takes this node's message of round 3 as it was signed in its batch; any other changes nothing. Without it the session signs its
-    /// vote once more, and its copy of the certificate differs from the others' in that signature.
+    /// Records this node's round 3 message as signed in its batch; other messages are ignored.
+    /// Without this call the session signs its vote again, and its copy of the certificate differs
+    /// from the others' in that signature.
     pub fn note_sent(&mut self, message: &[u8]) {
         self.0.note_sent(message);
     }
 }
 
-/// A dealer or a new member, with what it has approved.
+/// A dealer or a new member, with the request that it approved.
 #[derive(Debug)]
 struct Participant(Box<Request>);
 
 impl Participant {
-    fn facts<'a>(&'a self, candidate: &'a Candidate) -> Facts<'a> {
-        Facts { request: &self.0, package: &candidate.package, messages: &candidate.messages }
+    fn facts<'a>(&'a self, candidate: &'a Candidate) -> CertificateContent<'a> {
+        CertificateContent {
+            request: &self.0,
+            package: &candidate.package,
+            messages: &candidate.messages,
+        }
     }
 }
 
-impl Front for Participant {
+impl Frontend for Participant {
     type Output = Output;
 
     fn record(&self, uncertified: &Uncertified<'_>) -> Result<Zeroizing<Vec<u8>>, Error> {
@@ -211,7 +228,7 @@ impl Front for Participant {
 
     fn finish(&self, certified: Certified) -> Result<(Vec<u8>, Output), Error> {
         let part = |(bytes, signed): (Vec<u8>, _)| {
-            let message = Envelope::vouched(&bytes);
+            let message = Envelope::decode_unverified(&bytes);
             let message = message.map_err(|_| Error::Unreachable("a vote that does not decode"))?;
             Ok(Part::of(&message, signed))
         };

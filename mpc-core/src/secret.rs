@@ -1,9 +1,12 @@
-//! Values that must not leak: no copy, no clone, no printing, no comparison in variable time, wiped when dropped.
+//! Secret values: they cannot be copied, cloned, printed or compared in variable time, and are
+//! wiped when dropped.
 //!
-//! Whoever moves a value copies its bytes and leaves the old ones behind, in a box that is freed or in a map that grows. So a secret has a place of
-//! its own on the heap, where it stays until it is wiped; only its address is moved.
+//! Moving a value copies its bytes and leaves the old ones behind, for example in a freed box or a
+//! map that grows. A secret therefore has its own heap allocation, where it stays until it is
+//! wiped; only the pointer moves.
 //!
-//! Wiping is best effort all the same: the compiler may have spilled copies to the stack, and arithmetic passes values in registers.
+//! Wiping is still best effort: the compiler may spill copies to the stack, and arithmetic passes
+//! values in registers.
 
 pub(crate) mod hedge;
 
@@ -17,35 +20,35 @@ use crate::codec::DecodeError;
 use crate::group::{Group, Point, Scalar};
 
 /// A scalar that is a secret. 32 bytes, wiped when dropped.
-pub struct SecretScalar<G: Group>(Place<Scalar<G>>);
+pub struct SecretScalar<G: Group>(SecretStorage<Scalar<G>>);
 
-/// Where a secret lies.
-pub(crate) enum Place<T> {
-    /// Wherever its owner has it: it is copied when it is moved. For what can be made in constants, as by [`SecretScalar::new`].
-    Inside(T),
-    /// In a place of its own.
-    Own(Box<T>),
+/// The storage of a secret.
+pub(crate) enum SecretStorage<T> {
+    /// Inline, so a move copies it. For `const` constructors such as [`SecretScalar::new`].
+    Inline(T),
+    /// In its own heap allocation.
+    Boxed(Box<T>),
 }
 
-impl<T> Place<T> {
-    /// A place of its own.
-    pub(crate) fn own(value: T) -> Self {
-        Self::Own(Box::new(value))
+impl<T> SecretStorage<T> {
+    /// Moves `value` to the heap.
+    pub(crate) fn boxed(value: T) -> Self {
+        Self::Boxed(Box::new(value))
     }
 
     pub(crate) const fn get(&self) -> &T {
         match self {
-            Self::Inside(value) => value,
-            Self::Own(value) => value,
+            Self::Inline(value) => value,
+            Self::Boxed(value) => value,
         }
     }
 }
 
-impl<T: Zeroize> Zeroize for Place<T> {
+impl<T: Zeroize> Zeroize for SecretStorage<T> {
     fn zeroize(&mut self) {
         match self {
-            Self::Inside(value) => value.zeroize(),
-            Self::Own(value) => value.zeroize(),
+            Self::Inline(value) => value.zeroize(),
+            Self::Boxed(value) => value.zeroize(),
         }
     }
 }
@@ -54,26 +57,26 @@ impl<G: Group> SecretScalar<G> {
     /// Takes ownership of `value` and wipes the caller's copy.
     #[must_use]
     pub fn take(value: &mut Scalar<G>) -> Self {
-        let secret = Self::keep(*value);
+        let secret = Self::boxed(*value);
         value.zeroize();
         secret
     }
 
-    /// The result of a computation on secrets. It is copied wherever it is moved: see [`Self::take`].
+    /// Wraps a scalar inline, so every move copies it: see [`Self::take`].
     #[must_use]
     pub const fn new(value: Scalar<G>) -> Self {
-        Self(Place::Inside(value))
+        Self(SecretStorage::Inline(value))
     }
 
-    /// The result of a computation on secrets, from now on in a place of its own.
-    pub(crate) fn keep(value: Scalar<G>) -> Self {
-        Self(Place::own(value))
+    /// Wraps a scalar in its own heap allocation.
+    pub(crate) fn boxed(value: Scalar<G>) -> Self {
+        Self(SecretStorage::boxed(value))
     }
 
     /// A uniform scalar; zero has probability 2^-252 or less and is not excluded.
     #[must_use]
     pub fn random(rng: &mut impl CryptoRng) -> Self {
-        Self::keep(Scalar::random(rng))
+        Self::boxed(Scalar::random(rng))
     }
 
     /// Decodes the canonical 32 bytes of a scalar.
@@ -81,7 +84,7 @@ impl<G: Group> SecretScalar<G> {
     /// # Errors
     /// `NotCanonical` for a value at or above the order; `field` is the name to report.
     pub fn decode(field: &'static str, bytes: &[u8; 32]) -> Result<Self, DecodeError> {
-        Scalar::decode(field, bytes).map(Self::keep)
+        Scalar::decode(field, bytes).map(Self::boxed)
     }
 
     /// The 32 canonical bytes, in a buffer that wipes itself.
@@ -100,7 +103,7 @@ impl<G: Group> SecretScalar<G> {
     #[must_use]
     #[expect(clippy::arithmetic_side_effects, reason = "field operations wrap by definition")]
     pub fn minus(&self, other: &Self) -> Self {
-        Self::keep(*self.0.get() - *other.0.get())
+        Self::boxed(*self.0.get() - *other.0.get())
     }
 
     /// This scalar times the generator, in constant time.

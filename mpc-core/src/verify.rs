@@ -1,4 +1,5 @@
-//! Verification of finished signatures: by the curve libraries alone, but for [`ed25519_verify_recurring`].
+//! Verification of finished signatures. Uses only the curve libraries, except for
+//! [`ed25519_verify_recurring`].
 
 use k256::ecdsa::signature::hazmat::PrehashVerifier;
 use k256::ecdsa::{Signature as EcdsaSignature, VerifyingKey as EcdsaKey};
@@ -7,14 +8,14 @@ use k256::schnorr::{Signature as Bip340Signature, VerifyingKey as Bip340Key};
 use crate::identity::IdentityPublic;
 use crate::identity::recurring::{self, Signed};
 
-/// Whether `signature` is a valid Ed25519 signature (RFC 8032) of `message`, by the strict rules: canonical values, no
-/// point of small order, no cofactor.
+/// Whether `signature` is a valid Ed25519 signature (RFC 8032) of `message`, by the strict rules:
+/// canonical values, no point of small order, no cofactor.
 #[must_use]
 pub fn ed25519_verify_strict(public_key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
-    IdentityPublic::from_bytes(public_key).is_ok_and(|key| key.verify_afresh(message, signature))
+    IdentityPublic::from_bytes(public_key).is_ok_and(|key| key.verify_uncached(message, signature))
 }
 
-/// The verdict of [`ed25519_verify_strict`], sooner for a key that this process meets often.
+/// As [`ed25519_verify_strict`], but faster for a key that this process sees often.
 ///
 /// After 64 uses a key gets a table of 640 KiB. The process keeps the last 48 tables.
 #[must_use]
@@ -27,18 +28,22 @@ pub fn ed25519_verify_recurring(
     signed.verify(|| IdentityPublic::from_bytes(public_key).ok())
 }
 
-/// From now on this process remembers the last 8,192 signatures that [`ed25519_verify_recurring`] or [`IdentityPublic::verify`] found valid,
-/// and does not verify them again. No verdict changes.
+/// Enables a process-wide cache of the last 8,192 signatures that [`ed25519_verify_recurring`] or
+/// [`IdentityPublic::verify`] found valid, so that they are not verified again. Results do not
+/// change.
 ///
-/// For a process that is one party. A benchmark of several parties in one process would charge only one of them.
+/// Intended for a process that runs one party. A benchmark of several parties in one process would
+/// charge the verification to only one of them.
 ///
 /// # Timing
-/// Whoever has a valid signature can tell from the time of the answer whether the process has met it lately.
+/// Anyone with a valid signature can tell from the response time whether the process has seen it
+/// recently.
 pub fn remember_valid_signatures() {
-    recurring::start_remembering();
+    recurring::enable_cache();
 }
 
-/// Whether `signature` is a valid BIP 340 signature of `message`, whose length is not limited, under the 32-byte x-only key.
+/// Whether `signature` is a valid BIP 340 signature of `message`, whose length is not limited,
+/// under the 32-byte x-only key.
 #[must_use]
 pub fn bip340_verify(public_key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
     let (Ok(key), Ok(signature)) =
@@ -49,8 +54,8 @@ pub fn bip340_verify(public_key: &[u8; 32], message: &[u8], signature: &[u8; 64]
     key.verify_raw(message, &signature).is_ok()
 }
 
-/// Whether `signature`, 64 bytes `r || s`, is a valid ECDSA signature over secp256k1 of `digest`, with the lower of the two possible
-/// `s`. The key is in SEC1 form, compressed or not.
+/// Whether `signature`, 64 bytes `r || s`, is a valid ECDSA signature over secp256k1 of `digest`,
+/// with the lower of the two possible `s`. The key is in SEC1 form, compressed or not.
 #[must_use]
 pub fn ecdsa_verify(public_key: &[u8], digest: &[u8; 32], signature: &[u8; 64]) -> bool {
     let (Ok(key), Ok(signature)) =

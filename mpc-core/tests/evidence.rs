@@ -1,4 +1,4 @@
-//! What evidence proves, and above all what it does not: nobody who kept to the protocol can be convicted.
+//! Soundness of evidence: real faults are proven, and no honest party can be blamed.
 
 use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
 use quorate_core::evidence::{self, EvidenceError};
@@ -57,7 +57,8 @@ fn cheated(simulator: &mut Simulator) -> Vec<u8> {
     evidence.encode()
 }
 
-/// The context of evidence about the run of this committee with this seed, with its length in front.
+/// The context of evidence about the run of this committee with this seed, with its length in
+/// front.
 fn context(simulator: &Simulator, seed: u64) -> Vec<u8> {
     let committee = simulator.committee.clone();
     let genuine = cheated(&mut Simulator::start_with(committee, Purpose::Ed25519, 2, seed));
@@ -65,7 +66,7 @@ fn context(simulator: &Simulator, seed: u64) -> Vec<u8> {
     genuine[2..6 + usize::from(genuine[5])].to_vec()
 }
 
-/// Evidence as anybody can put it together.
+/// Encodes arbitrary evidence, as a dishonest accuser could.
 fn claimed(claim: u8, context: &[u8], messages: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = vec![1, claim];
     bytes.extend(context);
@@ -78,7 +79,7 @@ fn claimed(claim: u8, context: &[u8], messages: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
-fn two_messages_are_equivocation_only_for_one_place() {
+fn equivocation_requires_two_broadcasts_with_the_same_header() {
     let committee = Committee::new(3, 7);
     let header = |round, kind| Header {
         kind,
@@ -126,7 +127,7 @@ fn evidence_is_refused_by_another_roster_and_with_any_byte_changed() {
 }
 
 #[test]
-fn honest_messages_are_evidence_of_nothing() {
+fn honest_messages_prove_no_fault() {
     // Every claim that can be built from the messages of an honest run is refused.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 19);
     let context = context(&simulator, 19);
@@ -154,7 +155,7 @@ fn honest_messages_are_evidence_of_nothing() {
 
 /// Other purposes, and each byte of threshold, attempt, request and members changed.
 #[test]
-fn no_made_up_terms_convict_an_honest_dealer() {
+fn no_forged_context_blames_an_honest_dealer() {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 19);
     let genuine = context(&simulator, 19).split_off(4);
     let sent = sent(&mut simulator);
@@ -186,8 +187,9 @@ fn no_made_up_terms_convict_an_honest_dealer() {
 }
 
 #[test]
-fn a50_a_second_version_of_round_1_convicts_nobody_who_saw_the_first() {
-    // Party 3 signs another receiving key with the nonce it had sent: the name of the session stays, the transcript does not.
+fn a50_a_second_version_of_round_1_blames_nobody_who_saw_the_first() {
+    // Party 3 signs another receiving key with the same nonce: the session id is unchanged, the
+    // transcript is not.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 21);
     let context = context(&simulator, 21);
     let sent = sent(&mut simulator);
@@ -211,7 +213,7 @@ fn a50_a_second_version_of_round_1_convicts_nobody_who_saw_the_first() {
         let messages = [first, &second, &[certificate.unwrap().clone()]].concat();
         evidence::verify(&committee.roster, &claimed(ROUND3, &context, &messages))
     };
-    assert_eq!(verdict(&first), Err(EvidenceError::NotProven("the certificate is right")));
+    assert_eq!(verdict(&first), Err(EvidenceError::NotProven("the certificate is valid")));
     assert_eq!(
         verdict(&changed),
         Err(EvidenceError::NotProven("the accused had seen another round 1"))
@@ -220,7 +222,7 @@ fn a50_a_second_version_of_round_1_convicts_nobody_who_saw_the_first() {
 
 #[test]
 fn a50_honest_originals_prove_nothing_to_a_smaller_roster() {
-    // Party 4 sends party 1 another round 2, so that party 1 shows what it holds.
+    // Party 4 sends party 1 a different round 2 message, so that party 1 publishes its originals.
     let mut simulator = Simulator::start(Purpose::Ed25519, 3, 4, 22);
     let (one, four) = (simulator.committee.node(1), simulator.committee.node(4));
     let mut said = Vec::new();
@@ -255,8 +257,9 @@ fn a50_honest_originals_prove_nothing_to_a_smaller_roster() {
 }
 
 #[test]
-fn a50_originals_of_a_round_that_is_open_here_wait_and_then_convict() {
-    // Party 3 is silent in round 2 towards party 1, and sends it a round 3 and originals that fit nothing.
+fn a50_originals_of_an_incomplete_round_are_checked_once_it_completes() {
+    // Party 3 is silent in round 2 towards party 1, and sends it a round 3 and originals that fit
+    // nothing.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 23);
     let (one, three) = (simulator.committee.node(1), simulator.committee.node(3));
     let mut held = None;
@@ -296,8 +299,8 @@ fn a50_originals_of_a_round_that_is_open_here_wait_and_then_convict() {
 }
 
 #[test]
-fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
-    // As above, but what party 3 shows could only be read by a later build.
+fn a62_originals_in_another_version_blame_nobody_and_time_out() {
+    // As above, but party 3's originals are readable only by a later build.
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 24);
     let (one, three) = (simulator.committee.node(1), simulator.committee.node(3));
     simulator.run_with(|committee, flight| {
@@ -324,7 +327,7 @@ fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
     simulator.expire();
     assert_eq!(simulator.error(1), &Error::TimedOut { missing: [three].into() });
 
-    // Nor does anybody else convict it.
+    // A third-party verifier does not blame it either.
     let mut other = Simulator::start(Purpose::Ed25519, 2, 3, 24);
     let context = context(&other, 24);
     let sent = sent(&mut other);
@@ -336,7 +339,7 @@ fn a62_originals_in_another_version_convict_nobody_and_are_waited_for() {
     ));
 }
 
-/// A member writes twice to one other, about a session that is not known yet.
+/// A member sends two direct messages to a peer that does not know the session id yet.
 #[test]
 fn two_private_messages_end_nothing_and_accuse_nobody() {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 1);

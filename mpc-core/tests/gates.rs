@@ -1,4 +1,4 @@
-//! Rules about the source itself, and about what types may do.
+//! Static rules for the source code, and the traits that secret types must not implement.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -60,7 +60,7 @@ fn hashing_happens_in_the_transcript_only() {
 }
 
 #[test]
-fn curve_libraries_end_at_their_modules() {
+fn curve_libraries_are_confined_to_their_modules() {
     assert_eq!(mentioning("curve25519_dalek::"), ["group/ed25519.rs", "group/ristretto255.rs"]);
     assert_eq!(mentioning(" k256::"), ["group/secp256k1.rs", "verify.rs"].map(str::to_owned));
     assert_eq!(mentioning("ed25519_dalek::"), ["identity.rs"]);
@@ -68,17 +68,20 @@ fn curve_libraries_end_at_their_modules() {
 
 #[test]
 fn a5_message_handlers_do_not_zip() {
-    // A zip stops at the shorter side. Handlers of peer data may zip only where both lengths come from our own types.
+    // A zip stops at the shorter side. Handlers of peer data may zip only where both lengths come
+    // from our own types.
     let tests = "ceremony/rigged.rs";
     let allowed = [
-        // The coefficients of our own polynomial with their points, and a decoded message whose vectors have length t.
+        // The coefficients of our own polynomial with their points, and a decoded message whose
+        // vectors have length t.
         ("ceremony/round2.rs", 3),
         // Our roster with a vector that was read with the roster's length.
         ("ceremony/originals.rs", 1),
-        // Our roster without one node, with what was read once for each other member: the names in a certificate, and the offers.
+        // Our roster without one node, with values read once per other member: a certificate's pair
+        // ids, and the offers.
         ("sharing.rs", 2),
         ("ceremony/machine/rounds.rs", 1),
-        // Two values that are there or not: no sequences.
+        // Two `Option`s, not sequences.
         ("ceremony/round1.rs", 1),
         ("ceremony/round3.rs", 1),
     ];
@@ -215,7 +218,7 @@ fn a80_printing_any_type_shows_no_secret() {
     assert!(spellings(&public).iter().any(|spelling| printed.contains(spelling)));
 }
 
-/// Lowest first. What is not named (algebra, encodings, names, errors) is below all of them.
+/// Lowest layer first. Unlisted modules (algebra, encodings, ids, errors) are below all of them.
 const LAYERS: [&[&str]; 8] = [
     &["sharing", "pair", "frost", "backup", "export"],
     &["ceremony", "ecdsa"],
@@ -228,7 +231,7 @@ const LAYERS: [&[&str]; 8] = [
 ];
 
 #[test]
-fn protocols_use_only_what_is_below_them() {
+fn protocols_use_only_lower_layers() {
     let layer = |module: &str| LAYERS.iter().position(|layer| layer.contains(&module));
     let (mut seen, mut upward) = (0, Vec::new());
     for (name, code) in sources() {

@@ -1,9 +1,10 @@
-//! Checks, one condition at a time and at their exact bounds: an input that is wrong in two ways hides the loss of either check.
+//! Tests each check in isolation and at its exact bound, because an input with two defects would
+//! hide the loss of either check.
 
 mod backup;
 mod ceremony;
 mod certificates;
-mod ecdsa_judges;
+mod ecdsa_evidence;
 mod ecdsa_sessions;
 mod frost;
 mod hedging;
@@ -39,7 +40,8 @@ fn abort<T: Debug>(result: &Result<T, Error>) -> &Abort {
     }
 }
 
-/// Evidence for `claim` with the context of a genuine accusation, and messages of the accuser's choice.
+/// Evidence for `claim` with the context of a genuine accusation, and messages of the accuser's
+/// choice.
 fn accusation(claim: u8, genuine: &Abort, messages: &[&Vec<u8>]) -> Vec<u8> {
     let genuine = genuine.evidence.as_ref().unwrap().encode();
     let context = Reader::new(&genuine[2..]).var("context", genuine.len());

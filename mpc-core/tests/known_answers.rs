@@ -1,4 +1,5 @@
-//! What seeded runs send and store, held against `vectors/`; its README says what the files are.
+//! Compares the messages and stored records of seeded runs with the files in `vectors/`, which its
+//! README describes.
 
 mod runs;
 
@@ -49,10 +50,10 @@ fn share(record: &Record) -> KeyShare {
 }
 
 #[test]
-fn seeded_runs_send_and_store_what_the_files_say() {
+fn seeded_runs_match_the_known_answer_files() {
     for (name, text) in runs::all() {
         let path = file(EDITION, name);
-        // A file that is there is never written again.
+        // An existing file is never overwritten.
         if std::env::var_os("QUORATE_GENERATE").is_some() && !path.exists() {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(&path, &text).unwrap();
@@ -104,7 +105,7 @@ fn every_backup_and_export_opens() {
 }
 
 #[test]
-fn all_evidence_convicts_whom_it_did() {
+fn stored_evidence_still_blames_the_same_party() {
     let faults = [
         ("complaint", Fault::InvalidShare),
         ("echo", Fault::EchoUnsupported { message: Kind::DkgRound1 }),

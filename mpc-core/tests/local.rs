@@ -1,4 +1,4 @@
-//! The committee in one process. What goes well for Ed25519 is shown by the examples of the README.
+//! The in-process committee. The README's examples cover the successful Ed25519 cases.
 
 use quorate_core::ecdsa::Payload;
 use quorate_core::frost::{SigningRequest, Tweak};
@@ -30,7 +30,7 @@ fn an_ecdsa_key_signs_after_its_committee_has_grown_and_shrunk() {
 }
 
 #[test]
-fn what_a_committee_cannot_do_is_refused_and_changes_nothing() {
+fn invalid_calls_are_refused_and_change_nothing() {
     let rng = &mut rng(2);
     let mut committee = Committee::generate(Purpose::Ed25519, 2, 3, rng).unwrap();
     let before = committee.public().clone();

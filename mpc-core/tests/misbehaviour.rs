@@ -1,7 +1,8 @@
 //! The misbehaviour matrix of key generation: every field of every message, broken in every way.
 //!
-//! Party 3 of three cheats in one field towards everybody. Both honest parties must end with exactly the expected fault,
-//! name party 3 and nobody else, and hold evidence that convinces a third party who has only the roster.
+//! Party 3 of three cheats in one field towards everybody. Both honest parties must end with
+//! exactly the expected fault, name party 3 and nobody else, and hold evidence that convinces a
+//! third party who has only the roster.
 
 use core::ops::Range;
 use std::collections::BTreeMap;
@@ -21,7 +22,7 @@ const CHEAT: u16 = 3;
 const PARTIES: u16 = 3;
 const THRESHOLD: u16 = 2;
 
-/// What a field holds.
+/// The type of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Content {
     /// Bytes without structure.
@@ -46,7 +47,7 @@ struct Field {
     content: Content,
 }
 
-/// What messages of keys with a setup for every pair have in addition: about each of two peers, or once for each of them.
+/// The additional per-peer fields in the messages of keys with pair setups, for two peers.
 const PEERS: [(&str, &str, &str, &str); 2] =
     [("gen1", "reuse1", "A1", "pid1"), ("gen2", "reuse2", "A2", "pid2")];
 
@@ -101,7 +102,7 @@ fn layout<G: Group>(purpose: Purpose) -> Vec<Field> {
     fields
 }
 
-/// How a field is broken.
+/// A way to corrupt a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change {
     Absent,
@@ -199,7 +200,8 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
             ("reuse1" | "reuse2", Change::Ones) => malformed(field.kind, "reuse", Problem::Unknown),
             ("A1" | "A2", Change::Ones) => malformed(field.kind, "offer", Problem::NotCanonical),
             ("D", Change::Ones) => malformed(field.kind, "receiving_key", Problem::NotOnCurve),
-            // The cheat goes on with what it had drawn, which exposes a second version of its message.
+            // The cheater continues with its real values, which exposes a second version of its
+            // message.
             _ => Fault::Equivocated { message: Kind::DkgRound1 },
         },
         Kind::DkgRound2 => match (field.name, change) {
@@ -232,7 +234,8 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
             ("pop1.T" | "pop1.z", _) => Fault::InvalidProof { proof: "coefficient", number: 1 },
             ("poe.T" | "poe.z", _) => Fault::InvalidProof { proof: "sending key", number: 0 },
             (_, Change::Ones) => malformed(field.kind, "shares", Problem::NotCanonical),
-            // The cheat's own share concerns nobody else: only its echo shows that it had sent another version.
+            // No other party checks the cheater's own share; only its echo shows that it sent
+            // another version.
             ("ct3", _) => Fault::Equivocated { message: Kind::DkgRound2 },
             _ => Fault::InvalidShare,
         },
@@ -245,14 +248,14 @@ fn expected<G: Group>(field: &Field, change: Change) -> Fault {
             ("attempt", Change::Ones) => malformed(field.kind, "attempt", Problem::Unknown),
             ("echo", _) => Fault::EchoUnsupported { message: Kind::DkgRound2 },
             ("T", _) => Fault::CertificateMismatch,
-            // The names of the setups are under the signature.
+            // The signature covers the pair ids.
             ("sig" | "pid1" | "pid2", _) => Fault::InvalidProof { proof: "certificate", number: 0 },
             other => panic!("no expectation for {other:?}"),
         },
     }
 }
 
-fn convicted(simulator: &Simulator, index: u16, fault: &Fault, case: &str) {
+fn blamed(simulator: &Simulator, index: u16, fault: &Fault, case: &str) {
     let cheat = simulator.committee.node(CHEAT);
     assert!(
         simulator.results.contains_key(&simulator.committee.node(index)),
@@ -328,7 +331,8 @@ fn cases<G: Group>(committee: &Committee, purpose: Purpose) -> Vec<(Field, Chang
     cases
 }
 
-/// A run in which the cheat's messages have something else in this field, for everybody or for one party.
+/// A run in which the cheat's messages have something else in this field, for everybody or for one
+/// party.
 fn cheated(
     mut simulator: Simulator,
     field: &Field,
@@ -360,7 +364,8 @@ fn matrix<G: Group>(purpose: Purpose) {
         let begun = start(&committee, purpose, 1);
         let mut simulator = cheated(begun, &field, &replacement, None);
         let cheat = simulator.committee.node(CHEAT);
-        // A cheat that has finished does not answer for the echo it broke: that is silence, not proof.
+        // A cheater that has finished publishes no originals for its corrupted echo; that is
+        // silence, not proof.
         let silent = (field.kind, field.name, change == Change::Absent || change == Change::Longer)
             == (Kind::DkgRound3, "echo", false);
         if silent {
@@ -371,13 +376,14 @@ fn matrix<G: Group>(purpose: Purpose) {
                 let missing = [cheat].into();
                 assert_eq!(simulator.error(index), &Error::TimedOut { missing }, "{case}");
             } else {
-                convicted(&simulator, index, &expected::<G>(&field, change), &case);
+                blamed(&simulator, index, &expected::<G>(&field, change), &case);
             }
         }
     }
 }
 
-/// The cheat tells one party alone something else. That one finds out and leaves, and nobody takes it for the one at fault.
+/// The cheater sends one party a different message. That party detects it and aborts, and nobody
+/// blames that party.
 fn matrix_towards_one<G: Group>(purpose: Purpose) {
     let committee = Committee::new(PARTIES, 1);
     for (field, change, replacement) in cases::<G>(&committee, purpose) {
@@ -393,28 +399,28 @@ fn matrix_towards_one<G: Group>(purpose: Purpose) {
             let Error::Aborted(abort) = simulator.error(index) else {
                 panic!("{case}: party {index}: {:?}", simulator.error(index));
             };
-            convicted(&simulator, index, &abort.fault, &case);
+            blamed(&simulator, index, &abort.fault, &case);
         }
     }
 }
 
 #[test]
-fn a_dealer_that_cheats_one_party_alone_is_named_by_all() {
+fn a_dealer_that_cheats_only_one_party_is_blamed_by_all() {
     matrix_towards_one::<Ed25519>(Purpose::Ed25519);
     matrix_towards_one::<Secp256k1>(Purpose::Ecdsa);
 }
 
 #[test]
-fn a51_every_field_broken_in_every_way_convicts_the_cheat_ed25519() {
+fn a51_every_corruption_of_every_field_blames_the_cheater_ed25519() {
     matrix::<Ed25519>(Purpose::Ed25519);
 }
 
 #[test]
-fn every_field_broken_in_every_way_convicts_the_cheat_bip340() {
+fn every_corruption_of_every_field_blames_the_cheater_bip340() {
     matrix::<Secp256k1>(Purpose::Bip340);
 }
 
 #[test]
-fn every_field_broken_in_every_way_convicts_the_cheat_ecdsa() {
+fn every_corruption_of_every_field_blames_the_cheater_ecdsa() {
     matrix::<Secp256k1>(Purpose::Ecdsa);
 }

@@ -1,8 +1,8 @@
-//! The two secret keys of a node under a recovery key: what a backup of a share is of no use without.
+//! Encryption of a node's identity key and export key to a recovery key.
 //!
-//! A share restored on a machine that cannot prove to be the node of the committee could neither sign nor hand the key on, so
-//! the identity travels with it. Nothing here can be verified without the recovery key; whoever opens it compares both keys
-//! with the public ones.
+//! A restored share can sign or be reshared only on a machine that authenticates as the committee
+//! member, so the node's keys are backed up with it. This ciphertext is not publicly verifiable;
+//! decryption compares both keys with the public ones.
 //!
 //! ```text
 //! bytes   E = e * B 32 | keys + H("backup/node/pad"; EK, E, e * EK, context) 64 | H("backup/node/mac"; e * EK, EK, E, padded, context) 32
@@ -28,7 +28,7 @@ use crate::transcript::{self, Tag};
 /// Length of the sealed keys of a node in bytes.
 pub const NODE_KEYS_BYTES: usize = 128;
 
-/// The public halves of a node's keys.
+/// A node's public keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeKeys {
     /// Identity key.
@@ -37,15 +37,15 @@ pub struct NodeKeys {
     pub exchange: [u8; 32],
 }
 
-/// What both sides of one sealing know.
-struct Shared<'a> {
+/// The values that sender and recipient derive the pad and the MAC from.
+struct KeyAgreement<'a> {
     recipient: EncodedPoint<Ristretto255>,
     sent: PointBytes<Ristretto255>,
     agreed: Point<Ristretto255>,
     context: &'a NodeKeys,
 }
 
-impl Shared<'_> {
+impl KeyAgreement<'_> {
     fn pad(&self) -> Zeroizing<[u8; 64]> {
         let hash = transcript::wide(Tag::BACKUP_NODE_PAD)
             .field(self.recipient.as_slice())
@@ -68,12 +68,12 @@ impl Shared<'_> {
     }
 }
 
-/// Adds the pad, or takes it off.
+/// XORs `bytes` with the pad.
 fn mask(bytes: &mut [u8], pad: &[u8; 64]) {
     bytes.iter_mut().zip(pad).for_each(|(byte, pad)| *byte ^= pad);
 }
 
-/// Encrypts a node's keys to the recovery key whose public half is `recipient`. Constant time in the keys.
+/// Encrypts a node's keys to the public recovery key `recipient`. Constant time in the keys.
 ///
 /// # Errors
 /// [`BackupError::Malformed`] if `recipient` is not a key.
@@ -89,10 +89,10 @@ pub fn seal_node_keys(
     let public = [recipient.as_slice(), &context.exchange];
     let rng =
         &mut HedgedRng::new("backup/node", &SecretBytes::random(rng), seed.as_slice(), &public);
-    let coins = SecretScalar::<Ristretto255>::random(rng);
-    let shared = Shared {
-        sent: coins.mul_base().encode(),
-        agreed: *recipient.point() * coins.expose_secret(),
+    let ephemeral_secret = SecretScalar::<Ristretto255>::random(rng);
+    let shared = KeyAgreement {
+        sent: ephemeral_secret.mul_base().encode(),
+        agreed: *recipient.point() * ephemeral_secret.expose_secret(),
         recipient,
         context: &context,
     };
@@ -102,10 +102,11 @@ pub fn seal_node_keys(
     Ok([shared.sent.as_slice(), &padded, &mac].concat())
 }
 
-/// Opens what [`seal_node_keys`] made for the node with these public keys.
+/// Decrypts the output of [`seal_node_keys`] for the node with the public keys `context`.
 ///
 /// # Errors
-/// [`BackupError::Malformed`], [`BackupError::WrongRecoveryKey`] if it was made for another recovery key or node or was changed.
+/// [`BackupError::Malformed`], [`BackupError::WrongRecoveryKey`] if it was made for another
+/// recovery key or node or was changed.
 pub fn open_node_keys(
     sealed: &[u8],
     context: &NodeKeys,
@@ -117,7 +118,7 @@ pub fn open_node_keys(
     let mut scalar = Zeroizing::new(reader.array::<32>("scalar")?);
     let mac: [u8; 32] = reader.array("mac")?;
     reader.finish("node keys")?;
-    let shared = Shared {
+    let shared = KeyAgreement {
         agreed: sent.decode("sent")? * key.secret().expose_secret(),
         recipient: EncodedPoint::new(exchange_point(&key.public())?),
         sent,
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nodes_keys_come_back_and_to_nobody_else() {
+    fn node_keys_decrypt_only_with_the_right_recovery_key_and_context() {
         let (node, other) = (keys(1), keys(2));
         let (mine, foreign) =
             (ExchangeKey::generate(&mut rng(3)), ExchangeKey::generate(&mut rng(4)));

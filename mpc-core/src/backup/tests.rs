@@ -1,4 +1,4 @@
-//! What a backup promises, and everything that must not pass as one.
+//! Tests of backup round trips and of the rejection of invalid backups.
 
 use super::*;
 use crate::dkg::DkgOutput;
@@ -61,9 +61,9 @@ fn a_backup_for_another_recipient_index_or_key_is_unproven() {
     assert!(matches!(backup.verify(public, index(1), &[0; 32]), Err(BackupError::Malformed(_))));
 }
 
-/// The last byte of every row of a backup and everything before the rows: any change is noticed.
+/// Changes each of the first 40 bytes, then every 97th byte.
 #[test]
-fn no_changed_byte_passes() {
+fn a_modified_backup_is_rejected() {
     let run = key(Purpose::Bip340);
     let recovery = ExchangeKey::generate(&mut rng(1));
     let public = run.output(1).share.public();
@@ -71,12 +71,12 @@ fn no_changed_byte_passes() {
     for at in (0..40).chain((40..bytes.len()).step_by(97)) {
         let mut changed = bytes.clone();
         changed[at] ^= 1;
-        let judged = Backup::decode(&changed)
+        let result = Backup::decode(&changed)
             .map_err(BackupError::from)
             .and_then(|backup| backup.verify(public, index(1), &recovery.public()));
         assert!(
-            matches!(judged, Err(BackupError::Unproven | BackupError::Malformed(_))),
-            "byte {at}: {judged:?}"
+            matches!(result, Err(BackupError::Unproven | BackupError::Malformed(_))),
+            "byte {at}: {result:?}"
         );
     }
     for len in [0, 1, 16, 17, bytes.len() - 1] {
@@ -87,9 +87,9 @@ fn no_changed_byte_passes() {
     assert_eq!(Backup::decode(&longer), Err(DecodeError::new("backup", Problem::Trailing)));
 }
 
-/// A dealer of false backups encrypts noise on one side of every row: half of the rows give it away.
+/// A cheating prover substitutes rows of another backup; the challenge no longer matches.
 #[test]
-fn a_backup_with_worthless_halves_is_unproven() {
+fn a_backup_with_substituted_rows_is_unproven() {
     let run = key(Purpose::Ed25519);
     let recovery = ExchangeKey::generate(&mut rng(1));
     let public = run.output(1).share.public();

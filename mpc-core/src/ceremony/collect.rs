@@ -1,8 +1,8 @@
-//! Exactly one message of every participant: the only way from single messages to a full round.
+//! Collects exactly one message per participant. A complete round can be obtained only here.
 
 use std::collections::BTreeMap;
 
-use super::plan::{Plan, Seat};
+use super::plan::{Plan, Role};
 use crate::Error;
 use crate::codec::DecodeError;
 use crate::echo::echo;
@@ -18,48 +18,48 @@ pub(super) struct Signed<M> {
 
 /// The first message of each participant.
 #[derive(Debug)]
-pub(super) struct Collect<M> {
+pub(super) struct RoundCollector<M> {
     slots: BTreeMap<NodeId, Signed<M>>,
     expected: usize,
 }
 
-/// What a new message was.
+/// The result of inserting a message.
 #[derive(Debug)]
-pub(super) enum Insert {
-    /// The first of its sender.
+pub(super) enum InsertOutcome {
+    /// The sender's first message.
     New,
-    /// The one already held, again.
+    /// A duplicate of the stored message.
     Same,
-    /// Another body for the same place; holds the first message.
+    /// A different message from the same sender; holds the first one.
     Conflict(Envelope),
-    /// It does not decode.
+    /// The body does not decode.
     Malformed(DecodeError),
 }
 
-impl<M> Collect<M> {
+impl<M> RoundCollector<M> {
     pub(super) const fn new(expected: usize) -> Self {
         Self { slots: BTreeMap::new(), expected }
     }
 
-    /// Keeps the message of a sender that has none yet.
+    /// Stores a message if it is the sender's first.
     pub(super) fn insert(
         &mut self,
         envelope: Envelope,
         decode: impl FnOnce(&[u8]) -> Result<M, DecodeError>,
-    ) -> Insert {
+    ) -> InsertOutcome {
         if let Some(held) = self.slots.get(&envelope.header().from) {
-            return if held.envelope.says_the_same(&envelope) {
-                Insert::Same
+            return if held.envelope.has_same_content(&envelope) {
+                InsertOutcome::Same
             } else {
-                Insert::Conflict(held.envelope.clone())
+                InsertOutcome::Conflict(held.envelope.clone())
             };
         }
         match decode(envelope.body()) {
             Ok(message) => {
                 self.slots.insert(envelope.header().from, Signed { envelope, message });
-                Insert::New
+                InsertOutcome::New
             }
-            Err(error) => Insert::Malformed(error),
+            Err(error) => InsertOutcome::Malformed(error),
         }
     }
 
@@ -71,13 +71,13 @@ impl<M> Collect<M> {
         self.slots.len() == self.expected
     }
 
-    /// Whether all that are held are signed in batches.
+    /// Returns whether all stored messages are batch-signed.
     pub(super) fn is_batched(&self) -> bool {
         let mut held = self.slots.values();
         held.all(|signed| signed.envelope.is_batched())
     }
 
-    /// Takes another copy of a message that is held, with another signature.
+    /// Replaces a stored message by a copy that differs only in its signature.
     pub(super) fn exchange(&mut self, envelope: Envelope) {
         let held = self.slots.get_mut(&envelope.header().from);
         if let Some(held) = held.filter(|held| held.envelope.digest() == envelope.digest()) {
@@ -95,23 +95,23 @@ impl<M> Collect<M> {
         self.slots.values().map(|signed| signed.envelope.as_bytes().to_vec()).collect()
     }
 
-    /// The full round.
-    pub(super) fn complete(&self, plan: &Plan) -> Result<Complete<'_, M>, Error> {
-        let entry = |(node, seat): (&NodeId, &Seat)| {
-            self.slots.get(node).map(|signed| Entry { node: *node, seat: *seat, signed })
+    /// Returns the complete round.
+    pub(super) fn complete(&self, plan: &Plan) -> Result<CompleteRound<'_, M>, Error> {
+        let entry = |(node, role): (&NodeId, &Role)| {
+            self.slots.get(node).map(|signed| Entry { node: *node, role: *role, signed })
         };
-        let entries: Option<Vec<_>> = plan.seats.iter().map(entry).collect();
+        let entries: Option<Vec<_>> = plan.roles.iter().map(entry).collect();
         entries
-            .map(Complete::new)
+            .map(CompleteRound::new)
             .ok_or(Error::Unreachable("a round was closed before it was complete"))
     }
 }
 
-/// One participant's message in a full round.
+/// One participant's message in a complete round.
 #[derive(Debug)]
 pub(super) struct Entry<'a, M> {
     pub(super) node: NodeId,
-    pub(super) seat: Seat,
+    pub(super) role: Role,
     pub(super) signed: &'a Signed<M>,
 }
 
@@ -121,35 +121,35 @@ impl<'a, M> Entry<'a, M> {
     }
 }
 
-/// A full round. Only [`Collect::complete`] builds it.
+/// A complete round. Only [`RoundCollector::complete`] builds it.
 #[derive(Debug)]
-pub(super) struct Complete<'a, M> {
+pub(super) struct CompleteRound<'a, M> {
     entries: Vec<Entry<'a, M>>,
     dealers: BTreeMap<PartyIndex, usize>,
     receivers: BTreeMap<PartyIndex, usize>,
 }
 
-impl<'a, M> Complete<'a, M> {
+impl<'a, M> CompleteRound<'a, M> {
     fn new(entries: Vec<Entry<'a, M>>) -> Self {
-        let by = |index: fn(&Seat) -> Option<PartyIndex>| {
-            let place = |(at, entry): (usize, &Entry<'a, M>)| Some((index(&entry.seat)?, at));
+        let by = |index: fn(&Role) -> Option<PartyIndex>| {
+            let place = |(at, entry): (usize, &Entry<'a, M>)| Some((index(&entry.role)?, at));
             entries.iter().enumerate().filter_map(place).collect()
         };
-        Self { dealers: by(|seat| seat.dealer), receivers: by(|seat| seat.receiver), entries }
+        Self { dealers: by(|role| role.dealer), receivers: by(|role| role.receiver), entries }
     }
 
-    /// Everybody's, by node.
+    /// All entries, in node order.
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = &Entry<'a, M>> + Clone {
         self.entries.iter()
     }
 
-    /// Those of the dealers, by their index as dealers.
+    /// The dealers' entries, in order of dealer index.
     pub(super) fn dealers(&self) -> impl Iterator<Item = (PartyIndex, &Entry<'a, M>)> + Clone {
         let entry = |(index, at): (&PartyIndex, &usize)| Some((*index, self.entries.get(*at)?));
         self.dealers.iter().filter_map(entry)
     }
 
-    /// Those of the receivers, by their index as receivers.
+    /// The receivers' entries, in order of receiver index.
     pub(super) fn receivers(&self) -> impl Iterator<Item = (PartyIndex, &Entry<'a, M>)> + Clone {
         let entry = |(index, at): (&PartyIndex, &usize)| Some((*index, self.entries.get(*at)?));
         self.receivers.iter().filter_map(entry)

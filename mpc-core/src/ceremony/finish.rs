@@ -1,4 +1,4 @@
-//! What becomes of a fresh key before it is stored.
+//! Curve-specific adjustment of a newly generated key before it is stored.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -12,14 +12,14 @@ use crate::keys::{KeyGroup, PublicPoints};
 use crate::secret::SecretScalar;
 use crate::transcript::ciphersuite;
 
-/// What becomes of every share of a fresh key before it is stored: `s -> +-s + t`.
+/// The map `s -> +-s + t` applied to every share of a new key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Shift<G: KeyGroup> {
+pub(super) struct ShareTweak<G: KeyGroup> {
     negate: bool,
     add: Scalar<G>,
 }
 
-impl<G: KeyGroup> Shift<G> {
+impl<G: KeyGroup> ShareTweak<G> {
     pub(super) fn none() -> Self {
         Self { negate: false, add: Scalar::zero() }
     }
@@ -27,42 +27,45 @@ impl<G: KeyGroup> Shift<G> {
     /// Constant time in the share; whether it is negated is public.
     pub(super) fn apply(&self, secret: &SecretScalar<G>) -> SecretScalar<G> {
         let signed = if self.negate {
-            SecretScalar::keep(-*secret.expose_secret())
+            SecretScalar::boxed(-*secret.expose_secret())
         } else {
-            SecretScalar::keep(*secret.expose_secret())
+            SecretScalar::boxed(*secret.expose_secret())
         };
-        SecretScalar::keep(*signed.expose_secret() + self.add)
+        SecretScalar::boxed(*signed.expose_secret() + self.add)
     }
 }
 
-/// What a curve does to a fresh key before it is stored.
-pub(super) trait Finish: KeyGroup {
-    /// The stored form of the points, and what to do to the shares.
+/// The adjustment that a curve applies to a new key.
+pub(super) trait FinalizeKey: KeyGroup {
+    /// Returns the adjusted points and the matching map for the shares.
     fn finish(
         points: PublicPoints<Self>,
         purpose: Purpose,
-    ) -> Result<(PublicPoints<Self>, Shift<Self>), Error>;
+    ) -> Result<(PublicPoints<Self>, ShareTweak<Self>), Error>;
 }
 
-impl Finish for Ed25519 {
+impl FinalizeKey for Ed25519 {
     fn finish(
         points: PublicPoints<Self>,
         _purpose: Purpose,
-    ) -> Result<(PublicPoints<Self>, Shift<Self>), Error> {
-        Ok((points, Shift::none()))
+    ) -> Result<(PublicPoints<Self>, ShareTweak<Self>), Error> {
+        Ok((points, ShareTweak::none()))
     }
 }
 
-impl Finish for Secp256k1 {
-    /// A BIP 340 key commits to an empty script tree (BIP 341), so that no dealer can have hidden a script path in it:
-    /// take the even-y form of `X`, then add `t0 = int(TapTweak hash of x(X))` to key and shares. Once, after the
-    /// key generation; a key that is imported is known to its dealer anyway, and keeps its addresses.
+impl FinalizeKey for Secp256k1 {
+    /// Commits a BIP 340 key to an empty script tree (BIP 341), so that no dealer can hide a script
+    /// path in it: takes the even-y form of `X`, then adds `t0 = int(TapTweak hash of x(X))` to the
+    /// key and the shares.
+    ///
+    /// Applied once, after key generation. An imported key is not tweaked: its dealer knows it
+    /// anyway, and it must keep its addresses.
     fn finish(
         mut points: PublicPoints<Self>,
         purpose: Purpose,
-    ) -> Result<(PublicPoints<Self>, Shift<Self>), Error> {
+    ) -> Result<(PublicPoints<Self>, ShareTweak<Self>), Error> {
         if purpose != Purpose::Bip340 {
-            return Ok((points, Shift::none()));
+            return Ok((points, ShareTweak::none()));
         }
         let negate = !points.group_key.has_even_y();
         if negate {
@@ -74,6 +77,6 @@ impl Finish for Secp256k1 {
         let shift = Point::mul_base(&add);
         points.group_key = points.group_key + shift;
         points.verifying_shares.values_mut().for_each(|point| *point = *point + shift);
-        Ok((points, Shift { negate, add }))
+        Ok((points, ShareTweak { negate, add }))
     }
 }

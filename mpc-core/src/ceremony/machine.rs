@@ -1,4 +1,5 @@
-//! The machine: routes messages to rounds, keeps deadlines, and turns faults into evidence.
+//! The ceremony state machine: routes messages to rounds, tracks deadlines and turns faults into
+//! evidence.
 
 mod compare;
 mod reports;
@@ -9,17 +10,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use self::reports::Reports;
-use super::certificate::{self, Form};
-use super::coins::session_rng;
-use super::collect::{Collect, Insert};
-use super::finish::Finish;
-use super::front::{Candidate, Certified};
+use super::certificate::{self, VoteLayout};
+use super::collect::{InsertOutcome, RoundCollector};
+use super::finish::FinalizeKey;
+use super::frontend::{Candidate, Certified};
 use super::originals;
 use super::pairing::{Offers, PairStatus, Pairing};
-use super::plan::{Plan, Seat, Slot};
+use super::plan::{MessageType, Plan, Role};
+use super::randomness::session_rng;
 use super::round2::Dealt;
 use super::round3::SummedShare;
-use super::{judge, round1, round2};
+use super::{round1, round2, verifier};
 use crate::claim::Evidence;
 use crate::codec::DecodeError;
 use crate::envelope::{Envelope, Header, Kind, Recipient};
@@ -29,91 +30,93 @@ use crate::secret::{SecretBytes, SecretScalar};
 use crate::session::{Inbound, Outbound};
 use crate::{Abort, Error, Fault, Misuse, Rejection};
 
-/// How many messages of one sender are kept while the session they name is not known yet.
+/// Maximum number of messages buffered per sender until the session id is known.
 const MAX_EARLY: usize = 9;
 
-/// How many bytes of such messages of one sender are kept: several times what the largest committee's round takes.
+/// Maximum bytes buffered per sender: several times a round of the largest committee.
 const MAX_EARLY_BYTES: usize = 1 << 18;
 
-/// How many of them one party may pass on of others: both versions of what a third has said in a round.
-const MAX_PASSED_ON: usize = 2;
+/// Maximum number of forwarded messages buffered per forwarder: enough for both versions of an
+/// equivocated broadcast.
+const MAX_FORWARDED: usize = 2;
 
-/// This node's part in the session.
+/// This node's identity, role and settings in the session.
 #[derive(Debug)]
-pub(super) struct Party {
+pub(super) struct LocalParty {
     pub(super) me: NodeId,
-    pub(super) seat: Seat,
+    pub(super) role: Role,
     pub(super) identity: Arc<IdentityKey>,
     pub(super) timeout_ms: u64,
-    /// Whether it gives out the messages of its rounds as drafts.
+    /// Whether round messages are emitted as drafts.
     pub(super) batched: bool,
 }
 
-/// Where the session is. The state of a round is consumed by going on.
+/// The session's phase. Advancing consumes the state of the previous round.
 #[derive(Debug)]
-enum Phase<G: Finish> {
-    /// Round 1 is out.
+enum Phase<G: FinalizeKey> {
+    /// Round 1 has been sent.
     Committed(Box<round1::Committed<G>>),
-    /// Round 2 is out.
+    /// Round 2 has been sent.
     Dealt(Box<Dealt<G>>),
-    /// All shares are right; the new pair setups are being tried. What was made, and the echo of round 2.
+    /// All shares are valid and the new pair setups are being tested. Holds the result and the echo
+    /// of round 2.
     Prepared(Box<SummedShare<G>>, [u8; 32]),
-    /// Round 3 is out, the share is stored.
+    /// Round 3 has been sent and the share is stored.
     Signed(Box<Candidate>),
     /// The echoes of a round differ: waiting for the originals of these parties.
     Comparing(BTreeSet<NodeId>),
-    /// Over: the error that every call answers with.
+    /// Failed; every further call returns this error.
     Failed(Error),
-    /// Over: the output is out.
+    /// Finished; the output has been returned.
     Finished,
 }
 
 #[derive(Debug)]
-pub(super) struct Machine<G: Finish> {
+pub(super) struct Machine<G: FinalizeKey> {
     pub(super) plan: Plan,
-    party: Party,
+    party: LocalParty,
     pub(super) session: Option<SessionId>,
-    first: Collect<round1::Commit>,
-    second: Collect<round2::Reveal<G>>,
-    third: Collect<certificate::Vote>,
-    /// What others have shown, for round 1 and round 2.
-    shown: [Collect<()>; 2],
-    /// Whether this node has shown its originals of round 1 and round 2.
-    has_shown: [bool; 2],
-    /// What this node offers its peers for pair setups, until round 1 is complete.
+    first: RoundCollector<round1::Commit>,
+    second: RoundCollector<round2::Reveal<G>>,
+    third: RoundCollector<certificate::Vote>,
+    /// The originals published by other parties, for rounds 1 and 2.
+    shown: [RoundCollector<()>; 2],
+    /// Whether this node has published its originals of rounds 1 and 2.
+    has_published: [bool; 2],
+    /// This node's pair setup offers, until round 1 is complete.
     offers: Option<Offers>,
-    /// The pair setups in the making, from then on.
+    /// The pair setups in progress, after round 1.
     pairing: Option<Pairing>,
     reports: Reports,
-    /// Authenticated messages for a session whose name is not known yet.
+    /// Authenticated messages received before the session id was known.
     early: Vec<Envelope>,
-    /// The same of others' messages, by who has passed them on: the first few from each.
-    passed_on: BTreeMap<NodeId, Vec<Envelope>>,
+    /// Early messages forwarded by another party: the first few of each forwarder.
+    forwarded: BTreeMap<NodeId, Vec<Envelope>>,
     /// Parties whose part of the certificate has been checked.
     accepted: BTreeSet<NodeId>,
     phase: Phase<G>,
     deadline: u64,
     outbox: Vec<Outbound>,
-    /// There is something to do that needs no further message.
+    /// Whether the machine can advance without a further message.
     due: bool,
 }
 
-impl<G: Finish> Machine<G> {
+impl<G: FinalizeKey> Machine<G> {
     pub(super) fn start(
         plan: Plan,
-        party: Party,
+        party: LocalParty,
         constant: Option<&SecretBytes<32>>,
         pairs: BTreeMap<NodeId, PairStatus>,
         fresh: &SecretBytes<32>,
         now_ms: u64,
-    ) -> Result<(Self, Turn), Error> {
+    ) -> Result<(Self, Transition), Error> {
         let dealt = constant.map(SecretBytes::expose_secret);
         let constant = dealt.map(|bytes| SecretScalar::decode("constant", bytes));
         let constant = constant.transpose().map_err(|_| Misuse::WrongKey)?;
         let live = pairs.iter().filter(|(_, pair)| pair.live.is_some());
         let live: Vec<NodeId> = live.map(|(peer, _)| *peer).collect();
         let rng = &mut session_rng(fresh, &party.identity, dealt, plan.ssid0, &live);
-        let offers = if plan.purpose.needs_pairs() && party.seat.receiver.is_some() {
+        let offers = if plan.purpose.needs_pairs() && party.role.receiver.is_some() {
             let peers = plan.roster.nodes().filter(|node| *node != party.me);
             Some(Offers::draw(pairs, peers, rng)?)
         } else {
@@ -121,20 +124,20 @@ impl<G: Finish> Machine<G> {
         };
         let offered = offers.as_ref().map(Offers::public).unwrap_or_default();
         let (committed, message) =
-            round1::Committed::start(&plan, party.seat, constant.as_ref(), offered, rng)?;
+            round1::Committed::start(&plan, party.role, constant.as_ref(), offered, rng)?;
         let parties = plan.participants();
         let mut machine = Self {
             session: None,
-            first: Collect::new(parties),
-            second: Collect::new(parties),
-            third: Collect::new(parties),
-            shown: [Collect::new(parties), Collect::new(parties)],
-            has_shown: [false; 2],
+            first: RoundCollector::new(parties),
+            second: RoundCollector::new(parties),
+            third: RoundCollector::new(parties),
+            shown: [RoundCollector::new(parties), RoundCollector::new(parties)],
+            has_published: [false; 2],
             offers,
             pairing: None,
             reports: Reports::default(),
             early: Vec::new(),
-            passed_on: BTreeMap::new(),
+            forwarded: BTreeMap::new(),
             accepted: BTreeSet::new(),
             phase: Phase::Committed(Box::new(committed)),
             deadline: now_ms.saturating_add(party.timeout_ms),
@@ -145,11 +148,11 @@ impl<G: Finish> Machine<G> {
         };
         let own = machine.broadcast(machine.plan.ssid0, 1, &message.encode())?;
         machine.first.insert(own, |_| Ok(message));
-        let turn = machine.turn(Some(Milestone::Joined));
-        Ok((machine, turn))
+        let transition = machine.transition(Some(Milestone::Joined));
+        Ok((machine, transition))
     }
 
-    pub(super) fn handle(&mut self, input: &Inbound, now_ms: u64) -> Result<Turn, Error> {
+    pub(super) fn handle(&mut self, input: &Inbound, now_ms: u64) -> Result<Transition, Error> {
         match &self.phase {
             Phase::Failed(error) => return Err(error.clone()),
             Phase::Finished => return Err(Rejection::Finished.into()),
@@ -167,13 +170,13 @@ impl<G: Finish> Machine<G> {
         self.conclude(result)
     }
 
-    pub(super) fn tick(&mut self, now_ms: u64) -> Result<Turn, Error> {
+    pub(super) fn tick(&mut self, now_ms: u64) -> Result<Transition, Error> {
         match &self.phase {
             Phase::Failed(error) => {
                 self.due = false;
                 return Err(error.clone());
             }
-            Phase::Finished => return Ok(Turn::default()),
+            Phase::Finished => return Ok(Transition::default()),
             Phase::Committed(_)
             | Phase::Dealt(_)
             | Phase::Prepared(..)
@@ -198,7 +201,7 @@ impl<G: Finish> Machine<G> {
     }
 
     pub(super) fn waiting_for(&self) -> BTreeSet<NodeId> {
-        fn missing<M>(plan: &Plan, round: &Collect<M>) -> BTreeSet<NodeId> {
+        fn missing<M>(plan: &Plan, round: &RoundCollector<M>) -> BTreeSet<NodeId> {
             plan.missing(|node| round.get(node).is_some())
         }
         match &self.phase {
@@ -213,8 +216,9 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// Ends the session because of silence. The secrets of the round are wiped with its state; a stored share stays.
-    fn time_out(&mut self) -> Result<Turn, Error> {
+    /// Ends the session on a timeout. The round's secrets are wiped with its state; a stored share
+    /// is kept.
+    fn time_out(&mut self) -> Result<Transition, Error> {
         let error = self.timeout_error();
         self.outbox.clear();
         self.fail(error.clone());
@@ -224,34 +228,36 @@ impl<G: Finish> Machine<G> {
     fn fail(&mut self, error: Error) {
         self.due = false;
         self.early.clear();
-        self.passed_on.clear();
+        self.forwarded.clear();
         self.phase = Phase::Failed(error);
     }
 
-    /// Turns the result of an input into a step. An error that ends the session is reported at once, or, if there are last
-    /// words to be sent, at the next tick, which is due at once.
-    fn conclude(&mut self, result: Result<Option<Milestone>, Error>) -> Result<Turn, Error> {
+    /// Converts the result of an input into a transition. A fatal error is returned at once unless
+    /// final messages must be sent first; then the next tick, due immediately, returns it.
+    fn conclude(&mut self, result: Result<Option<Milestone>, Error>) -> Result<Transition, Error> {
         match result {
-            Ok(milestone) => Ok(self.turn(milestone)),
+            Ok(milestone) => Ok(self.transition(milestone)),
             Err(Error::Rejected(rejection)) => Err(rejection.into()),
             Err(error) => {
-                self.show_accused(&error);
-                let error = error.weighed(|evidence| judge::as_outsider(&self.plan, evidence));
+                self.forward_accused_messages(&error);
+                let error = error.with_verified_evidence(|evidence| {
+                    verifier::verify_as_third_party(&self.plan, evidence)
+                });
                 self.fail(error.clone());
                 if self.outbox.is_empty() {
                     return Err(error);
                 }
                 self.due = true;
-                Ok(self.turn(None))
+                Ok(self.transition(None))
             }
         }
     }
 
-    fn turn(&mut self, milestone: Option<Milestone>) -> Turn {
-        Turn { send: mem::take(&mut self.outbox), milestone }
+    fn transition(&mut self, milestone: Option<Milestone>) -> Transition {
+        Transition { send: mem::take(&mut self.outbox), milestone }
     }
 
-    /// Keeps this node's vote as it has left, so that the certificate is the same at everybody.
+    /// Records this node's vote as it was sent, so that all parties build the same certificate.
     pub(super) fn note_sent(&mut self, bytes: &[u8]) {
         let is_own = |sent: &Envelope| sent.header().from == self.party.me;
         if self.party.batched
@@ -264,7 +270,7 @@ impl<G: Finish> Machine<G> {
     /// Signs or drafts a broadcast, queues it, and returns it as received by this node itself.
     fn broadcast(&mut self, session: SessionId, round: u8, body: &[u8]) -> Result<Envelope, Error> {
         let header = originals::header(&self.plan, session, round, self.party.me);
-        let header = header.ok_or(Error::Unreachable("a round that does not exist"))?;
+        let header = header.ok_or(Error::Unreachable("invalid round number"))?;
         let own = if self.party.batched {
             Envelope::draft(&self.party.identity, header, body)
         } else {
@@ -274,8 +280,8 @@ impl<G: Finish> Machine<G> {
         Ok(own)
     }
 
-    /// Passes on what the accused has said to everybody, as far as the evidence has it.
-    fn show_accused(&mut self, error: &Error) {
+    /// Forwards the accused's broadcasts that the evidence contains to all parties.
+    fn forward_accused_messages(&mut self, error: &Error) {
         let Error::Aborted(abort) = error else { return };
         let messages = abort.evidence.iter().flat_map(Evidence::messages);
         for bytes in messages {
@@ -285,20 +291,21 @@ impl<G: Finish> Machine<G> {
             let place = envelope.header();
             let is_accused = abort.culprits.iter().any(|(node, _)| *node == place.from);
             if is_accused && place.to == Recipient::Everyone && place.from != self.party.me {
-                pass_on(&mut self.outbox, &envelope);
+                forward(&mut self.outbox, &envelope);
             }
         }
     }
 
-    /// A message is its sender's, or a broadcast that another party passes on.
+    /// Authenticates a message. It must come from its sender, or be a broadcast forwarded by
+    /// another participant.
     fn authenticate(&self, input: &Inbound) -> Result<Envelope, Error> {
         let envelope = self.plan.open(&input.bytes)?;
         let header = envelope.header();
-        let is_passed_on = header.to == Recipient::Everyone && self.plan.seat(&input.from).is_ok();
-        if header.from == self.party.me || (header.from != input.from && !is_passed_on) {
+        let is_forwarded = header.to == Recipient::Everyone && self.plan.role(&input.from).is_ok();
+        if header.from == self.party.me || (header.from != input.from && !is_forwarded) {
             return Err(Rejection::WrongSender.into());
         }
-        let pairwise = self.plan.slot(header.kind).is_some_and(Slot::is_pairwise);
+        let pairwise = self.plan.message_type(header.kind).is_some_and(MessageType::is_pairwise);
         let to = if pairwise { Recipient::One(self.party.me) } else { Recipient::Everyone };
         if header.to != to {
             return Err(Rejection::WrongRecipient.into());
@@ -306,57 +313,57 @@ impl<G: Finish> Machine<G> {
         Ok(envelope)
     }
 
-    /// Puts a message into its place.
+    /// Checks a message's session and round, then buffers or stores it.
     fn accept(&mut self, channel: &NodeId, envelope: Envelope) -> Result<(), Error> {
         let header = *envelope.header();
         if header.kind == Kind::PairReport {
             return self.accept_report(channel, envelope);
         }
-        let is_passed_on = header.from != *channel;
-        match (self.plan.slot(header.kind), header.round) {
-            (Some(Slot::Round1 | Slot::Originals), 1) => {
+        let is_forwarded = header.from != *channel;
+        match (self.plan.message_type(header.kind), header.round) {
+            (Some(MessageType::Round1 | MessageType::Originals), 1) => {
                 if header.session != self.plan.ssid0 {
                     return Err(Rejection::WrongSession.into());
                 }
             }
             (
                 Some(
-                    slot @ (Slot::Round2
-                    | Slot::Originals
-                    | Slot::Reply
-                    | Slot::TrialExtension
-                    | Slot::TrialMultiply),
+                    message_type @ (MessageType::Round2
+                    | MessageType::Originals
+                    | MessageType::Reply
+                    | MessageType::TrialExtension
+                    | MessageType::TrialMultiply),
                 ),
                 2,
             )
-            | (Some(slot @ Slot::Round3), 3) => match self.session {
-                None if is_passed_on => {
-                    let held = self.passed_on.entry(*channel).or_default();
-                    if held.len() < MAX_PASSED_ON && envelope.as_bytes().len() <= MAX_EARLY_BYTES {
+            | (Some(message_type @ MessageType::Round3), 3) => match self.session {
+                None if is_forwarded => {
+                    let held = self.forwarded.entry(*channel).or_default();
+                    if held.len() < MAX_FORWARDED && envelope.as_bytes().len() <= MAX_EARLY_BYTES {
                         held.push(envelope);
                     }
                     return Ok(());
                 }
-                None => return self.keep_early(envelope),
+                None => return self.buffer_early(envelope),
                 Some(session) if session == header.session => {}
-                Some(_) if is_passed_on => return Err(Rejection::WrongSession.into()),
-                Some(_) => return self.other_session(&header.from, slot),
+                Some(_) if is_forwarded => return Err(Rejection::WrongSession.into()),
+                Some(_) => return self.other_session(&header.from, message_type),
             },
             _ => return Err(Rejection::Unexpected { kind: header.kind }.into()),
         }
         self.place(envelope)
     }
 
-    fn keep_early(&mut self, envelope: Envelope) -> Result<(), Error> {
+    fn buffer_early(&mut self, envelope: Envelope) -> Result<(), Error> {
         let header = envelope.header();
         let held = self.early.iter().filter(|other| other.header().from == header.from);
         if let Some(first) = held.clone().find(|other| other.header() == header) {
-            return if first.says_the_same(&envelope) {
+            return if first.has_same_content(&envelope) {
                 Ok(())
             } else if header.to == Recipient::Everyone {
                 Err(equivocated(first, &envelope))
             } else {
-                // Only this node has seen the two, so they are no evidence of anything.
+                // Only this node has seen these two messages, so they are not evidence.
                 Err(Rejection::Replayed.into())
             };
         }
@@ -369,59 +376,70 @@ impl<G: Finish> Machine<G> {
         Ok(())
     }
 
-    /// Puts a message of this session into its place, and judges what can be judged from it alone.
+    /// Stores a message of this session and runs the checks that need no other message.
     fn place(&mut self, envelope: Envelope) -> Result<(), Error> {
         let plan = &self.plan;
         let accused = envelope.clone();
         let Header { kind, from, .. } = *accused.header();
-        let insert = match plan.slot(kind) {
-            Some(Slot::Round1) => {
+        let insert = match plan.message_type(kind) {
+            Some(MessageType::Round1) => {
                 self.first.insert(envelope, |body| round1::Commit::decode(plan, &from, body))
             }
-            Some(Slot::Round2) => {
+            Some(MessageType::Round2) => {
                 self.second.insert(envelope, |body| round2::Reveal::decode(plan, &from, body))
             }
-            Some(Slot::Round3) => self
-                .third
-                .insert(envelope, |body| certificate::Vote::decode(Form::of(plan, &accused), body)),
-            Some(Slot::Originals) => return self.place_originals(envelope),
-            Some(slot @ (Slot::Reply | Slot::TrialExtension | Slot::TrialMultiply)) => {
-                return self.place_pairwise(&envelope, slot);
+            Some(MessageType::Round3) => self.third.insert(envelope, |body| {
+                certificate::Vote::decode(VoteLayout::of(plan, &accused), body)
+            }),
+            Some(MessageType::Originals) => return self.store_originals(envelope),
+            Some(
+                message_type @ (MessageType::Reply
+                | MessageType::TrialExtension
+                | MessageType::TrialMultiply),
+            ) => {
+                return self.store_pairwise(&envelope, message_type);
             }
             None => return Err(Rejection::Unexpected { kind }.into()),
         };
         match insert {
-            Insert::New | Insert::Same => Ok(()),
-            Insert::Conflict(first) => Err(equivocated(&first, &accused)),
-            Insert::Malformed(error) => Err(self.malformed(&accused, error)),
+            InsertOutcome::New | InsertOutcome::Same => Ok(()),
+            InsertOutcome::Conflict(first) => Err(equivocated(&first, &accused)),
+            InsertOutcome::Malformed(error) => Err(self.malformed(&accused, error)),
         }
     }
 
-    /// A message about the setup with one peer. What it says is between the two, so a fault in it is seen by this node only.
-    fn place_pairwise(&mut self, envelope: &Envelope, slot: Slot) -> Result<(), Error> {
+    /// Handles a direct message about a pair setup. Only this node can observe a fault in it.
+    fn store_pairwise(
+        &mut self,
+        envelope: &Envelope,
+        message_type: MessageType,
+    ) -> Result<(), Error> {
         let (from, kind) = (envelope.header().from, envelope.header().kind);
-        let pairing = self.pairing.as_mut().filter(|pairing| pairing.makes(&from));
+        let pairing = self.pairing.as_mut().filter(|pairing| pairing.creates_setup_with(&from));
         let Some(pairing) = pairing else {
             return Err(Rejection::Unexpected { kind }.into());
         };
-        pairing.accept(&from, slot, kind, envelope.body());
+        pairing.accept(&from, message_type, kind, envelope.body());
         Ok(())
     }
 
     fn malformed(&self, accused: &Envelope, error: DecodeError) -> Error {
         let message = accused.header().kind;
-        let evidence = match self.plan.slot(message) {
-            Some(Slot::Round1) => judge::round1_evidence(&self.plan, accused),
-            Some(Slot::Round2) => judge::round2_evidence(&self.plan, &self.first, accused),
-            _ => judge::round3_evidence::<()>(&self.plan, &self.first, None, accused),
+        let evidence = match self.plan.message_type(message) {
+            Some(MessageType::Round1) => verifier::round1_evidence(&self.plan, accused),
+            Some(MessageType::Round2) => {
+                verifier::round2_evidence(&self.plan, &self.first, accused)
+            }
+            _ => verifier::round3_evidence::<()>(&self.plan, &self.first, None, accused),
         };
         Abort::proven(accused.header().from, Fault::Malformed { message, error }, evidence).into()
     }
 
     /// This node's own echo of a complete round.
     fn echo(&self, round: u8) -> Result<[u8; 32], Error> {
-        let session =
-            self.session.ok_or(Error::Unreachable("an echo before the session has a name"))?;
+        let session = self
+            .session
+            .ok_or(Error::Unreachable("echo requested before the session id is known"))?;
         if round == 1 {
             Ok(self.first.complete(&self.plan)?.echo(session, 1))
         } else {
@@ -429,14 +447,15 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// Goes on as far as the messages held allow, and stops at a write.
+    /// Advances as far as the stored messages allow, stopping at the next write.
     fn advance(&mut self, now_ms: u64) -> Result<Option<Milestone>, Error> {
         loop {
             if let Some(pairing) = &mut self.pairing {
-                let letters = pairing.advance()?;
-                self.tell(letters)?;
+                let direct_messages = pairing.advance()?;
+                self.send_direct(direct_messages)?;
             }
-            // While a transition runs the session counts as failed, so that none can be half done and go on.
+            // The phase is `Failed` during a transition, so an interrupted one cannot continue half
+            // done.
             let between = Phase::Failed(Error::Unreachable("a transition was interrupted"));
             match mem::replace(&mut self.phase, between) {
                 Phase::Committed(committed) if self.first.is_complete() => {
@@ -447,7 +466,7 @@ impl<G: Finish> Machine<G> {
                 }
                 Phase::Prepared(summed, echo) => {
                     let agreed = (&summed.sharing.transcript, &summed.sharing.points);
-                    if let Some(suspects) = self.judge_round3(agreed)? {
+                    if let Some(suspects) = self.verify_round3(agreed)? {
                         self.start_comparing(2, suspects, now_ms)?;
                         continue;
                     }
@@ -472,28 +491,29 @@ impl<G: Finish> Machine<G> {
     }
 }
 
-/// What follows from an input.
+/// The messages and milestone that result from one input.
 #[derive(Debug, Default)]
-pub(super) struct Turn {
+pub(super) struct Transition {
     pub(super) send: Vec<Outbound>,
-    /// What has to be durable before anything of `send` leaves.
+    /// The milestone that must be durable before any message of `send` is sent.
     pub(super) milestone: Option<Milestone>,
 }
 
 /// A point of the session that a restart must not undo.
 #[derive(Debug)]
 pub(super) enum Milestone {
-    /// This node takes part.
+    /// This node has joined the session.
     Joined,
-    /// It has signed the sharing: see [`Machine::uncertified`].
+    /// This node has signed the sharing: see [`Machine::uncertified`].
     Signed,
-    /// Everybody has.
+    /// All participants have signed it.
     Certified(Box<Certified>),
 }
 
-/// Shows everybody a message in which a fault was found, as last words. A party that told the others something else is seen to have said two
-/// things; without this they would wait for this node, and take it for the silent one.
-fn pass_on(outbox: &mut Vec<Outbound>, accused: &Envelope) {
+/// Forwards a faulty message to all parties before this node aborts. If its author sent them a
+/// different version, they detect the equivocation; otherwise they would time out and list this
+/// node as silent.
+fn forward(outbox: &mut Vec<Outbound>, accused: &Envelope) {
     outbox.push(Outbound { to: Recipient::Everyone, bytes: accused.as_bytes().to_vec() });
 }
 

@@ -1,10 +1,10 @@
-//! After an echo that does not match: everybody shows the signed messages its echo was taken over.
+//! Originals: the signed messages behind an echo, which every party publishes after a mismatch.
 //!
-//! Two different originals of one sender convict that sender. A party whose originals do not give the echo it had sent
-//! convicts itself.
+//! Two different originals of one sender prove that it equivocated. A party whose originals do not
+//! hash to the echo that it sent is blamed itself.
 
-use super::collect::Collect;
-use super::plan::{Plan, Slot};
+use super::collect::RoundCollector;
+use super::plan::{MessageType, Plan};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::echo;
 use crate::envelope::{Envelope, Header, Recipient};
@@ -13,7 +13,8 @@ use crate::id::{NodeId, SessionId};
 /// Longest original: a round-2 message of the largest committee takes less than a tenth of this.
 const MAX_ORIGINAL: usize = 1 << 16;
 
-/// Body of [`Slot::Originals`]: the sender's session and its copy of every message of the round, by node.
+/// Body of [`MessageType::Originals`]: the sender's session and its copy of every message of the
+/// round, by node.
 #[derive(Clone, Debug)]
 pub(super) struct Originals {
     pub(super) session: SessionId,
@@ -21,7 +22,7 @@ pub(super) struct Originals {
 }
 
 impl Originals {
-    pub(super) fn new<M>(session: SessionId, round: &Collect<M>) -> Self {
+    pub(super) fn new<M>(session: SessionId, round: &RoundCollector<M>) -> Self {
         Self { session, envelopes: round.encoded() }
     }
 
@@ -43,15 +44,15 @@ impl Originals {
         Ok(Self { session, envelopes })
     }
 
-    /// Whether one of them is in another version of the protocol. What such originals give cannot be said here, so nothing is held
-    /// against whoever shows them; it is waited for like somebody who shows none.
-    pub(super) fn are_foreign(&self, plan: &Plan) -> bool {
-        let kind = plan.kind(Slot::Round1);
+    /// Returns whether an original uses another protocol version. This build cannot evaluate such
+    /// originals, so their publisher is not blamed and is treated as if it had sent none.
+    pub(super) fn use_other_version(&self, plan: &Plan) -> bool {
+        let kind = plan.kind(MessageType::Round1);
         let mut versions = self.envelopes.iter().filter_map(|bytes| bytes.first());
         versions.any(|version| !kind.has_version(*version))
     }
 
-    /// The messages, if every one is what it should be: signed by its sender, for this round and session.
+    /// Returns the messages if each is signed by the expected sender for this round and session.
     pub(super) fn open(&self, plan: &Plan, round: u8) -> Option<Vec<Envelope>> {
         let open = |(node, bytes): (NodeId, &Vec<u8>)| {
             let envelope = plan.open(bytes).ok()?;
@@ -60,7 +61,7 @@ impl Originals {
         plan.nodes().zip(&self.envelopes).map(open).collect()
     }
 
-    /// The echo that the shown messages give; `None` if they cannot give any.
+    /// The echo of the originals; `None` if one of them is invalid.
     pub(super) fn echo(&self, plan: &Plan, round: u8) -> Option<[u8; 32]> {
         let digests = self
             .open(plan, round)?
@@ -70,29 +71,35 @@ impl Originals {
     }
 }
 
-/// The header that a broadcast of `round` by `from` has.
+/// The expected header of the broadcast of `from` in `round`.
 pub(super) fn header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -> Option<Header> {
-    let (slot, session) = match round {
-        1 => (Slot::Round1, plan.ssid0),
-        2 => (Slot::Round2, session),
-        3 => (Slot::Round3, session),
+    let (message_type, session) = match round {
+        1 => (MessageType::Round1, plan.ssid0),
+        2 => (MessageType::Round2, session),
+        3 => (MessageType::Round3, session),
         _ => return None,
     };
-    Some(Header { kind: plan.kind(slot), session, round, from, to: Recipient::Everyone })
+    Some(Header { kind: plan.kind(message_type), session, round, from, to: Recipient::Everyone })
 }
 
 /// The echo inside a message of the round after the echoed one.
 pub(super) fn claimed_echo(plan: &Plan, claim: &Envelope) -> Option<[u8; 32]> {
     let mut reader = Reader::new(claim.body());
-    if plan.slot(claim.header().kind) == Some(Slot::Round3) {
+    if plan.message_type(claim.header().kind) == Some(MessageType::Round3) {
         reader.u8("form").ok()?;
     }
     reader.array("echo").ok()
 }
 
-/// The header that the originals of `round`, shown by `from`, have. Those of round 1 are shown under `ssid0`, because
-/// parties that saw different nonces do not agree on `ssid`.
-pub(super) fn shown_header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -> Header {
+/// The expected header of the originals of `round` published by `from`. Those of round 1 use
+/// `ssid0`, because parties that saw different nonces disagree on `ssid`.
+pub(super) fn originals_header(plan: &Plan, session: SessionId, round: u8, from: NodeId) -> Header {
     let session = if round == 1 { plan.ssid0 } else { session };
-    Header { kind: plan.kind(Slot::Originals), session, round, from, to: Recipient::Everyone }
+    Header {
+        kind: plan.kind(MessageType::Originals),
+        session,
+        round,
+        from,
+        to: Recipient::Everyone,
+    }
 }

@@ -1,7 +1,7 @@
-//! What a session is to make and who does what in it: everything public that is fixed before the first message.
+//! The public parameters and roles of a ceremony, fixed before the first message.
 //!
-//! A key generation, an import and a reshare are one protocol with other seats: dealers deal polynomials, receivers get shares. In a
-//! key generation everybody does both.
+//! Key generation, import and reshare are one protocol with different role assignments: dealers
+//! deal polynomials, receivers get shares. In a key generation every party has both roles.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,9 +19,9 @@ use crate::{Error, Misuse, Rejection};
 /// Longest name of a protocol or a purpose in a [`Context`].
 pub(crate) const MAX_NAME: usize = 16;
 
-/// What a plan is made from.
-pub(crate) struct Terms {
-    /// First field of the name of the session.
+/// The inputs from which a [`Plan`] is built.
+pub(crate) struct PlanInputs {
+    /// Protocol name; the first field hashed into `ssid0`.
     pub(crate) protocol: &'static str,
     pub(crate) kinds: Kinds,
     pub(crate) purpose: Purpose,
@@ -29,22 +29,24 @@ pub(crate) struct Terms {
     pub(crate) roster: Roster,
     pub(crate) threshold: u16,
     pub(crate) attempt: Attempt,
-    /// Last field of the name of the session: stands for all that was asked for.
+    /// Identifies the whole request; the last field hashed into `ssid0`.
     pub(crate) request: [u8; 32],
-    /// Without one, every member deals what it draws.
+    /// The key to share. If `None`, every member deals a random secret.
     pub(crate) key: Option<ExistingKey>,
-    /// Without one, the sharing is the first of its key.
+    /// The link to the previous sharing. If `None`, this is the key's first sharing.
     pub(crate) succession: Option<Succession>,
     pub(crate) context: Context,
 }
 
-/// A key that is there before the session. Its dealers are not free in what they deal, and sign the result as dealers.
+/// A key that exists before the session. Its dealers have prescribed constant terms and sign the
+/// result as dealers.
 #[derive(Clone, Debug)]
 pub(crate) struct ExistingKey {
     pub(crate) public_key: Vec<u8>,
     pub(crate) chain_code: [u8; 32],
     pub(crate) dealers: BTreeMap<NodeId, Dealer>,
-    /// The key and the dealers' constant terms as points, where they were computed and not merely announced.
+    /// The key and the dealers' constant terms as points, where they were computed and not merely
+    /// announced.
     pub(crate) constants: Option<Box<AnyPoints>>,
 }
 
@@ -53,21 +55,21 @@ pub(crate) struct ExistingKey {
 pub(crate) struct Dealer {
     pub(crate) identity: IdentityPublic,
     pub(crate) index: PartyIndex,
-    /// What its constant term has to be, encoded.
+    /// The encoded point that its constant term must commit to.
     pub(crate) constant: Vec<u8>,
-    /// Whether its identity key was made for this session, and so is in nobody's roster.
-    pub(crate) is_guest: bool,
+    /// Whether its identity key was generated for this session and so is in no roster.
+    pub(crate) has_one_time_identity: bool,
 }
 
-/// What evidence says about a session.
+/// The description of a session that evidence carries.
 #[derive(Clone, Debug)]
 pub(crate) struct Context {
     pub(crate) bytes: Vec<u8>,
-    /// How a judge with a roster gets the plan back.
+    /// Rebuilds the plan from a verifier's roster and the context bytes.
     pub(crate) read: fn(&Roster, &[u8]) -> Result<Plan, DecodeError>,
 }
 
-/// What the messages of a session are called.
+/// The envelope kinds that a session uses for its messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Kinds {
     pub(crate) round1: Kind,
@@ -79,20 +81,20 @@ pub(crate) struct Kinds {
     pub(crate) trial_multiply: Kind,
 }
 
-/// What a node does in a session.
+/// A node's role in a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Seat {
-    /// Signs its messages.
+pub(crate) struct Role {
+    /// The key that signs its messages.
     pub(crate) identity: IdentityPublic,
-    /// Its coordinate as a dealer; in a reshare that of the active sharing.
+    /// Its index as a dealer; in a reshare, its index in the active sharing.
     pub(crate) dealer: Option<PartyIndex>,
-    /// Its coordinate as a holder of what is made.
+    /// Its index in the new sharing.
     pub(crate) receiver: Option<PartyIndex>,
 }
 
-/// A message of the protocol, whatever its session calls it.
+/// A protocol message type, independent of the session's envelope kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Slot {
+pub(crate) enum MessageType {
     Round1,
     Round2,
     Round3,
@@ -102,7 +104,7 @@ pub(crate) enum Slot {
     TrialMultiply,
 }
 
-impl Slot {
+impl MessageType {
     const ALL: [Self; 7] = [
         Self::Round1,
         Self::Round2,
@@ -113,13 +115,13 @@ impl Slot {
         Self::TrialMultiply,
     ];
 
-    /// Whether such a message is for one node: it is about the setup of a pair.
+    /// Returns whether this is a direct message of a pair setup.
     pub(crate) const fn is_pairwise(self) -> bool {
         matches!(self, Self::Reply | Self::TrialExtension | Self::TrialMultiply)
     }
 }
 
-/// Everything public that is fixed before the first message: what all parties and every later judge agree on.
+/// The public parameters of a session, on which all parties and any later verifier agree.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     kinds: Kinds,
@@ -128,17 +130,18 @@ pub(crate) struct Plan {
     pub(super) params: Params,
     /// The committee that gets shares.
     pub(super) roster: Roster,
-    pub(super) seats: BTreeMap<NodeId, Seat>,
+    pub(super) roles: BTreeMap<NodeId, Role>,
     pub(super) key: Option<ExistingKey>,
     pub(super) succession: Option<Succession>,
     pub(super) context: Context,
     pub(super) params_hash: [u8; 32],
-    /// Name of the session before round 1 has been collected.
+    /// The initial session id, used until round 1 is complete.
     pub(super) ssid0: SessionId,
 }
 
-impl Terms {
-    /// `ssid0 = H("ssid0"; protocol, suite, purpose, key id, u32 epoch, u32 attempt, (index) list, params_hash, request)`.
+impl PlanInputs {
+    /// `ssid0 = H("ssid0"; protocol, suite, purpose, key id, u32 epoch, u32 attempt, (index) list,
+    /// params_hash, request)`.
     fn first_name(&self, params_hash: [u8; 32]) -> SessionId {
         let (key, epoch) = match &self.succession {
             Some(Succession { previous, .. }) => (*previous.key_id.as_bytes(), previous.epoch),
@@ -158,82 +161,83 @@ impl Terms {
         SessionId::from_bytes(name.digest())
     }
 
-    fn seats(&self) -> BTreeMap<NodeId, Seat> {
-        let mut seats = BTreeMap::new();
+    fn roles(&self) -> BTreeMap<NodeId, Role> {
+        let mut roles = BTreeMap::new();
         for member in self.roster.members() {
-            let seat = Seat {
+            let role = Role {
                 identity: member.identity,
                 dealer: self.key.is_none().then_some(member.index),
                 receiver: Some(member.index),
             };
-            seats.insert(member.identity.node_id(), seat);
+            roles.insert(member.identity.node_id(), role);
         }
         for (node, dealer) in self.key.iter().flat_map(|key| &key.dealers) {
-            let seat = Seat {
+            let role = Role {
                 identity: dealer.identity,
                 dealer: Some(dealer.index),
                 receiver: self.roster.index(node),
             };
-            seats.insert(*node, seat);
+            roles.insert(*node, role);
         }
-        seats
+        roles
     }
 }
 
 impl Plan {
-    pub(crate) fn new(terms: Terms) -> Result<Self, Misuse> {
-        let parties = u16::try_from(terms.roster.len()).unwrap_or(u16::MAX);
-        let params_hash = terms.roster.params_hash(terms.purpose, terms.threshold);
+    pub(crate) fn new(plan_inputs: PlanInputs) -> Result<Self, Misuse> {
+        let parties = u16::try_from(plan_inputs.roster.len()).unwrap_or(u16::MAX);
+        let params_hash =
+            plan_inputs.roster.params_hash(plan_inputs.purpose, plan_inputs.threshold);
         Ok(Self {
-            params: Params::new(terms.threshold, parties)?,
-            seats: terms.seats(),
-            ssid0: terms.first_name(params_hash),
+            params: Params::new(plan_inputs.threshold, parties)?,
+            roles: plan_inputs.roles(),
+            ssid0: plan_inputs.first_name(params_hash),
             params_hash,
-            kinds: terms.kinds,
-            purpose: terms.purpose,
-            roster: terms.roster,
-            key: terms.key,
-            succession: terms.succession,
-            context: terms.context,
+            kinds: plan_inputs.kinds,
+            purpose: plan_inputs.purpose,
+            roster: plan_inputs.roster,
+            key: plan_inputs.key,
+            succession: plan_inputs.succession,
+            context: plan_inputs.context,
         })
     }
 
-    /// How a message is called in this session.
-    pub(crate) const fn kind(&self, slot: Slot) -> Kind {
-        match slot {
-            Slot::Round1 => self.kinds.round1,
-            Slot::Round2 => self.kinds.round2,
-            Slot::Round3 => self.kinds.round3,
-            Slot::Originals => self.kinds.originals,
-            Slot::Reply => self.kinds.reply,
-            Slot::TrialExtension => self.kinds.trial_extension,
-            Slot::TrialMultiply => self.kinds.trial_multiply,
+    /// The envelope kind of a message type in this session.
+    pub(crate) const fn kind(&self, message_type: MessageType) -> Kind {
+        match message_type {
+            MessageType::Round1 => self.kinds.round1,
+            MessageType::Round2 => self.kinds.round2,
+            MessageType::Round3 => self.kinds.round3,
+            MessageType::Originals => self.kinds.originals,
+            MessageType::Reply => self.kinds.reply,
+            MessageType::TrialExtension => self.kinds.trial_extension,
+            MessageType::TrialMultiply => self.kinds.trial_multiply,
         }
     }
 
-    /// Which message of this session a kind is.
-    pub(crate) fn slot(&self, kind: Kind) -> Option<Slot> {
-        Slot::ALL.into_iter().find(|slot| self.kind(*slot) == kind)
+    /// The message type of an envelope kind in this session.
+    pub(crate) fn message_type(&self, kind: Kind) -> Option<MessageType> {
+        MessageType::ALL.into_iter().find(|message_type| self.kind(*message_type) == kind)
     }
 
     /// Opens the envelope of a participant.
     pub(crate) fn open(&self, bytes: &[u8]) -> Result<Envelope, Rejection> {
-        Envelope::open_with(bytes.to_vec(), |node| self.seats.get(node).map(|seat| seat.identity))
+        Envelope::open_with(bytes.to_vec(), |node| self.roles.get(node).map(|role| role.identity))
     }
 
-    pub(super) fn seat(&self, node: &NodeId) -> Result<Seat, Error> {
-        let seat = self.seats.get(node).copied();
-        seat.ok_or(Error::Unreachable("a participant without a seat"))
+    pub(super) fn role(&self, node: &NodeId) -> Result<Role, Error> {
+        let role = self.roles.get(node).copied();
+        role.ok_or(Error::Unreachable("a participant without a role"))
     }
 
-    /// Everybody who takes part, in ascending order.
+    /// All participants, in ascending order.
     pub(super) fn nodes(&self) -> impl ExactSizeIterator<Item = NodeId> + Clone {
-        self.seats.keys().copied()
+        self.roles.keys().copied()
     }
 
-    /// How many take part.
+    /// The number of participants.
     pub(super) fn participants(&self) -> usize {
-        self.seats.len()
+        self.roles.len()
     }
 
     /// A dealer of an existing key.
@@ -241,7 +245,8 @@ impl Plan {
         self.key.as_ref()?.dealers.get(node)
     }
 
-    /// The constant term that was computed for a dealer, if `bytes` are its encoding: they need no check then.
+    /// The precomputed constant term of a dealer, if `bytes` are its encoding; they then need no
+    /// validation.
     pub(super) fn known_constant<G: KeyGroup>(
         &self,
         node: &NodeId,
@@ -252,7 +257,8 @@ impl Plan {
         Some(EncodedPoint::new(*constants.verifying_shares.get(&dealer.index)?))
     }
 
-    /// Of how many peers a party speaks in rounds 1 and 3: none without pair setups, and none if it gets no share.
+    /// The number of pair setups that a party lists in rounds 1 and 3: 0 if the key needs none or
+    /// the party gets no share.
     pub(super) fn paired_peers(&self, node: &NodeId) -> usize {
         if self.purpose.needs_pairs() && self.roster.get(node).is_some() {
             self.parties().saturating_sub(1)
@@ -265,22 +271,22 @@ impl Plan {
         self.params.threshold() as usize
     }
 
-    /// How many get shares.
+    /// The number of receivers.
     pub(super) const fn parties(&self) -> usize {
         self.params.parties() as usize
     }
 
-    /// The epoch of what is made.
+    /// The epoch of the new sharing.
     pub(super) fn epoch(&self) -> Epoch {
         self.succession.as_ref().map_or(Epoch(0), |next| next.epoch)
     }
 
-    /// The attempt that certificates name. The first sharing of a key has no other.
+    /// The attempt that certificates carry; always 0 for a key's first sharing.
     pub(super) fn certified_attempt(&self) -> Attempt {
         self.succession.as_ref().map_or(Attempt(0), |next| next.attempt)
     }
 
-    /// What participants sign of the sharing with this transcript.
+    /// The outcome that participants sign for the sharing with this transcript.
     pub(super) const fn outcome(&self, transcript: [u8; 32]) -> Outcome {
         match &self.succession {
             Some(succession) => succession.outcome(transcript),
@@ -299,7 +305,7 @@ impl Plan {
         self.key.is_none()
     }
 
-    /// Participants that a round still misses.
+    /// The participants whose message of a round is missing.
     pub(super) fn missing(&self, has: impl Fn(&NodeId) -> bool) -> BTreeSet<NodeId> {
         self.nodes().filter(|node| !has(node)).collect()
     }

@@ -1,9 +1,10 @@
-//! Round 1: dealers draw everything and commit to it, receivers say under which one-time key shares may be sent.
+//! Round 1: dealers draw their secrets and commit to them; receivers publish a one-time encryption
+//! key for their shares.
 
 use rand_core::CryptoRng;
 
-use super::collect::Complete;
-use super::plan::{Plan, Seat};
+use super::collect::CompleteRound;
+use super::plan::{Plan, Role};
 use super::round2;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::group::{EncodedPoint, Group, Ristretto255};
@@ -13,12 +14,12 @@ use crate::secret::{SecretBytes, SecretScalar};
 use crate::transcript::{self, Tag};
 use crate::{Error, Misuse};
 
-/// What a party says in round 1 about its pair setup with one peer.
+/// A party's round 1 offer for its pair setup with one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct PairOffer {
     /// `gen_ij`: generation of the last setup it has stored, 0 for none.
     pub(super) generation: u32,
-    /// `A_ij`: its offer of base transfers; none if it wants to go on with the live setup.
+    /// `A_ij`: its base OT offer; `None` to reuse the live setup.
     pub(super) offer: Option<EncodedPoint<Ristretto255>>,
 }
 
@@ -47,22 +48,23 @@ impl PairOffer {
     }
 }
 
-/// What a party says that gets a share.
+/// The receiver's fields of a round 1 message.
 #[derive(Clone, Debug)]
 pub(super) struct Receiving {
     /// `D_i`: one-time key that shares for this party are encrypted to.
     pub(super) key: EncodedPoint<Ristretto255>,
-    /// About every peer that gets a share, in ascending order; empty for keys without pair setups.
+    /// One offer per other receiver, in ascending order; empty for keys without pair setups.
     pub(super) pairs: Vec<PairOffer>,
 }
 
-/// `n_i || D_i || com_i`, 96 bytes; for keys with pair setups 37 bytes more per peer, in ascending order of the nodes. Who does not deal
-/// leaves out `com_i`; who gets no share leaves out `D_i` and the peers.
+/// A round 1 message: `n_i || D_i || com_i`, 96 bytes, plus 37 bytes per peer in ascending node
+/// order for keys with pair setups. A non-dealer omits `com_i`; a non-receiver omits `D_i` and the
+/// offers.
 #[derive(Clone, Debug)]
 pub(super) struct Commit {
-    /// `n_i`: contribution to the name of the session.
+    /// `n_i`: contribution to the session id.
     pub(super) nonce: [u8; 32],
-    /// Of a receiver.
+    /// Present for a receiver.
     pub(super) receiving: Option<Receiving>,
     /// `com_i`: a dealer's commitment to round 2.
     pub(super) commitment: Option<[u8; 32]>,
@@ -85,9 +87,9 @@ impl Commit {
     }
 
     pub(super) fn decode(plan: &Plan, from: &NodeId, bytes: &[u8]) -> Result<Self, DecodeError> {
-        let seat = plan.seats.get(from);
-        let seat = seat.ok_or_else(|| DecodeError::new("body", Problem::Unknown))?;
-        let (deals, receives) = (seat.dealer.is_some(), seat.receiver.is_some());
+        let role = plan.roles.get(from);
+        let role = role.ok_or_else(|| DecodeError::new("body", Problem::Unknown))?;
+        let (deals, receives) = (role.dealer.is_some(), role.receiver.is_some());
         let peers = plan.paired_peers(from);
         let fixed = 32_usize
             .saturating_add(if receives { Ristretto255::POINT_BYTES } else { 0 })
@@ -122,7 +124,7 @@ impl Commit {
 }
 
 /// `ssid = H("ssid"; ssid0, (nid_i || n_i) list by node)`.
-pub(super) fn session_id(plan: &Plan, round: &Complete<'_, Commit>) -> SessionId {
+pub(super) fn session_id(plan: &Plan, round: &CompleteRound<'_, Commit>) -> SessionId {
     let mut items: Vec<Vec<u8>> = round
         .iter()
         .map(|entry| [&entry.node.as_bytes()[..], &entry.message().nonce].concat())
@@ -131,7 +133,7 @@ pub(super) fn session_id(plan: &Plan, round: &Complete<'_, Commit>) -> SessionId
     SessionId::from_bytes(transcript::hash(Tag::SSID).field(plan.ssid0).list(&items).digest())
 }
 
-/// What a dealer reveals in round 2 and has committed to in round 1.
+/// The values that a dealer commits to in round 1 and reveals in round 2.
 #[derive(Debug)]
 pub(super) struct Opening<'a, G: Group> {
     pub(super) commitment: &'a Commitment<G>,
@@ -141,7 +143,8 @@ pub(super) struct Opening<'a, G: Group> {
 }
 
 impl<G: Group> Opening<'_, G> {
-    /// `com_i = H("dkg/com"; ssid0, i, n_i, D_i, C_i, E_i, cc_i, rho_i)`. `D_i` is empty for a dealer that gets no share.
+    /// `com_i = H("dkg/com"; ssid0, i, n_i, D_i, C_i, E_i, cc_i, rho_i)`. `D_i` is empty for a
+    /// dealer that gets no share.
     pub(super) fn commit(
         &self,
         plan: &Plan,
@@ -203,50 +206,51 @@ impl<G: Group> Dealing<G> {
 /// State between rounds 1 and 2. Secret; wiped when dropped.
 #[derive(Debug)]
 pub(super) struct Committed<G: Group> {
-    seat: Seat,
+    role: Role,
     dealing: Option<Dealing<G>>,
     receiving: Option<SecretScalar<Ristretto255>>,
     hedge: SecretBytes<32>,
 }
 
 impl<G: Group> Committed<G> {
-    /// Draws polynomial, one-time keys and coins, and commits to them. All randomness of the session is drawn here. A dealer that is
-    /// not free in its constant term brings it.
+    /// Draws the polynomial, the one-time keys and all remaining randomness of the session, and
+    /// commits to them. A dealer of an existing key supplies `constant`.
     pub(super) fn start(
         plan: &Plan,
-        seat: Seat,
+        role: Role,
         constant: Option<&SecretScalar<G>>,
         pairs: Vec<PairOffer>,
         rng: &mut impl CryptoRng,
     ) -> Result<(Self, Commit), Error> {
         let threshold = plan.params.threshold();
-        let polynomial = match (seat.dealer, constant, plan.key.is_some()) {
+        let polynomial = match (role.dealer, constant, plan.key.is_some()) {
             (None, None, _) => None,
             (Some(_), None, false) => Some(SecretPolynomial::random(threshold, rng)),
             (Some(_), Some(constant), true) => {
                 Some(SecretPolynomial::with_constant(constant, threshold, rng))
             }
             _ => {
-                let why = "a dealer of an existing key brings its share, nobody else does";
+                let why =
+                    "a share must be supplied by the dealers of an existing key, and only by them";
                 return Err(Misuse::InvalidKey(why).into());
             }
         };
-        Ok(Self::start_with(polynomial, plan, seat, pairs, rng))
+        Ok(Self::start_with(polynomial, plan, role, pairs, rng))
     }
 
     /// As [`Self::start`], with a polynomial that exists already.
     pub(super) fn start_with(
         polynomial: Option<SecretPolynomial<G>>,
         plan: &Plan,
-        seat: Seat,
+        role: Role,
         pairs: Vec<PairOffer>,
         rng: &mut impl CryptoRng,
     ) -> (Self, Commit) {
-        let dealing = seat
+        let dealing = role
             .dealer
             .zip(polynomial)
             .map(|(index, polynomial)| Dealing::draw(plan, index, polynomial, rng));
-        let receiving_secret = seat.receiver.map(|_| SecretScalar::random(rng));
+        let receiving_secret = role.receiver.map(|_| SecretScalar::random(rng));
         let receiving = receiving_secret
             .as_ref()
             .map(|secret| Receiving { key: EncodedPoint::new(secret.mul_base()), pairs });
@@ -262,7 +266,7 @@ impl<G: Group> Committed<G> {
             opening.commit(plan, dealing.index, &nonce, receiving.as_ref())
         });
         let state =
-            Self { seat, dealing, receiving: receiving_secret, hedge: SecretBytes::random(rng) };
+            Self { role, dealing, receiving: receiving_secret, hedge: SecretBytes::random(rng) };
         let message = Commit { nonce, receiving, commitment };
         (state, message)
     }
@@ -272,7 +276,7 @@ impl<G: Group> Committed<G> {
         self,
         plan: &Plan,
         session: SessionId,
-        round: &Complete<'_, Commit>,
+        round: &CompleteRound<'_, Commit>,
     ) -> Result<(round2::Dealt<G>, round2::Reveal<G>), Error> {
         let echo = round.echo(session, 1);
         let (mut own, mut deal) = (None, None);
@@ -285,9 +289,10 @@ impl<G: Group> Committed<G> {
                 sending: &dealing.sending,
                 sending_key: dealing.sending_key,
             };
-            let coins = (*dealing.chain_code.expose_secret(), *dealing.blind.expose_secret());
-            deal = Some(dealer.deal(dealing.commitment, coins, plan, round)?);
-            own = self.seat.receiver.map(|index| dealing.polynomial.evaluate(index));
+            let chain_code_and_blind =
+                (*dealing.chain_code.expose_secret(), *dealing.blind.expose_secret());
+            deal = Some(dealer.deal(dealing.commitment, chain_code_and_blind, plan, round)?);
+            own = self.role.receiver.map(|index| dealing.polynomial.evaluate(index));
         }
         let dealt = round2::Dealt { receiving: self.receiving, hedge: self.hedge, own };
         Ok((dealt, round2::Reveal { echo, deal }))

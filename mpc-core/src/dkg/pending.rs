@@ -1,7 +1,8 @@
-//! A share that waits for its certificate, and the certificate.
+//! The certificate of a key generation, and a stored share that is waiting for it.
 //!
-//! From the moment a party has signed, its share must not be lost until it holds the certificate: another party may hold
-//! all signatures already and use the key. No timeout and no abort deletes a pending share.
+//! Once a party has signed, it must keep its share until it holds the certificate: another party
+//! may already hold all signatures and use the key. Neither a timeout nor an abort deletes a
+//! pending share.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -9,21 +10,22 @@ use std::collections::BTreeMap;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
 use super::DkgOutput;
-use crate::ceremony::certificate::{Form, Verdict, Vote};
-use crate::ceremony::front::Certified;
+use crate::ceremony::certificate::{Vote, VoteContent, VoteLayout};
+use crate::ceremony::frontend::Certified;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::{Envelope, Kind, MAX_ENVELOPE, Recipient};
 use crate::id::{KeyId, MAX_PARTIES, NodeId};
 use crate::keys::KeyShare;
 use crate::pair::{PairRecord, RECORD_BYTES};
 use crate::roster::Roster;
-use crate::sharing::{Holding, Outcome, disagreeing_pair, key_id};
+use crate::sharing::{HoldingSignature, Outcome, disagreeing_pair, key_id};
 use crate::{Error, Rejection};
 
 const VERSION: u8 = 1;
 const MAX_SHARE: usize = 1 << 16;
 
-/// The signatures of all parties over one transcript: proof that a key exists and that every party has stored its share.
+/// The signatures of all parties over one transcript: proof that a key exists and that every party
+/// has stored its share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DkgCertificate {
     transcript: [u8; 32],
@@ -31,10 +33,11 @@ pub struct DkgCertificate {
 }
 
 impl DkgCertificate {
-    /// Puts the signed round-3 messages of all parties together.
+    /// Assembles a certificate from the signed round 3 messages of all parties.
     ///
     /// # Errors
-    /// A [`Rejection`] when a part is not a certificate of a member, parts disagree, or one is missing.
+    /// A [`Rejection`] when a part is not a certificate of a member, parts disagree, or one is
+    /// missing.
     pub fn from_parts<T: AsRef<[u8]>>(
         roster: &Roster,
         parts: impl IntoIterator<Item = T>,
@@ -67,7 +70,7 @@ impl DkgCertificate {
         }
     }
 
-    /// The parts of the members, which a session has checked one by one.
+    /// Builds the certificate from the members' parts, which the session has already verified.
     pub(crate) fn of(certified: &Certified) -> Self {
         let parts = certified.parts.iter();
         let of_members = parts.filter(|(_, (_, signed))| signed.holding.is_some());
@@ -90,7 +93,7 @@ impl DkgCertificate {
         }
     }
 
-    /// The name of the certified key.
+    /// The id of the certified key.
     #[must_use]
     pub fn key_id(&self) -> KeyId {
         key_id(&self.transcript)
@@ -148,12 +151,12 @@ impl DkgCertificate {
 fn signed_certificate(
     roster: &Roster,
     envelope: &Envelope,
-) -> Result<([u8; 32], Holding), Rejection> {
+) -> Result<([u8; 32], HoldingSignature), Rejection> {
     let header = envelope.header();
     if (header.kind, header.round, header.to) != (Kind::DkgRound3, 3, Recipient::Everyone) {
         return Err(Rejection::Unexpected { kind: header.kind });
     }
-    let Vote { verdict: Verdict::Certificate(certificate), .. } =
+    let Vote { verdict: VoteContent::Certificate(certificate), .. } =
         decode_any(roster, envelope.body()).map_err(Rejection::Malformed)?
     else {
         return Err(Rejection::InvalidCertificate("a part is a complaint"));
@@ -167,10 +170,10 @@ fn signed_certificate(
     }
 }
 
-/// A round-3 message of a key with or without pair setups: which it is, its length says.
+/// Decodes a round 3 message of a key with or without pair setups; its length tells them apart.
 fn decode_any(roster: &Roster, body: &[u8]) -> Result<Vote, DecodeError> {
-    let with_pairs = Form::of_new_key(roster.len().saturating_sub(1));
-    Vote::decode(Form::of_new_key(0), body).or_else(|_| Vote::decode(with_pairs, body))
+    let with_pairs = VoteLayout::of_new_key(roster.len().saturating_sub(1));
+    Vote::decode(VoteLayout::of_new_key(0), body).or_else(|_| Vote::decode(with_pairs, body))
 }
 
 fn read_version(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
@@ -190,7 +193,8 @@ pub struct Pending {
 }
 
 impl Pending {
-    /// Encodes what has to be durable before `part`, this node's signed round-3 message, may leave.
+    /// Encodes the record that must be durable before `part`, this node's signed round 3 message,
+    /// is sent.
     pub(super) fn encode<'a>(
         roster: &Roster,
         transcript: &[u8; 32],
@@ -221,7 +225,7 @@ impl Pending {
     /// Decodes the bytes of a [`crate::session::WriteKind::Share`] write.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn dangerous_from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         read_version(&mut reader)?;
@@ -234,7 +238,8 @@ impl Pending {
             .map(|_| PairRecord::dangerous_from_bytes(reader.bytes("pair", RECORD_BYTES)?))
             .collect::<Result<Vec<_>, _>>()?;
         reader.finish("pending")?;
-        // The certificate that releases the share proves nothing about a share of another key.
+        // The certificate is valid only for this transcript's key, so the share must belong to that
+        // key.
         let public = share.public();
         if public.key_id() != key_id(&transcript)
             || !roster.by_index().eq(public.nodes().iter().map(|(index, node)| (*index, *node)))
@@ -244,13 +249,13 @@ impl Pending {
         Ok(Self { roster, transcript, part, share, pairs })
     }
 
-    /// The pair setups that were made together with the key: prepared, and active with the certificate.
+    /// The pair setups created with the key. They become active with the certificate.
     #[must_use]
     pub fn pairs(&self) -> &[PairRecord] {
         &self.pairs
     }
 
-    /// The key that waits. It must not be shown as usable before [`Self::finish`].
+    /// The id of the pending key. It must not be presented as usable before [`Self::finish`].
     #[must_use]
     pub fn key_id(&self) -> KeyId {
         key_id(&self.transcript)
@@ -262,16 +267,18 @@ impl Pending {
         &self.roster
     }
 
-    /// This node's own part of the certificate, to be sent again to whoever misses it.
+    /// This node's part of the certificate, to be resent to parties that lack it.
     #[must_use]
     pub fn own_part(&self) -> &[u8] {
         &self.part
     }
 
-    /// Finishes with the parts of all parties, whoever delivered them. This node's own part may be left out.
+    /// Finishes with the parts of all parties, whoever delivered them. This node's own part may be
+    /// left out.
     ///
     /// # Errors
-    /// A [`Rejection`] when the parts are not the certificate of this share; the stored bytes stay valid.
+    /// A [`Rejection`] when the parts are not the certificate of this share; the stored bytes stay
+    /// valid.
     pub fn finish<T: AsRef<[u8]>>(
         self,
         parts: impl IntoIterator<Item = T>,

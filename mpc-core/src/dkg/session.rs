@@ -9,9 +9,9 @@ use zeroize::Zeroizing;
 use super::plan::NewKey;
 use super::{DkgCertificate, DkgOutput, Pending, Setup};
 use crate::Error;
-use crate::ceremony::front::{Certified, Front, Uncertified};
+use crate::ceremony::frontend::{Certified, Frontend, Uncertified};
 use crate::ceremony::plan::Plan;
-use crate::ceremony::{Ceremony, Start};
+use crate::ceremony::{Ceremony, LocalInputs};
 use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
 use crate::secret::SecretBytes;
@@ -19,18 +19,19 @@ use crate::session::{Inbound, Session, Step};
 #[cfg(doc)]
 use crate::{Misuse, session::WriteKind};
 
-/// A key generation or an import of one node that gets a share of the key.
+/// One receiver's session of a key generation or an import.
 #[derive(Debug)]
 pub struct KeyGeneration(Ceremony<Member>);
 
 impl KeyGeneration {
-    /// Starts a key generation. The first step waits for the write of the session's name ([`WriteKind::Replay`]); a store
-    /// that holds that name already must refuse it, and the session is abandoned.
+    /// Starts a key generation. The first step waits for the write of the initial session id
+    /// ([`WriteKind::Replay`]). A store that already holds that id must refuse the write, and the
+    /// session is then abandoned.
     ///
-    /// Every round may take `timeout_ms`. All randomness is drawn here.
+    /// Each round may take `timeout_ms`. All randomness is drawn here.
     ///
     /// # Errors
-    /// [`Misuse`] when the setup contradicts itself or the purpose is not supported.
+    /// [`Misuse`] if the setup is inconsistent or the purpose is not supported.
     pub fn start(
         setup: Setup,
         identity: Arc<IdentityKey>,
@@ -38,12 +39,12 @@ impl KeyGeneration {
         now_ms: u64,
         timeout_ms: u64,
     ) -> Result<(Self, Step<DkgOutput>), Error> {
-        let plan = Plan::new(NewKey::of_member(&setup)?.terms())?;
+        let plan = Plan::new(NewKey::of_member(&setup)?.plan_inputs())?;
         let fresh = SecretBytes::random(rng);
         Self::enter(plan, setup, identity, fresh, now_ms, timeout_ms)
     }
 
-    /// Enters a session that makes the first sharing of a key, without bringing a part of that key.
+    /// Joins a session that creates a key's first sharing, without supplying an existing secret.
     pub(crate) fn enter(
         plan: Plan,
         setup: Setup,
@@ -52,7 +53,7 @@ impl KeyGeneration {
         now_ms: u64,
         timeout_ms: u64,
     ) -> Result<(Self, Step<DkgOutput>), Error> {
-        let start = Start {
+        let start = LocalInputs {
             me: setup.me,
             identity,
             constant: None,
@@ -66,14 +67,13 @@ impl KeyGeneration {
         Ok((Self(ceremony), step))
     }
 
-    /// The name of the session before round 1 is complete: what the replay cache holds, and the session in the headers of
-    /// round 1.
+    /// The initial session id (`ssid0`), which the replay cache stores and round 1 headers carry.
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
         self.0.first_name()
     }
 
-    /// The name of the session once round 1 is complete.
+    /// The final session id (`ssid`), once round 1 is complete.
     #[must_use]
     pub const fn name(&self) -> Option<SessionId> {
         self.0.name()
@@ -106,7 +106,7 @@ struct Member;
 
 const NO_SHARE: Error = Error::Unreachable("a key generation without a share");
 
-impl Front for Member {
+impl Frontend for Member {
     type Output = DkgOutput;
 
     fn record(&self, uncertified: &Uncertified<'_>) -> Result<Zeroizing<Vec<u8>>, Error> {

@@ -1,9 +1,10 @@
-//! Preprocessing: two rounds between the signers of a set, without key or message.
+//! Preprocessing: two rounds among a signer set, independent of key and message.
 //!
-//! Every signer commits to its share of the nonce (and, for three or more signers, to one-time zero shares), and runs a
-//! multiplication with every other in both directions. What enters a check whose failure poisons a pair setup is signed by one of its
-//! two nodes, and everything that a third node could have told them differently, the names of session and commitments, is compared
-//! before: a mismatch there ends the session without consequences for anybody.
+//! Every signer commits to its nonce share (and, with three or more signers, to one-time zero
+//! shares) and runs a multiplication with every other signer in both directions. Every input of a
+//! check whose failure poisons a pair setup is signed by one of that pair's nodes. The values that
+//! a third node could equivocate on, the session id and the commitments, are compared first; a
+//! mismatch there ends the session without blame or poisoning.
 
 mod checks;
 mod multiply;
@@ -15,12 +16,12 @@ use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
 pub use self::checks::recheck;
-use super::accusation::Run;
+use super::accusation::RunContext;
 use super::entry::{PoolEntry, ZeroShare};
-use super::judge::judge;
-use super::names::{first_name, nonce_commitment, session_name, zero_commitment};
+use super::hashes::{first_name, nonce_commitment, session_name, zero_commitment};
 use super::request::SigningRequest;
-use super::sign::Half;
+use super::sign::PartialEntry;
+use super::verifier::verify_evidence;
 use super::wire::{Commit, Extend, Signed, header};
 use super::{PointBytes, SecretScalar, has_zero_shares, peers};
 use crate::echo::echo;
@@ -36,14 +37,15 @@ use crate::secret::hedge::HedgedRng;
 use crate::session::{self, Effects, Inbound, Outbound, Step, Write, WriteKind};
 use crate::{Error, Rejection};
 
-/// Who preprocesses with whom, over which pair setups.
+/// The signers and pair setups of a preprocessing run.
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// All nodes; the signers are among them.
     pub roster: Roster,
     /// This node.
     pub me: NodeId,
-    /// The signers, this node included: exactly as many as the threshold of the keys that the entry is for.
+    /// The signers, this node included: exactly as many as the threshold of the keys that the entry
+    /// is for.
     pub signers: BTreeSet<NodeId>,
     /// 32 fresh bytes chosen for this run, never used before by any of the signers.
     pub pool_id: PoolId,
@@ -68,23 +70,23 @@ impl Setup {
     }
 }
 
-/// What this node has drawn.
-struct Own {
+/// This node's secrets for the run.
+struct LocalSecrets {
     nonce: SecretScalar,
     nonce_point: EncodedPoint<Secp256k1>,
     blind: [u8; 32],
-    peers: BTreeMap<NodeId, Drawn>,
+    peers: BTreeMap<NodeId, PeerSecrets>,
 }
 
-/// What this node has drawn for one peer.
-struct Drawn {
+/// This node's secrets for one peer.
+struct PeerSecrets {
     pair: Arc<PairRecord>,
     receiver: Option<extension::Receiver>,
     factors: Option<vole::Factors>,
     zero: Option<(SecretScalar, PointBytes)>,
 }
 
-/// What has come of one peer's P1 messages.
+/// The result of answering one peer's P1 messages.
 struct Extended {
     sent: vole::SenderOutput,
     /// `t_k * G` and `t_x * G`.
@@ -93,7 +95,7 @@ struct Extended {
 }
 
 enum Phase {
-    Running(Box<Own>),
+    Running(Box<LocalSecrets>),
     Failed(Error),
     Finished,
 }
@@ -126,20 +128,21 @@ impl core::fmt::Debug for Preprocessing {
 }
 
 impl Preprocessing {
-    /// Starts a run. The first step waits for the write of the run's name ([`WriteKind::Replay`]); a store that has the name already
-    /// must refuse it, and the run is abandoned.
+    /// Starts a run. The first step waits for the write of the initial session id
+    /// ([`WriteKind::Replay`]). A store that already holds that id must refuse the write, and the
+    /// run is then abandoned.
     ///
     /// Both rounds together may take `timeout_ms`.
     ///
     /// # Security
-    /// Takes 32 bytes from `rng` and hedges them with the identity key, the signers, the pool id and
-    /// the pair setups. Runs that differ in any of these have unrelated secrets, even if `rng`
+    /// Takes 32 bytes from `rng` and hedges them with the identity key, the signers, the pool id
+    /// and the pair setups. Runs that differ in any of these have unrelated secrets, even if `rng`
     /// repeats. The same setup with the same 32 bytes gives the same nonce, and two signatures with
     /// it reveal the key: only the refused [`WriteKind::Replay`] write prevents that. See the
     /// [module documentation](super#randomness).
     ///
     /// # Errors
-    /// [`crate::Misuse`] when the setup contradicts itself.
+    /// [`crate::Misuse`] if the setup is inconsistent.
     pub fn start(
         setup: Setup,
         identity: Arc<IdentityKey>,
@@ -151,8 +154,9 @@ impl Preprocessing {
         Self::start_unhedged(setup, identity, rng, now_ms, timeout_ms)
     }
 
-    /// Starts a run with values drawn directly from `rng`, in this order: contribution, nonce, blind,
-    /// zero shares, choices of every extension, factors of every multiplication. Peers ascend.
+    /// Starts a run with values drawn directly from `rng`, in this order: contribution, nonce,
+    /// blind, zero shares, choices of every extension, factors of every multiplication. Peers are
+    /// taken in ascending order.
     pub(crate) fn start_unhedged(
         setup: Setup,
         identity: Arc<IdentityKey>,
@@ -224,26 +228,29 @@ impl Preprocessing {
             let place = header(Kind::EcdsaExtend, first_name, me, to);
             let bytes = Envelope::seal(&run.identity, &place, &body.encode());
             send.push(Outbound { to, bytes });
-            let kept = Drawn { pair, receiver: Some(receiver), factors: None, zero };
+            let kept = PeerSecrets { pair, receiver: Some(receiver), factors: None, zero };
             drawn.insert(peer, kept);
         }
         for kept in drawn.values_mut() {
             kept.factors = Some(vole::Factors::random(rng));
         }
-        run.phase = Phase::Running(Box::new(Own { nonce, nonce_point, blind, peers: drawn }));
+        run.phase =
+            Phase::Running(Box::new(LocalSecrets { nonce, nonce_point, blind, peers: drawn }));
         let name = Zeroizing::new(first_name.as_bytes().to_vec());
         let effects = Effects { send, output: None };
         Ok((run, Step::after(Write::new(WriteKind::Replay, name), effects)))
     }
 
-    /// Draws the factors anew of every multiplication that has not been sent. Nothing commits to them before, so no peer can tell.
+    /// Redraws the factors of every multiplication that has not been sent. They are not yet
+    /// committed to, so no peer can notice.
     ///
     /// # Security
-    /// Call it before each message is handled wherever this memory may be resumed twice: three multiplications with the same factors give
-    /// them away, and with them the key share that they hide later. The nonce is committed to and stays (specification, 9.7).
+    /// Call it before each message is handled wherever this memory may be resumed twice: three
+    /// multiplications with the same factors reveal them, and with them the key share that they
+    /// hide later. The nonce is committed to and stays (specification, 9.7).
     ///
-    /// The factors are hedged, so they differ between runs and peers even if `rng` repeats. Two copies
-    /// of one run get different factors only if `rng` gives them different bytes.
+    /// The factors are hedged, so they differ between runs and peers even if `rng` repeats. Two
+    /// copies of one run get different factors only if `rng` gives them different bytes.
     pub fn redraw(&mut self, rng: &mut impl CryptoRng) {
         let Phase::Running(own) = &mut self.phase else {
             return;
@@ -263,17 +270,17 @@ impl Preprocessing {
         }
     }
 
-    /// The name of the run before anybody has contributed: what the replay cache holds.
+    /// The initial session id (`ssid0`), which the replay cache stores.
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
         self.first_name
     }
 
-    /// What is known of the entry while this node waits for the answer of its only peer.
-    pub(super) fn half(&self) -> Option<Half<'_>> {
+    /// The partial entry of a two-signer run that is waiting for the peer's multiplication.
+    pub(super) fn partial_entry(&self) -> Option<PartialEntry<'_>> {
         let (peer, extended) = self.extended.iter().next()?;
         match &self.phase {
-            Phase::Running(own) if !has_zero_shares(&self.signers) => Some(Half {
+            Phase::Running(own) if !has_zero_shares(&self.signers) => Some(PartialEntry {
                 name: self.name?,
                 me: self.me,
                 peer: *peer,
@@ -288,9 +295,9 @@ impl Preprocessing {
         }
     }
 
-    /// What evidence says of this run.
-    fn run(&self) -> Run {
-        Run::new(&self.signers, Some(self.pool))
+    /// The description of this run for evidence.
+    fn run(&self) -> RunContext {
+        RunContext::new(&self.signers, Some(self.pool))
     }
 
     fn direction(&self, receiver: NodeId, sender: NodeId, pair: &PairRecord) -> Direction {
@@ -307,7 +314,7 @@ impl Preprocessing {
         self.commits.insert(self.me, Signed { envelope, message });
     }
 
-    /// Goes on as far as the messages held allow.
+    /// Advances as far as the stored messages allow.
     fn advance(&mut self, send: &mut Vec<Outbound>) -> Result<Option<PoolEntry>, Error> {
         if self.commits.len() < self.signers.len() {
             return Ok(None);
@@ -341,7 +348,7 @@ impl Preprocessing {
         name
     }
 
-    /// Takes a message that is authentic and in time, from the peer of this channel.
+    /// Processes an authenticated, timely message that arrived from `channel`.
     pub(super) fn take(
         &mut self,
         channel: NodeId,
@@ -358,7 +365,8 @@ impl Preprocessing {
             Ok(output) => Ok(Effects { send, output }),
             Err(Error::Rejected(rejection)) => Err(rejection.into()),
             Err(error) => {
-                let error = error.weighed(|evidence| judge(&self.roster, evidence));
+                let error = error
+                    .with_verified_evidence(|evidence| verify_evidence(&self.roster, evidence));
                 Err(self.fail(error))
             }
         }
@@ -424,7 +432,7 @@ impl session::Session for Preprocessing {
         let Phase::Running(own) = &self.phase else {
             return BTreeMap::new();
         };
-        let flag = |(peer, drawn): (&NodeId, &Drawn)| (*peer, drawn.pair.poison.clone());
+        let flag = |(peer, drawn): (&NodeId, &PeerSecrets)| (*peer, drawn.pair.poison.clone());
         own.peers.iter().map(flag).collect()
     }
 }

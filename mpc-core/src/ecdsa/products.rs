@@ -1,8 +1,9 @@
-//! The check that every other signer multiplied what it is committed to: its nonce and its public key share.
+//! The product check: every other signer must have multiplied the nonce and key share that it
+//! committed to.
 //!
-//! All equations are checked at once, each multiplied by a weight that nobody else can predict. If one of them does not hold, neither
-//! does the sum, except with probability 2^-128. Only then is every equation looked at by itself, to say whose it is.
-//! (Specification, 7.2.)
+//! All equations are verified as one random linear combination with weights that no other party can
+//! predict. If any equation is false, so is the combination, except with probability 2^-128. Only
+//! then are the equations checked individually, to identify the culprit. (Specification, 7.2.)
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -15,7 +16,7 @@ use crate::{Abort, Error, Fault};
 
 /// `product * G == factor * committed - masked` must hold.
 pub(super) struct Equation {
-    /// Who is convicted by it.
+    /// The peer to blame if the equation is false.
     pub(super) peer: NodeId,
     /// The name of the value that the peer masked.
     pub(super) value: &'static str,
@@ -32,7 +33,7 @@ impl Equation {
     }
 }
 
-/// What the weights come from: everything that is checked, and a secret of this signature only.
+/// The seed of the weights: a hash of all checked values, and a secret of this signature only.
 pub(super) struct Seed<'a> {
     pub(super) openings: [u8; 32],
     pub(super) secret: &'a SecretScalar,
@@ -57,29 +58,30 @@ impl Seed<'_> {
 /// # Errors
 /// [`Fault::ProductCheck`] for the first one that does not hold.
 pub(super) fn check(equations: &[Equation], seed: &Seed<'_>) -> Result<(), Error> {
-    if hold_together(equations, seed) {
+    if batch_holds(equations, seed) {
         return Ok(());
     }
     let guilty = equations.iter().find(|equation| !equation.holds());
     let Some(Equation { peer, value, .. }) = guilty else {
-        return Err(Error::Unreachable("a sum of true equations is wrong"));
+        return Err(Error::Unreachable("the batch check failed although every equation holds"));
     };
     Err(Abort::local(*peer, Fault::ProductCheck { value }).into())
 }
 
-/// The sum of all equations, the first one as it is and every other one by its weight. The weights are not secret any more when the
-/// points they multiply are known.
-fn hold_together(equations: &[Equation], seed: &Seed<'_>) -> bool {
+/// Checks the weighted sum of all equations; the first has weight 1. The weights need not stay
+/// secret once the points that they multiply are fixed.
+fn batch_holds(equations: &[Equation], seed: &Seed<'_>) -> bool {
     let Some((first, rest)) = equations.split_first() else {
         return true;
     };
-    let mut product = SecretScalar::keep(*first.product.expose_secret());
-    let mut factors = vec![(SecretScalar::keep(*first.factor.expose_secret()), first.committed)];
+    let mut product = SecretScalar::boxed(*first.product.expose_secret());
+    let mut factors = vec![(SecretScalar::boxed(*first.factor.expose_secret()), first.committed)];
     let mut masked = Vec::new();
     for (number, equation) in (1..).zip(rest) {
         let weight = seed.weight(number);
-        let weighted = |secret: &SecretScalar| SecretScalar::keep(*secret.expose_secret() * weight);
-        product = SecretScalar::keep(
+        let weighted =
+            |secret: &SecretScalar| SecretScalar::boxed(*secret.expose_secret() * weight);
+        product = SecretScalar::boxed(
             *product.expose_secret() + *weighted(&equation.product).expose_secret(),
         );
         factors.push((weighted(&equation.factor), equation.committed));
@@ -131,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn true_equations_hold_together() {
+    fn true_equations_pass_the_batch_check() {
         for peers in [0, 1, 2, 9] {
             assert_eq!(blamed(&equations(peers)), None);
         }
@@ -147,12 +149,12 @@ mod tests {
                     |equation, offset| equation.masked = equation.masked + offset,
                     |equation, offset| equation.committed = equation.committed - offset,
                     |equation, _| {
-                        let one = SecretScalar::keep(-Scalar::one());
+                        let one = SecretScalar::boxed(-Scalar::one());
                         equation.product = equation.product.minus(&one);
                     },
                     |equation, _| {
                         equation.factor =
-                            SecretScalar::keep(*equation.factor.expose_secret() + Scalar::one());
+                            SecretScalar::boxed(*equation.factor.expose_secret() + Scalar::one());
                     },
                 ];
                 for change in changes {
@@ -165,7 +167,8 @@ mod tests {
         }
     }
 
-    /// Errors of one peer, or of two that work together, that would cancel out in a sum without weights.
+    /// Errors of one peer, or of two that work together, that would cancel out in a sum without
+    /// weights.
     #[test]
     fn a27_errors_that_cancel_each_other_out_are_found() {
         let offset = Point::generator();

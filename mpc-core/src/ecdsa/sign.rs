@@ -1,4 +1,4 @@
-//! The two online rounds of a signer. Each state is consumed by going on, so nothing is answered twice.
+//! A signer's two online rounds. Each round consumes its state, so it cannot be answered twice.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -14,10 +14,10 @@ use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
 use self::arithmetic::{hide_products, key_part, mask};
-use super::entry::{PoolEntry, Shared};
-use super::judge::judge;
+use super::entry::{PeerProducts, PoolEntry};
 use super::openings::{openings_echo, read_openings};
 use super::request::SigningRequest;
+use super::verifier::verify_evidence;
 use super::wire::{Opening, Signed, header};
 use super::{PointBytes, SecretScalar};
 use crate::envelope::{Envelope, Kind, Recipient};
@@ -53,7 +53,7 @@ pub struct Responded {
     pub(super) factor: SecretScalar,
     /// `be_ij`
     pub(super) betas: BTreeMap<NodeId, SecretScalar>,
-    /// The signed value of the response.
+    /// The envelope digest of the response.
     pub(super) response: [u8; 32],
 }
 
@@ -73,9 +73,9 @@ impl fmt::Debug for Opened {
 /// The state and the message that wait for the write of [`open`].
 pub type HeldOpening = Held<(Opened, Vec<u8>)>;
 
-/// Spends an entry on a request. The message ("S1", an envelope for all signers) and the state to go on with come out when the write
-/// is durable: the name of the entry and of the request, 64 bytes ([`WriteKind::Entry`]). A store that has the entry's name already
-/// must refuse the write.
+/// Spends an entry on a request. The message ("S1", an envelope for all signers) and the next state
+/// are released once the write is durable: the entry id and the request hash, 64 bytes
+/// ([`WriteKind::Entry`]). A store that already holds the entry id must refuse the write.
 ///
 /// Constant time in all secrets. The caller has approved the request.
 ///
@@ -113,10 +113,10 @@ pub(crate) fn open_unhedged(
     }
     let mut key = key_part(share, &request, &entry.me)?;
     for zero in entry.peers.values().filter_map(|shared| shared.zero.as_ref()) {
-        key = SecretScalar::keep(*key.expose_secret() + *zero.difference.expose_secret());
+        key = SecretScalar::boxed(*key.expose_secret() + *zero.difference.expose_secret());
     }
     let factor = match only_peer(&entry) {
-        Some(peer) => SecretScalar::keep(*peer.received.beta.expose_secret()),
+        Some(peer) => SecretScalar::boxed(*peer.received.beta.expose_secret()),
         None => SecretScalar::random(rng),
     };
     let masked = entry
@@ -134,14 +134,14 @@ pub(crate) fn open_unhedged(
     let session = request.session(&entry.name);
     let own = seal_opening(session, entry.me, identity, opening);
     let bytes = own.envelope.as_bytes().to_vec();
-    let write = burn(&entry.name, &request);
+    let write = spend_entry(&entry.name, &request);
     let opened = Opened { session, request, entry, key, factor, own };
     let held = write.hold((opened, bytes));
     Ok((write, held))
 }
 
 /// The write that spends an entry on a request.
-fn burn(entry: &SessionId, request: &SigningRequest) -> Write {
+fn spend_entry(entry: &SessionId, request: &SigningRequest) -> Write {
     let record = [&entry.as_bytes()[..], request.name()].concat();
     Write::new(WriteKind::Entry, Zeroizing::new(record))
 }
@@ -157,8 +157,9 @@ fn seal_opening(
     Signed { envelope, message }
 }
 
-/// What one of two signers knows of its entry when it has answered the peer's extension and the peer has not answered its own.
-pub(super) struct Half<'a> {
+/// The partial entry of a two-signer run, after this signer has answered the peer's extension and
+/// before the peer has answered its own.
+pub(super) struct PartialEntry<'a> {
     pub(super) name: SessionId,
     pub(super) me: NodeId,
     pub(super) peer: NodeId,
@@ -170,7 +171,8 @@ pub(super) struct Half<'a> {
     pub(super) sent_points: [PointBytes; 2],
 }
 
-/// An opening that was made before its entry was complete. With two signers it does not depend on the missing part.
+/// An opening that was made before its entry was complete. With two signers it does not depend on
+/// the missing part.
 pub(super) struct Early {
     session: SessionId,
     request: SigningRequest,
@@ -179,25 +181,26 @@ pub(super) struct Early {
 }
 
 impl Early {
-    /// Opens half an entry: the write that spends it, and the opening.
+    /// Opens a partial entry. Returns the write that spends it, and the opening.
     pub(super) fn open(
-        half: &Half<'_>,
+        partial_entry: &PartialEntry<'_>,
         share: &KeyShare,
         request: SigningRequest,
         identity: &IdentityKey,
     ) -> Result<(Write, Self), Error> {
-        let key = key_part(share, &request, &half.me)?;
-        let masked = hide_products(half.nonce, &key, half.sent, half.sent_points);
+        let key = key_part(share, &request, &partial_entry.me)?;
+        let masked =
+            hide_products(partial_entry.nonce, &key, partial_entry.sent, partial_entry.sent_points);
         let opening = Opening {
             request: *request.name(),
-            echo: half.echo,
-            nonce: half.nonce_point,
-            blind: half.blind,
-            masked: BTreeMap::from([(half.peer, masked)]),
+            echo: partial_entry.echo,
+            nonce: partial_entry.nonce_point,
+            blind: partial_entry.blind,
+            masked: BTreeMap::from([(partial_entry.peer, masked)]),
         };
-        let session = request.session(&half.name);
-        let own = seal_opening(session, half.me, identity, opening);
-        let write = burn(&half.name, &request);
+        let session = request.session(&partial_entry.name);
+        let own = seal_opening(session, partial_entry.me, identity, opening);
+        let write = spend_entry(&partial_entry.name, &request);
         let early = Self { session, request, key, own };
         Ok((write, early))
     }
@@ -207,35 +210,36 @@ impl Early {
         self.own.envelope.as_bytes()
     }
 
-    /// The state to go on with, once the entry is complete.
+    /// Converts to the regular state once the entry is complete.
     pub(super) fn complete(self, entry: PoolEntry) -> Result<Opened, Error> {
         let factor = only_peer(&entry).map(|peer| *peer.received.beta.expose_secret());
-        let factor = factor.ok_or(Error::Unreachable("an early opening among many"))?;
+        let factor =
+            factor.ok_or(Error::Unreachable("early opening with more than two signers"))?;
         Ok(Opened {
             session: self.session,
             request: self.request,
             entry,
             key: self.key,
-            factor: SecretScalar::keep(factor),
+            factor: SecretScalar::boxed(factor),
             own: self.own,
         })
     }
 }
 
 /// The one peer of a set of two signers.
-fn only_peer(entry: &PoolEntry) -> Option<&Shared> {
+fn only_peer(entry: &PoolEntry) -> Option<&PeerProducts> {
     let mut shared = entry.peers.values();
     shared.next().filter(|_| shared.next().is_none())
 }
 
 impl Opened {
-    /// Checks everybody's openings and responds ("S2", an envelope for all). `openings` are the envelopes of all signers, this one's
-    /// included, in any order.
+    /// Checks everybody's openings and responds ("S2", an envelope for all). `openings` are the
+    /// envelopes of all signers, this one's included, in any order.
     ///
     /// Constant time in all secrets.
     ///
     /// # Errors
-    /// [`Error::Aborted`]: look at [`crate::Abort::poisons`] first. [`Error::Rejected`] and [`Error::Misuse`] for envelopes that are not one
+    /// [`Error::Aborted`]: check [`crate::Abort::poisons`] first. [`Error::Rejected`] and [`Error::Misuse`] for envelopes that are not one
     /// of every signer of this session; nobody is accused. The entry is spent in every case.
     pub fn respond(
         self,
@@ -244,23 +248,24 @@ impl Opened {
         openings: &[Vec<u8>],
     ) -> Result<Vec<u8>, Error> {
         let open = |bytes: &[u8]| self.open_unless_own(roster, bytes);
-        let envelope = self
-            .check_and_answer(open, identity, openings)
-            .map_err(|error| error.weighed(|evidence| judge(roster, evidence)))?;
+        let envelope = self.check_and_answer(open, identity, openings).map_err(|error| {
+            error.with_verified_evidence(|evidence| verify_evidence(roster, evidence))
+        })?;
         Ok(envelope.into_bytes())
     }
 
     /// As [`Self::respond`], for envelopes whose signatures have been verified before.
-    pub(super) fn respond_vouched(
+    pub(super) fn respond_authenticated(
         self,
         identity: &IdentityKey,
         openings: &[Vec<u8>],
     ) -> Result<Vec<u8>, Error> {
-        let envelope = self.check_and_answer(Envelope::vouched, identity, openings)?;
+        let envelope = self.check_and_answer(Envelope::decode_unverified, identity, openings)?;
         Ok(envelope.into_bytes())
     }
 
-    /// As [`Self::respond`], and keeps what this signer can explain its response with should the signature not verify.
+    /// As [`Self::respond`], and also returns the state needed to explain the response if the
+    /// signature does not verify.
     ///
     /// # Errors
     /// Those of [`Self::respond`].
@@ -272,9 +277,9 @@ impl Opened {
         openings: &[Vec<u8>],
     ) -> Result<(Vec<u8>, Responded), Error> {
         let open = |bytes: &[u8]| self.open_unless_own(roster, bytes);
-        let envelope = self
-            .check_and_answer(open, identity, openings)
-            .map_err(|error| error.weighed(|evidence| judge(roster, evidence)))?;
+        let envelope = self.check_and_answer(open, identity, openings).map_err(|error| {
+            error.with_verified_evidence(|evidence| verify_evidence(roster, evidence))
+        })?;
         let peers = self.entry.peers.into_iter();
         let betas = peers.map(|(peer, shared)| (peer, shared.received.beta));
         let bytes = envelope.as_bytes().to_vec();
@@ -289,7 +294,7 @@ impl Opened {
         Ok((bytes, responded))
     }
 
-    /// Authenticates an envelope. What this signer has signed itself needs no verification.
+    /// Authenticates an envelope, skipping the signature check for this signer's own opening.
     fn open_unless_own(&self, roster: &Roster, bytes: &[u8]) -> Result<Envelope, Rejection> {
         let ours = &self.own.envelope;
         if bytes == ours.as_bytes() { Ok(ours.clone()) } else { Envelope::open(roster, bytes) }

@@ -1,4 +1,5 @@
-//! The bodies of the five messages. Lengths follow from the number of signers; values are decoded where they are checked.
+//! The bodies of the five messages. Lengths follow from the number of signers; values are decoded
+//! where they are checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,10 +34,10 @@ fn write_list<T: AsRef<[u8]>>(out: &mut Writer, items: &BTreeMap<NodeId, T>) {
     }
 }
 
-/// P1B: what a signer commits to.
+/// P1B: a signer's commitments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Commit {
-    /// `n`: contribution to the name of the session.
+    /// `n`: contribution to the session id.
     pub(super) nonce: [u8; 32],
     /// `com`: commitment to `R` and `rho`.
     pub(super) commitment: [u8; 32],
@@ -75,7 +76,8 @@ impl Commit {
 pub(super) struct Extend {
     pub(super) pair: PairId,
     pub(super) extension: extension::Extension,
-    /// `a`, encoded; secret until the session is over, so it only travels inside the channel of the two nodes.
+    /// `a`, encoded; secret until the session is over, so it only travels inside the channel of the
+    /// two nodes.
     pub(super) zero: Option<zeroize::Zeroizing<[u8; 32]>>,
 }
 
@@ -124,7 +126,7 @@ impl<'a> Multiply<'a> {
     }
 }
 
-/// What S1 has for one peer. Scalars and points as they came.
+/// The per-peer fields of S1. Scalars and points are not yet decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Masked {
     /// `gk`: the nonce share minus the factor of the product.
@@ -139,7 +141,7 @@ pub(super) struct Masked {
     pub(super) extra: Option<Extra>,
 }
 
-/// What S1 has for one peer with three or more signers.
+/// The additional per-peer fields of S1 with three or more signers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Extra {
     /// `psi`: the common factor masked for this peer.
@@ -212,7 +214,7 @@ pub(super) struct Response {
     /// `w`
     pub(super) numerator: [u8; 32],
     pub(super) echo: [u8; 32],
-    /// `R`, the sum of all.
+    /// `R`, the sum of all nonce points.
     pub(super) nonce: PointBytes,
 }
 

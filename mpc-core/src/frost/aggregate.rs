@@ -1,17 +1,18 @@
-//! From shares to a signature, or to the names of those who sent wrong shares.
+//! Aggregation of signature shares, with identification of invalid ones.
 
 use core::fmt;
 use std::collections::BTreeMap;
 
 use super::Erased;
-use super::package::{Inside, Package};
+use super::package::{Package, SuitePackage};
 use super::sign::SignatureShare;
 use super::suite::{Suite, x_only};
 use crate::group::{Group, Scalar};
 use crate::id::PartyIndex;
 use crate::{Abort, Error, Fault, Misuse, Strength};
 
-/// A finished signature that has been verified: 64 bytes, R and z. RFC 8032 for Ed25519, x-only R for BIP 340.
+/// A finished signature that has been verified: 64 bytes, R and z. RFC 8032 for Ed25519, x-only R
+/// for BIP 340.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Signature([u8; 64]);
 
@@ -43,16 +44,19 @@ impl fmt::Debug for Signature {
     }
 }
 
-/// Adds shares up to a signature and verifies it (RFC 9591, section 5.3).
+/// Aggregates the shares and verifies the signature (RFC 9591, section 5.3).
 ///
-/// Shares are looked at one by one only when the sum is wrong, and then all of them, so that everybody who lied is named.
+/// Shares are verified individually only if the aggregate is invalid. All are then checked, so
+/// every culprit is identified.
 ///
 /// # Security
-/// What is returned has been verified under [`Package::output_key`]. On any error nothing is returned that contains a sum of shares.
+/// The returned signature has been verified under [`Package::output_key`]. No error contains a sum
+/// of shares.
 ///
 /// # Errors
-/// [`Misuse::InvalidSigners`] unless there is exactly one share for every signer of the package, of the key's curve.
-/// [`Error::Aborted`] with [`Fault::InvalidSignatureShare`] naming every signer whose share is wrong.
+/// [`Misuse::InvalidSigners`] unless there is exactly one share, on the key's curve, for every
+/// signer of the package. [`Error::Aborted`] with [`Fault::InvalidSignatureShare`] naming every
+/// signer whose share is invalid.
 ///
 /// # Timing
 /// Variable in its inputs, which are public.
@@ -61,20 +65,20 @@ pub fn aggregate(
     shares: &BTreeMap<PartyIndex, SignatureShare>,
 ) -> Result<Signature, Error> {
     if !shares.keys().eq(package.signers().keys()) {
-        return Err(Misuse::InvalidSigners("there is not exactly one share for each").into());
+        return Err(Misuse::InvalidSigners("exactly one share per signer is required").into());
     }
-    let signature = match &package.inside {
-        Erased::Ed25519(inside) => {
+    let signature = match &package.typed {
+        Erased::Ed25519(typed) => {
             let sum =
                 sum(shares, |share| if let Erased::Ed25519(z) = share.0 { Some(z) } else { None })?;
-            let nonce = inside.session.nonce_encoded().as_slice();
-            inside.session.verifies_vartime(&sum).then(|| Signature::join(nonce, sum.encode()))
+            let nonce = typed.session.nonce_encoded().as_slice();
+            typed.session.verifies_vartime(&sum).then(|| Signature::join(nonce, sum.encode()))
         }
-        Erased::Taproot(inside) => {
+        Erased::Taproot(typed) => {
             let sum =
                 sum(shares, |share| if let Erased::Taproot(z) = share.0 { Some(z) } else { None })?;
-            let nonce = x_only(inside.session.nonce_encoded());
-            inside.session.verifies_vartime(&sum).then(|| Signature::join(nonce, sum.encode()))
+            let nonce = x_only(typed.session.nonce_encoded());
+            typed.session.verifies_vartime(&sum).then(|| Signature::join(nonce, sum.encode()))
         }
     };
     signature.map_or_else(|| Err(accuse(package, shares)), Ok)
@@ -101,8 +105,8 @@ fn accuse(package: &Package, shares: &BTreeMap<PartyIndex, SignatureShare>) -> E
 /// Verifies one share on its own (RFC 9591, section 5.4).
 ///
 /// # Errors
-/// [`Misuse::InvalidSigners`] if `index` does not sign. [`Error::Aborted`] with [`Fault::InvalidSignatureShare`] naming its node, if
-/// the share is wrong.
+/// [`Misuse::InvalidSigners`] if `index` does not sign. [`Error::Aborted`] with
+/// [`Fault::InvalidSignatureShare`] naming its node, if the share is wrong.
 ///
 /// # Timing
 /// Variable in its inputs, which are public.
@@ -111,8 +115,10 @@ pub fn verify_share(
     index: PartyIndex,
     share: &SignatureShare,
 ) -> Result<(), Error> {
-    let node =
-        package.signers().get(&index).ok_or(Misuse::InvalidSigners("this one does not sign"))?;
+    let node = package
+        .signers()
+        .get(&index)
+        .ok_or(Misuse::InvalidSigners("the index is not among the signers"))?;
     if is_valid(package, index, share) {
         Ok(())
     } else {
@@ -121,13 +127,17 @@ pub fn verify_share(
 }
 
 fn is_valid(package: &Package, index: PartyIndex, share: &SignatureShare) -> bool {
-    fn check<S: Suite>(inside: &Inside<S>, index: PartyIndex, share: &Scalar<S::Group>) -> bool {
-        let stored = inside.points.verifying_shares.get(&index);
-        stored.is_some_and(|stored| inside.session.verifies_share_vartime(index, stored, share))
+    fn check<S: Suite>(
+        typed: &SuitePackage<S>,
+        index: PartyIndex,
+        share: &Scalar<S::Group>,
+    ) -> bool {
+        let stored = typed.points.verifying_shares.get(&index);
+        stored.is_some_and(|stored| typed.session.verifies_share_vartime(index, stored, share))
     }
-    match (&package.inside, &share.0) {
-        (Erased::Ed25519(inside), Erased::Ed25519(share)) => check(inside, index, share),
-        (Erased::Taproot(inside), Erased::Taproot(share)) => check(inside, index, share),
+    match (&package.typed, &share.0) {
+        (Erased::Ed25519(typed), Erased::Ed25519(share)) => check(typed, index, share),
+        (Erased::Taproot(typed), Erased::Taproot(share)) => check(typed, index, share),
         (Erased::Ed25519(_), Erased::Taproot(_)) | (Erased::Taproot(_), Erased::Ed25519(_)) => {
             false
         }

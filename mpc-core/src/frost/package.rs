@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use zeroize::Zeroizing;
 
 use super::Erased;
-use super::commitment::{Commitment, Pair};
+use super::commitment::{Commitment, CommitmentPair};
 use super::nonces::SecretPair;
 use super::request::SigningRequest;
 use super::suite::{Ed25519Sha512, Secp256k1Sha256Tr, Suite, x_only};
@@ -26,7 +26,7 @@ use crate::{Abort, Error, Fault, Misuse};
 #[derive(Clone)]
 struct Signer<S: Suite> {
     index: PartyIndex,
-    pair: Pair<S>,
+    pair: CommitmentPair<S>,
     factor: Scalar<S::Group>,
 }
 
@@ -35,21 +35,22 @@ struct Signer<S: Suite> {
 pub(crate) struct BoundCommitments<S: Suite> {
     key: OutputKey<S>,
     signers: Vec<Signer<S>>,
-    /// R in the form that verifiers know.
+    /// R in the form that verifiers use.
     nonce: Point<S::Group>,
     nonce_encoded: PointBytes<S::Group>,
-    /// Whether R is the negative of what the commitments add up to; every nonce is negated then.
+    /// Whether R is the negative of the group commitment, in which case every nonce is negated.
     flipped: bool,
     challenge: Scalar<S::Group>,
 }
 
 impl<S: Suite> BoundCommitments<S> {
-    /// Binding factors, group commitment and challenge (RFC 9591, sections 4.3 to 4.6). `pairs` are in the order of indices.
+    /// Binding factors, group commitment and challenge (RFC 9591, sections 4.3 to 4.6). `pairs` are
+    /// in the order of indices.
     ///
-    /// Nothing if the group commitment is the identity, which no signer can bring about alone.
+    /// Returns `None` if the group commitment is the identity, which no signer can cause alone.
     pub(crate) fn new_vartime(
         key: OutputKey<S>,
-        pairs: impl IntoIterator<Item = (PartyIndex, Pair<S>)>,
+        pairs: impl IntoIterator<Item = (PartyIndex, CommitmentPair<S>)>,
         message: &[u8],
     ) -> Option<Self> {
         let mut signers: Vec<_> = pairs
@@ -76,7 +77,8 @@ impl<S: Suite> BoundCommitments<S> {
         Some(Self { key, signers, nonce, nonce_encoded, flipped, challenge })
     }
 
-    /// What the binding factors of all signers hash before their own index: the key, the message, the list of commitments.
+    /// The common prefix of all binding factor inputs: the key, the message hash and the commitment
+    /// list hash.
     fn factor_input(key: &OutputKey<S>, signers: &[Signer<S>], message: &[u8]) -> Vec<u8> {
         let mut list = Vec::with_capacity(signers.len().saturating_mul(100));
         for signer in signers {
@@ -94,7 +96,7 @@ impl<S: Suite> BoundCommitments<S> {
         (input, self.signer(index).unwrap().factor)
     }
 
-    fn pair(&self, index: PartyIndex) -> Option<Pair<S>> {
+    fn pair(&self, index: PartyIndex) -> Option<CommitmentPair<S>> {
         self.signer(index).map(|signer| signer.pair)
     }
 
@@ -107,9 +109,10 @@ impl<S: Suite> BoundCommitments<S> {
         lagrange_vartime(index, indices, Scalar::zero())
     }
 
-    /// `z = d + factor * e + lambda * challenge * s`, with the signs that the suite asks for. In constant time.
+    /// `z = d + factor * e + lambda * challenge * s`, with the signs that the suite asks for. In
+    /// constant time.
     ///
-    /// Nothing if `index` does not sign.
+    /// Returns `None` if `index` is not a signer.
     pub(crate) fn respond(
         &self,
         index: PartyIndex,
@@ -123,7 +126,7 @@ impl<S: Suite> BoundCommitments<S> {
         Some(if self.flipped { answer - *nonce } else { answer + *nonce })
     }
 
-    /// Whether `z * G` is what the share of `index` must be, given its stored verifying share.
+    /// Verifies the signature share of `index` against its stored verifying share.
     pub(crate) fn verifies_share_vartime(
         &self,
         index: PartyIndex,
@@ -151,34 +154,39 @@ impl<S: Suite> BoundCommitments<S> {
     }
 }
 
-/// A session together with what the key's record says about its signers.
+/// The bound commitments and the key's public points, for one ciphersuite.
 #[derive(Clone)]
-pub(crate) struct Inside<S: Suite> {
+pub(crate) struct SuitePackage<S: Suite> {
     pub(crate) session: BoundCommitments<S>,
     pub(crate) points: PublicPoints<S::Group>,
 }
 
-/// Everything public about one signature in the making: the key, the request and who signs with which commitment.
+/// The public inputs of one signature: the key, the request, and the signers with their
+/// commitments.
 ///
 /// # Security
-/// Signers and coordinator each build their own from their own record of the key; it is never sent as a whole. What enters: the
-/// group key as path and tweak of the request lead to it, the message, and every signer with its commitment. A change of any of them
-/// changes every binding factor.
+/// Each signer and the coordinator build their own package from their own key record; it is never
+/// sent as a whole. It binds the group key after the request's path and tweak, the message, and
+/// every signer with its commitment. A change to any of them changes every binding factor.
 #[derive(Clone)]
 pub struct Package {
     facts: KeyFacts,
     request: SigningRequest,
     nodes: BTreeMap<PartyIndex, NodeId>,
-    pub(crate) inside: Erased<Box<Inside<Ed25519Sha512>>, Box<Inside<Secp256k1Sha256Tr>>>,
+    pub(crate) typed:
+        Erased<Box<SuitePackage<Ed25519Sha512>>, Box<SuitePackage<Secp256k1Sha256Tr>>>,
 }
 
 impl Package {
-    /// Puts a package together and computes what all signers share (RFC 9591, sections 4.3 to 4.6).
+    /// Builds a package and computes the values common to all signers (RFC 9591, sections 4.3 to
+    /// 4.6).
     ///
     /// # Errors
-    /// [`Misuse::WrongPurpose`] if the key is not for what the request is for. [`Misuse::InvalidSigners`] if there are fewer signers
-    /// than the threshold, one is not a member, or a commitment is for a key of another curve. [`Misuse::TweakUndefined`] for a tweak
-    /// without an output key, [`Misuse::InvalidRequest`] for a path without a child key. [`Fault::IdentityResult`] without culprits if the commitments cancel out: get fresh ones.
+    /// [`Misuse::WrongPurpose`] if key and request differ in purpose. [`Misuse::InvalidSigners`] if
+    /// there are fewer signers than the threshold, one is not a member, or a commitment is for a
+    /// key of another curve. [`Misuse::TweakUndefined`] for a tweak without an output key,
+    /// [`Misuse::InvalidRequest`] for a path without a child key. [`Fault::IdentityResult`] without
+    /// culprits if the commitments cancel out: get fresh ones.
     ///
     /// # Timing
     /// Variable in its inputs, which are public.
@@ -194,9 +202,9 @@ impl Package {
         let member = |index: &PartyIndex| key.node(*index).map(|node| (*index, node));
         let nodes: BTreeMap<_, _> = commitments.keys().filter_map(member).collect();
         if nodes.len() != commitments.len() {
-            return Err(Misuse::InvalidSigners("one is not a member").into());
+            return Err(Misuse::InvalidSigners("a signer is not a member").into());
         }
-        let inside = if let (Some(points), Some(encoded)) = (key.view(), key.public_key_as()) {
+        let typed = if let (Some(points), Some(encoded)) = (key.view(), key.public_key_as()) {
             let output = OutputKey::unchanged(points.group_key, encoded)
                 .child_vartime(key.chain_code(), request.path())?;
             let pair = |commitment| match commitment {
@@ -214,12 +222,12 @@ impl Package {
             };
             Erased::Taproot(begin(points, output, commitments, pair, request)?)
         } else {
-            return Err(Error::Unreachable("a key is of one of two curves"));
+            return Err(Error::Unreachable("a key of neither curve"));
         };
-        Ok(Self { facts: *key.facts(), request: request.clone(), nodes, inside })
+        Ok(Self { facts: *key.facts(), request: request.clone(), nodes, typed })
     }
 
-    /// What is signed.
+    /// The signing request.
     #[must_use]
     pub const fn request(&self) -> &SigningRequest {
         &self.request
@@ -241,7 +249,7 @@ impl Package {
         self.facts.epoch
     }
 
-    /// What the key and the request are for.
+    /// The purpose of the key and the request.
     #[must_use]
     pub const fn purpose(&self) -> Purpose {
         self.facts.purpose
@@ -262,23 +270,24 @@ impl Package {
     /// The commitment of one signer.
     #[must_use]
     pub fn commitment(&self, index: PartyIndex) -> Option<Commitment> {
-        match &self.inside {
-            Erased::Ed25519(inside) => {
-                inside.session.pair(index).map(Erased::Ed25519).map(Commitment)
+        match &self.typed {
+            Erased::Ed25519(typed) => {
+                typed.session.pair(index).map(Erased::Ed25519).map(Commitment)
             }
-            Erased::Taproot(inside) => {
-                inside.session.pair(index).map(Erased::Taproot).map(Commitment)
+            Erased::Taproot(typed) => {
+                typed.session.pair(index).map(Erased::Taproot).map(Commitment)
             }
         }
     }
 
-    /// The key that the signature verifies under, path and tweak included: 32 bytes, for BIP 340 the x coordinate.
+    /// The key that the signature verifies under, path and tweak included: 32 bytes, for BIP 340
+    /// the x coordinate.
     #[must_use]
     pub fn output_key(&self) -> [u8; 32] {
         let mut bytes = [0; 32];
-        let key = match &self.inside {
-            Erased::Ed25519(inside) => inside.session.key.encoded.as_slice(),
-            Erased::Taproot(inside) => x_only(&inside.session.key.encoded),
+        let key = match &self.typed {
+            Erased::Ed25519(typed) => typed.session.key.encoded.as_slice(),
+            Erased::Taproot(typed) => x_only(&typed.session.key.encoded),
         };
         bytes.iter_mut().zip(key).for_each(|(out, byte)| *out = *byte);
         bytes
@@ -289,9 +298,9 @@ fn begin<S: Suite>(
     points: &PublicPoints<S::Group>,
     output: OutputKey<S>,
     commitments: BTreeMap<PartyIndex, Commitment>,
-    pair: impl Fn(Commitment) -> Option<Pair<S>>,
+    pair: impl Fn(Commitment) -> Option<CommitmentPair<S>>,
     request: &SigningRequest,
-) -> Result<Box<Inside<S>>, Error> {
+) -> Result<Box<SuitePackage<S>>, Error> {
     let mut pairs = Vec::with_capacity(commitments.len());
     for (index, commitment) in commitments {
         pairs.push((
@@ -305,7 +314,7 @@ fn begin<S: Suite>(
             culprits: Vec::new(),
             evidence: None,
         })?;
-    Ok(Box::new(Inside { session, points: points.clone() }))
+    Ok(Box::new(SuitePackage { session, points: points.clone() }))
 }
 
 impl fmt::Debug for Package {

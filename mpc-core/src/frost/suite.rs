@@ -1,7 +1,8 @@
 //! The ciphersuites: a group and the hashes H1 to H5 of RFC 9591, section 6.
 //!
-//! Three suites exist. Two are those of the RFC, bit for bit; the third adds the x-only encodings of BIP 340 in the shape that
-//! `frost-secp256k1-tr` gave them. Everything else in [`crate::frost`] is written once, over [`Suite`].
+//! Three suites exist. Two are those of the RFC, bit for bit; the third adds the x-only encodings
+//! of BIP 340 in the shape that `frost-secp256k1-tr` gave them. Everything else in [`crate::frost`]
+//! is written once, over [`Suite`].
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -16,7 +17,8 @@ use crate::keys::KeyGroup;
 use crate::transcript::ciphersuite::{bip340_tagged, expand_message_xmd_sha256_48, sha256, sha512};
 
 mod sealed {
-    /// Suites are closed: one from outside would bring hashes that nobody compared with the RFC.
+    /// Seals the trait: an external suite would bring hashes that were never checked against the
+    /// RFC.
     pub trait Sealed {}
     impl Sealed for super::Ed25519Sha512 {}
     impl Sealed for super::Secp256k1Sha256 {}
@@ -35,7 +37,8 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
 
     /// H1, the binding factor hash.
     fn h1(input: &[u8]) -> Scalar<Self::Group>;
-    /// H2, the challenge: over R, the group key and the message, each in the form that the suite's verifiers hash.
+    /// H2, the challenge: over R, the group key and the message, each in the form that the suite's
+    /// verifiers hash.
     fn h2(
         nonce: &PointBytes<Self::Group>,
         key: &PointBytes<Self::Group>,
@@ -48,10 +51,11 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
     /// H5, the hash of the encoded list of commitments.
     fn h5(list: &[u8]) -> Self::Digest;
 
-    /// The form of a point that verifiers know, its encoding, and whether it is the negative of `point`, whose encoding is `encoded`.
+    /// Normalises `point`, whose encoding is `encoded`. Returns the point that verifiers use, its
+    /// encoding, and whether it was negated.
     ///
-    /// Where verifiers know a point by its x coordinate and take the even y, this is the even one of the point and its
-    /// negative; everywhere else the point itself.
+    /// For x-only encodings this is whichever of the point and its negative has even y; otherwise
+    /// the point itself.
     #[must_use]
     fn normalize(
         point: &Point<Self::Group>,
@@ -60,14 +64,16 @@ pub trait Suite: sealed::Sealed + Copy + Debug + Send + Sync + 'static {
         (*point, encoded, false)
     }
 
-    /// Inverses of 0 (read as 0, never asked for), 1, 2, .. as far as the indices of one committee can lie apart.
+    /// The inverses of 0 (stored as 0 and never used), 1, 2, .. up to the largest difference of two
+    /// party indices.
     #[must_use]
     fn small_inverses() -> &'static [Scalar<Self::Group>] {
         Scalar::small_inverses()
     }
 }
 
-/// FROST-ED25519-SHA512-v1 (RFC 9591, section 6.1). Its signatures verify as RFC 8032 Ed25519 signatures.
+/// FROST-ED25519-SHA512-v1 (RFC 9591, section 6.1). Its signatures verify as RFC 8032 Ed25519
+/// signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ed25519Sha512;
 
@@ -105,8 +111,8 @@ impl Suite for Ed25519Sha512 {
 
 /// FROST-secp256k1-SHA256-v1 (RFC 9591, section 6.5).
 ///
-/// Keys of no purpose sign with it, because no chain verifies its signatures; it ties the shared code to the RFC's own vectors
-/// for this curve.
+/// No key purpose uses it, because no chain verifies its signatures; it ties the shared code to the
+/// RFC's own vectors for this curve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Secp256k1Sha256;
 
@@ -125,7 +131,7 @@ fn hash_to_scalar(context: &str, domain: &str, parts: &[&[u8]]) -> Scalar<Secp25
     Scalar::from_wide_be(&wide)
 }
 
-/// What both suites over secp256k1 have in common but for the context string.
+/// The hashes common to both secp256k1 suites, up to the context string.
 macro_rules! secp256k1_hashes {
     () => {
         type Group = Secp256k1;

@@ -78,7 +78,7 @@ impl Curve for Ristretto255 {
 
     fn point_decode(bytes: &[u8]) -> Result<RistrettoPoint, Problem> {
         let compressed = CompressedRistretto::from_slice(bytes).map_err(|_| Problem::Length)?;
-        // RFC 9496 decoding refuses every second spelling itself.
+        // RFC 9496 decoding already rejects non-canonical encodings.
         compressed.decompress().ok_or(Problem::NotOnCurve)
     }
 
@@ -131,12 +131,12 @@ impl Curve for Ristretto255 {
     }
 }
 
-/// Multiples of one public point, 30 KiB, for multiplying it by many scalars in a third of the time each. Making it takes as long as
-/// thirty multiplications.
+/// A 30 KiB table of multiples of one public point, which cuts a multiplication to a third of the
+/// time. Building it takes as long as thirty multiplications.
 pub struct Multiples(Box<RistrettoBasepointTable>);
 
 impl Multiples {
-    /// Of this point.
+    /// Builds the table of `point`.
     #[must_use]
     pub fn new(point: &Point<Ristretto255>) -> Self {
         Self(Box::new(RistrettoBasepointTable::create(&point.0)))
@@ -156,13 +156,14 @@ impl core::fmt::Debug for Multiples {
 }
 
 impl Point<Ristretto255> {
-    /// Maps 64 uniform bytes to a uniform point whose logarithm nobody knows (RFC 9496, section 4.3.4).
+    /// Maps 64 uniform bytes to a uniform point whose logarithm nobody knows (RFC 9496, section
+    /// 4.3.4).
     #[must_use]
     pub fn from_uniform(bytes: &[u8; 64]) -> Self {
         Self(RistrettoPoint::from_uniform_bytes(bytes))
     }
 
-    /// The two points as they are, or exchanged, in constant time.
+    /// Swaps the two points if `exchange` is set, in constant time.
     #[must_use]
     pub fn select_pair([one, other]: [Self; 2], exchange: Choice) -> [Self; 2] {
         let first = RistrettoPoint::conditional_select(&one.0, &other.0, exchange);
@@ -177,7 +178,7 @@ mod tests {
     use crate::testing::rng;
 
     #[test]
-    fn multiples_are_products() {
+    fn table_multiplication_matches_plain_multiplication() {
         let rng = &mut rng(1);
         for _ in 0..4 {
             let point = SecretScalar::<Ristretto255>::random(rng).mul_base();
@@ -185,7 +186,7 @@ mod tests {
             let mut scalars = [Scalar::zero(), Scalar::one(), -Scalar::one()].to_vec();
             scalars.extend((0..8).map(|_| Scalar::random(rng)));
             for scalar in scalars {
-                let product = multiples.mul(&SecretScalar::keep(scalar));
+                let product = multiples.mul(&SecretScalar::boxed(scalar));
                 assert_eq!(product, point * &scalar);
             }
         }

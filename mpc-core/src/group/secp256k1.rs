@@ -172,13 +172,15 @@ const FIELD_MODULUS: [u8; 32] = {
 };
 
 impl Point<Secp256k1> {
-    /// Whether the y coordinate is even, as BIP 340 asks of public keys and nonces. `true` for the identity.
+    /// Whether the y coordinate is even, as BIP 340 asks of public keys and nonces. `true` for the
+    /// identity.
     #[must_use]
     pub fn has_even_y(&self) -> bool {
         !bool::from(self.0.to_affine().y_is_odd())
     }
 
-    /// The x coordinate, 32 bytes big-endian: the BIP 340 name of the point. Zero for the identity.
+    /// The x coordinate, 32 bytes big-endian: the BIP 340 encoding of the point. Zero for the
+    /// identity.
     #[must_use]
     pub fn x_bytes(&self) -> [u8; 32] {
         self.0.to_affine().x().into()
@@ -221,14 +223,16 @@ impl PointBytes<Secp256k1> {
     }
 }
 
-/// A cube root of 1 modulo the order, big-endian: multiplying a point by it costs one multiplication of its x coordinate.
+/// A cube root of 1 modulo the order, big-endian: multiplying a point by it costs one
+/// multiplication of its x coordinate.
 const LAMBDA: [u8; 32] = [
     0x53, 0x63, 0xAD, 0x4C, 0xC0, 0x5C, 0x30, 0xE0, 0xA5, 0x26, 0x1C, 0x02, 0x88, 0x12, 0x64, 0x5A,
     0x12, 0x2E, 0x22, 0xEA, 0x20, 0x81, 0x66, 0x78, 0xDF, 0x02, 0x96, 0x7C, 0x1B, 0x23, 0xBD, 0x72,
 ];
 
 impl Scalar<Secp256k1> {
-    /// One of 2^128 scalars, another one for every input, that points are multiplied by in half the time: `low + high * lambda`.
+    /// Maps 128 bits injectively to the scalar `low + high * lambda`, by which a point can be
+    /// multiplied in half the usual time.
     #[must_use]
     pub fn weight(low: u64, high: u64) -> Self {
         Self(KScalar::from(low) + KScalar::from(high) * Self::from_be_reduced(&LAMBDA).0)
@@ -240,8 +244,8 @@ impl Scalar<Secp256k1> {
         self.0.invert_vartime().into_option().map(Self)
     }
 
-    /// 32 bytes as a big-endian integer, reduced: subtracts the order at most once. Uniform bytes give a scalar whose
-    /// distance from uniform is below 2^-127.
+    /// 32 bytes as a big-endian integer, reduced: subtracts the order at most once. Uniform bytes
+    /// give a scalar whose distance from uniform is below 2^-127.
     #[must_use]
     pub fn from_be_reduced(bytes: &[u8; 32]) -> Self {
         Self(<KScalar as Reduce<FieldBytes>>::reduce(&FieldBytes::from(*bytes)))
@@ -254,7 +258,7 @@ mod tests {
     use crate::testing::rng;
 
     #[test]
-    fn weights_are_what_they_say() {
+    fn weights_match_their_definition() {
         let one = Scalar::<Secp256k1>::one();
         let lambda = Scalar::<Secp256k1>::weight(0, 1);
         assert!(lambda != one && lambda * lambda * lambda == one);
@@ -263,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_of_products_are_the_same_in_both_kinds_of_time() {
+    fn constant_time_and_variable_time_multi_mul_agree() {
         let rng = &mut rng(1);
         for count in 0..5 {
             let terms: Vec<_> = (0..count)
@@ -272,8 +276,10 @@ mod tests {
                     (scalar, Point::mul_base(&Scalar::random(rng)))
                 })
                 .collect();
-            let secret: Vec<_> =
-                terms.iter().map(|(scalar, point)| (SecretScalar::keep(*scalar), *point)).collect();
+            let secret: Vec<_> = terms
+                .iter()
+                .map(|(scalar, point)| (SecretScalar::boxed(*scalar), *point))
+                .collect();
             let expected: Point<Secp256k1> =
                 terms.iter().map(|(scalar, point)| *point * scalar).sum();
             assert_eq!(Point::multi_mul(&secret), expected);

@@ -1,23 +1,26 @@
-//! Multiples of the public keys that a process meets again and again: with them a product is 32 additions and no doubling.
+//! Precomputed multiples of frequently used public keys. With a table, a multiplication takes 32
+//! additions and no doubling.
 //!
-//! Tables change how long an answer takes, never the answer. They are indexed by the scalar, which must be public.
+//! Tables affect only the running time, never a result. They are indexed by the scalar, which must
+//! be public.
 
 use std::sync::{Arc, OnceLock};
 
 use super::{Group, MAX_POINT_LEN, Point, PointBytes, Scalar};
 use crate::id::MAX_PARTIES;
-use crate::recent::Recent;
+use crate::recent::FifoCache;
 
 /// A scalar is written in 32 digits from -127 to 128, and a carry.
 const DIGITS: usize = 32;
 const LARGEST_DIGIT: usize = 128;
 
-/// Making a table takes less time than this many uses without one, so no sequence of keys can double the cost of a use.
+/// Building a table takes less time than this many uses without one, so no sequence of keys can
+/// double the cost per use.
 const USES_BEFORE_TABLE: u8 = 64;
 
-/// For the largest committee and some more: 30 MiB for edwards25519, 23 MiB for secp256k1.
-const MOST_TABLES: usize = 48;
-const MOST_COUNTED: usize = 256;
+/// Enough for the largest committee, with a margin: 30 MiB for edwards25519, 23 MiB for secp256k1.
+const MAX_TABLES: usize = 48;
+const MAX_COUNTED_KEYS: usize = 256;
 
 /// `d * 256^i * P` for every place `i` and positive digit `d`.
 #[derive(Debug)]
@@ -47,7 +50,8 @@ impl<G: Group> Table<G> {
         G::tables().generator.get_or_init(make)
     }
 
-    /// Counts a use of the point that `name` encodes, and returns its table if it has earned one.
+    /// Counts a use of the point that `name` encodes, and returns its table once it has been used
+    /// often enough.
     pub(crate) fn of(
         name: &PointBytes<G>,
         point: impl FnOnce() -> Option<Point<G>>,
@@ -55,7 +59,8 @@ impl<G: Group> Table<G> {
         G::tables().used(name.bytes, point)
     }
 
-    /// `scalar * P`. The scalar counts as the integer below the order, which matters for an identity key with a part of small order.
+    /// `scalar * P`. The scalar is taken as the integer below the order, which matters for an
+    /// identity key with a small-order component.
     pub(crate) fn mul_vartime(&self, scalar: &Scalar<G>) -> Point<G> {
         let (mut terms, mut carry) = (Vec::with_capacity(DIGITS), false);
         for (row, byte) in self.rows.iter().zip(G::scalar_little_endian(&scalar.0)) {
@@ -65,7 +70,8 @@ impl<G: Group> Table<G> {
             let multiple = size.checked_sub(1).and_then(|at| row.get(at));
             terms.extend(multiple.map(|multiple| (multiple, carry)));
         }
-        // All are fetched in one short loop before the first is added, so that the waits for memory overlap.
+        // All are fetched in one short loop before the first is added, so that the waits for memory
+        // overlap.
         let fetched: Vec<_> = terms.iter().map(|(multiple, _)| **multiple).collect();
         let mut sum = if carry { self.carried } else { Point::identity() };
         for (multiple, (_, negative)) in fetched.into_iter().zip(terms) {
@@ -80,8 +86,8 @@ impl<G: Group> Table<G> {
 pub struct Tables<G: Group> {
     inverses: OnceLock<Vec<Scalar<G>>>,
     generator: OnceLock<Table<G>>,
-    made: Recent<[u8; MAX_POINT_LEN], Arc<Table<G>>, MOST_TABLES>,
-    uses: Recent<[u8; MAX_POINT_LEN], u8, MOST_COUNTED>,
+    made: FifoCache<[u8; MAX_POINT_LEN], Arc<Table<G>>, MAX_TABLES>,
+    uses: FifoCache<[u8; MAX_POINT_LEN], u8, MAX_COUNTED_KEYS>,
 }
 
 impl<G: Group> Tables<G> {
@@ -89,8 +95,8 @@ impl<G: Group> Tables<G> {
         Self {
             inverses: OnceLock::new(),
             generator: OnceLock::new(),
-            made: Recent::new(),
-            uses: Recent::new(),
+            made: FifoCache::new(),
+            uses: FifoCache::new(),
         }
     }
 
@@ -102,7 +108,8 @@ impl<G: Group> Tables<G> {
         if let Some(table) = self.made.get(&name) {
             return Some(table);
         }
-        // Threads that race here miscount, or make one table twice; none waits while another makes it.
+        // Threads that race here miscount, or make one table twice; none waits while another makes
+        // it.
         let uses = self.uses.get(&name).unwrap_or(0);
         if uses < USES_BEFORE_TABLE {
             self.uses.insert(name, uses + 1);
@@ -116,7 +123,8 @@ impl<G: Group> Tables<G> {
 }
 
 impl<G: Group> Scalar<G> {
-    /// Inverses of 0 (read as 0, never asked for), 1, 2, .. as far as the indices of one committee can lie apart.
+    /// The inverses of 0 (stored as 0 and never used), 1, 2, .. up to the largest difference of two
+    /// party indices.
     pub(crate) fn small_inverses() -> &'static [Self] {
         let invert = |value| Self::from_u64(value).invert().unwrap_or_else(Self::zero);
         let make = || (0..u64::from(MAX_PARTIES)).map(invert).collect();
@@ -125,7 +133,8 @@ impl<G: Group> Scalar<G> {
 }
 
 impl<G: Group> Point<G> {
-    /// As [`Self::double_mul_vartime`], for a public key that may come again. `name` is its encoding.
+    /// As [`Self::double_mul_vartime`], for a public key that may be used repeatedly. `name` is its
+    /// encoding.
     pub(crate) fn key_mul_vartime(
         a: &Scalar<G>,
         (key, name): (&Self, &PointBytes<G>),
@@ -171,13 +180,13 @@ mod tests {
     }
 
     #[test]
-    fn a_table_is_earned_and_earned_again_after_it_made_room() {
+    fn a_table_is_built_after_enough_uses_and_again_after_eviction() {
         let tables = Tables::<Ed25519>::new();
         let uses_without = |name: u8| {
             let used = || tables.used([name; MAX_POINT_LEN], || Some(Point::generator()));
             (0..u8::MAX).find(|_| used().is_some())
         };
-        for name in (0..).take(MOST_TABLES + 1) {
+        for name in (0..).take(MAX_TABLES + 1) {
             assert_eq!(uses_without(name), Some(USES_BEFORE_TABLE));
         }
         assert_eq!(uses_without(1), Some(0));

@@ -1,4 +1,4 @@
-//! The plan of an import: that of a key generation, in which one dealer from outside deals alone.
+//! The plan of an import: a key generation with a single, external dealer.
 //!
 //! ```text
 //! context of evidence   u32be length, protocol | dealer 32 | u32be length, public key | chain code 32 | as for a key generation
@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::Misuse;
-use crate::ceremony::plan::{Context, Dealer, ExistingKey, MAX_NAME, Plan, Terms};
+use crate::ceremony::plan::{Context, Dealer, ExistingKey, MAX_NAME, Plan, PlanInputs};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::dkg::plan::NewKey;
 use crate::id::{PartyIndex, Purpose, RequestId};
@@ -16,21 +16,22 @@ use crate::roster::Roster;
 use crate::transcript::{self, Tag};
 
 const IMPORT: &str = "import";
-/// The import of a BIP 340 key, which stays as it is. Earlier builds tweaked it, in sessions called [`IMPORT`]: nodes of both kinds never
-/// make one key together.
-const IMPORT_AS_IT_IS: &str = "import/as-it-is";
+/// Protocol name for importing a BIP 340 key untweaked. Earlier builds tweaked it, under the name
+/// [`IMPORT`]; the different names keep old and new nodes from completing an import together.
+const IMPORT_UNTWEAKED: &str = "import/as-it-is";
 
 const MAX_POINT: usize = 33;
 
-/// What the operators have told every member about a key that is to be imported. Public.
+/// The public description of a key to import, which the operators give to every member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Announcement {
-    /// Who brings it: the one-time key that signs the dealer's messages.
+    /// The one-time identity key that signs the dealer's messages.
     pub dealer: IdentityPublic,
-    /// The key, encoded as in [`crate::keys::PublicKeyPackage::public_key`]. For BIP 340 the internal key of its
-    /// addresses, which is stored as it is: BIP 341's tweak comes when it signs.
+    /// The key, encoded as in [`crate::keys::PublicKeyPackage::public_key`]. For BIP 340 this is
+    /// the internal key of its addresses, stored untweaked; the BIP 341 tweak is applied when
+    /// signing.
     pub public_key: Vec<u8>,
-    /// Its BIP 32 chain code, so that its children stay what they are. Zeros if it has none.
+    /// Its BIP 32 chain code, so that its child keys are preserved. Zeros if it has none.
     pub chain_code: [u8; 32],
 }
 
@@ -48,7 +49,8 @@ impl Announcement {
         Ok(Self { dealer, public_key, chain_code: reader.array("chain_code")? })
     }
 
-    /// `H("import/rq"; dealer, public key, chain code, request id)`: names the session in place of the request id alone.
+    /// `H("import/rq"; dealer, public key, chain code, request id)`, which replaces the request id
+    /// in the session id.
     fn digest(&self, request_id: &RequestId) -> [u8; 32] {
         transcript::hash(Tag::IMPORT)
             .field(self.dealer.as_bytes())
@@ -62,22 +64,22 @@ impl Announcement {
 /// The plan by which the announced key gets its first sharing.
 pub(super) fn of(key: NewKey, announcement: Announcement) -> Result<Plan, Misuse> {
     let protocol = match key.purpose {
-        Purpose::Bip340 => IMPORT_AS_IT_IS,
+        Purpose::Bip340 => IMPORT_UNTWEAKED,
         _ => IMPORT,
     };
     build(protocol, key, announcement)
 }
 
-/// The import with this name, if it is that of one.
-pub(crate) fn protocol_called(name: &[u8]) -> Option<&'static str> {
-    [IMPORT, IMPORT_AS_IT_IS].into_iter().find(|protocol| protocol.as_bytes() == name)
+/// Returns the import protocol with this name, if any.
+pub(crate) fn protocol_by_name(name: &[u8]) -> Option<&'static str> {
+    [IMPORT, IMPORT_UNTWEAKED].into_iter().find(|protocol| protocol.as_bytes() == name)
 }
 
-/// The plan that evidence names.
+/// Rebuilds the plan from an evidence context.
 pub(crate) fn read(known: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     let refuse = |field| DecodeError::new(field, Problem::Unknown);
     let mut reader = Reader::new(context);
-    let protocol = protocol_called(reader.var("protocol", MAX_NAME)?);
+    let protocol = protocol_by_name(reader.var("protocol", MAX_NAME)?);
     let protocol = protocol.ok_or_else(|| refuse("protocol"))?;
     let announcement = Announcement::read(&mut reader)?;
     build(protocol, NewKey::read(known, reader)?, announcement).map_err(|_| refuse("threshold"))
@@ -92,14 +94,14 @@ fn build(protocol: &'static str, key: NewKey, announcement: Announcement) -> Res
         identity: announcement.dealer,
         index: PartyIndex::new(1)?,
         constant: announcement.public_key.clone(),
-        is_guest: true,
+        has_one_time_identity: true,
     };
     let request = announcement.digest(&key.request_id);
-    let generation = key.terms();
+    let generation = key.plan_inputs();
     let mut context = Writer::default();
     announcement.write(context.var(protocol.as_bytes()));
     context.bytes(&generation.context.bytes);
-    Plan::new(Terms {
+    Plan::new(PlanInputs {
         protocol,
         request,
         key: Some(ExistingKey {

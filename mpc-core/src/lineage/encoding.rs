@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! u8 1 | u32be length, base package | u32 count | as many certificates, each with u32be length: the chain
-//!      | u16 count | as before: certificates beside it
+//!      | u16 count | as before: side-branch certificates
 //!      | u16 count | count times (u32 epoch, u32 attempt, id 32), held | u16 count | as before, signed
 //! ```
 //! The first byte is 2 if the lineage requires proofs of possession.
 
-use super::{Lineage, MAX_BESIDE, Sharing};
+use super::{Lineage, MAX_SIDE_CERTIFICATES, Sharing};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::id::{Attempt, Epoch, SharingId};
 use crate::keys::PublicKeyPackage;
@@ -18,7 +18,7 @@ const VERSION_WITH_PROOFS: u8 = 2;
 const MAX_PACKAGE: usize = 1 << 16;
 
 impl Lineage {
-    /// The one encoding of this lineage.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         fn count(items: usize) -> u16 {
@@ -34,8 +34,8 @@ impl Lineage {
         for certificate in &self.chain {
             out.var(&certificate.encode());
         }
-        out.u16(count(self.beside.len()));
-        for certificate in self.beside.values() {
+        out.u16(count(self.side_branches.len()));
+        for certificate in self.side_branches.values() {
             out.var(&certificate.encode());
         }
         out.u16(count(self.held.len()));
@@ -50,11 +50,13 @@ impl Lineage {
         out.finish()
     }
 
-    /// Decodes a lineage that this node has stored. It must come from a place that nobody else can write to: the signatures of its
-    /// certificates were checked when they were learned, and are not checked again. What they say is.
+    /// Decodes a lineage that this node has stored. The storage must be trusted: the certificates'
+    /// signatures were verified when they were learned and are not verified again. Their contents
+    /// are.
     ///
     /// # Errors
-    /// The first field that is wrong; `chain` for certificates that do not continue each other.
+    /// A [`DecodeError`] for the first invalid field; `chain` for certificates that do not continue
+    /// each other.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let version = reader.u8("version")?;
@@ -74,17 +76,17 @@ impl Lineage {
             }
             lineage.chain.push(certificate);
         }
-        lineage.settle();
+        lineage.recompute_from_chain();
         lineage.proofs_required = version == VERSION_WITH_PROOFS;
         for _ in 0..reader.u16("beside")? {
             let certificate = Certificate::stored(reader.var("certificate", MAX_CERTIFICATE)?)?;
-            lineage.read_beside(certificate)?;
+            lineage.read_side_certificate(certificate)?;
         }
         for sharing in read_sharings("held", &mut reader)? {
             lineage.held.insert(sharing);
         }
         for sharing in read_sharings("signed", &mut reader)? {
-            // What a node has signed twice for one place it would never have stored.
+            // A node never signs twice for one epoch and attempt.
             if lineage.signed.insert(sharing.place(), sharing.id).is_some() {
                 return Err(DecodeError::new("signed", Problem::NotCanonical));
             }
@@ -93,17 +95,17 @@ impl Lineage {
         Ok(lineage)
     }
 
-    /// Takes one of the certificates beside the chain, which come in ascending order.
-    fn read_beside(&mut self, certificate: Certificate) -> Result<(), DecodeError> {
+    /// Adds a side-branch certificate. They must come in ascending order.
+    fn read_side_certificate(&mut self, certificate: Certificate) -> Result<(), DecodeError> {
         let sharing = certificate.sharing();
-        let ascending = self.beside.last_key_value().is_none_or(|(last, _)| *last < sharing);
+        let ascending = self.side_branches.last_key_value().is_none_or(|(last, _)| *last < sharing);
         let belongs = certificate.request().key_id() == self.key_id()
             && !self.history.contains(&sharing)
-            && self.beside.len() < MAX_BESIDE;
+            && self.side_branches.len() < MAX_SIDE_CERTIFICATES;
         if !ascending || !belongs {
             return Err(DecodeError::new("beside", Problem::NotCanonical));
         }
-        self.beside.insert(sharing, certificate);
+        self.side_branches.insert(sharing, certificate);
         Ok(())
     }
 }

@@ -1,9 +1,11 @@
-//! Extends the 128 base transfers of a pair setup to 768 fresh ones, with one message from the receiver to the sender.
+//! OT extension: expands the 128 base OTs of a pair setup into 768 fresh OTs, with one message from
+//! the receiver to the sender.
 //!
-//! Afterwards the receiver holds a choice bit `x_r` and a row `V_r` for every `r`, the sender a row `W_r`, and
-//! `W_r = V_r xor x_r * delta`. The sender checks with 128 public random combinations of the rows, one of fresh rows added to
-//! each, that the receiver used one `x` for all columns. A failed check may mean that a bit of `delta` was guessed wrong: never
-//! let the receiver try again (specification, 6.2 and 6.4).
+//! Afterwards the receiver holds a choice bit `x_r` and a row `V_r` for every `r`, the sender a row
+//! `W_r`, and `W_r = V_r xor x_r * delta`. The consistency check uses 128 public random
+//! combinations of the rows, each masked with a fresh row, to verify that the receiver used the
+//! same `x` in all columns. A failed check may be a wrong guess at a bit of `delta`: never let the
+//! receiver try again (specification, 6.2 and 6.4).
 //!
 //! # Timing
 //! Constant time in seeds, choices and rows. The check matrix and the message are public.
@@ -25,15 +27,15 @@ pub use self::Extension as Message;
 use super::{COLUMNS, ReceiverSeeds, SenderSeeds};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::id::{NodeId, PairId, SessionId};
-use crate::secret::Place;
+use crate::secret::SecretStorage;
 use crate::transcript::block::Columns;
 use crate::transcript::{self, Tag};
 use check::Matrix;
 
-/// Number of transfers that come out.
+/// Number of OTs produced.
 pub const ROWS: usize = 768;
 
-/// Number of transfers that are spent on the check.
+/// Number of additional OTs consumed by the consistency check.
 pub const CHECK_ROWS: usize = 128;
 
 /// Statistical security of the multiplication in bits.
@@ -43,7 +45,8 @@ const COMPUTATIONAL: usize = 128;
 /// Length of a scalar in bits.
 const SCALAR_BITS: usize = 256;
 
-// Section 5.5: enough transfers that the leakage of a malicious sender does not bias the product, and one mask column is enough.
+// Section 5.5: enough transfers that the leakage of a malicious sender does not bias the product,
+// and one mask column is enough.
 const _: () = assert!(ROWS >= SCALAR_BITS + 3 * 80 + 2 * COMPUTATIONAL && STATISTICAL == 85);
 const _: () = assert!(SCALAR_BITS >= COMPUTATIONAL + 2 * (ROWS.ilog2() as usize + 1));
 const _: () = assert!(CHECK_ROWS == COMPUTATIONAL && COLUMNS == COMPUTATIONAL);
@@ -51,7 +54,7 @@ const _: () = assert!(CHECK_ROWS == COMPUTATIONAL && COLUMNS == COMPUTATIONAL);
 /// Length of a column in bytes: one bit for every transfer, those of the check included.
 const COLUMN_BYTES: usize = (ROWS + CHECK_ROWS) / 8;
 
-/// Who extends towards whom, and on which setup.
+/// The roles of the two nodes in an OT extension, and their pair setup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Direction {
     /// The node that holds the choices, and whose message this is.
@@ -62,13 +65,14 @@ pub struct Direction {
     pub pair: PairId,
 }
 
-/// The public name of one extension. Bound to the session, to the receiver's contribution to it, and to the setup, so that no two
-/// extensions ever expand a seed to the same columns.
+/// The public nonce of one extension. Bound to the session, the receiver's contribution and the
+/// pair setup, so that no two extensions expand a seed to the same columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Nonce(pub(super) [u8; 32]);
 
 impl Nonce {
-    /// `session` is the name of the session before anybody has contributed, `contribution` the fresh nonce of the receiver.
+    /// Derives the nonce from the initial session id (`ssid0`) and the receiver's fresh
+    /// `contribution`.
     #[must_use]
     pub fn new(session: &SessionId, contribution: &[u8; 32], direction: &Direction) -> Self {
         let hash = transcript::hash(Tag::OTX_NONCE).field(session).field(contribution);
@@ -76,7 +80,7 @@ impl Nonce {
     }
 }
 
-/// The hash of a whole extension message: what the following multiplication is bound to.
+/// The hash of a whole extension message, to which the following multiplication is bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MessageHash(pub(super) [u8; 32]);
 
@@ -133,11 +137,11 @@ impl Extension {
 #[error("the extension message is inconsistent, the pair setup must not be used again")]
 pub struct CheckFailed;
 
-/// What the receiver holds: choices and rows of 768 transfers, for one multiplication. Wiped when dropped.
+/// The receiver's output: choices and rows of 768 OTs, for one multiplication. Wiped when dropped.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Receiver {
     /// Bit `r` is the choice of transfer `r`, lowest first in every byte.
-    choices: Place<[u8; ROWS / 8]>,
+    choices: SecretStorage<[u8; ROWS / 8]>,
     /// [`ROWS`] rows.
     rows: Vec<u128>,
     #[zeroize(skip)]
@@ -169,10 +173,10 @@ impl core::fmt::Debug for Receiver {
     }
 }
 
-/// What the sender holds: rows of 768 transfers, for one multiplication. Wiped when dropped.
+/// The sender's output: rows of 768 OTs, for one multiplication. Wiped when dropped.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Sender {
-    delta: Place<u128>,
+    delta: SecretStorage<u128>,
     /// [`ROWS`] rows.
     rows: Vec<u128>,
     #[zeroize(skip)]
@@ -203,7 +207,8 @@ impl core::fmt::Debug for Sender {
     }
 }
 
-/// The receiver's choices of one extension, and the bits that hide their combinations: 112 bytes, wiped when dropped.
+/// The receiver's choices of one extension, and the bits that hide their combinations: 112 bytes,
+/// wiped when dropped.
 pub struct Choices(Box<Zeroizing<[u8; COLUMN_BYTES]>>);
 
 impl Choices {
@@ -270,8 +275,11 @@ pub fn receive_with(
     rows.truncate(ROWS);
     let mut kept = Zeroizing::new([0; ROWS / 8]);
     kept.iter_mut().zip(choices.iter()).for_each(|(kept, byte)| *kept = *byte);
-    let receiver =
-        Receiver { choices: Place::own(*kept), rows, message: message.hash(&corrections_hash) };
+    let receiver = Receiver {
+        choices: SecretStorage::boxed(*kept),
+        rows,
+        message: message.hash(&corrections_hash),
+    };
     (receiver, message)
 }
 
@@ -312,8 +320,11 @@ pub fn send(
     }
     let expected = hash_rows(&corrections_hash, &combined);
     rows.truncate(ROWS);
-    let sender =
-        Sender { delta: Place::own(delta), rows, message: message.hash(&corrections_hash) };
+    let sender = Sender {
+        delta: SecretStorage::boxed(delta),
+        rows,
+        message: message.hash(&corrections_hash),
+    };
     if bool::from(expected.ct_eq(&message.rows)) { Ok(sender) } else { Err(CheckFailed) }
 }
 

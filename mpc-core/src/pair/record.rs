@@ -1,4 +1,4 @@
-//! The record of a pair setup: everything that one of the two nodes keeps of it.
+//! One node's stored record of a pair setup.
 
 use core::fmt;
 
@@ -14,11 +14,11 @@ const VERSION: u8 = 1;
 /// Length of an encoded record in bytes.
 pub const RECORD_BYTES: usize = 1 + 32 + 4 + 32 + COLUMNS * 3 * SEED_BYTES + COLUMNS / 8;
 
-/// One node's half of the setup with one peer. Secret; wiped when dropped. One process owns it: two that do not share what became
-/// of it would let a peer guess at `delta` twice.
+/// One node's half of the setup with one peer. Secret; wiped when dropped. Only one process may own
+/// it: two processes that do not share its poison state would let the peer guess at `delta` twice.
 ///
-/// The name tells the records of two nodes apart where the counter would not: nodes that hold different seeds hold different
-/// names.
+/// The pair id distinguishes setups where the generation would not: nodes with different seeds have
+/// different ids.
 #[derive(Debug)]
 pub struct PairRecord {
     peer: NodeId,
@@ -47,35 +47,35 @@ impl PairRecord {
         self.peer
     }
 
-    /// How often the two nodes have made a setup, from 1.
+    /// The number of setups that the two nodes have created, starting at 1.
     #[must_use]
     pub const fn generation(&self) -> u32 {
         self.generation
     }
 
-    /// The name of the setup: the same at both nodes.
+    /// The pair id, equal at both nodes.
     #[must_use]
     pub const fn name(&self) -> PairId {
         self.name
     }
 
-    /// What this node needs to receive extended transfers.
+    /// This node's seeds as OT extension receiver.
     #[must_use]
     pub const fn receiver_seeds(&self) -> &ReceiverSeeds {
         &self.receiver
     }
 
-    /// What this node needs to send extended transfers.
+    /// This node's seeds as OT extension sender.
     #[must_use]
     pub const fn sender_seeds(&self) -> &SenderSeeds {
         &self.sender
     }
 
-    /// The record as bytes, to be sealed at rest:
-    /// `u8 1 | peer 32 | u32 generation | name 32 | both seeds 4096 | delta 16 | chosen seeds 2048`.
+    /// The record as bytes, to be sealed at rest: `u8 1 | peer 32 | u32 generation | name 32 | both
+    /// seeds 4096 | delta 16 | chosen seeds 2048`.
     ///
     /// # Security
-    /// Whoever reads these bytes can open everything that was multiplied with this setup.
+    /// Anyone who reads these bytes can open everything that was multiplied with this setup.
     #[must_use]
     pub fn dangerous_to_bytes(&self) -> Zeroizing<Vec<u8>> {
         let mut out = Writer::with_capacity(RECORD_BYTES);
@@ -92,7 +92,7 @@ impl PairRecord {
     /// Decodes a record.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn dangerous_from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::measured("record", bytes, RECORD_BYTES)?;
         if reader.u8("version")? != VERSION {
@@ -114,7 +114,7 @@ impl PairRecord {
             *seed = reader.array("sender_seeds")?;
         }
         reader.finish("record")?;
-        let sender = SenderSeeds::keep(&delta, chosen);
+        let sender = SenderSeeds::boxed(&delta, chosen);
         delta.zeroize();
         Ok(Self {
             peer,
@@ -141,7 +141,7 @@ mod tests {
     use crate::testing::rng;
 
     #[test]
-    fn a_record_is_read_back_and_nothing_else_is_a_record() {
+    fn a_record_round_trips_and_invalid_encodings_are_refused() {
         let nodes = [NodeId::from_bytes([1; 32]), NodeId::from_bytes([2; 32])];
         let [record, _] = PairRecord::deal(nodes, 3, &mut rng(5));
         let bytes = record.dangerous_to_bytes();

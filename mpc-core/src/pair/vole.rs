@@ -1,11 +1,13 @@
-//! **Unstable.** Multiplies secrets of two nodes: after one message from sender to receiver they hold shares of products.
+//! **Unstable.** Two-party multiplication by random VOLE: after one message from sender to
+//! receiver, both hold additive shares of products.
 //!
-//! The sender gets random `alpha_k`, `alpha_x` and `t_k`, `t_x`, the receiver a random `beta` and `r_k`, `r_x`, and
-//! `t_c + r_c = alpha_c * beta`. Nothing in it depends on a key or a message: the two columns are one-time factors for the nonce (k)
-//! and the key (x) of a signature. A third column masks the check. (Specification, 6.3.)
+//! The sender gets random `alpha_k`, `alpha_x` and `t_k`, `t_x`, the receiver a random `beta` and
+//! `r_k`, `r_x`, and `t_c + r_c = alpha_c * beta`. Nothing in it depends on a key or a message: the
+//! two columns are one-time factors for the nonce (k) and the key (x) of a signature. A third
+//! column masks the check. (Specification, 6.3.)
 //!
-//! The gadget vector is a hash of the sender's whole message, so the sender commits to everything before it learns with which
-//! weights the receiver's bits are summed.
+//! The gadget vector is a hash of the sender's whole message, so the sender commits to everything
+//! before it learns with which weights the receiver's bits are summed.
 //!
 //! # Timing
 //! Constant time in rows, choices and scalars, on both sides. The messages are public.
@@ -34,13 +36,13 @@ type Scalar = crate::group::Scalar<Secp256k1>;
 /// Nonce, key, mask: in this order everywhere.
 const WIDTH: usize = 3;
 
-/// What the pads of one multiplication are bound to: the session with everybody's contributions, the two nodes in their roles, their
-/// setup, and the extension message.
+/// The context that the pads of one multiplication are bound to: the final session id, the two
+/// nodes in their roles, their pair setup, and the extension message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Context(pub(super) [u8; 32]);
 
 impl Context {
-    /// `session` is the full name of the session.
+    /// Derives the context. `session` is the final session id (`ssid`).
     #[must_use]
     pub fn new(session: &SessionId, direction: &Direction, extension: &MessageHash) -> Self {
         let hash = transcript::hash(Tag::VOLE_CTX).field(session);
@@ -78,7 +80,7 @@ impl<'a> Multiplication<'a> {
         })
     }
 
-    /// The message without the bytes that it was read from.
+    /// Copies the message out of the buffer that it was read from.
     #[must_use]
     pub fn into_owned(self) -> Multiplication<'static> {
         Multiplication {
@@ -88,7 +90,7 @@ impl<'a> Multiplication<'a> {
         }
     }
 
-    /// Whether every scalar of the message is canonical, which anybody can see.
+    /// Checks that every scalar is canonical. Anyone can run this check.
     pub(crate) fn check_scalars(&self) -> Result<(), DecodeError> {
         Scalar::decode("v", &self.factors)?;
         for bytes in self.corrections.chunks_exact(Scalar::BYTES) {
@@ -103,7 +105,7 @@ impl<'a> Multiplication<'a> {
     }
 }
 
-/// Why the receiver refuses a message.
+/// The reason why the receiver rejects a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VoleError {
     /// A scalar is not canonical. The message is signed, so this is provable, and it leaks nothing.
@@ -138,7 +140,7 @@ pub struct ReceiverOutput {
     pub r_x: SecretScalar<Secp256k1>,
 }
 
-/// Three scalars for each of some transfers.
+/// Three scalars for each OT of a batch.
 type Batch = [[Residue; WIDTH]; Pads::ROWS];
 
 /// Three scalars for every transfer. Wiped when dropped.
@@ -146,7 +148,7 @@ type Batch = [[Residue; WIDTH]; Pads::ROWS];
 pub(super) struct Rows(pub(super) Vec<[Residue; WIDTH]>);
 
 impl Rows {
-    /// Nothing yet.
+    /// All zero.
     fn new() -> Self {
         Self(vec![Default::default(); ROWS])
     }
@@ -162,7 +164,7 @@ impl Rows {
         out
     }
 
-    /// Batches of these rows: the number of the first, the rows, and the scalars to be.
+    /// Splits `rows` into batches: the number of the first row, the rows, and their output scalars.
     fn batches<'a>(
         &'a mut self,
         rows: &'a [u128],
@@ -218,7 +220,7 @@ impl Challenges {
         hash.field(self.corrections_hash).field(combined).digest()
     }
 
-    /// The weights of the transfers: a hash of everything that the sender says.
+    /// The gadget vector: one weight per OT, from a hash of the sender's whole message.
     pub(super) fn gadget(
         &self,
         context: &Context,
@@ -236,7 +238,8 @@ impl Challenges {
 const ROWS_U16: u16 = 768;
 const _: () = assert!(ROWS_U16 as usize == ROWS && ROWS.is_multiple_of(Pads::ROWS));
 
-/// What the sender multiplies: `alpha_k`, `alpha_x` and the mask, fresh for one multiplication. Wiped when dropped.
+/// The sender's inputs `alpha_k`, `alpha_x` and the mask, fresh for one multiplication. Wiped when
+/// dropped.
 #[derive(Debug)]
 pub struct Factors([SecretScalar<Secp256k1>; WIDTH]);
 
@@ -287,8 +290,12 @@ pub fn send(
     let factors = challenges.combine(&factors).encode();
     let gadget = challenges.gadget(context, &check, &factors);
     let [k, x] = zero.weigh(&gadget);
-    let output =
-        SenderOutput { alpha_k, alpha_x, t_k: SecretScalar::keep(-k), t_x: SecretScalar::keep(-x) };
+    let output = SenderOutput {
+        alpha_k,
+        alpha_x,
+        t_k: SecretScalar::boxed(-k),
+        t_x: SecretScalar::boxed(-x),
+    };
     let message = Multiplication { corrections: Cow::Owned(corrections), check, factors };
     (output, message)
 }
@@ -296,7 +303,8 @@ pub fn send(
 /// The receiver's side.
 ///
 /// # Errors
-/// [`VoleError::Malformed`] for a scalar at or above the order, before any secret is used; [`VoleError::CheckFailed`].
+/// [`VoleError::Malformed`] for a scalar at or above the order, before any secret is used;
+/// [`VoleError::CheckFailed`].
 #[expect(
     clippy::needless_pass_by_value,
     reason = "the rows serve one multiplication and are wiped here, whether it succeeds or not"
@@ -345,6 +353,6 @@ pub fn receive(
     for (weight, choice) in gadget.iter().zip(receiver.choices()) {
         beta.add(&weight.only_if(choice));
     }
-    let [r_k, r_x] = rows.weigh(&gadget).map(SecretScalar::keep);
-    Ok(ReceiverOutput { beta: SecretScalar::keep(beta.reduce().scalar()), r_k, r_x })
+    let [r_k, r_x] = rows.weigh(&gadget).map(SecretScalar::boxed);
+    Ok(ReceiverOutput { beta: SecretScalar::boxed(beta.reduce().scalar()), r_k, r_x })
 }

@@ -1,4 +1,5 @@
-//! The certificate of a reshare: whoever holds it can convince every holder of the old sharing and every member of the new one.
+//! The activation certificate of a reshare, which any holder of the old sharing or member of the
+//! new one can verify.
 //!
 //! ```text
 //! u8 1 | u32be length, request | u32be length, new package | digest of the messages 32
@@ -21,7 +22,7 @@ use crate::id::{KeyId, NodeId, PairId, SharingId};
 use crate::keys::PublicKeyPackage;
 use crate::known::Known;
 use crate::possession::PossessionProof;
-use crate::sharing::{Holding, Sharing, disagreeing_pair, named_pair};
+use crate::sharing::{HoldingSignature, Sharing, disagreeing_pair, named_pair};
 
 const VERSION: u8 = 1;
 const VERSION_OF_BATCHES: u8 = 2;
@@ -31,9 +32,9 @@ const MAX_PACKAGE: usize = 1 << 16;
 /// Longest encoded certificate in bytes.
 pub(crate) const MAX_CERTIFICATE: usize = 1 << 18;
 
-/// What a certificate says, whoever has signed it.
+/// The content of a certificate, without its signatures.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Facts<'a> {
+pub(crate) struct CertificateContent<'a> {
     pub(crate) request: &'a Request,
     /// The new sharing.
     pub(crate) package: &'a PublicKeyPackage,
@@ -41,18 +42,18 @@ pub(crate) struct Facts<'a> {
     pub(crate) messages: &'a [u8; 32],
 }
 
-/// What one participant has signed.
+/// One participant's signatures.
 #[derive(Clone, Debug)]
 pub(crate) struct Part {
     node: NodeId,
-    holding: Option<Holding>,
+    holding: Option<HoldingSignature>,
     dealing: Option<[u8; 64]>,
     bare: Option<BareVote>,
     possession: Option<PossessionProof>,
 }
 
 impl Part {
-    /// That of a message of round 3 with this in it.
+    /// Extracts the part from a round 3 message and its decoded certificate.
     pub(crate) fn of(message: &Envelope, signed: certificate::Certificate) -> Self {
         Self {
             node: message.header().from,
@@ -64,16 +65,17 @@ impl Part {
     }
 }
 
-/// How the participants have signed.
+/// The participants' signatures, in either form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Signatures {
-    /// For this sharing alone: members, and dealers.
-    Single(BTreeMap<NodeId, Holding>, BTreeMap<NodeId, [u8; 64]>),
+    /// Signatures over this sharing alone: those of the members, and those of the dealers.
+    Single(BTreeMap<NodeId, HoldingSignature>, BTreeMap<NodeId, [u8; 64]>),
     Batched(Votes),
 }
 
-/// Proof that a sharing is to be used instead of the one before: all members of its committee hold their shares, and all dealers have
-/// approved. Public. Valid by construction in itself; [`Self::verify`] ties it to the sharing that it continues.
+/// Proof that a sharing replaces its predecessor: all members of its committee hold their shares,
+/// and all dealers have approved. Public. Self-consistent by construction; [`Self::verify`] ties it
+/// to the sharing that it continues.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
     request: Request,
@@ -85,8 +87,11 @@ pub struct Certificate {
 }
 
 impl Certificate {
-    /// Puts together what a session has checked part by part.
-    pub(crate) fn collected(facts: &Facts<'_>, parts: impl IntoIterator<Item = Part>) -> Self {
+    /// Assembles parts that a session has already verified.
+    pub(crate) fn collected(
+        facts: &CertificateContent<'_>,
+        parts: impl IntoIterator<Item = Part>,
+    ) -> Self {
         let (mut holdings, mut dealings) = (BTreeMap::new(), BTreeMap::new());
         let (mut votes, mut proofs) = (Vec::new(), BTreeMap::new());
         for part in parts {
@@ -111,12 +116,12 @@ impl Certificate {
         }
     }
 
-    /// As [`Self::collected`], of parts from anywhere.
+    /// As [`Self::collected`], and verifies the result: for parts from an untrusted source.
     ///
     /// # Errors
     /// [`Rejection::InvalidCertificate`] or [`Rejection::BadSignature`].
     pub(crate) fn from_parts(
-        facts: &Facts<'_>,
+        facts: &CertificateContent<'_>,
         parts: impl IntoIterator<Item = Part>,
     ) -> Result<Self, Rejection> {
         let certificate = Self::collected(facts, parts);
@@ -124,7 +129,7 @@ impl Certificate {
         Ok(certificate)
     }
 
-    /// What was asked for.
+    /// The reshare request.
     #[must_use]
     pub const fn request(&self) -> &Request {
         &self.request
@@ -140,7 +145,8 @@ impl Certificate {
         }
     }
 
-    /// Checks that it continues `active`, a sharing that the caller has held or verified, and gives the new public record.
+    /// Checks that it continues `active`, a sharing that the caller has held or verified, and gives
+    /// the new public record.
     ///
     /// # Errors
     /// [`Rejection::InvalidCertificate`] if it continues another one.
@@ -152,7 +158,8 @@ impl Certificate {
         }
     }
 
-    /// The public record of the sharing that it activates. It means nothing before [`Self::verify`] has tied it to a known sharing.
+    /// The public record of the sharing that it activates. It means nothing before [`Self::verify`]
+    /// has tied it to a known sharing.
     pub(crate) const fn package(&self) -> &PublicKeyPackage {
         &self.package
     }
@@ -162,7 +169,8 @@ impl Certificate {
         self.package == *package
     }
 
-    /// The name of the setup of two members, as both have signed it; `None` for keys without pair setups.
+    /// The id of the pair setup of two members, as both have signed it; `None` for keys without
+    /// pair setups.
     #[must_use]
     pub fn pair(&self, one: &NodeId, other: &NodeId) -> Option<PairId> {
         named_pair(self.request.roster(), (one, self.pairs_of(one)?), other)
@@ -175,7 +183,7 @@ impl Certificate {
         }
     }
 
-    /// The one encoding of this certificate.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
@@ -207,8 +215,8 @@ impl Certificate {
         out.finish()
     }
 
-    /// Decodes a certificate and checks everything that can be checked without knowing the sharing it continues: the transcript, all
-    /// signatures, and the proofs of possession.
+    /// Decodes a certificate and checks everything that can be checked without knowing the sharing
+    /// it continues: the transcript, all signatures, and the proofs of possession.
     ///
     /// # Errors
     /// `Malformed`, `InvalidCertificate` or `BadSignature`.
@@ -235,10 +243,11 @@ impl Certificate {
             .ok_or_else(|| DecodeError::new("certificate", Problem::Unknown))
     }
 
-    /// The key that an encoded certificate is about, for whoever looks up what it knows of that key. Nothing else is read.
+    /// Reads only the key id of an encoded certificate, so that the caller can look up its cached
+    /// records.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn key_of(bytes: &[u8]) -> Result<KeyId, DecodeError> {
         Request::key_of(Self::read_request(&mut Reader::new(bytes))?)
     }
@@ -285,7 +294,7 @@ impl Certificate {
                 .map(|_| reader.array("pid").map(PairId::from_bytes))
                 .collect::<Result<_, _>>()?;
             let signature = reader.array("signature")?;
-            holdings.insert(node, Holding { pairs, signature });
+            holdings.insert(node, HoldingSignature { pairs, signature });
         }
         for node in request.dealers() {
             dealings.insert(node, reader.array("dealer_signature")?);
@@ -318,7 +327,7 @@ impl Certificate {
             && facts.chain_code == *active.chain_code()
             && package.public_key() == active.public_key();
         if !continues {
-            return Err(invalid("it is about another key"));
+            return Err(invalid("it is for another key"));
         }
         let asked = facts.epoch == request.epoch()
             && facts.attempt == request.attempt()
@@ -328,10 +337,10 @@ impl Certificate {
                 .by_index()
                 .eq(package.nodes().iter().map(|(index, node)| (*index, *node)));
         if !asked {
-            return Err(invalid("the sharing is not the one asked for"));
+            return Err(invalid("the sharing does not match the request"));
         }
         if SharingId::from_bytes(self.transcript()) != facts.sharing {
-            return Err(invalid("the name of the sharing does not cover its content"));
+            return Err(invalid("the sharing id is not the hash of its content"));
         }
         Ok(())
     }
@@ -361,7 +370,7 @@ impl Certificate {
 
     fn check_single(
         &self,
-        holdings: &BTreeMap<NodeId, Holding>,
+        holdings: &BTreeMap<NodeId, HoldingSignature>,
         dealings: &BTreeMap<NodeId, [u8; 64]>,
     ) -> Result<(), Rejection> {
         let request = &self.request;
@@ -389,7 +398,7 @@ impl Certificate {
     }
 }
 
-/// Of how many peers every member's part speaks.
+/// The number of pair ids in each member's part.
 pub(super) fn paired_peers(request: &Request) -> usize {
     if request.active().purpose().needs_pairs() {
         request.roster().len().saturating_sub(1)

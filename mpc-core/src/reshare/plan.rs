@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::request::Request;
 use crate::Misuse;
-use crate::ceremony::plan::{Context, Dealer, ExistingKey, Kinds, MAX_NAME, Plan, Terms};
+use crate::ceremony::plan::{Context, Dealer, ExistingKey, Kinds, MAX_NAME, Plan, PlanInputs};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::envelope::Kind;
 use crate::group::{Ed25519, Point, Scalar, Secp256k1};
@@ -31,7 +31,7 @@ const KINDS: Kinds = Kinds {
     trial_multiply: Kind::ReshareTrialMultiply,
 };
 
-/// The plan that carries a request out.
+/// Builds the plan for a request.
 pub(super) fn of(request: &Request) -> Result<Plan, Misuse> {
     let (active, succession) = (request.active(), request.succession());
     let (dealers, constants) = match active.purpose().suite() {
@@ -40,7 +40,7 @@ pub(super) fn of(request: &Request) -> Result<Plan, Misuse> {
     }?;
     let mut context = Writer::default();
     context.var(PROTOCOL.as_bytes()).bytes(&request.encode());
-    Plan::new(Terms {
+    Plan::new(PlanInputs {
         protocol: PROTOCOL,
         kinds: KINDS,
         purpose: active.purpose(),
@@ -59,7 +59,8 @@ pub(super) fn of(request: &Request) -> Result<Plan, Misuse> {
     })
 }
 
-/// The plan that evidence names. Old and new members are in no one roster, so the judge's is not asked: the request has their keys.
+/// Rebuilds the plan from an evidence context. No single roster has both old and new members, so
+/// the verifier's roster is not used: the request has their keys.
 pub(crate) fn read(_: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     let mut reader = Reader::new(context);
     reader.var("protocol", MAX_NAME)?;
@@ -68,7 +69,8 @@ pub(crate) fn read(_: &Roster, context: &[u8]) -> Result<Plan, DecodeError> {
     of(&request).map_err(|_| DecodeError::new("request", Problem::Unknown))
 }
 
-/// `lambda_i^D * s_i`: what the holder of `share` deals. Constant time in the share.
+/// `lambda_i^D * s_i`: the constant term that the holder of `share` deals. Constant time in the
+/// share.
 pub(super) fn constant(request: &Request, share: &KeyShare) -> Result<SecretBytes<32>, Misuse> {
     if share.public() != request.active() {
         return Err(Misuse::WrongKey);
@@ -84,7 +86,7 @@ fn weigh<G: KeyGroup>(request: &Request, share: &KeyShare) -> Result<SecretBytes
     let weights = weights::<G>(request)?;
     let weight = weights.get(&share.index()).ok_or(Misuse::NotAMember)?;
     let (_, secret) = share.view::<G>().ok_or(Misuse::WrongKey)?;
-    let weighed = SecretScalar::keep(*weight * *secret.expose_secret());
+    let weighed = SecretScalar::boxed(*weight * *secret.expose_secret());
     Ok(SecretBytes::take(&mut weighed.dangerous_to_bytes()))
 }
 
@@ -110,7 +112,7 @@ fn dealers<G: KeyGroup>(
             identity: request.identity(&node)?,
             index,
             constant: constant.encode().as_slice().to_vec(),
-            is_guest: false,
+            has_one_time_identity: false,
         };
         Some((node, dealer))
     };

@@ -4,14 +4,14 @@
 //! u8 1 | u32be length, request | u32be length, new package | digest of the messages 32 | u32be length, own part
 //!      | u32be length, share (empty at a dealer that gets none) | u16 count | count times a pair record
 //! ```
-//! From the moment a participant has signed, this must not be lost until a certificate of this sharing or a higher one is durable: no
-//! timeout and no abort deletes it. (Specification, 9.2.)
+//! From the moment a participant has signed, this must not be lost until a certificate of this
+//! sharing or a higher one is durable: no timeout and no abort deletes it. (Specification, 9.2.)
 
 use core::fmt;
 
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
-use super::{Certificate, Facts, Output, Part, Request, plan};
+use super::{Certificate, CertificateContent, Output, Part, Request, plan};
 use crate::ceremony::certificate;
 use crate::ceremony::plan::Plan;
 use crate::codec::{DecodeError, Problem, Reader, Writer};
@@ -26,7 +26,7 @@ use crate::{Error, Rejection};
 const VERSION: u8 = 1;
 const MAX_PART: usize = 1 << 16;
 
-/// What a participant has stored before it signed. Secret; wiped when dropped.
+/// The record that a participant stores before it signs. Secret; wiped when dropped.
 pub struct Prepared {
     request: Request,
     package: PublicKeyPackage,
@@ -37,9 +37,10 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Encodes what has to be durable before `part`, this node's signed message of round 3, may leave.
+    /// Encodes the record that must be durable before `part`, this node's signed round 3 message,
+    /// is sent.
     pub(crate) fn encode<'a>(
-        facts: &Facts<'_>,
+        facts: &CertificateContent<'_>,
         part: &[u8],
         share: Option<&KeyShare>,
         pairs: impl Iterator<Item = &'a PairRecord>,
@@ -64,15 +65,16 @@ impl Prepared {
     /// Decodes the bytes of a [`crate::session::WriteKind::Share`] write of a reshare.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn dangerous_from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::dangerous_from_bytes_known(bytes, &Known::NOTHING)
     }
 
-    /// As [`Self::dangerous_from_bytes`]; public records and keys that are known are not checked again.
+    /// As [`Self::dangerous_from_bytes`]; public records and keys that are known are not checked
+    /// again.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn dangerous_from_bytes_known(
         bytes: &[u8],
         known: &Known<'_>,
@@ -97,14 +99,14 @@ impl Prepared {
             .map(|_| PairRecord::dangerous_from_bytes(reader.bytes("pair", RECORD_BYTES)?))
             .collect::<Result<_, _>>()?;
         reader.finish("prepared")?;
-        // The certificate that releases the share proves nothing about a share of another sharing.
+        // The certificate is valid only for this package, so the share must belong to it.
         if share.as_ref().is_some_and(|share| *share.public() != package) {
             return Err(DecodeError::new("share", Problem::Unknown));
         }
         Ok(Self { request, package, messages, part, share, pairs })
     }
 
-    /// The sharing that waits. It must not be used before its certificate is there.
+    /// The pending sharing. It must not be used before it is certified.
     #[must_use]
     pub const fn sharing(&self) -> Sharing {
         Sharing {
@@ -120,13 +122,13 @@ impl Prepared {
         &self.package
     }
 
-    /// What was asked for.
+    /// The reshare request.
     #[must_use]
     pub const fn request(&self) -> &Request {
         &self.request
     }
 
-    /// Whether there is a share in it: not at a dealer outside the new committee.
+    /// Returns whether it contains a share; false at a dealer outside the new committee.
     #[must_use]
     pub const fn holds_share(&self) -> bool {
         self.share.is_some()
@@ -138,17 +140,19 @@ impl Prepared {
         &self.pairs
     }
 
-    /// This node's own part of the certificate, to be sent again to whoever misses it. That of a session in a batch is a draft, for
-    /// [`crate::envelope::sign_drafts`].
+    /// This node's part of the certificate, to be resent to parties that lack it. In a batched
+    /// session it is a draft, for [`crate::envelope::sign_drafts`].
     #[must_use]
     pub fn own_part(&self) -> &[u8] {
         &self.part
     }
 
-    /// Finishes with the parts of all participants, whoever delivered them. This node's own part may be left out, unless it is a draft.
+    /// Finishes with the parts of all participants, whoever delivered them. This node's own part
+    /// may be left out, unless it is a draft.
     ///
     /// # Errors
-    /// A [`Rejection`] when the parts are not the certificate of this sharing; the stored bytes stay valid.
+    /// A [`Rejection`] when the parts are not the certificate of this sharing; the stored bytes
+    /// stay valid.
     pub fn finish<T: AsRef<[u8]>>(
         self,
         parts: impl IntoIterator<Item = T>,
@@ -162,8 +166,11 @@ impl Prepared {
         for part in parts {
             collected.push(self.open(&plan, part.as_ref(), &mut session)?);
         }
-        let facts =
-            Facts { request: &self.request, package: &self.package, messages: &self.messages };
+        let facts = CertificateContent {
+            request: &self.request,
+            package: &self.package,
+            messages: &self.messages,
+        };
         let certificate = Certificate::from_parts(&facts, collected)?;
         Ok(self.output(certificate))
     }
@@ -171,7 +178,8 @@ impl Prepared {
     /// Finishes with the certificate.
     ///
     /// # Errors
-    /// [`Rejection::InvalidCertificate`] for the certificate of another sharing; the stored bytes stay valid.
+    /// [`Rejection::InvalidCertificate`] for the certificate of another sharing; the stored bytes
+    /// stay valid.
     pub fn activate(self, certificate: &Certificate) -> Result<Output, Error> {
         if certificate.sharing() != self.sharing() || *certificate.request() != self.request {
             let why = "the certificate is for another sharing";
@@ -184,7 +192,7 @@ impl Prepared {
         Output { certificate, share: self.share, pairs: self.pairs }
     }
 
-    /// One part. All must be of one session.
+    /// Authenticates one part. All parts must belong to one session.
     fn open(
         &self,
         plan: &Plan,
@@ -197,7 +205,7 @@ impl Prepared {
             return Err(Rejection::WrongSession);
         }
         if signed.transcript != *self.package.sharing().as_bytes() {
-            return Err(Rejection::InvalidCertificate("a part is about another sharing"));
+            return Err(Rejection::InvalidCertificate("a part is for another sharing"));
         }
         Ok(Part::of(&message, signed))
     }

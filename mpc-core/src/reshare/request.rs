@@ -1,4 +1,4 @@
-//! What a reshare is to do: the request that all participants agree on before the first message.
+//! The reshare request, on which all participants agree before the first message.
 //!
 //! ```text
 //! u8 1 | u32be length, package of the active sharing | u16 d | d times IK 32, ascending by node
@@ -22,10 +22,12 @@ const VERSION: u8 = 1;
 const VERSION_WITH_PROOFS: u8 = 2;
 const MAX_PACKAGE: usize = 1 << 16;
 
-/// A reshare, as everybody who takes part has to approve it. Public; valid by construction.
+/// A reshare request, which every participant must approve. Public; valid by construction.
 ///
-/// Invariants: 1. every dealer holds a share of the active sharing; 2. there are at least as many dealers as that sharing's threshold;
-/// 3. the new threshold fits the new committee; 4. the active sharing is not of the last epoch there can be.
+/// Invariants: 1. every dealer holds a share of the active sharing; 2. there are at least as many
+/// dealers as that sharing's threshold;
+/// 3. the new threshold fits the new committee; 4. the active sharing is not of the last epoch
+///    there can be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     active: PublicKeyPackage,
@@ -39,21 +41,21 @@ pub struct Request {
     possession_proofs: bool,
 }
 
-/// What [`Request::new`] puts together.
+/// The inputs of [`Request::new`].
 #[derive(Clone, Debug)]
 pub struct Proposal {
     /// The sharing that is to be replaced.
     pub active: PublicKeyPackage,
-    /// Who deals: holders of that sharing, at least its threshold.
+    /// The dealers: at least a threshold of that sharing's holders.
     pub dealers: Vec<IdentityPublic>,
     /// The new committee `N`.
     pub roster: Roster,
     /// The new threshold `t'`.
     pub threshold: u16,
-    /// Which try of the next epoch this is. A stuck try is passed by the next number.
+    /// The attempt number within the next epoch. A higher number supersedes a stalled attempt.
     pub attempt: Attempt,
-    /// Whether all pairs of the new committee make new pair setups. Keys without pair setups ignore it. To renew many keys of one
-    /// committee, ask for it with the first only.
+    /// Whether all pairs of the new committee make new pair setups. Keys without pair setups ignore
+    /// it. To renew many keys of one committee, ask for it with the first only.
     pub fresh_pairs: bool,
     /// 32 fresh bytes, never used before.
     pub request_id: RequestId,
@@ -64,8 +66,8 @@ impl Request {
     /// release without [`Self::with_possession_proofs`], call that too.
     ///
     /// # Errors
-    /// [`Misuse::InvalidSigners`] for dealers that cannot deal, [`Misuse::InvalidParams`] for a threshold that does not fit, and
-    /// [`Misuse::InvalidKey`] at the last epoch.
+    /// [`Misuse::InvalidSigners`] for dealers that cannot deal, [`Misuse::InvalidParams`] for a
+    /// threshold that does not fit, and [`Misuse::InvalidKey`] at the last epoch.
     pub fn new(proposal: Proposal) -> Result<Self, Misuse> {
         let Proposal { active, dealers, roster, threshold, attempt, fresh_pairs, request_id } =
             proposal;
@@ -165,7 +167,7 @@ impl Request {
         self.epoch
     }
 
-    /// Which try of that epoch it is.
+    /// The attempt number within that epoch.
     #[must_use]
     pub const fn attempt(&self) -> Attempt {
         self.attempt
@@ -177,7 +179,7 @@ impl Request {
         self.fresh_pairs
     }
 
-    /// The fresh name of this request.
+    /// The id of this request.
     #[must_use]
     pub const fn request_id(&self) -> RequestId {
         self.request_id
@@ -195,7 +197,7 @@ impl Request {
         self.roster.get(node).is_some()
     }
 
-    /// Everybody who takes part: dealers and new members.
+    /// All participants: dealers and new members.
     #[must_use]
     pub fn participants(&self) -> BTreeSet<NodeId> {
         self.dealers.keys().copied().chain(self.roster.nodes()).collect()
@@ -208,7 +210,7 @@ impl Request {
         member.or_else(|| self.dealers.get(node).copied())
     }
 
-    /// The one encoding of this request.
+    /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Writer::default();
@@ -232,7 +234,7 @@ impl Request {
     /// Decodes a request and checks its invariants.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::decode_known(bytes, &Known::NOTHING)
     }
@@ -240,7 +242,7 @@ impl Request {
     /// As [`Self::decode`]; records and keys that are known are not checked again.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn decode_known(bytes: &[u8], known: &Known<'_>) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let request = Self::read(&mut reader, known)?;
@@ -248,10 +250,11 @@ impl Request {
         Ok(request)
     }
 
-    /// The key that an encoded request is about, for whoever looks up what it knows of that key. Nothing else is read.
+    /// Reads only the key id of an encoded request, so that the caller can look up its cached
+    /// records.
     ///
     /// # Errors
-    /// The first field that is wrong.
+    /// A [`DecodeError`] for the first invalid field.
     pub fn key_of(bytes: &[u8]) -> Result<KeyId, DecodeError> {
         let (_, active) = Self::read_start(&mut Reader::new(bytes))?;
         PublicKeyPackage::key_of(active)
@@ -303,7 +306,7 @@ impl Request {
         Ok(Self { possession_proofs: version == VERSION_WITH_PROOFS, ..request })
     }
 
-    /// How the new sharing follows the active one.
+    /// The link from the active sharing to the new one.
     pub(super) fn succession(&self) -> Succession {
         Succession {
             previous: *self.active.facts(),
@@ -314,7 +317,8 @@ impl Request {
         }
     }
 
-    /// `H("reshare/rq"; encoding)`: what operators, nodes and the names of the session agree on.
+    /// `H("reshare/rq"; encoding)`: the digest that operators and nodes compare and that the
+    /// session id covers.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         transcript::hash(Tag::RESHARE_REQUEST).field(self.encode()).digest()

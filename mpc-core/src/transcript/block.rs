@@ -1,7 +1,8 @@
 //! Hashes of fixed short inputs that fit one SHA-256 block: the expanders of the pair protocols.
 //!
-//! There are three, told apart by length and place of use, and none of their inputs can be the start of a tagged hash, which is
-//! always longer than a block. Each costs one compression. (Specification, 6.2 and 6.3.)
+//! There are three, told apart by length and place of use, and none of their inputs can be the
+//! start of a tagged hash, which is always longer than a block. Each costs one compression.
+//! (Specification, 6.2 and 6.3.)
 //!
 //! | function | input | bytes |
 //! |---|---|---|
@@ -9,11 +10,11 @@
 //! | [`Counted`] | key 32, counter u16 (the check matrix; the gadget) | 34 |
 //! | [`Pads`] | context 32, row 16, row number u16, column u8 | 51 |
 //!
-//! Sixteen are computed at a time, side by side where the processor has the vectors for it.
+//! Sixteen are computed at a time, in parallel where the processor has suitable SIMD instructions.
 #![expect(
     clippy::indexing_slicing,
     clippy::arithmetic_side_effects,
-    reason = "places in blocks of constant length; counters that the types of the callers bound"
+    reason = "indices into blocks of constant length; counters bounded by the callers' types"
 )]
 
 #[cfg(all(feature = "simd", target_arch = "x86_64"))]
@@ -42,7 +43,7 @@ const START: [u32; 8] = [
 #[cfg(all(feature = "simd", target_arch = "x86_64"))]
 use lanes::Vectors;
 
-/// Stands for the vectors of processors on which none are used.
+/// Placeholder for builds without SIMD.
 #[cfg(not(all(feature = "simd", target_arch = "x86_64")))]
 #[derive(Clone, Copy, Debug)]
 enum Vectors {}
@@ -81,7 +82,8 @@ impl<const DONE: usize> Blocks<DONE> {
         Self { words, vectors: Vectors::detect() }
     }
 
-    /// Puts the same bytes into all blocks, `first` being the number of the word that they start with.
+    /// Puts the same bytes into all blocks, `first` being the number of the word that they start
+    /// with.
     fn put(&mut self, first: usize, bytes: &[u8; 32]) {
         for (word, bytes) in self.words[first..].iter_mut().zip(bytes.as_chunks().0) {
             *word = [u32::from_be_bytes(*bytes); LANES];
@@ -120,8 +122,8 @@ impl<const DONE: usize> Blocks<DONE> {
 /// Words of a pseudorandom column.
 pub const COLUMN_WORDS: usize = 14;
 
-/// The pseudorandom columns of seeds: `SHA256(seed || nonce || u8(c))` for c = 0, 1, 2, 3, one after the other, cut to 112 bytes.
-/// Wiped when dropped.
+/// The pseudorandom columns of seeds: `SHA256(seed || nonce || u8(c))` for c = 0, 1, 2, 3, one
+/// after the other, cut to 112 bytes. Wiped when dropped.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Columns(Blocks<0>);
 
@@ -129,7 +131,7 @@ impl Columns {
     /// Columns that are computed together.
     pub const BATCH: usize = LANES / 4;
 
-    /// For one extension.
+    /// Creates the expander of one OT extension.
     #[must_use]
     pub fn new(nonce: &[u8; 32]) -> Self {
         let mut blocks = Blocks::zero(49);
@@ -169,12 +171,13 @@ impl core::fmt::Debug for Columns {
     }
 }
 
-/// `SHA256(key || u16(c))` for counters from 0, a public function of a public key: the check matrix, the gadget.
+/// `SHA256(key || u16(c))` for counters from 0, a public function of a public key: the check
+/// matrix, the gadget.
 #[derive(Clone)]
 pub struct Counted(Blocks<8>);
 
 impl Counted {
-    /// For one key, which is a tagged hash.
+    /// Creates the expander for `key`, which is a tagged hash.
     #[must_use]
     pub fn new(key: &[u8; 32]) -> Self {
         let mut blocks = Blocks::zero(34);
@@ -182,7 +185,7 @@ impl Counted {
         Self(blocks)
     }
 
-    /// The digests of as many counters, as integers.
+    /// The digests of the first `count` counters, as integers.
     pub fn take(mut self, count: u16) -> impl Iterator<Item = Residue> {
         let first = (0..count).step_by(LANES);
         let batches = first.flat_map(move |first| {
@@ -204,8 +207,8 @@ impl core::fmt::Debug for Counted {
 /// Columns of a multiplication.
 const COLUMNS: usize = 3;
 
-/// `SHA256(context || row || u16(number) || u8(column))`: the one-time pads of a multiplication. Wiped when dropped, because the
-/// rows are secret.
+/// `SHA256(context || row || u16(number) || u8(column))`: the one-time pads of a multiplication.
+/// Wiped when dropped, because the rows are secret.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct Pads(Blocks<8>);
 
@@ -213,7 +216,7 @@ impl Pads {
     /// Rows that are hashed together.
     pub const ROWS: usize = LANES;
 
-    /// For one multiplication.
+    /// Creates the expander of one multiplication.
     #[must_use]
     pub fn new(context: &[u8; 32]) -> Self {
         let mut blocks = Blocks::zero(51);
@@ -221,7 +224,7 @@ impl Pads {
         Self(blocks)
     }
 
-    /// The pads of all columns of rows, the number of the first one being `first`.
+    /// Computes the pads of all columns for a batch of rows that starts at row number `first`.
     pub fn fill(
         &mut self,
         rows: &[u128; Self::ROWS],
@@ -304,16 +307,16 @@ mod tests {
     }
 
     #[test]
-    fn each_is_plain_sha256_of_its_fields() {
+    fn each_expander_is_plain_sha256_of_its_fields() {
         let key = &[9; 32];
         columns(Columns::new(key), key);
         counted(&Counted::new(key), key);
         pads(Pads::new(key), key);
     }
 
-    /// What is used where there are no vectors, on whatever runs this test.
+    /// Runs the scalar fallback, whatever the test machine supports.
     #[test]
-    fn each_is_the_same_without_vectors() {
+    fn each_expander_gives_the_same_output_without_simd() {
         let key = &[10; 32];
         let mut narrow = (Columns::new(key), Counted::new(key), Pads::new(key));
         narrow.0.0.vectors = None;

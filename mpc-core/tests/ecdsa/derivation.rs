@@ -1,4 +1,4 @@
-//! Children of a key are those that another library derives from the same extended public key.
+//! Child keys match those that another library derives from the same extended public key.
 
 use bitcoin::bip32::{ChainCode, ChildNumber, Fingerprint, Xpub};
 use bitcoin::secp256k1::{PublicKey, Secp256k1};
@@ -34,7 +34,7 @@ fn agree(package: &PublicKeyPackage, path: &[u32]) {
 }
 
 #[test]
-fn a56_the_edges_of_the_range_are_derived_as_by_others() {
+fn a56_boundary_indices_match_another_library() {
     let package = Signers::deal(Purpose::Ecdsa, 2, 2, 1).public;
     for step in [0, 1, 0x7FFF_FFFE, 0x7FFF_FFFF] {
         agree(&package, &[step]);

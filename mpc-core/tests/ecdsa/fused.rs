@@ -1,4 +1,4 @@
-//! The form of three messages for two signers without a pool.
+//! The fused three-message protocol for two signers without a pool.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use quorate_core::{Error, Fault, Misuse};
 
 use super::signing::verify;
 
-/// What a run of two signers came to.
+/// The outcome of a two-signer run.
 struct Run {
     results: BTreeMap<NodeId, Result<EcdsaSignature, Error>>,
     writes: BTreeMap<NodeId, Vec<WriteKind>>,
-    /// How many messages had to arrive one after the other until each letter could be sent.
+    /// The length of the longest chain of dependent messages.
     rounds: usize,
 }
 
@@ -111,7 +111,8 @@ fn two_signers_need_three_messages_and_both_get_the_signature() {
 
 #[test]
 fn a38_nothing_of_the_nonce_is_opened_before_the_peer_has_committed_and_proven() {
-    // Until the peer's extension has been checked no opening leaves; until its multiplication has been checked no response.
+    // Until the peer's extension has been checked no opening leaves; until its multiplication has
+    // been checked no response.
     let (signers, set, request) = stage();
     let kind = |letter: &Letter| {
         let roster = &signers.committee.roster;
@@ -134,7 +135,7 @@ fn a38_nothing_of_the_nonce_is_opened_before_the_peer_has_committed_and_proven()
 #[test]
 fn a38_order_of_arrival_does_not_matter_to_the_fused_form() {
     let (signers, set, request) = stage();
-    // Every letter in turn is late by one to four others.
+    // Each message in turn is overtaken by one to four others.
     for late in 0..10 {
         for by in 1..=4 {
             let (mut number, mut held) = (0, None);
@@ -148,9 +149,9 @@ fn a38_order_of_arrival_does_not_matter_to_the_fused_form() {
                 let old = if due { held.take() } else { None };
                 [letter].into_iter().chain(old).collect()
             });
-            assert!(run.results.values().all(Result::is_ok), "letter {late} late by {by}");
+            assert!(run.results.values().all(Result::is_ok), "message {late} late by {by}");
             if held.is_none() {
-                assert_eq!(run.results.len(), 2, "letter {late} late by {by}");
+                assert_eq!(run.results.len(), 2, "message {late} late by {by}");
             }
         }
     }
@@ -203,7 +204,7 @@ fn a17_a19_a27_the_fused_form_checks_the_same_values() {
 }
 
 #[test]
-fn a41_the_fused_form_of_two_requests_ends_without_consequences() {
+fn a41_the_fused_form_aborts_without_blame_on_different_requests() {
     let (signers, set, request) = stage();
     let path = DerivationPath::new([44, 1]).unwrap();
     let other = signers.request(&set, &path, &Payload::Keccak256(b"fused"));
@@ -226,7 +227,7 @@ fn a41_the_fused_form_of_two_requests_ends_without_consequences() {
 }
 
 #[test]
-fn the_fused_form_is_for_two() {
+fn the_fused_form_requires_two_signers() {
     let signers = Signers::deal(Purpose::Ecdsa, 3, 3, 121);
     let set = signers.set(&[1, 2, 3]);
     let path = DerivationPath::new([]).unwrap();
@@ -248,7 +249,7 @@ fn the_fused_form_is_for_two() {
 }
 
 #[test]
-fn silence_ends_the_fused_form_in_time() {
+fn the_fused_form_times_out_at_its_deadline() {
     let (signers, set, request) = stage();
     let me = *set.first().unwrap();
     let peer = *set.last().unwrap();

@@ -1,4 +1,4 @@
-//! Keys for ECDSA: the pair setups that a key generation makes or goes on with, and what they are good for.
+//! ECDSA key generation: creation and reuse of pair setups, and signing with them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ fn finished(purpose: Purpose, threshold: u16, parties: u16, seed: u64) -> Simula
     run
 }
 
-/// Signs with the shares and setups that key generations left, as the nodes would.
+/// Signs with the shares and pair setups from key generations, as real nodes would.
 fn sign(
     committee: &Committee,
     outputs: &BTreeMap<NodeId, DkgOutput>,
@@ -122,7 +122,7 @@ fn a_key_comes_with_a_setup_for_every_pair_and_signs() {
 }
 
 #[test]
-fn so_it_is_for_six_and_seven_nodes() {
+fn keys_of_six_and_seven_nodes_come_with_setups_and_sign() {
     signs_with_fresh_setups(2, 6, 6, &[3, 6]);
     signs_with_fresh_setups(4, 7, 7, &[1, 2, 5, 7]);
 }
@@ -141,9 +141,9 @@ fn signs_with_fresh_setups(threshold: u16, parties: u16, seed: u64, quorum: &[u1
             names.entry(both).or_default().insert(pair.name());
         }
     }
-    assert!(names.values().all(|names| names.len() == 1), "both name a setup alike");
+    assert!(names.values().all(|names| names.len() == 1), "both nodes have the same pair id");
     let all: BTreeSet<_> = names.values().flatten().collect();
-    assert_eq!(all.len(), names.len(), "no two setups have one name");
+    assert_eq!(all.len(), names.len(), "no two setups have the same id");
     let taken = outputs
         .iter_mut()
         .map(|(node, output)| {
@@ -160,7 +160,7 @@ fn signs_with_fresh_setups(threshold: u16, parties: u16, seed: u64, quorum: &[u1
 }
 
 #[test]
-fn a_second_key_goes_on_with_the_setups_of_the_first() {
+fn a_second_key_reuses_the_setups_of_the_first() {
     let first = finished(Purpose::Ecdsa, 2, 3, 6);
     let committee = first.committee.clone();
     let pairs = live(outputs(first));
@@ -180,7 +180,7 @@ fn setups_are_made_again_where_they_are_missing_at_both_ends() {
     let committee = first.committee.clone();
     let mut pairs = live(outputs(first));
     let (one, two) = (committee.node(1), committee.node(2));
-    // One of them has lost its store altogether, the other keeps count.
+    // One node has lost its store; the other still knows the last generation.
     pairs.get_mut(&one).unwrap().remove(&two);
     pairs.get_mut(&two).unwrap().get_mut(&one).unwrap().live = None;
     let mut second = Simulator::start_paired(committee, Purpose::Ecdsa, 2, 9, pairs);
@@ -235,7 +235,7 @@ fn setups_with_different_seeds_are_found_when_the_key_is_certified() {
 }
 
 #[test]
-fn what_is_stored_before_the_certificate_leaves_holds_the_new_setups() {
+fn the_pending_share_record_contains_the_new_setups() {
     let run = finished(Purpose::Ecdsa, 2, 3, 16);
     let node = run.committee.node(1);
     let stored = run.stores[&node].iter().find(|stored| stored.kind == WriteKind::Share).unwrap();
@@ -250,7 +250,7 @@ fn what_is_stored_before_the_certificate_leaves_holds_the_new_setups() {
     }
 }
 
-/// Node 2 changes one byte of what it tells node 1 about their setup.
+/// Node 2 changes one byte of a pair setup message to node 1.
 fn meddled(kind: Kind, at: usize, signed: bool) -> Simulator {
     let mut run = Simulator::start(Purpose::Ecdsa, 2, 3, 17);
     let (one, two) = (run.committee.node(1), run.committee.node(2));
@@ -290,13 +290,13 @@ fn a_setup_that_fails_its_trial_is_discarded_and_nobody_is_poisoned() {
 }
 
 #[test]
-fn a24_a_reply_that_is_no_point_is_the_senders_fault() {
+fn a24_an_invalid_point_in_a_reply_blames_its_sender() {
     let mut found = 0;
     for at in 0..12 {
         let run = meddled(Kind::DkgReply, at * 32, true);
         let two = run.committee.node(2);
         match run.error(1) {
-            // Half of all strings are no points.
+            // Half of all byte strings are not valid points.
             Error::Aborted(abort) if !abort.culprits.is_empty() => {
                 assert!(matches!(abort.fault, Fault::Malformed { message: Kind::DkgReply, .. }));
                 assert_eq!(abort.culprits, [(two, Strength::Local)]);
@@ -310,7 +310,7 @@ fn a24_a_reply_that_is_no_point_is_the_senders_fault() {
 }
 
 #[test]
-fn a19_what_a_relay_changes_is_dropped() {
+fn a19_a_message_changed_by_a_relay_is_dropped() {
     for kind in [Kind::DkgReply, Kind::DkgTrialExtension, Kind::DkgTrialMultiply] {
         let mut run = meddled(kind, 0, false);
         let one = run.committee.node(1);

@@ -1,5 +1,5 @@
-//! Every field of every message changed by its author: who notices, who is named, which setup is poisoned. And what a relay or a
-//! third party can do: nothing.
+//! Every field of every message is corrupted by its author; the tests check who notices, who is
+//! blamed and which setup is poisoned. A relay or third party can cause none of this.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,27 +13,27 @@ use quorate_core::{Abort, Error, Fault, Strength, evidence};
 
 use super::signing::verify;
 
-/// What a field holds.
+/// The type of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Holds {
+enum FieldType {
     Bytes,
     Scalar,
     Point,
 }
 
-/// A field of a body: its name, where it is, what it holds.
+/// A field of a body: name, position and type.
 #[derive(Clone, Copy, Debug)]
 struct Field {
     name: &'static str,
     start: usize,
     len: usize,
-    holds: Holds,
+    holds: FieldType,
 }
 
-/// The fields of a body for so many signers, as the catalogue of messages has them.
+/// The fields of a body for this number of signers, as specified.
 fn fields(kind: Kind, signers: usize) -> Vec<Field> {
-    use Holds::{Bytes, Point, Scalar};
-    type Part = (&'static str, usize, Holds);
+    use FieldType::{Bytes, Point, Scalar};
+    type Part = (&'static str, usize, FieldType);
     let three = signers > 2;
     let (head, list): (&[Part], &[Part]) = match kind {
         Kind::EcdsaCommit if three => {
@@ -85,7 +85,7 @@ fn fields(kind: Kind, signers: usize) -> Vec<Field> {
         .collect()
 }
 
-/// How a field is changed.
+/// A way to corrupt a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change {
     /// To another valid value.
@@ -105,22 +105,22 @@ fn apply(body: &mut Vec<u8>, field: &Field, change: Change) {
             body.pop();
         }
         (Change::Longer, _) => body.push(0),
-        (Change::Invalid, Holds::Scalar) => body[field.start..field.start + 32].fill(0xFF),
-        (Change::Invalid, Holds::Point) => body[range].fill(0),
-        (_, Holds::Bytes) => body[field.start] ^= 1,
-        (Change::Other, Holds::Scalar) => {
+        (Change::Invalid, FieldType::Scalar) => body[field.start..field.start + 32].fill(0xFF),
+        (Change::Invalid, FieldType::Point) => body[range].fill(0),
+        (_, FieldType::Bytes) => body[field.start] ^= 1,
+        (Change::Other, FieldType::Scalar) => {
             let range = field.start..field.start + 32;
             let old = Scalar::<Secp256k1>::decode("old", &body[range.clone()]).unwrap();
             body[range].copy_from_slice(&(old + Scalar::one()).encode());
         }
-        (Change::Other, Holds::Point) => {
+        (Change::Other, FieldType::Point) => {
             let old = Point::<Secp256k1>::decode("old", &body[range.clone()]).unwrap();
             body[range].copy_from_slice((old + Point::generator()).encode().as_slice());
         }
     }
 }
 
-/// A committee, one of whose signers cheats: the first one by name.
+/// A committee in which the signer with the lowest node id cheats.
 struct Stage {
     signers: Signers,
     set: BTreeSet<NodeId>,
@@ -153,7 +153,8 @@ impl Stage {
         envelope.header().kind
     }
 
-    /// Runs preprocessing in which the cheater changes a field for `audience`; what honest nodes end with.
+    /// Runs preprocessing in which the cheater changes a field for `audience`. Returns the honest
+    /// nodes' results.
     fn preprocess(
         &self,
         kind: Kind,
@@ -173,8 +174,8 @@ impl Stage {
         results.into_iter().filter(|(node, _)| *node != self.cheater).collect()
     }
 
-    /// Runs the online rounds in which the cheater changes a field of its opening or response for everybody else; what honest nodes
-    /// and the one who combines end with.
+    /// Runs the online rounds in which the cheater changes a field of its opening or response for
+    /// all others. Returns the results of the honest nodes or of the combiner.
     fn sign(&self, kind: Kind, field: &Field, change: Change) -> Vec<Result<(), Error>> {
         let entries = self.signers.preprocess(&self.set, 1);
         let name = entries.values().next().unwrap().name();
@@ -211,32 +212,32 @@ impl Stage {
         outcomes
     }
 
-    /// No honest node is accused, no setup between honest nodes is poisoned, and what is called proven is.
-    fn check_justice(&self, error: &Error) {
+    /// Checks that no honest node is blamed, no setup between honest nodes is poisoned, and
+    /// transferable evidence verifies.
+    fn check_attribution(&self, error: &Error) {
         assert!(error.culprits().iter().all(|culprit| *culprit == self.cheater), "{error:?}");
         let Error::Aborted(abort) = error else { panic!("every change ends a session: {error:?}") };
         assert!(abort.poisons().is_none_or(|peer| peer == self.cheater));
         for (culprit, strength) in &abort.culprits {
             if *strength == Strength::Transferable {
                 let bytes = abort.evidence.as_ref().unwrap().encode();
-                let (convicted, _) =
-                    evidence::verify(&self.signers.committee.roster, &bytes).unwrap();
-                assert_eq!(convicted, *culprit);
+                let (blamed, _) = evidence::verify(&self.signers.committee.roster, &bytes).unwrap();
+                assert_eq!(blamed, *culprit);
             }
         }
     }
 }
 
-/// What must come of a change at those who see it.
+/// The expected outcome of a change at the nodes that see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
-    /// Named to this node only, the setup with it poisoned.
+    /// Blamed locally, and the pair setup is poisoned.
     Poisoned,
-    /// Named, with evidence.
+    /// Blamed with evidence.
     Proven,
-    /// Named to this node only.
-    Named,
-    /// Nobody is named.
+    /// Blamed locally.
+    BlamedLocally,
+    /// Nobody is blamed.
     Nobody,
 }
 
@@ -244,7 +245,7 @@ fn outcome(abort: &Abort) -> Outcome {
     match (abort.poisons(), abort.culprits.first()) {
         (Some(_), Some((_, Strength::Local))) => Outcome::Poisoned,
         (None, Some((_, Strength::Transferable))) => Outcome::Proven,
-        (None, Some((_, Strength::Local))) => Outcome::Named,
+        (None, Some((_, Strength::Local))) => Outcome::BlamedLocally,
         (None, None) => Outcome::Nobody,
         other => panic!("no such outcome: {other:?}"),
     }
@@ -257,17 +258,17 @@ fn fault(error: &Error) -> (&Fault, Outcome) {
     }
 }
 
-/// What the catalogue of attacks expects of a changed field.
+/// The outcome that the attack catalogue expects for a changed field.
 fn expected(kind: Kind, field: &Field, change: Change) -> Outcome {
-    use Outcome::{Named, Nobody, Poisoned, Proven};
+    use Outcome::{BlamedLocally, Nobody, Poisoned, Proven};
     if matches!(change, Change::Shorter | Change::Longer) {
         return Proven;
     }
     match (kind, field.name, change) {
-        // A commitment that no point opens is as wrong as one that another point opens.
+        // An opening that is not a point fails the commitment like one with a different point.
         (Kind::EcdsaOpen, "R" | "Z" | "rho", _) => Proven,
-        (Kind::EcdsaRespond, "R", _) => Named,
-        (_, _, Change::Invalid) if field.holds != Holds::Bytes => Proven,
+        (Kind::EcdsaRespond, "R", _) => BlamedLocally,
+        (_, _, Change::Invalid) if field.holds != FieldType::Bytes => Proven,
         (Kind::EcdsaCommit, "n", _) => Poisoned,
         (Kind::EcdsaCommit, "cz", _) | (Kind::EcdsaExtend, "a", _) => Proven,
         (Kind::EcdsaExtend, "U" | "xt" | "hV", _) => Poisoned,
@@ -287,7 +288,7 @@ fn changes(field: &Field) -> impl Iterator<Item = Change> {
     let first = field.start == 0;
     CHANGES.into_iter().filter(move |change| match change {
         Change::Other => true,
-        Change::Invalid => field.holds != Holds::Bytes,
+        Change::Invalid => field.holds != FieldType::Bytes,
         Change::Shorter | Change::Longer => first,
     })
 }
@@ -315,7 +316,7 @@ fn a17_a27_a28_a42_every_field_of_preprocessing_is_checked_and_only_its_author_n
                     );
                     let mut worst = Outcome::Nobody;
                     for error in errors {
-                        stage.check_justice(error);
+                        stage.check_attribution(error);
                         let (_, outcome) = fault(error);
                         if outcome != Outcome::Nobody {
                             worst = outcome;
@@ -343,7 +344,7 @@ fn a27_a35_a42_every_field_of_the_online_rounds_is_checked_and_only_its_author_n
                     let mut worst = Outcome::Nobody;
                     for result in &outcomes {
                         let error = result.as_ref().expect_err(&what);
-                        stage.check_justice(error);
+                        stage.check_attribution(error);
                         let (_, outcome) = fault(error);
                         if outcome != Outcome::Nobody {
                             worst = outcome;
@@ -367,7 +368,7 @@ fn a10_a19_a_change_that_one_signer_sees_never_sets_honest_signers_against_each_
                 let results = stage.preprocess(kind, &field, Change::Other, &audience);
                 for result in results.values().flatten() {
                     if let Err(error) = result {
-                        stage.check_justice(error);
+                        stage.check_attribution(error);
                     }
                 }
                 assert!(!results.values().all(|result| matches!(result, Some(Ok(_)))), "{field:?}");
@@ -377,7 +378,7 @@ fn a10_a19_a_change_that_one_signer_sees_never_sets_honest_signers_against_each_
 }
 
 #[test]
-fn a10_two_signed_commitments_convict_their_author() {
+fn a10_two_signed_commitments_blame_their_author() {
     let stage = Stage::new(3);
     let victim = stage.honest().last().unwrap();
     let field = fields(Kind::EcdsaCommit, 3)[0];
@@ -392,7 +393,7 @@ fn a10_two_signed_commitments_convict_their_author() {
         vec![letter]
     });
     let Some(Err(error)) = &results[&victim] else { panic!("two commitments were taken") };
-    stage.check_justice(error);
+    stage.check_attribution(error);
     let message = Kind::EcdsaCommit;
     assert_eq!(fault(error), (&Fault::Equivocated { message }, Outcome::Proven));
 }
@@ -422,7 +423,8 @@ fn a19_a_relay_that_changes_repeats_or_misdirects_poisons_nobody() {
         let results = stage.signers.preprocess_with(&stage.set, 1, |letter| {
             number += 1;
             let mut letters = Vec::new();
-            // A changed byte anywhere, a cut, a longer one, another sender's name, another receiver, then twice the original.
+            // Sends a changed byte, a truncated and an extended message, a wrong sender, a wrong
+            // receiver, then the original twice.
             for place in
                 [0, letter.bytes.len() / 2, letter.bytes.len() - 1, number % letter.bytes.len()]
             {
@@ -468,7 +470,7 @@ fn a38_order_of_arrival_does_not_matter() {
                 waiting = Some(letter);
                 return Vec::new();
             }
-            // Two letters later, so that a message of the second round can come first.
+            // Delivered two messages later, so that a round 2 message can arrive first.
             if number > held + 3 || number == total {
                 let late = waiting.take();
                 return late.into_iter().chain([letter]).rev().collect();
@@ -477,11 +479,11 @@ fn a38_order_of_arrival_does_not_matter() {
         });
         let ended = results.values().filter(|result| matches!(result, Some(Ok(_)))).count();
         if waiting.is_none() {
-            assert_eq!(ended, 3, "letter {held} was late");
+            assert_eq!(ended, 3, "message {held} was late");
             late += 1;
         }
     }
-    assert!(late > 10, "{late} letters were late");
+    assert!(late > 10, "{late} messages were late");
 }
 
 #[test]
@@ -509,7 +511,7 @@ fn a40_records_of_another_generation_are_stale_not_poison() {
 }
 
 #[test]
-fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
+fn a32_a40_a41_signers_of_different_requests_abort_without_blame() {
     for threshold in [2, 3] {
         let stage = Stage::new(threshold);
         let path = DerivationPath::new([5]).unwrap();
@@ -518,7 +520,7 @@ fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
         let other_hash = stage.signers.request(&stage.set, &path, &Payload::Keccak256(b"matrix"));
         let root = DerivationPath::new([]).unwrap();
         let other_path = stage.signers.request(&stage.set, &root, &Payload::Sha256(b"matrix"));
-        // Another sharing of the same key: the same shares, under another name.
+        // Another sharing of the same key: the same shares under another sharing id.
         let old = [0x5A; 32];
         let place = sharing.windows(32).position(|window| window == old).unwrap();
         sharing[place] ^= 1;
@@ -555,7 +557,8 @@ fn a32_a40_a41_signers_of_different_requests_part_without_consequences() {
 
 #[test]
 fn a35_inconsistent_masks_give_no_signature_and_name_nobody() {
-    // The one value of an opening that nothing checks before the end: a signer that lies about it consistently.
+    // The mask is the only value of an opening that is not checked before the end; the cheater
+    // falsifies it consistently.
     let stage = Stage::new(3);
     let psi = fields(Kind::EcdsaOpen, 3).into_iter().find(|field| field.name == "psi").unwrap();
     let echo =
@@ -580,7 +583,7 @@ fn a35_inconsistent_masks_give_no_signature_and_name_nobody() {
         let view = if node == stage.cheater { &original } else { &shown };
         responses.insert(node, state.respond(roster, identity, view).unwrap());
     }
-    // The cheater vouches for what it has sent.
+    // The cheater echoes the opening that it sent.
     let honest = stage.honest().next().unwrap();
     let theirs = Envelope::open(roster, &responses[&honest]).unwrap();
     let range = echo.start..echo.start + echo.len;
@@ -643,7 +646,7 @@ fn a36_responses_of_two_signatures_do_not_mix() {
 }
 
 #[test]
-fn every_body_has_the_length_of_the_catalogue() {
+fn every_body_has_its_specified_length() {
     for threshold in [2, 3, 4] {
         let stage = Stage::new(threshold);
         let len = |kind| {
@@ -676,7 +679,7 @@ fn every_body_has_the_length_of_the_catalogue() {
 }
 
 #[test]
-fn two_signed_openings_convict_their_author() {
+fn two_signed_openings_blame_their_author() {
     let stage = Stage::new(3);
     let committee = &stage.signers.committee;
     // The first opening is the cheater's; it is shown both only to the others.

@@ -1,4 +1,5 @@
-//! A failed pair setup names the pair at every honest participant, and a false report does no more than that.
+//! A failed pair setup names the pair at every honest participant, and a false report does no more
+//! than that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -98,7 +99,8 @@ fn reported(committee: &Committee, reporter: u16, peer: u16) -> Error {
     Abort::unattributed(Fault::PairFailureReported { pair }).into()
 }
 
-/// The two nodes that an error at `me` names. Only a message that does not decode accuses its sender.
+/// The two nodes that an error at `me` names. Only a message that does not decode accuses its
+/// sender.
 fn named_pair(me: NodeId, error: &Error) -> BTreeSet<NodeId> {
     let Error::Aborted(abort) = error else { panic!("no pair is named: {error:?}") };
     assert!(abort.poisons().is_none() && abort.evidence.is_none());
@@ -173,7 +175,8 @@ impl<S: Session> Run<S> {
 }
 
 impl Run<KeyGeneration> {
-    /// Delivers everything but the messages that `hold` selects, and returns those with the name of the session.
+    /// Delivers all messages except those that `hold` selects, and returns those with the session
+    /// id.
     fn hold(&mut self, hold: impl Fn(&Committee, &Flight) -> bool) -> (Vec<Flight>, SessionId) {
         let mut held = Vec::new();
         self.deliver(|committee, flight| {
@@ -352,7 +355,8 @@ fn a_slow_pair_setup_is_reported_and_still_succeeds() {
     run.assert_all_succeeded();
 }
 
-/// The cheat delays round 1 at an honest node, whose setups are then overdue too, and which gets reports before it knows the session.
+/// The cheat delays round 1 at an honest node, whose setups are then overdue too, and which gets
+/// reports before it knows the session.
 #[test]
 fn a_delay_does_not_turn_a_report_against_an_honest_pair() {
     let mut was_corrected = false;
@@ -417,7 +421,8 @@ fn a_node_that_stops_during_its_setups_is_still_listed_as_silent() {
     }
 }
 
-/// Node 1 leaves without a vote. It passes the report on, or those who hold the cheat's vote would list it as silent.
+/// Node 1 leaves without a vote. It passes the report on, or those who hold the cheat's vote would
+/// list it as silent.
 #[test]
 fn a_false_report_to_one_node_names_the_pair_everywhere() {
     let mut run = key_generation(Purpose::Ecdsa);
@@ -495,7 +500,7 @@ fn an_invalid_report_is_rejected() {
             run.report(session, &run.body(3, VICTIM), 1),
             run.report(session, &run.body(FAILED, CHEAT), 1),
             run.report(session, &[FAILED; 33], 1),
-            // Only a failure is passed on.
+            // Only a failure is forwarded.
             Flight {
                 from: run.committee.node(3),
                 ..run.report(session, &run.body(OVERDUE, VICTIM), 1)

@@ -1,7 +1,8 @@
-//! What a cheat can do to the setup that it makes with another party inside a key generation, field by field.
+//! Field-by-field attacks on a pair setup during a key generation.
 //!
-//! Party 3 cheats towards party 1. All other pairs have live setups, so that only the one in question is made. Broadcasts convict by
-//! evidence; what only the two have seen never accuses anybody of more than the bytes show, and nothing is poisoned.
+//! Party 3 cheats towards party 1. All other pairs have live setups, so only this one is created.
+//! Faults in broadcasts are proven by evidence; faults in direct messages blame nobody for more
+//! than the bytes show, and nothing is poisoned.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,12 +20,13 @@ use quorate_core::testing::{Committee, Flight, Simulator, rng};
 use quorate_core::transcript::{self, Tag};
 use quorate_core::{Abort, Error, Fault, Rejection, Strength};
 
-/// What is done to a body.
+/// A change to a message body.
 type Change<'a> = &'a dyn Fn(&mut Vec<u8>);
 
 const SEED: u64 = 21;
 
-/// Live setups for all pairs but the one of parties 1 and 3, of which `last` says which generation each of them has stored last.
+/// Live setups for all pairs but the one of parties 1 and 3, of which `last` says which generation
+/// each of them has stored last.
 fn start(seed: u64, last: [u32; 2]) -> Simulator {
     let committee = Committee::new(3, SEED);
     let node = |index| committee.node(index);
@@ -45,7 +47,7 @@ fn start(seed: u64, last: [u32; 2]) -> Simulator {
     Simulator::start_paired(committee, Purpose::Ecdsa, 2, seed, pairs)
 }
 
-/// Where round 1 of a party speaks about a peer.
+/// The offset of a party's offer to `peer` in its round 1 message.
 fn about(committee: &Committee, party: u16, peer: u16) -> usize {
     let (party, peer) = (committee.node(party), committee.node(peer));
     let mut peers = committee.roster.nodes().filter(|node| *node != party);
@@ -80,7 +82,7 @@ fn abort(run: &Simulator, index: u16) -> &Abort {
     abort
 }
 
-fn convicted(run: &Simulator, index: u16, fault: &Fault) {
+fn blamed(run: &Simulator, index: u16, fault: &Fault) {
     let abort = abort(run, index);
     let cheat = run.committee.node(3);
     assert_eq!(abort.fault, *fault);
@@ -119,7 +121,7 @@ fn bodies(mut run: Simulator, kind: Kind, from: u16) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a24_offers_are_broadcast_and_convict() {
+fn a24_a_bad_offer_is_blamed_with_evidence() {
     let kind = Kind::DkgRound1;
     let at = about(&Committee::new(3, SEED), 3, 1);
     let offer = at + 5..at + 37;
@@ -131,7 +133,7 @@ fn a24_offers_are_broadcast_and_convict() {
     for (bytes, fault) in [
         (vec![0; 32], malformed(kind, "offer", Problem::Identity)),
         (vec![0xFF; 32], malformed(kind, "offer", Problem::NotOnCurve)),
-        // The cheat goes on with its own, so its echo exposes two versions.
+        // The cheater continues with its real offer, so its echo exposes two versions.
         (negated(&own[offer.clone()]), equivocated.clone()),
         (old[offer.clone()].to_vec(), equivocated.clone()),
         (theirs[their_offer..][..32].to_vec(), equivocated.clone()),
@@ -139,22 +141,23 @@ fn a24_offers_are_broadcast_and_convict() {
         let run = cheated(kind, None, |body| {
             body[offer.clone()].copy_from_slice(&bytes);
         });
-        (1..3).for_each(|index| convicted(&run, index, &fault));
+        (1..3).for_each(|index| blamed(&run, index, &fault));
     }
     for (reuse, fault) in [
         (1, malformed(kind, "offer", Problem::NotCanonical)),
         (2, malformed(kind, "reuse", Problem::Unknown)),
     ] {
         let run = cheated(kind, None, |body| body[at + 4] = reuse);
-        (1..3).for_each(|index| convicted(&run, index, &fault));
+        (1..3).for_each(|index| blamed(&run, index, &fault));
     }
     let run = cheated(kind, None, |body| body[at + 3] ^= 8);
-    (1..3).for_each(|index| convicted(&run, index, &equivocated));
+    (1..3).for_each(|index| blamed(&run, index, &equivocated));
 }
 
-/// Everybody sees the flags of every pair: the run stops everywhere at once, and no share is left behind.
+/// Everybody sees the flags of every pair: the run stops everywhere at once, and no share is left
+/// behind.
 #[test]
-fn a_setup_that_only_one_end_goes_on_with_stops_everybody() {
+fn a_setup_that_only_one_end_reuses_stops_all_parties() {
     let at = about(&Committee::new(3, SEED), 3, 1);
     let run = cheated(Kind::DkgRound1, None, |body| {
         body[at + 4] = 1;
@@ -173,7 +176,8 @@ fn a_setup_that_only_one_end_goes_on_with_stops_everybody() {
 
 #[test]
 fn a_generation_that_cannot_be_followed_is_refused() {
-    // The second: whoever could name any number would end all setups with itself by naming the last but one.
+    // Second case: a peer that could report any generation could block all further setups by
+    // reporting the last but one.
     for last in [[u32::MAX; 2], [0, u32::MAX - 1], [70_000, 0]] {
         let mut run = start(1, last);
         run.run();
@@ -271,9 +275,10 @@ fn every_field_of_the_trial() {
     assert_eq!((*message, error.problem), expected);
 }
 
-/// Two versions of an offer, and trials that fail long before round 2 is complete: the trial must not hide who lied.
+/// Two versions of an offer, and trials that fail long before round 2 is complete: the trial must
+/// not hide who lied.
 #[test]
-fn a20_an_equivocated_offer_convicts_though_the_trial_fails_first() {
+fn a20_an_equivocated_offer_is_blamed_though_the_trial_fails_first() {
     let mut run = start(1, [0; 2]);
     let old = bodies(start(2, [0; 2]), Kind::DkgRound1, 3).swap_remove(0);
     let [one, cheat] = [1, 3].map(|index| run.committee.node(index));
@@ -296,10 +301,11 @@ fn a20_an_equivocated_offer_convicts_though_the_trial_fails_first() {
     run.network.extend(late);
     run.run();
     let message = Kind::DkgRound1;
-    (1..3).for_each(|index| convicted(&run, index, &Fault::Equivocated { message }));
+    (1..3).for_each(|index| blamed(&run, index, &Fault::Equivocated { message }));
 }
 
-/// A second reply, another one, changes nothing; and messages about a setup that is not being made are refused.
+/// A second reply, another one, changes nothing; and messages about a setup that is not being made
+/// are refused.
 #[test]
 fn a61_repeated_and_foreign_messages_change_nothing() {
     let mut run = start(1, [0; 2]);
@@ -318,7 +324,7 @@ fn a61_repeated_and_foreign_messages_change_nothing() {
     for index in 1..=3 {
         assert!(run.results[&run.committee.node(index)].is_ok());
     }
-    // The same letter at another address, and through a party that did not write it.
+    // The same message sent to another recipient, and relayed by a party that did not write it.
     let mut other = start(1, [0; 2]);
     let letter = replies.swap_remove(0);
     let refused = other.deliver(Flight { to: two, ..letter.clone() });
@@ -328,9 +334,9 @@ fn a61_repeated_and_foreign_messages_change_nothing() {
     assert!(!other.results.contains_key(&one));
 }
 
-/// A certificate, properly signed, with another name for the setup with party 1.
+/// A correctly signed certificate with a different pair id for party 1.
 #[test]
-fn names_that_differ_stop_the_key_and_make_no_certificate() {
+fn different_pair_ids_abort_without_a_certificate() {
     let mut run = start(1, [0; 2]);
     let [one, two, cheat] = [1, 2, 3].map(|index| run.committee.node(index));
     let peers: Vec<_> = run.committee.roster.nodes().collect();

@@ -5,7 +5,7 @@ use quorate_core::verify;
 
 use crate::records::Record;
 
-/// The two numbers of a DER signature: one spelling each, as Bitcoin asks for.
+/// Parses the two integers of a strictly canonical DER signature, as Bitcoin requires.
 fn from_der(bytes: &[u8]) -> Option<[u8; 64]> {
     fn integer(bytes: &[u8]) -> Option<([u8; 32], &[u8])> {
         let [0x02, len, rest @ ..] = bytes else {
@@ -52,7 +52,7 @@ fn a37_wycheproof_ecdsa_bitcoin() {
 }
 
 #[test]
-fn a37_numbers_out_of_range_and_keys_that_are_none_are_refused() {
+fn a37_out_of_range_scalars_and_invalid_keys_are_refused() {
     let records = Record::parse(include_str!("../vectors/wycheproof_ecdsa_bitcoin.txt"));
     let good = records.iter().find(|case| case.text("valid") == "true").unwrap();
     let signature = from_der(&good.bytes("signature")).unwrap();

@@ -1,4 +1,5 @@
-//! Signatures made together with the Zcash Foundation's crates: each party runs one of the two implementations, in every mixture.
+//! Signatures made together with the Zcash Foundation's crates: each party runs one of the two
+//! implementations, in every mixture.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,8 @@ impl frost_ed25519::rand_core::CryptoRng for Theirs {}
 
 macro_rules! mixed {
     ($name:ident, $theirs:ident, $group:ident) => {
-        /// Signs with every subset of every size from the threshold up, in every mixture. Returns the number of signatures.
+        /// Signs with every subset of every size from the threshold up, in every mixture. Returns
+        /// the number of signatures.
         fn $name(threshold: u16, parties: u16, request: &SigningRequest, seed: u64) -> usize {
             use $theirs::{Identifier, SigningPackage, keys, round1, round2};
 
@@ -220,7 +222,7 @@ mod theirs {
 mixed!(ed25519, frost_ed25519, Ed25519);
 mixed!(taproot, frost_secp256k1_tr, Secp256k1);
 
-/// How many (subset, mixture) pairs there are.
+/// The number of (subset, mixture) pairs.
 fn expected(threshold: u32, parties: u16) -> usize {
     (threshold..=u32::from(parties)).map(|size| subsets(parties, size).len() << size).sum()
 }

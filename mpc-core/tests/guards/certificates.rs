@@ -68,9 +68,9 @@ fn a_reshare_certifies_the_sharing_that_was_asked_for() {
     let bytes = world.node(1).lineage.as_ref().unwrap().chain()[0].encode();
     let decode = |change| Certificate::decode(&changed(&bytes, &world.active(), change));
     let [other_key, not_asked, misnamed] = [
-        "it is about another key",
-        "the sharing is not the one asked for",
-        "the name of the sharing does not cover its content",
+        "it is for another key",
+        "the sharing does not match the request",
+        "the sharing id is not the hash of its content",
     ]
     .map(|why| Err(Rejection::InvalidCertificate(why)));
     assert_eq!(decode(|facts| facts.key_id = KeyId::from_bytes([1; 32])), other_key);
@@ -86,7 +86,7 @@ fn a_reshare_certifies_the_sharing_that_was_asked_for() {
 }
 
 #[test]
-fn neither_who_leaves_nor_who_joins_may_be_missing_from_a_certificate() {
+fn a_certificate_needs_leaving_dealers_and_joining_members() {
     let mut world = World::new(Purpose::Ed25519, 2, 2, 3);
     let request = world.request(&[1, 2], &[1, 3], 2, 0);
     let mut stage = world.start(&request);

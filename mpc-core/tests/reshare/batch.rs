@@ -1,4 +1,4 @@
-//! Reshares that share their signatures. To the protocol, attempts at one key are as good as many keys.
+//! Batch-signed reshares. For the protocol, several attempts at one key behave like several keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +14,10 @@ use sha2::{Digest as _, Sha256};
 use super::world::{World, reseal};
 
 const NODES: [u16; 4] = [1, 2, 3, 4];
-/// What stands before the length of the body in a message of a round.
+/// Length of a round message's header, up to the body length.
 const HEADER: usize = 2 + "RESHARE/R1".len() + 32 + 1 + 32 + 32;
 
-/// Makes another message out of one.
+/// A change to a message.
 type Change = fn(&World, &[u8]) -> Vec<u8>;
 
 /// Node 1 only deals, node 2 stays, nodes 3 and 4 only get shares.
@@ -34,7 +34,8 @@ pub(crate) fn all_batching(purpose: Purpose) -> World {
     world
 }
 
-/// Round by round: every node signs all that it has to say at once, and the messages of each session pass `adversary`.
+/// Runs round by round: every node batch-signs all its drafts, and each session's messages pass
+/// through `adversary`.
 pub(crate) fn run(
     world: &World,
     stages: &mut [Stage<Session>],
@@ -95,7 +96,7 @@ fn signature(message: &[u8]) -> [u8; 64] {
     *message.last_chunk().unwrap()
 }
 
-/// The certificate that all have, byte for byte.
+/// The certificate, which must be byte-identical at all nodes.
 fn certificate(stage: &Stage<Session>) -> Vec<u8> {
     let results = stage.results.values();
     let copies = results.map(|result| result.as_ref().unwrap().certificate.encode());
@@ -104,8 +105,8 @@ fn certificate(stage: &Stage<Session>) -> Vec<u8> {
     copies.pop_first().unwrap()
 }
 
-/// All others convict `cheat`, with evidence that anybody can check.
-fn assert_convicted(world: &World, stage: &Stage<Session>, cheat: u16, fault: &Fault) {
+/// Asserts that all others blame `cheat`, with evidence that anyone can verify.
+fn assert_blamed(world: &World, stage: &Stage<Session>, cheat: u16, fault: &Fault) {
     for number in NODES.into_iter().filter(|number| *number != cheat) {
         let result = &stage.results[&world.id(number)];
         let Err(Error::Aborted(abort)) = result else { panic!("node {number}: {result:?}") };
@@ -144,15 +145,15 @@ fn a_node_signs_once_in_each_round_and_every_certificate_has_these_signatures() 
             assert_eq!(made.len(), if purpose.needs_pairs() { 2 } else { 0 });
             assert!(made.all(|pair| decoded.pair(&world.id(2), &pair.peer()) == Some(pair.name())));
         }
-        world.take_over(&mut stages[1]);
-        world.assert_whole();
+        world.activate_results(&mut stages[1]);
+        world.assert_key_intact();
         let lineage = world.node(4).lineage.as_ref().unwrap();
         assert_eq!(Lineage::decode(&lineage.encode()).as_ref(), Ok(lineage));
     }
 }
 
 #[test]
-fn every_byte_of_a_certificate_and_of_a_message_counts() {
+fn every_byte_of_a_certificate_and_of_a_message_is_authenticated() {
     let mut world = all_batching(Purpose::Ed25519);
     let (_, mut stages) = begin(&mut world, 3);
     let mut last = Vec::new();
@@ -186,7 +187,7 @@ fn every_byte_of_a_certificate_and_of_a_message_counts() {
 }
 
 #[test]
-fn trees_of_every_shape_are_what_the_specification_says() {
+fn trees_of_every_shape_match_the_specification() {
     let hash = |tag: &str, fields: &[&[u8]]| -> [u8; 32] {
         let tag = Sha256::digest(format!("TS1/v1/{tag}"));
         let mut hash = Sha256::new().chain_update(tag).chain_update(tag);
@@ -251,7 +252,7 @@ fn only_own_drafts_are_signed_and_no_signature_changes_its_form() {
     of_dkg[0] = 0x81;
     let mismatch = Rejection::VersionMismatch { got: 0x81 };
     assert_eq!(open(&world, &of_dkg), Err(mismatch));
-    // No judge would read evidence with a longer message.
+    // Evidence could not carry a longer message.
     let mut long: Vec<_> = (0..8).map(|byte| draft(&bytes, &[byte])).collect();
     long[0] = draft(&bytes, &vec![0; MAX_BODY]);
     sign_drafts(&world.node(author).identity, &mut long);
@@ -274,7 +275,7 @@ fn one_participant_without_batches_keeps_the_certificate_in_its_first_form() {
 }
 
 #[test]
-fn a_wrong_share_of_one_key_convicts_its_dealer_and_stops_no_other() {
+fn a_wrong_share_of_one_key_blames_its_dealer_and_stops_no_other() {
     let mut world = all_batching(Purpose::Ed25519);
     let (_, mut stages) = begin(&mut world, 3);
     run(&world, &mut stages, |at, mut flight| {
@@ -290,14 +291,14 @@ fn a_wrong_share_of_one_key_convicts_its_dealer_and_stops_no_other() {
         });
         vec![flight]
     });
-    assert_convicted(&world, &stages[1], 1, &Fault::InvalidShare);
+    assert_blamed(&world, &stages[1], 1, &Fault::InvalidShare);
     for at in [0, 2] {
         Certificate::decode(&certificate(&stages[at])).unwrap();
     }
 }
 
 #[test]
-fn two_bodies_or_two_forms_for_one_place_are_equivocation() {
+fn two_bodies_or_two_forms_under_one_header_are_equivocation() {
     let changes: [Change; 2] = [
         |world, bytes| rebatch(world, bytes, |body| body[70] ^= 1),
         |world, bytes| reseal(world, bytes, |_, _| ()),
@@ -312,7 +313,7 @@ fn two_bodies_or_two_forms_for_one_place_are_equivocation() {
             }
             vec![flight]
         });
-        assert_convicted(&world, &stages[0], 2, &Fault::Equivocated { message });
+        assert_blamed(&world, &stages[0], 2, &Fault::Equivocated { message });
         certificate(&stages[1]);
     }
 }
@@ -333,7 +334,7 @@ fn a_message_under_two_roots_is_one_message() {
 }
 
 #[test]
-fn a_vote_of_the_wrong_form_convicts_its_author() {
+fn a_vote_of_the_wrong_form_blames_its_author() {
     let signed: Change = |world, bytes| {
         rebatch(world, bytes, |body| {
             body[0] = 1;
@@ -366,12 +367,12 @@ fn a_vote_of_the_wrong_form_convicts_its_author() {
             }
             vec![flight]
         });
-        assert_convicted(&world, &stages[0], 4, &fault);
+        assert_blamed(&world, &stages[0], 4, &fault);
     }
 }
 
 #[test]
-fn another_form_of_round_1_that_is_signed_afterwards_convicts_no_honest_voter() {
+fn another_form_of_round_1_signed_afterwards_blames_no_honest_voter() {
     let mut world = all_batching(Purpose::Ed25519);
     let (requests, mut stages) = begin(&mut world, 1);
     let mut said = BTreeMap::new();
@@ -389,7 +390,7 @@ fn another_form_of_round_1_that_is_signed_afterwards_convicts_no_honest_voter() 
         evidence::verify(&world.roster(&NODES), &evidence)
     };
     let not_proven = |why| Err(evidence::EvidenceError::NotProven(why));
-    assert_eq!(judge(&said), not_proven("the certificate is right"));
+    assert_eq!(judge(&said), not_proven("the certificate is valid"));
     let single = reseal(&world, &said[&(1, 4)], |_, _| ());
     said.insert((1, 4), single);
     let another = not_proven("the accused had seen another round 1");

@@ -1,4 +1,4 @@
-//! A key that somebody knows, dealt to members; and the way out again.
+//! Import of an existing key, and export.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ impl Import {
         Dealer::start(setup, announcement, secret, dealer, &mut rng(5), 0, TIMEOUT_MS)
     }
 
-    /// Everything is delivered at once; `change` may alter what the dealer says.
+    /// Delivers all messages at once; `change` may alter the dealer's.
     fn run(
         &self,
         secret: [u8; 32],
@@ -149,7 +149,7 @@ fn imports<G: KeyGroup>(purpose: Purpose) {
     let secret = Scalar::<G>::from_u64(0x51_5EC2E7).encode();
     let outputs: Vec<_> = import.run(secret, Some).into_iter().map(Result::unwrap).collect();
     let public = outputs[0].share.public().clone();
-    assert_eq!(public.chain_code(), &[9; 32], "its children stay what they are");
+    assert_eq!(public.chain_code(), &[9; 32], "its child keys are preserved");
     assert_eq!(public.public_key(), import.announcement.public_key);
     for output in &outputs {
         assert_eq!(*output.share.public(), public);
@@ -160,7 +160,8 @@ fn imports<G: KeyGroup>(purpose: Purpose) {
     leaves_again(&outputs, &public, &secret);
 }
 
-/// What was brought in comes out again, for the recipient and the reason that it was given for.
+/// Checks that the imported key can be exported, only to the intended recipient and for the
+/// intended reason.
 fn leaves_again(outputs: &[DkgOutput], public: &PublicKeyPackage, secret: &[u8; 32]) {
     let recipient = ExchangeKey::generate(&mut rng(1));
     let other = ExchangeKey::generate(&mut rng(2));
@@ -190,7 +191,7 @@ fn leaves_again(outputs: &[DkgOutput], public: &PublicKeyPackage, secret: &[u8; 
     let mut spoilt = gifts.to_vec();
     spoilt[1][120] ^= 1;
     assert_eq!(refused(&spoilt, &recipient, &reason), (1, vec![(1, node(2), wrong)]));
-    // A bad gift does not spoil the others.
+    // An invalid encrypted share does not affect the others.
     spoilt.push(gift(1, &recipient, &reason));
     let opened = export::open(&spoilt, &recipient, &reason, public).unwrap();
     assert_eq!(opened.refused.len(), 1);
@@ -208,7 +209,7 @@ fn leaves_again(outputs: &[DkgOutput], public: &PublicKeyPackage, secret: &[u8; 
 }
 
 #[test]
-fn a_known_key_is_dealt_to_members_and_put_together_again() {
+fn an_imported_key_can_be_exported_again() {
     imports::<Ed25519>(Purpose::Ed25519);
     imports::<Secp256k1>(Purpose::Ecdsa);
     imports::<Secp256k1>(Purpose::Bip340);
@@ -216,7 +217,8 @@ fn a_known_key_is_dealt_to_members_and_put_together_again() {
 
 #[test]
 fn a_taproot_key_signs_for_the_output_key_that_it_had() {
-    // BIP 341, wallet test vectors, key path spending without a script tree: private key, and output key.
+    // BIP 341, wallet test vectors, key path spending without a script tree: private key, and
+    // output key.
     let private = "6b973d88838f27366ed61c9ad6367663045cb456e28335c109e30717ae0c6baa";
     let output_key = "53a1f6e454df1aa2776a2814a721372d6258050de330b3c6d10ee8f4e0dda343";
     let secret: [u8; 32] = hex::decode(private).unwrap().try_into().unwrap();
@@ -250,7 +252,7 @@ fn a_taproot_key_signs_for_the_output_key_that_it_had() {
 }
 
 #[test]
-fn a_dealer_cannot_bring_another_key() {
+fn a_dealer_cannot_import_another_key() {
     let import = Import::new::<Ed25519>(Purpose::Ed25519, 2, 3, 40);
     let other = Scalar::<Ed25519>::from_u64(41).encode();
     assert!(matches!(import.deal(other), Err(Error::Misuse(Misuse::InvalidKey(_)))));
@@ -263,7 +265,7 @@ fn a_dealer_cannot_bring_another_key() {
 }
 
 #[test]
-fn a_dealer_that_deals_a_wrong_share_is_convicted_offline() {
+fn a_dealer_of_a_wrong_share_is_blamed_with_evidence() {
     let import = Import::new::<Ed25519>(Purpose::Ed25519, 2, 3, 40);
     let secret = Scalar::<Ed25519>::from_u64(40).encode();
     let dealer = Arc::clone(&import.dealer);
@@ -276,7 +278,7 @@ fn a_dealer_that_deals_a_wrong_share_is_convicted_offline() {
     let directory = Roster::new((1..).zip(&both).map(seat).collect::<Vec<_>>()).unwrap();
     let results = import.run(secret, |bytes| {
         let Ok(envelope) = Envelope::open(&directory, &bytes) else {
-            // It passes on what another member has said.
+            // The dealer is forwarding another member's message.
             return Some(bytes);
         };
         let (header, mut body) = (*envelope.header(), envelope.body().to_vec());
@@ -284,7 +286,7 @@ fn a_dealer_that_deals_a_wrong_share_is_convicted_offline() {
             let at = body.len() - 20;
             body[at] ^= 1;
         }
-        // It does not show afterwards what it would have said.
+        // The dealer withholds its later messages.
         (header.round < 3).then(|| Envelope::seal(&dealer, &header, &body))
     });
     for result in results {

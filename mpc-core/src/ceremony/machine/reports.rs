@@ -14,8 +14,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Machine, Phase, pass_on};
-use crate::ceremony::finish::Finish;
+use super::{Machine, Phase, forward};
+use crate::ceremony::finish::FinalizeKey;
 use crate::ceremony::pairing::Pairing;
 use crate::codec::{DecodeError, Problem, Reader};
 use crate::envelope::{Envelope, Header, Kind, Recipient};
@@ -78,7 +78,8 @@ impl SignedReport {
         Some((self.envelope.header().from, self.report.peer()?))
     }
 
-    /// A report that came before this node knew the session may be of another one.
+    /// Returns whether this report supersedes `held`, which may belong to another session if it
+    /// arrived before the session id was known.
     fn replaces(&self, held: &Self) -> bool {
         let rank = |one: &Self| (one.report.is_failure(), one.envelope.header().round);
         self.envelope.header().session != held.envelope.header().session || rank(self) > rank(held)
@@ -110,7 +111,7 @@ impl Reports {
     }
 }
 
-impl<G: Finish> Machine<G> {
+impl<G: FinalizeKey> Machine<G> {
     /// Keeps a report. An invalid one is rejected without consequence for its sender.
     pub(super) fn accept_report(
         &mut self,
@@ -151,8 +152,8 @@ impl<G: Finish> Machine<G> {
         self.send_report(waiting.map_or(Report::Clear, Report::Overdue))
     }
 
-    /// Ends a session that has not voted if a setup has failed, here or elsewhere, and tells the
-    /// others why its vote will not come.
+    /// Aborts a session that has not voted if any pair setup has failed, and tells the others why
+    /// this node will not vote.
     pub(super) fn abort_on_failed_setup(&mut self) -> Result<(), Error> {
         if let Some((peer, abort)) = self.pairing.as_ref().and_then(Pairing::failure) {
             let error = abort.clone().into();
@@ -164,7 +165,7 @@ impl<G: Finish> Machine<G> {
         };
         // Its author may have sent it to this node alone.
         let envelope = signed.envelope.clone();
-        pass_on(&mut self.outbox, &envelope);
+        forward(&mut self.outbox, &envelope);
         Err(reported(pair))
     }
 

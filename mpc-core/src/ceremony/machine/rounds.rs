@@ -1,19 +1,19 @@
-//! What happens when a round is complete.
+//! State transitions at the end of each round.
 
 use core::mem;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Machine, Milestone, Phase, pass_on};
-use crate::ceremony::certificate::{self, Certificate, Verdict};
+use super::{Machine, Milestone, Phase, forward};
+use crate::ceremony::certificate::{self, Certificate, VoteContent};
 use crate::ceremony::collect::Signed;
 use crate::ceremony::complaint::Complaint;
-use crate::ceremony::finish::Finish;
-use crate::ceremony::front::{Candidate, Certified, Uncertified};
-use crate::ceremony::pairing::{Letter, Pairing};
-use crate::ceremony::plan::Slot;
+use crate::ceremony::finish::FinalizeKey;
+use crate::ceremony::frontend::{Candidate, Certified, Uncertified};
+use crate::ceremony::pairing::{DirectMessage, Pairing};
+use crate::ceremony::plan::MessageType;
 use crate::ceremony::round2::Dealt;
 use crate::ceremony::round3::{self, Received, SummedShare};
-use crate::ceremony::{judge, round1, round2};
+use crate::ceremony::{round1, round2, verifier};
 use crate::envelope::{Envelope, Header, Recipient};
 use crate::id::{NodeId, SessionId};
 use crate::keys::{PublicKeyPackage, PublicPoints};
@@ -21,16 +21,20 @@ use crate::session::Outbound;
 use crate::sharing::disagreeing_pair;
 use crate::{Abort, Error, Fault};
 
-/// How far two nodes may be apart in what they call the last setup of theirs. One that has lost its store counts from none.
-const MAX_APART: u32 = 1 << 16;
+/// Maximum difference between the last pair generations that two nodes report. A node that has lost
+/// its store reports 0.
+const MAX_GENERATION_GAP: u32 = 1 << 16;
 
-/// Whether there can be a setup after these two. The next one is numbered after the higher: a peer that could name any number would end all
-/// setups with itself by naming the last. One that jumps this far on purpose, and whose peer then loses its store, has to be replaced.
-const fn is_near(one: u32, other: u32) -> bool {
-    one < u32::MAX && one.abs_diff(other) <= MAX_APART
+/// Returns whether a new setup may follow these two generations.
+///
+/// The next generation is the higher one plus 1, so a peer that could report any number could block
+/// all further setups by reporting the maximum. A peer that deliberately jumps by the allowed
+/// distance must be replaced if the other node later loses its store.
+const fn generations_compatible(one: u32, other: u32) -> bool {
+    one < u32::MAX && one.abs_diff(other) <= MAX_GENERATION_GAP
 }
 
-impl<G: Finish> Machine<G> {
+impl<G: FinalizeKey> Machine<G> {
     pub(super) fn next_deadline(&mut self, now_ms: u64) {
         self.deadline = now_ms.saturating_add(self.party.timeout_ms);
     }
@@ -53,25 +57,25 @@ impl<G: Finish> Machine<G> {
         self.next_deadline(now_ms);
         let own = self.broadcast(session, 2, &message.encode(&self.plan))?;
         self.second.insert(own, |_| Ok(message));
-        let passed_on = mem::take(&mut self.passed_on).into_values().flatten();
-        let of_session = passed_on.filter(|envelope| envelope.header().session == session);
+        let forwarded = mem::take(&mut self.forwarded).into_values().flatten();
+        let of_session = forwarded.filter(|envelope| envelope.header().session == session);
         let early: Vec<Envelope> = of_session.chain(mem::take(&mut self.early)).collect();
         for envelope in early {
             let header = *envelope.header();
             if header.session == session {
                 match self.place(envelope) {
-                    // One that is refused costs those behind it nothing.
+                    // A rejected message does not affect the ones buffered after it.
                     Ok(()) | Err(Error::Rejected(_)) => {}
                     Err(error) => return Err(error),
                 }
-            } else if self.plan.slot(header.kind) == Some(Slot::Round2) {
-                self.show_originals(1)?;
+            } else if self.plan.message_type(header.kind) == Some(MessageType::Round2) {
+                self.publish_originals(1)?;
             }
         }
         Ok(())
     }
 
-    /// Answers what the peers offered in round 1.
+    /// Starts the pair setups by replying to the peers' round 1 offers.
     fn start_pairing(&mut self, session: SessionId, echo: [u8; 32]) -> Result<(), Error> {
         let me = self.party.me;
         let (mut nonces, mut offered) = (BTreeMap::new(), BTreeMap::new());
@@ -83,13 +87,15 @@ impl<G: Finish> Machine<G> {
                 offered.insert((*node, peer), *offer);
             }
         }
-        // Everybody sees both flags of every pair, so everybody stops here and nobody waits for those who cannot go on.
-        // A party names a pair of its own where there is one: it has to make another setup there.
+        // All parties see both reuse flags of every pair, so all abort here and none waits for a
+        // pair that cannot continue. A party reports a pair of its own if there is one, because it
+        // must redo that setup.
         let differ = |((node, peer), offer): &(&(NodeId, NodeId), &round1::PairOffer)| {
             let reverse = offered.get(&(*peer, *node));
             !reverse.is_some_and(|reverse| {
                 reverse.offer.is_some() == offer.offer.is_some()
-                    && (offer.offer.is_none() || is_near(offer.generation, reverse.generation))
+                    && (offer.offer.is_none()
+                        || generations_compatible(offer.generation, reverse.generation))
             })
         };
         let differing: Vec<(NodeId, NodeId)> =
@@ -106,19 +112,19 @@ impl<G: Finish> Machine<G> {
             .filter(|((_, peer), _)| *peer == me)
             .map(|((node, _), offer)| (node, offer));
         let theirs = about_me.collect();
-        let (pairing, letters) =
+        let (pairing, direct_messages) =
             Pairing::start(&self.plan, me, session, echo, nonces, offers, theirs)?;
         self.pairing = Some(pairing);
-        self.tell(letters)
+        self.send_direct(direct_messages)
     }
 
-    /// Two nodes whose setups are not the same. Neither is accused of anything.
+    /// Builds the error for two nodes whose pair setups differ. Neither is blamed.
     fn stale_pair(&mut self, one: NodeId, other: NodeId) -> Error {
         let me = self.party.me;
         // One of them may have offered something else to this node alone.
         for node in [one, other] {
             if let Some(offer) = self.first.get(&node) {
-                pass_on(&mut self.outbox, &offer.envelope);
+                forward(&mut self.outbox, &offer.envelope);
             }
         }
         let fault = if one == me {
@@ -132,12 +138,12 @@ impl<G: Finish> Machine<G> {
         Abort::unattributed(fault).into()
     }
 
-    /// Signs and queues messages for single peers.
-    pub(super) fn tell(&mut self, letters: Vec<Letter>) -> Result<(), Error> {
+    /// Signs and queues direct messages.
+    pub(super) fn send_direct(&mut self, direct_messages: Vec<DirectMessage>) -> Result<(), Error> {
         let session =
-            self.session.ok_or(Error::Unreachable("a pair setup before the session has a name"))?;
-        for Letter { to, slot, body } in letters {
-            let (to, kind) = (Recipient::One(to), self.plan.kind(slot));
+            self.session.ok_or(Error::Unreachable("pair setup before the session id is known"))?;
+        for DirectMessage { to, message_type, body } in direct_messages {
+            let (to, kind) = (Recipient::One(to), self.plan.kind(message_type));
             let header = Header { kind, session, round: 2, from: self.party.me, to };
             let bytes = Envelope::seal(&self.party.identity, &header, &body);
             self.outbox.push(Outbound { to, bytes });
@@ -147,7 +153,7 @@ impl<G: Finish> Machine<G> {
 
     pub(super) fn close_round2(&mut self, dealt: &Dealt<G>, now_ms: u64) -> Result<(), Error> {
         let session =
-            self.session.ok_or(Error::Unreachable("round 2 before the session has a name"))?;
+            self.session.ok_or(Error::Unreachable("round 2 before the session id is known"))?;
         let echo = self.echo(1)?;
         let differs = |(node, signed): (&NodeId, &Signed<round2::Reveal<G>>)| {
             (signed.message.echo != echo).then_some(*node)
@@ -161,10 +167,10 @@ impl<G: Finish> Machine<G> {
         for entry in second.iter().filter(|entry| entry.node != self.party.me) {
             let opened = first.of(&entry.node)?;
             let message = entry.message();
-            let checked = message.check(&self.plan, session, &entry.node, &entry.seat, opened);
+            let checked = message.check(&self.plan, session, &entry.node, &entry.role, opened);
             if let Err(fault) = checked {
                 let accused = &entry.signed.envelope;
-                let evidence = judge::round2_evidence(&self.plan, &self.first, accused);
+                let evidence = verifier::round2_evidence(&self.plan, &self.first, accused);
                 return Err(Abort::proven(entry.node, fault, evidence).into());
             }
         }
@@ -187,7 +193,7 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// Sends the complaint as this session's last words.
+    /// Broadcasts the complaint and aborts the session.
     fn complain(
         &mut self,
         session: SessionId,
@@ -195,13 +201,13 @@ impl<G: Finish> Machine<G> {
         complaint: Box<Complaint>,
     ) -> Result<(), Error> {
         let accused = complaint.accused;
-        let message = certificate::Vote { echo, verdict: Verdict::Complaint(complaint) };
+        let message = certificate::Vote { echo, verdict: VoteContent::Complaint(complaint) };
         let own = self.broadcast(session, 3, &message.encode(&self.plan))?;
-        let evidence = judge::round3_evidence(&self.plan, &self.first, Some(&self.second), &own);
+        let evidence = verifier::round3_evidence(&self.plan, &self.first, Some(&self.second), &own);
         Err(Abort::proven(accused, Fault::InvalidShare, evidence).into())
     }
 
-    /// Signs the transcript. The signature leaves when the share is stored.
+    /// Signs the transcript. The signature is sent once the share is stored.
     pub(super) fn certify(
         &mut self,
         echo: [u8; 32],
@@ -209,31 +215,32 @@ impl<G: Finish> Machine<G> {
         now_ms: u64,
     ) -> Result<Milestone, Error> {
         let session =
-            self.session.ok_or(Error::Unreachable("round 3 before the session has a name"))?;
+            self.session.ok_or(Error::Unreachable("round 3 before the session id is known"))?;
         let pairs = self.pairing.as_ref().map(Pairing::names).unwrap_or_default();
         let (transcript, messages) = (summed.sharing.transcript, summed.sharing.messages);
-        let (seat, possession) = (self.party.seat, summed.possession.take());
-        let (package, share) = summed.finish(&self.plan, seat.receiver)?;
+        let (role, possession) = (self.party.role, summed.possession.take());
+        let (package, share) = summed.finish(&self.plan, role.receiver)?;
         let certificate = if self.first.is_batched() {
             Certificate::bare(transcript, pairs)
         } else {
-            Certificate::sign(&self.plan, &seat, &self.party.identity, transcript, pairs)
+            Certificate::sign(&self.plan, &role, &self.party.identity, transcript, pairs)
         };
         let message = certificate::Vote {
             echo,
-            verdict: Verdict::Certificate(Box::new(Certificate { possession, ..certificate })),
+            verdict: VoteContent::Certificate(Box::new(Certificate { possession, ..certificate })),
         };
         let own = self.broadcast(session, 3, &message.encode(&self.plan))?;
         let candidate = Box::new(Candidate { package, share, transcript, messages });
         self.third.insert(own, |_| Ok(message));
         self.phase = Phase::Signed(candidate);
         self.next_deadline(now_ms);
-        // Round-3 messages that came early are looked at after the write.
+        // Round 3 messages that arrived early are processed after the write.
         self.due = self.third.iter().count() > 1;
         Ok(Milestone::Signed)
     }
 
-    /// The public record of the sharing that this node has voted for, while it waits for the others.
+    /// The public record of the sharing that this node has voted for, while it waits for the
+    /// others.
     pub(in crate::ceremony) fn candidate(&self) -> Option<&PublicKeyPackage> {
         match &self.phase {
             Phase::Signed(candidate) => Some(&candidate.package),
@@ -241,7 +248,7 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// What has to be durable before this node's part of the certificate leaves.
+    /// The state that must be durable before this node's part of the certificate is sent.
     pub(in crate::ceremony) fn uncertified(&self) -> Result<Uncertified<'_>, Error> {
         match (&self.phase, self.third.get(&self.party.me)) {
             (Phase::Signed(candidate), Some(own)) => Ok(Uncertified {
@@ -250,17 +257,18 @@ impl<G: Finish> Machine<G> {
                 part: own.envelope.outgoing(),
                 pairs: self.pairing.iter().flat_map(Pairing::records).collect(),
             }),
-            _ => Err(Error::Unreachable("a share is stored that is not signed")),
+            _ => Err(Error::Unreachable("storing a share that this node has not signed")),
         }
     }
 
-    /// Judges the round-3 messages that have come. Those whose echo differs are returned, if there are any.
-    pub(super) fn judge_round3(
+    /// Verifies the round 3 messages received so far. Returns the parties whose echo differs, if
+    /// any.
+    pub(super) fn verify_round3(
         &self,
         agreed: (&[u8; 32], &PublicPoints<G>),
     ) -> Result<Option<BTreeSet<NodeId>>, Error> {
         let session =
-            self.session.ok_or(Error::Unreachable("round 3 before the session has a name"))?;
+            self.session.ok_or(Error::Unreachable("round 3 before the session id is known"))?;
         let echo = self.echo(2)?;
         let mut suspects = BTreeSet::new();
         for (node, signed) in self.third.iter().filter(|(node, _)| !self.accepted.contains(node)) {
@@ -269,20 +277,20 @@ impl<G: Finish> Machine<G> {
                 continue;
             }
             let verdict = match &signed.message.verdict {
-                Verdict::Certificate(certificate) => {
+                VoteContent::Certificate(certificate) => {
                     let (plan, is_batched) = (&self.plan, self.first.is_batched());
                     let checked =
-                        judge::check_certificate(plan, *node, certificate, agreed, is_batched);
+                        verifier::check_certificate(plan, *node, certificate, agreed, is_batched);
                     checked.err().map(|fault| (*node, fault))
                 }
-                Verdict::Complaint(complaint) => {
+                VoteContent::Complaint(complaint) => {
                     let (first, second) =
                         (self.first.complete(&self.plan)?, self.second.complete(&self.plan)?);
-                    Some(complaint.judge(&self.plan, session, *node, &first, &second)?)
+                    Some(complaint.find_culprit(&self.plan, session, *node, &first, &second)?)
                 }
             };
             if let Some((culprit, fault)) = verdict {
-                let evidence = judge::round3_evidence(
+                let evidence = verifier::round3_evidence(
                     &self.plan,
                     &self.first,
                     Some(&self.second),
@@ -294,7 +302,7 @@ impl<G: Finish> Machine<G> {
         Ok((!suspects.is_empty()).then_some(suspects))
     }
 
-    /// Two parties that do not name the same setup for their pair.
+    /// Checks that both nodes of every pair list the same pair id.
     fn check_pairs(&mut self) -> Result<(), Error> {
         let roster = &self.plan.roster;
         let named = self
@@ -306,11 +314,11 @@ impl<G: Finish> Machine<G> {
         }
     }
 
-    /// The certificates that have come, each with its message.
+    /// The certificates received so far, each with its envelope.
     fn certificates(&self) -> impl Iterator<Item = (&Envelope, &Certificate)> {
         self.third.iter().filter_map(|(_, signed)| match &signed.message.verdict {
-            Verdict::Certificate(certificate) => Some((&signed.envelope, &**certificate)),
-            Verdict::Complaint(_) => None,
+            VoteContent::Certificate(certificate) => Some((&signed.envelope, &**certificate)),
+            VoteContent::Complaint(_) => None,
         })
     }
 
@@ -321,7 +329,7 @@ impl<G: Finish> Machine<G> {
     ) -> Result<Option<Milestone>, Error> {
         let points = candidate.package.view::<G>();
         let points = points.ok_or(Error::Unreachable("a sharing of another curve"))?;
-        if let Some(suspects) = self.judge_round3((&candidate.transcript, points))? {
+        if let Some(suspects) = self.verify_round3((&candidate.transcript, points))? {
             self.start_comparing(2, suspects, now_ms)?;
             return Ok(None);
         }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{Extended, Phase, Preprocessing};
-use crate::ecdsa::accusation::{self, Run};
-use crate::ecdsa::entry::{PoolEntry, Shared, ZeroShare};
-use crate::ecdsa::judge::is_committed;
+use crate::ecdsa::accusation::{self, RunContext};
+use crate::ecdsa::entry::{PeerProducts, PoolEntry, ZeroShare};
+use crate::ecdsa::verifier::is_committed;
 use crate::ecdsa::wire::{Extend, Multiply, header};
 use crate::ecdsa::{Point, Scalar, SecretScalar, has_zero_shares};
 use crate::envelope::{Envelope, Kind, Recipient};
@@ -25,24 +25,25 @@ impl Preprocessing {
     ) -> Result<(), Error> {
         let (Some(envelope), Some(commit)) = (self.extends.get(&peer), self.commits.get(&peer))
         else {
-            return Err(Error::Unreachable("an extension is answered before it is there"));
+            return Err(Error::Unreachable("answering an extension that has not arrived"));
         };
-        let run = || Run::new(&self.signers, Some(self.pool));
+        let run = || RunContext::new(&self.signers, Some(self.pool));
         let message = Extend::decode(has_zero_shares(&self.signers), envelope.body())
             .map_err(|error| accusation::malformed(&run(), envelope, error))?;
         let Phase::Running(own) = &mut self.phase else {
-            return Err(Error::Unreachable("a run goes on after its end"));
+            return Err(Error::Unreachable("a finished run was advanced"));
         };
         let drawn =
             own.peers.get_mut(&peer).ok_or(Error::Unreachable("a signer without a pair setup"))?;
         if message.pair != drawn.pair.name() {
             return Err(Abort::unattributed(Fault::StalePair { peer }).into());
         }
-        // Before any use: a wrong zero share used here would fail a check at an honest peer.
+        // Check the zero share before any use: a wrong one would make a check fail at an honest
+        // peer.
         let zero = match (&message.zero, drawn.zero.take()) {
             (Some(bytes), Some((share, point))) => {
                 let theirs = Scalar::decode("a", bytes.as_ref())
-                    .map(SecretScalar::keep)
+                    .map(SecretScalar::boxed)
                     .map_err(|error| accusation::malformed(&run(), envelope, error))?;
                 let theirs_point = theirs.mul_base().encode();
                 let (first_name, committed) = (&self.first_name, &commit.message);
@@ -77,7 +78,7 @@ impl Preprocessing {
         Ok(())
     }
 
-    /// Compares what all peers saw, and only then checks their multiplications.
+    /// Compares all peers' session ids and echoes, and only then checks their multiplications.
     pub(super) fn finish(&mut self, name: SessionId) -> Result<PoolEntry, Error> {
         let mut messages = BTreeMap::new();
         for (peer, envelope) in &self.multiplies {
@@ -96,7 +97,7 @@ impl Preprocessing {
             );
         }
         let Phase::Running(own) = core::mem::replace(&mut self.phase, Phase::Finished) else {
-            return Err(Error::Unreachable("a run goes on after its end"));
+            return Err(Error::Unreachable("a finished run was advanced"));
         };
         let mut shared = BTreeMap::new();
         let mut own = *own;
@@ -117,7 +118,7 @@ impl Preprocessing {
                         }
                     }
                 })?;
-            let entry = Shared {
+            let entry = PeerProducts {
                 pair: drawn.pair.name(),
                 sent: extended.sent,
                 sent_points: extended.sent_points,

@@ -1,4 +1,5 @@
-//! What a signer computes from its secrets in the online rounds, in constant time (specification, 7.1 and 7.2).
+//! A signer's constant-time computations on secrets in the online rounds (specification, 7.1 and
+//! 7.2).
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"
@@ -7,9 +8,9 @@
 use zeroize::Zeroizing;
 
 use super::Opened;
-use super::checks::Verified;
+use super::checks::VerifiedOpenings;
 use crate::Misuse;
-use crate::ecdsa::entry::Shared;
+use crate::ecdsa::entry::PeerProducts;
 use crate::ecdsa::request::SigningRequest;
 use crate::ecdsa::wire::{Extra, Masked, Response};
 use crate::ecdsa::{PointBytes, SecretScalar};
@@ -18,7 +19,8 @@ use crate::id::NodeId;
 use crate::keys::KeyShare;
 use crate::pair::vole::SenderOutput;
 
-/// `lambda_i * s_i`, after checking that the share is this signer's share of the key of the request.
+/// `lambda_i * s_i`, after checking that the share is this signer's share of the key of the
+/// request.
 pub(super) fn key_part(
     share: &KeyShare,
     request: &SigningRequest,
@@ -27,13 +29,13 @@ pub(super) fn key_part(
     share.check_sharing(request.facts())?;
     let (lambda, point) = request.share(me).ok_or(Misuse::NotAMember)?;
     let (points, secret) = share.view::<Secp256k1>().ok_or(Misuse::WrongKey)?;
-    // A key share is never made without its secret matching its public point.
+    // `KeyShare` guarantees that its secret matches its public point.
     if request.signers().get(me) != Some(&share.index())
         || points.verifying_shares.get(&share.index()) != Some(point)
     {
         return Err(Misuse::WrongKey);
     }
-    Ok(SecretScalar::keep(*lambda * *secret.expose_secret()))
+    Ok(SecretScalar::boxed(*lambda * *secret.expose_secret()))
 }
 
 /// Nonce and key minus the factors that this node multiplied for a peer.
@@ -60,7 +62,7 @@ pub(super) fn mask(
     nonce: &SecretScalar,
     key: &SecretScalar,
     factor: &SecretScalar,
-    shared: &Shared,
+    shared: &PeerProducts,
 ) -> Masked {
     let extra = shared
         .zero
@@ -71,10 +73,11 @@ pub(super) fn mask(
 
 impl Opened {
     /// `u_i` and `w_i`.
-    pub(super) fn answer(&self, verified: &Verified, echo: [u8; 32]) -> Response {
+    pub(super) fn answer(&self, verified: &VerifiedOpenings, echo: [u8; 32]) -> Response {
         let entry = &self.entry;
         let factor = *self.factor.expose_secret();
-        // With two signers the common factor is the product's, and there are no masks to add.
+        // With two signers the common factor is the multiplication's `beta`, and there are no masks
+        // to add.
         let sum = Zeroizing::new(factor + verified.masks);
         let [nonces, keys] = &verified.products;
         let mut denominator =

@@ -1,8 +1,9 @@
-//! Scalars before they are reduced: sums of many terms that pay for one reduction at the end.
+//! Lazily reduced scalars: a sum of many terms is reduced once, at the end.
 //!
-//! The order is `2^256 - C` with a `C` of 129 bits, so `high * 2^256 + low` is congruent to `low + high * C`. A few such folds
-//! bring any sum below `2^256`, one conditional subtraction below the order. The curve library reduces after every operation,
-//! which costs a multiplication of two nodes' secrets more than its hashes.
+//! The order is `2^256 - C` with a `C` of 129 bits, so `high * 2^256 + low` is congruent to
+//! `low + high * C`. A few such folds bring any sum below `2^256`, and one conditional subtraction
+//! below the order. The curve library reduces after every operation, which in a pairwise
+//! multiplication would cost more than the hashing.
 #![expect(
     clippy::indexing_slicing,
     reason = "loops over words of arrays whose lengths are constants"
@@ -27,8 +28,8 @@ const ORDER: [u64; WORDS] =
 const TWICE_ORDER: [u64; WORDS + 1] =
     [0x7FA4_BD19_A06C_8282, 0x755D_B9CD_5E91_4077, 0xFFFF_FFFF_FFFF_FFFD, 0xFFFF_FFFF_FFFF_FFFF, 1];
 
-/// An integer below 2^256 that stands for its class modulo the order of secp256k1. What is computed here is the same whichever
-/// member of the class is used; only [`Residue::encode`] of a reduced one is a canonical scalar.
+/// An integer below 2^256 that represents its class modulo the order of secp256k1. Results do not
+/// depend on the representative; [`Residue::encode`] is canonical only for a reduced one.
 #[derive(Clone, Copy, Default)]
 pub struct Residue([u64; WORDS]);
 
@@ -85,7 +86,7 @@ impl Residue {
         }
         add_words(&mut sum, &self.0);
         add_words(&mut sum, &plus.0);
-        settle(sum)
+        canonicalize(sum)
     }
 
     /// `self + other` if `choice` is set, else `self`; reduced.
@@ -94,7 +95,7 @@ impl Residue {
         let [a, b, c, d] = self.0;
         let mut sum = [a, b, c, d, 0];
         add_words(&mut sum, &other.only_if(choice).0);
-        settle(sum)
+        canonicalize(sum)
     }
 
     /// This residue if `choice` is set, else 0.
@@ -117,14 +118,15 @@ impl core::fmt::Debug for Residue {
     }
 }
 
-/// A sum of products of residues, as an integer of 576 bits: room for 2^63 terms. Wiped when dropped.
+/// A sum of products of residues, as an integer of 576 bits: room for 2^63 terms. Wiped when
+/// dropped.
 #[derive(Default, Zeroize, ZeroizeOnDrop)]
 pub struct LazySum {
     words: [u64; 2 * WORDS + 1],
 }
 
 impl LazySum {
-    /// Nothing added yet.
+    /// An empty sum.
     #[must_use]
     pub const fn new() -> Self {
         Self { words: [0; 2 * WORDS + 1] }
@@ -158,7 +160,7 @@ impl LazySum {
         debug_assert!(self.words[2 * WORDS] <= 8, "few terms");
         let sum: [u64; 7] = fold(&self.words); // below 2^390
         let sum: [u64; 5] = fold(&sum); // below 2^264
-        settle(sum)
+        canonicalize(sum)
     }
 
     /// The sum, reduced.
@@ -168,7 +170,7 @@ impl LazySum {
         let sum: [u64; 8] = fold(&self.words); // below 2^450
         let sum: [u64; 6] = fold(&sum); // below 2^324
         let sum: [u64; 5] = fold(&sum); // below 2^257
-        settle(sum)
+        canonicalize(sum)
     }
 }
 
@@ -188,7 +190,8 @@ fn add_words<const N: usize>(sum: &mut [u64; N], term: &[u64]) {
     }
 }
 
-/// `low + high * C` of `high * 2^256 + low`: the same class, about 127 bits shorter. `OUT` words have room for it.
+/// `low + high * C` of `high * 2^256 + low`: the same class, about 127 bits shorter. `OUT` words
+/// have room for it.
 #[inline(always)]
 fn fold<const IN: usize, const OUT: usize>(value: &[u64; IN]) -> [u64; OUT] {
     let mut sum = [0; OUT];
@@ -210,9 +213,9 @@ fn fold<const IN: usize, const OUT: usize>(value: &[u64; IN]) -> [u64; OUT] {
 
 /// The canonical member of the class of an integer below 2^264.
 #[inline(always)]
-fn settle(value: [u64; WORDS + 1]) -> Residue {
-    // The fold leaves less than 2^256 + 2^8 C, which is less than twice the order. Subtracting the order is adding C and forgetting
-    // 2^256; it was due if anything was there to forget.
+fn canonicalize(value: [u64; WORDS + 1]) -> Residue {
+    // The fold leaves less than 2^256 + 2^8 C, which is less than twice the order. Subtracting the
+    // order means adding C and dropping 2^256; it is needed exactly if the sum reaches 2^256.
     let value: [u64; WORDS + 1] = fold(&value);
     let mut less = value;
     add_words(&mut less, &[COMPLEMENT[0], COMPLEMENT[1], 1]);

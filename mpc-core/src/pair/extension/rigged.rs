@@ -1,4 +1,5 @@
-//! A receiver that deviates with changed code: what the sender's check finds, and what it gives away.
+//! Tests with a cheating OT extension receiver: detection by the sender's check, and the resulting
+//! leak.
 
 use super::*;
 use crate::testing::{bytes, deal_seeds, rng};
@@ -11,7 +12,8 @@ fn direction() -> Direction {
     }
 }
 
-/// A receiver that changes the corrections at `places` (column, row) and computes everything else to fit.
+/// A receiver that changes the corrections at `places` (column, row) and computes everything else
+/// to fit.
 fn cheat(seeds: &ReceiverSeeds, nonce: &Nonce, places: &[(usize, usize)]) -> Extension {
     let choices: [u8; COLUMN_BYTES] = bytes(77, COLUMN_BYTES).try_into().unwrap();
     let mut columns = [bits::Column::default(); COLUMNS];
@@ -39,8 +41,8 @@ fn cheat(seeds: &ReceiverSeeds, nonce: &Nonce, places: &[(usize, usize)]) -> Ext
 
 #[test]
 fn a17_another_choice_in_one_column_passes_exactly_if_that_bit_of_delta_is_clear() {
-    // The leak that makes a failure deadly: one bit of the long-lived secret for each attempt. It cannot be closed at this layer;
-    // whoever sees the error must never let the peer try again.
+    // This selective failure leaks one bit of the long-lived secret per attempt. It cannot be
+    // prevented at this layer, so after an error the caller must never let the peer try again.
     let (ours, theirs) = deal_seeds(&mut rng(10));
     let delta = u128::from_le_bytes(*theirs.delta());
     let nonce = Nonce::new(&SessionId::from_bytes([4; 32]), &[5; 32], &direction());
@@ -87,7 +89,8 @@ fn a20_every_transfer_is_covered_by_the_check() {
 
 #[test]
 fn a20_two_deviations_do_not_cancel() {
-    // Two columns with bits of delta set and the same row: the XOR of the differences would be zero if columns were added up.
+    // Two columns with bits of delta set and the same row: the XOR of the differences would be zero
+    // if columns were added up.
     let (ours, theirs) = deal_seeds(&mut rng(13));
     let nonce = Nonce::new(&SessionId::from_bytes([4; 32]), &[8; 32], &direction());
     let delta = u128::from_le_bytes(*theirs.delta());

@@ -1,16 +1,18 @@
-//! What evidence of a key generation proves. A judge has the roster and the messages, nothing else.
+//! Construction and third-party verification of ceremony evidence. The verifier has only the roster
+//! and the signed messages.
 //!
-//! A judge never mixes sessions: the context gives `ssid0` together with the roster, the first-round messages give `ssid`,
-//! and the echo inside the accused message says which messages its author had seen.
+//! The verifier never mixes sessions: the context and the roster determine `ssid0`, the round 1
+//! messages determine `ssid`, and the echo in the accused message identifies the messages that its
+//! author had seen.
 
-use super::certificate::{Certificate, Form, Verdict};
-use super::collect::{Collect, Complete, Insert};
-use super::finish::Finish;
+use super::certificate::{Certificate, VoteContent, VoteLayout};
+use super::collect::{CompleteRound, InsertOutcome, RoundCollector};
+use super::finish::FinalizeKey;
 use super::originals::{self, Originals};
-use super::plan::{Plan, Slot};
+use super::plan::{MessageType, Plan};
 use super::{certificate, round1, round2, round3};
 use crate::Fault;
-use crate::claim::{Claim, Evidence, EvidenceError, Judgement, judge_equivocation};
+use crate::claim::{Claim, Evidence, EvidenceError, EvidenceResult, verify_equivocation};
 use crate::codec::DecodeError;
 use crate::envelope::Envelope;
 use crate::group::{Ed25519, Secp256k1};
@@ -21,34 +23,39 @@ const fn not_proven(why: &'static str) -> EvidenceError {
     EvidenceError::NotProven(why)
 }
 
-/// Judges a claim about the session with this plan, which is the one that the context of the evidence names.
-pub(crate) fn judge(plan: &Plan, evidence: &Evidence) -> Judgement {
+/// Verifies a claim about the session with this plan, which must be the one that the evidence's
+/// context describes.
+pub(crate) fn verify_evidence(plan: &Plan, evidence: &Evidence) -> EvidenceResult {
     let messages = evidence.opened(|bytes| plan.open(bytes))?;
     match plan.purpose.suite() {
-        Suite::Ed25519 => judge_in::<Ed25519>(evidence.claim(), plan, &messages),
-        Suite::Secp256k1 => judge_in::<Secp256k1>(evidence.claim(), plan, &messages),
+        Suite::Ed25519 => verify_on_curve::<Ed25519>(evidence.claim(), plan, &messages),
+        Suite::Secp256k1 => verify_on_curve::<Secp256k1>(evidence.claim(), plan, &messages),
     }
 }
 
-/// What somebody who has not taken part will say of evidence that a participant has made.
-pub(super) fn as_outsider(plan: &Plan, evidence: &Evidence) -> Judgement {
+/// Verifies a participant's own evidence as a third party would.
+pub(super) fn verify_as_third_party(plan: &Plan, evidence: &Evidence) -> EvidenceResult {
     if evidence.claim() != Claim::Equivocation {
-        return judge(&(plan.context.read)(&plan.roster, evidence.context())?, evidence);
+        return verify_evidence(&(plan.context.read)(&plan.roster, evidence.context())?, evidence);
     }
     let messages = evidence.opened(|bytes| plan.open(bytes))?;
-    let (culprit, fault) = judge_equivocation(evidence.context(), &messages)?;
-    if plan.dealer(&culprit).is_some_and(|dealer| dealer.is_guest) {
+    let (culprit, fault) = verify_equivocation(evidence.context(), &messages)?;
+    if plan.dealer(&culprit).is_some_and(|dealer| dealer.has_one_time_identity) {
         return Err(not_proven("the accused is in no roster"));
     }
     Ok((culprit, fault))
 }
 
-fn judge_in<G: Finish>(claim: Claim, plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_on_curve<G: FinalizeKey>(
+    claim: Claim,
+    plan: &Plan,
+    messages: &[Envelope],
+) -> EvidenceResult {
     match claim {
-        Claim::DkgRound1 => judge_round1(plan, messages),
-        Claim::DkgRound2 => judge_round2::<G>(plan, messages),
-        Claim::DkgRound3 => judge_round3::<G>(plan, messages),
-        Claim::DkgEcho => judge_echo(plan, messages),
+        Claim::DkgRound1 => verify_round1(plan, messages),
+        Claim::DkgRound2 => verify_round2::<G>(plan, messages),
+        Claim::DkgRound3 => verify_round3::<G>(plan, messages),
+        Claim::DkgEcho => verify_echo(plan, messages),
         Claim::Equivocation
         | Claim::EcdsaBlame
         | Claim::EcdsaMalformed
@@ -59,15 +66,15 @@ fn judge_in<G: Finish>(claim: Claim, plan: &Plan, messages: &[Envelope]) -> Judg
     }
 }
 
-/// Evidence about a message of round 1.
+/// Evidence against a round 1 message.
 pub(super) fn round1_evidence(plan: &Plan, accused: &Envelope) -> Evidence {
     Evidence::new(Claim::DkgRound1, plan.context.bytes.clone(), vec![accused.as_bytes().to_vec()])
 }
 
-/// Evidence about a message of round 2: all of round 1, then the message.
+/// Evidence against a round 2 message: all of round 1, then the message.
 pub(super) fn round2_evidence(
     plan: &Plan,
-    first: &Collect<round1::Commit>,
+    first: &RoundCollector<round1::Commit>,
     accused: &Envelope,
 ) -> Evidence {
     let mut messages = first.encoded();
@@ -75,28 +82,29 @@ pub(super) fn round2_evidence(
     Evidence::new(Claim::DkgRound2, plan.context.bytes.clone(), messages)
 }
 
-/// Evidence about a message of round 3: all of round 1, all of round 2 if that is complete, then the message.
+/// Evidence against a round 3 message: all of round 1, all of round 2 if complete, then the
+/// message.
 pub(super) fn round3_evidence<M>(
     plan: &Plan,
-    first: &Collect<round1::Commit>,
-    second: Option<&Collect<M>>,
+    first: &RoundCollector<round1::Commit>,
+    second: Option<&RoundCollector<M>>,
     accused: &Envelope,
 ) -> Evidence {
     let mut messages = first.encoded();
-    messages.extend(second.map(Collect::encoded).unwrap_or_default());
+    messages.extend(second.map(RoundCollector::encoded).unwrap_or_default());
     messages.push(accused.as_bytes().to_vec());
     Evidence::new(Claim::DkgRound3, plan.context.bytes.clone(), messages)
 }
 
-/// Evidence that an echo is not backed: all of round 1 if the echo is of round 2, the message with the echo, and the
-/// originals its author showed.
+/// Evidence that an echo does not match its author's originals: all of round 1 (for an echo of
+/// round 2 only), the message with the echo, and the originals.
 pub(super) fn echo_evidence(
     plan: &Plan,
-    first: &Collect<round1::Commit>,
+    first: &RoundCollector<round1::Commit>,
     claim: &Envelope,
     shown: &Envelope,
 ) -> Evidence {
-    let mut messages = if plan.slot(claim.header().kind) == Some(Slot::Round3) {
+    let mut messages = if plan.message_type(claim.header().kind) == Some(MessageType::Round3) {
         first.encoded()
     } else {
         Vec::new()
@@ -115,7 +123,7 @@ fn expect(
     if header.as_ref() == Some(envelope.header()) {
         Ok(())
     } else {
-        Err(not_proven("a message is not of the round and session that the claim is about"))
+        Err(not_proven("a message belongs to another round or session than the claim"))
     }
 }
 
@@ -125,15 +133,15 @@ fn collect<M>(
     round: u8,
     messages: &[Envelope],
     decode: impl Fn(&Plan, &NodeId, &[u8]) -> Result<M, DecodeError>,
-) -> Result<Collect<M>, EvidenceError> {
-    let mut round_messages = Collect::new(plan.participants());
+) -> Result<RoundCollector<M>, EvidenceError> {
+    let mut round_messages = RoundCollector::new(plan.participants());
     for envelope in messages {
         expect(plan, session, round, envelope)?;
         let from = envelope.header().from;
         match round_messages.insert(envelope.clone(), |body| decode(plan, &from, body)) {
-            Insert::New => {}
-            Insert::Same | Insert::Conflict(_) | Insert::Malformed(_) => {
-                return Err(not_proven("a supporting message is doubled or does not decode"));
+            InsertOutcome::New => {}
+            InsertOutcome::Same | InsertOutcome::Conflict(_) | InsertOutcome::Malformed(_) => {
+                return Err(not_proven("a supporting message is duplicated or does not decode"));
             }
         }
     }
@@ -144,7 +152,10 @@ fn collect<M>(
     }
 }
 
-fn full<'a, M>(plan: &Plan, round: &'a Collect<M>) -> Result<Complete<'a, M>, EvidenceError> {
+fn full<'a, M>(
+    plan: &Plan,
+    round: &'a RoundCollector<M>,
+) -> Result<CompleteRound<'a, M>, EvidenceError> {
     round.complete(plan).map_err(|_| not_proven("a round is not complete"))
 }
 
@@ -152,7 +163,7 @@ fn malformed(accused: &Envelope, error: DecodeError) -> Fault {
     Fault::Malformed { message: accused.header().kind, error }
 }
 
-fn judge_round1(plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_round1(plan: &Plan, messages: &[Envelope]) -> EvidenceResult {
     let [accused] = messages else {
         return Err(not_proven("one message is needed"));
     };
@@ -164,11 +175,11 @@ fn judge_round1(plan: &Plan, messages: &[Envelope]) -> Judgement {
     }
 }
 
-/// Splits off all of round 1 and the accused message; what is left is in between.
+/// Splits evidence into the complete round 1, the messages in between, and the accused message.
 fn open_round1<'a>(
     plan: &Plan,
     messages: &'a [Envelope],
-) -> Result<(Collect<round1::Commit>, &'a [Envelope], &'a Envelope), EvidenceError> {
+) -> Result<(RoundCollector<round1::Commit>, &'a [Envelope], &'a Envelope), EvidenceError> {
     let enough = not_proven("messages are missing");
     let (accused, others) = messages.split_last().ok_or_else(|| enough.clone())?;
     let (first, between) = others.split_at_checked(plan.participants()).ok_or(enough)?;
@@ -176,7 +187,7 @@ fn open_round1<'a>(
     Ok((first, between, accused))
 }
 
-fn judge_round2<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_round2<G: FinalizeKey>(plan: &Plan, messages: &[Envelope]) -> EvidenceResult {
     let (first, between, accused) = open_round1(plan, messages)?;
     if !between.is_empty() {
         return Err(not_proven("too many messages"));
@@ -196,20 +207,20 @@ fn judge_round2<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
         .iter()
         .find(|entry| entry.node == culprit)
         .ok_or_else(|| not_proven("the accused is missing"))?;
-    match message.check(plan, session, &culprit, &entry.seat, entry.message()) {
-        Ok(()) => Err(not_proven("the message is right")),
+    match message.check(plan, session, &culprit, &entry.role, entry.message()) {
+        Ok(()) => Err(not_proven("the message is valid")),
         Err(fault) => Ok((culprit, fault)),
     }
 }
 
-fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_round3<G: FinalizeKey>(plan: &Plan, messages: &[Envelope]) -> EvidenceResult {
     let (first, between, accused) = open_round1(plan, messages)?;
     let is_batched = first.is_batched();
     let first = full(plan, &first)?;
     let session = round1::session_id(plan, &first);
     expect(plan, session, 3, accused)?;
     let culprit = accused.header().from;
-    let message = match certificate::Vote::decode(Form::of(plan, accused), accused.body()) {
+    let message = match certificate::Vote::decode(VoteLayout::of(plan, accused), accused.body()) {
         Ok(message) => message,
         Err(error) => return Ok((culprit, malformed(accused, error))),
     };
@@ -218,8 +229,8 @@ fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
     if message.echo != second.echo(session, 2) {
         return Err(not_proven("the accused had seen another round 2"));
     }
-    // The name of the session covers the nonces of round 1 and nothing else of it. What a party computed from round 1 may be
-    // held against it only if its own message of round 2 echoes the round 1 that is shown here.
+    // The session id covers only the nonces of round 1. A party can be blamed for what it computed
+    // from round 1 only if its own round 2 message echoes the round 1 in this evidence.
     let echo = first.echo(session, 1);
     let saw_another = |node: &NodeId| {
         let entry = second.iter().find(|entry| entry.node == *node);
@@ -229,28 +240,29 @@ fn judge_round3<G: Finish>(plan: &Plan, messages: &[Envelope]) -> Judgement {
         return Err(not_proven("the accused had seen another round 1"));
     }
     match &message.verdict {
-        Verdict::Complaint(complaint) => {
+        VoteContent::Complaint(complaint) => {
             if saw_another(&complaint.accused) {
                 return Err(not_proven("the dealer had seen another round 1"));
             }
             complaint
-                .judge(plan, session, culprit, &first, &second)
+                .find_culprit(plan, session, culprit, &first, &second)
                 .map_err(|_| not_proven("the complaint cannot be evaluated"))
         }
-        Verdict::Certificate(certificate) => {
+        VoteContent::Certificate(certificate) => {
             let sharing = round3::agree(plan, session, &first, &second);
             let sharing = sharing.map_err(|_| not_proven("there is nothing to certify"))?;
             let agreed = (&sharing.transcript, &sharing.points);
             check_certificate(plan, culprit, certificate, agreed, is_batched).map_or_else(
                 |fault| Ok((culprit, fault)),
-                |()| Err(not_proven("the certificate is right")),
+                |()| Err(not_proven("the certificate is valid")),
             )
         }
     }
 }
 
-/// Checks the certificate of a party against the transcript. It is bare if and only if all of round 1 was signed in batches.
-pub(super) fn check_certificate<G: Finish>(
+/// Checks a party's certificate against the transcript. It must be bare if and only if all of round
+/// 1 was batch-signed.
+pub(super) fn check_certificate<G: FinalizeKey>(
     plan: &Plan,
     node: NodeId,
     certificate: &Certificate,
@@ -264,7 +276,7 @@ pub(super) fn check_certificate<G: Finish>(
     if !certificate.verify(plan, &node) {
         return invalid("certificate");
     }
-    // The form of the vote says whether there is a proof.
+    // The vote's layout has already determined whether a proof is present.
     if let (Some(proof), Some(index)) = (&certificate.possession, plan.roster.index(&node))
         && !proof.verify(transcript, index, points)
     {
@@ -273,23 +285,24 @@ pub(super) fn check_certificate<G: Finish>(
     Ok(())
 }
 
-fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {
+fn verify_echo(plan: &Plan, messages: &[Envelope]) -> EvidenceResult {
     let [others @ .., claim, shown] = messages else {
         return Err(not_proven("messages are missing"));
     };
-    let (round, later, message) = match plan.slot(claim.header().kind) {
-        Some(Slot::Round2) => (1, 2, plan.kind(Slot::Round1)),
-        Some(Slot::Round3) => (2, 3, plan.kind(Slot::Round2)),
+    let (round, later, message) = match plan.message_type(claim.header().kind) {
+        Some(MessageType::Round2) => (1, 2, plan.kind(MessageType::Round1)),
+        Some(MessageType::Round3) => (2, 3, plan.kind(MessageType::Round2)),
         _ => return Err(not_proven("the first message carries no echo")),
     };
     let session = claim.header().session;
     expect(plan, session, later, claim)?;
-    let expected = originals::shown_header(plan, session, round, claim.header().from);
+    let expected = originals::originals_header(plan, session, round, claim.header().from);
     if *shown.header() != expected {
         return Err(not_proven("the originals are of another sender, round or session"));
     }
-    // Only a message that names this plan's session may be judged by this plan's roster: honest originals of a larger committee
-    // would not decode. Originals of round 1 name ssid0; for those of round 2, round 1 leads from ssid0 to their session.
+    // This plan's roster applies only to messages of this plan's session: honest originals of a
+    // larger committee would not decode. Originals of round 1 carry ssid0; for those of round 2,
+    // the round 1 messages link ssid0 to their session.
     let of_plan = if round == 1 {
         others.is_empty()
     } else {
@@ -301,12 +314,13 @@ fn judge_echo(plan: &Plan, messages: &[Envelope]) -> Judgement {
     }
     let claimed = originals::claimed_echo(plan, claim)
         .ok_or_else(|| not_proven("the first message carries no echo"))?;
-    // The shown session links the two messages; without it, messages of two sessions could be held against each other.
+    // The session id in the originals links the two messages. Without this check, messages of two
+    // sessions could be combined to frame their author.
     if shown.body().first_chunk() != Some(session.as_bytes()) {
         return Err(not_proven("the originals are of another session"));
     }
     let originals = Originals::decode(plan, shown.body()).ok();
-    if originals.as_ref().is_some_and(|shown| shown.are_foreign(plan)) {
+    if originals.as_ref().is_some_and(|shown| shown.use_other_version(plan)) {
         return Err(not_proven("the originals are in another version of the protocol"));
     }
     let backed = originals.and_then(|originals| originals.echo(plan, round));

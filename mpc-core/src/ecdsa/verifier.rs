@@ -1,39 +1,39 @@
-//! What a judge, who has nothing but signed messages, can find out about a signer.
+//! Third-party verification of threshold ECDSA evidence, from signed messages alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::accusation::Run;
-use super::names::{first_name, nonce_commitment, session_name, zero_commitment};
+use super::accusation::RunContext;
+use super::hashes::{first_name, nonce_commitment, session_name, zero_commitment};
 use super::wire::{Commit, Extend, Multiply, Opening, Response, header};
 use super::{Point, PointBytes, Scalar, has_zero_shares};
 use crate::Fault;
-use crate::claim::{Claim, Evidence, EvidenceError, Judgement, judge_equivocation};
+use crate::claim::{Claim, Evidence, EvidenceError, EvidenceResult, verify_equivocation};
 use crate::codec::DecodeError;
 use crate::envelope::{Envelope, Kind, Recipient};
 use crate::id::{NodeId, SessionId};
 use crate::roster::Roster;
 use crate::transcript::{self, Tag};
 
-/// Judges what a signer can be accused of in the four rounds.
-pub(crate) fn judge(roster: &Roster, evidence: &Evidence) -> Judgement {
+/// Verifies a claim against a signer in any of the four rounds.
+pub(crate) fn verify_evidence(roster: &Roster, evidence: &Evidence) -> EvidenceResult {
     let messages = evidence.opened(|bytes| Envelope::open(roster, bytes))?;
     if evidence.claim() == Claim::Equivocation {
-        return judge_equivocation(evidence.context(), &messages);
+        return verify_equivocation(evidence.context(), &messages);
     }
-    let run = Run::decode(evidence.context())?;
+    let run = RunContext::decode(evidence.context())?;
     let is_of_signer = |message: &Envelope| run.signers.contains(&message.header().from);
     if !messages.iter().all(is_of_signer) {
-        return Err(EvidenceError::NotProven("a message is not of a signer"));
+        return Err(EvidenceError::NotProven("a message is not from a signer"));
     }
     match (evidence.claim(), messages.as_slice()) {
         (Claim::EcdsaMalformed, [accused]) => malformed(&run, accused),
         (Claim::EcdsaZeroShare, [commit, extend]) => zero_share(&run, commit, extend),
         (Claim::EcdsaOpening, [commits @ .., accused]) => opening(&run.signers, commits, accused),
-        _ => Err(EvidenceError::NotProven("another number of messages is needed")),
+        _ => Err(EvidenceError::NotProven("wrong number of messages for this claim")),
     }
 }
 
-/// Whether every value of a message decodes, those included that its receivers look at later.
+/// Decodes every value of a message, including those that receivers decode lazily.
 fn decode_all(signers: &BTreeSet<NodeId>, envelope: &Envelope) -> Result<(), DecodeError> {
     let (from, body) = (&envelope.header().from, envelope.body());
     match envelope.header().kind {
@@ -71,21 +71,22 @@ fn decode_opening(opening: &Opening) -> Result<(), DecodeError> {
     Ok(())
 }
 
-/// A message for the place that its kind has in a session of these signers, or for another?
-fn is_in_place(envelope: &Envelope) -> bool {
+/// Returns whether the header has the round and the recipient type that its kind requires.
+fn has_valid_header(envelope: &Envelope) -> bool {
     let place = envelope.header();
     let broadcast = !matches!(place.kind, Kind::EcdsaExtend | Kind::EcdsaMultiply);
     *place == header(place.kind, place.session, place.from, place.to)
         && broadcast == (place.to == Recipient::Everyone)
 }
 
-/// Whether a message of round 1 is of this run. Its sender has signed the name, so the signers are those that it had in mind.
-fn is_of(run: &Run, session: &SessionId) -> bool {
+/// Returns whether a round 1 message belongs to this run. Its sender signed the session id, which
+/// binds the signer set.
+fn belongs_to_run(run: &RunContext, session: &SessionId) -> bool {
     let name = run.pool.map(|pool| first_name(&run.signers, &pool));
     name.as_ref() == Some(session)
 }
 
-/// Whether this is the zero share that a signer has committed to for a peer.
+/// Returns whether `zero` is the zero share that a signer committed to for a peer.
 pub(super) fn is_committed(
     first_name: &SessionId,
     from: &NodeId,
@@ -95,7 +96,8 @@ pub(super) fn is_committed(
     commit.zeros.get(to) == Some(&zero_commitment(first_name, from, to, zero))
 }
 
-/// Whether an opening is what its sender has committed to: the nonce, and for three or more signers every zero share.
+/// Returns whether an opening matches its sender's commitments: the nonce and, with three or more
+/// signers, every zero share.
 pub(super) fn opens(
     first_name: &SessionId,
     from: &NodeId,
@@ -112,18 +114,18 @@ pub(super) fn opens(
         })
 }
 
-fn malformed(run: &Run, accused: &Envelope) -> Judgement {
+fn malformed(run: &RunContext, accused: &Envelope) -> EvidenceResult {
     let signers = &run.signers;
-    if !is_in_place(accused) {
-        return Err(EvidenceError::NotProven("the message is for no place of a session"));
+    if !has_valid_header(accused) {
+        return Err(EvidenceError::NotProven("the message header is not valid for its kind"));
     }
-    // The length of a message depends on the number of signers. Where its sender has not signed that, only values convict, or a length that
-    // no number of signers gives.
+    // A message's length depends on the number of signers. Unless its sender has signed that
+    // number, the message is a fault only if it is malformed for every possible number.
     let place = accused.header();
     let in_round_1 = matches!(place.kind, Kind::EcdsaCommit | Kind::EcdsaExtend);
-    let wrong_for_all = (in_round_1 && is_of(run, &place.session))
+    let wrong_for_all = (in_round_1 && belongs_to_run(run, &place.session))
         || (2..=crate::id::MAX_PARTIES).all(|count| {
-            let others = stand_ins(signers, accused.header().from, count);
+            let others = placeholder_signers(signers, accused.header().from, count);
             decode_all(&others, accused).is_err()
         });
     match decode_all(signers, accused) {
@@ -135,8 +137,13 @@ fn malformed(run: &Run, accused: &Envelope) -> Judgement {
     }
 }
 
-/// `count` signers with the accused among them: for lengths, who the others are does not matter.
-fn stand_ins(signers: &BTreeSet<NodeId>, accused: NodeId, count: u16) -> BTreeSet<NodeId> {
+/// Builds a set of `count` signers that includes the accused. The others' ids do not affect
+/// lengths.
+fn placeholder_signers(
+    signers: &BTreeSet<NodeId>,
+    accused: NodeId,
+    count: u16,
+) -> BTreeSet<NodeId> {
     let made_up = (0_u8..=255).map(|number| NodeId::from_bytes([number; 32]));
     let mut set = BTreeSet::from([accused]);
     for node in signers.iter().copied().chain(made_up) {
@@ -147,11 +154,11 @@ fn stand_ins(signers: &BTreeSet<NodeId>, accused: NodeId, count: u16) -> BTreeSe
     set
 }
 
-fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
+fn zero_share(run: &RunContext, commit: &Envelope, extend: &Envelope) -> EvidenceResult {
     let signers = &run.signers;
     let (first, second) = (*commit.header(), *extend.header());
     let Recipient::One(to) = second.to else {
-        return Err(EvidenceError::NotProven("the extension is for nobody"));
+        return Err(EvidenceError::NotProven("the extension has no single recipient"));
     };
     if first != header(Kind::EcdsaCommit, first.session, first.from, Recipient::Everyone)
         || second != header(Kind::EcdsaExtend, first.session, first.from, Recipient::One(to))
@@ -159,8 +166,9 @@ fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
     {
         return Err(EvidenceError::NotProven("the messages are not of one sender and session"));
     }
-    // Commitments are read by the places of the peers among the signers.
-    if !is_of(run, &first.session) {
+    // Commitments are ordered by the peers' positions in the signer set, so that set must be
+    // authentic.
+    if !belongs_to_run(run, &first.session) {
         return Err(EvidenceError::NotProven(
             "the accused has not signed that these are the signers",
         ));
@@ -178,7 +186,7 @@ fn zero_share(run: &Run, commit: &Envelope, extend: &Envelope) -> Judgement {
     Ok((first.from, Fault::ZeroShareMismatch))
 }
 
-fn opening(signers: &BTreeSet<NodeId>, commits: &[Envelope], accused: &Envelope) -> Judgement {
+fn opening(signers: &BTreeSet<NodeId>, commits: &[Envelope], accused: &Envelope) -> EvidenceResult {
     let mut committed = BTreeMap::new();
     let mut first_name: Option<SessionId> = None;
     for envelope in commits {
@@ -196,7 +204,8 @@ fn opening(signers: &BTreeSet<NodeId>, commits: &[Envelope], accused: &Envelope)
     let entry = session_name(&first_name, contributions);
     let from = accused.header().from;
     let opened = Opening::decode(signers, &from, accused.body())?;
-    // The session of the opening is a hash of the entry's name: its author says which commitments it opens.
+    // The opening's session id is a hash of the entry id, so its author has signed which
+    // commitments it opens.
     let hash = transcript::hash(Tag::SSID_SIGN).field(entry).field(opened.request);
     let session = SessionId::from_bytes(hash.digest());
     if *accused.header() != header(Kind::EcdsaOpen, session, from, Recipient::Everyone) {
