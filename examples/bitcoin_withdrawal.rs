@@ -1,11 +1,11 @@
-//! A payout from a Bitcoin wallet: the cluster stands where a local key signed a PSBT.
+//! A Bitcoin payout, with the cluster signing the PSBT instead of a local key.
 //!
 //! Start `quorate demo --keep-running`, then in the same directory
 //! `cargo run -p quorate-client --features bitcoin --example bitcoin_withdrawal`
 #![expect(
     clippy::print_stdout,
     clippy::indexing_slicing,
-    reason = "an example talks to whoever starts it, and knows its own transaction"
+    reason = "the example prints its result and indexes a transaction that it built"
 )]
 
 #[path = "support/demo.rs"]
@@ -27,7 +27,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let demo = demo::Demo::read()?;
     let signer = BitcoinSigner::new(demo.signer("bitcoin_wallet").await?)?;
 
-    // A real backend asks its Bitcoin node or its index for the wallet's coins.
+    // A real backend gets the wallet's UTXOs from its Bitcoin node or indexer.
     let own: Address<NetworkUnchecked> = signer.signer().wallet().address.parse()?;
     let own = own.require_network(Network::Regtest)?;
     let mut coin = [0; 32];

@@ -1,8 +1,8 @@
-//! A payout from an Ethereum wallet: the cluster stands where alloy's local key stood.
+//! An Ethereum payout, with the cluster signing instead of alloy's local key.
 //!
 //! Start `quorate demo --keep-running`, then in the same directory
 //! `cargo run -p quorate-client --features alloy --example ethereum_withdrawal`
-#![expect(clippy::print_stdout, reason = "an example talks to whoever starts it")]
+#![expect(clippy::print_stdout, reason = "the example prints its result")]
 
 #[path = "support/demo.rs"]
 mod demo;
@@ -21,11 +21,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     // Before: `let signer: PrivateKeySigner = key.parse()?;`
     let signer = EthereumSigner::new(demo.signer("ethereum_wallet").await?)?;
 
-    // From here on nothing differs: a provider with this wallet signs through the cluster.
+    // The rest is standard alloy code: a provider with this wallet signs through the cluster.
     let wallet = EthereumWallet::from(signer);
     let tx = TypedTransaction::Eip1559(TxEip1559 {
         chain_id: 31_337,
-        // A real backend asks its node.
+        // A real backend gets the nonce from its Ethereum node.
         nonce: u64::from(u32::from_be_bytes(*demo::fresh()?.first_chunk().ok_or("bytes")?)),
         gas_limit: 21_000,
         max_fee_per_gas: 20_000_000_000,

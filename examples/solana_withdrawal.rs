@@ -1,8 +1,8 @@
-//! A payout from a Solana wallet: the cluster stands where a keypair stood.
+//! A Solana payout, with the cluster signing instead of a local keypair.
 //!
 //! Start `quorate demo --keep-running`, then in the same directory
 //! `cargo run -p quorate-client --features solana --example solana_withdrawal`
-#![expect(clippy::print_stdout, reason = "an example talks to whoever starts it")]
+#![expect(clippy::print_stdout, reason = "the example prints its result")]
 
 #[path = "support/demo.rs"]
 mod demo;
@@ -24,7 +24,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     blockhash[..8].copy_from_slice(&demo::fresh()?);
     let from = Address::from_bytes(signer.pubkey().to_bytes());
     let to = Address::parse(demo.get("solana_to")?)?;
-    // An account that is new needs at least 890,880 lamports, or the chain refuses the payment.
+    // A new account needs at least 890,880 lamports, or the chain rejects the payment.
     let message = build::transfer(from, to, 1_000_000, blockhash, Version::V0)?;
 
     // Before: `let signature = signer.try_sign_message(&message)?;`

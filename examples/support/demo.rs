@@ -1,4 +1,5 @@
-//! What the examples share: the connection file that `quorate demo --keep-running` writes.
+//! Shared setup for the examples, based on the connection file that `quorate demo --keep-running`
+//! writes.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Options, Signer};
 
-/// The connection file, read: names and paths, no secrets.
+/// The parsed connection file. It has names and paths, but no secrets.
 pub(crate) struct Demo(BTreeMap<String, String>);
 
 impl Demo {
@@ -20,13 +21,13 @@ impl Demo {
         Ok(Self(toml::from_str(&text)?))
     }
 
-    /// One of its values.
+    /// Returns the value of a key.
     pub(crate) fn get(&self, key: &str) -> Result<&str, Box<dyn Error>> {
         let value = self.0.get(key).map(String::as_str);
         Ok(value.ok_or_else(|| format!("the connection file has no {key}"))?)
     }
 
-    /// Connects, and takes a wallet of the cluster in the place of a local key.
+    /// Connects and returns a signer for one of the cluster's wallets.
     pub(crate) async fn signer(&self, wallet: &str) -> Result<Signer, Box<dyn Error>> {
         let options = Options::beside(Path::new(self.get("cluster")?), "client");
         let client = Client::connect(&options).await?;
@@ -36,14 +37,15 @@ impl Demo {
     }
 }
 
-/// A key file of the demo: 64 hexadecimal digits. Production keeps this key in the backend's secret store.
+/// Reads a demo key file of 64 hexadecimal digits. In production, keep this key in the backend's
+/// secret store.
 fn initiator_key(path: &str) -> Result<SigningKey, Box<dyn Error>> {
     let mut seed = [0; 32];
     hex::decode_to_slice(std::fs::read_to_string(path)?.trim_end(), &mut seed)?;
     Ok(SigningKey::from_bytes(&seed))
 }
 
-/// Eight random bytes, which keep two runs of an example apart where a chain would give a fresh value.
+/// Returns eight random bytes in place of a fresh value from the chain, so that two runs differ.
 pub(crate) fn fresh() -> Result<[u8; 8], Box<dyn Error>> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes)?;

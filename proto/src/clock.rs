@@ -1,16 +1,17 @@
-//! Which time a service believes.
+//! Trusted time for a service.
 //!
-//! The wall clock can be set by whoever holds the host; the boot clock cannot, it only counts. A [`Clock`] holds both against the last
-//! [`Mark`] that was stored, and tells three times:
+//! Whoever controls the host can set the wall clock, but not the boot clock. A [`Clock`] checks
+//! both against the last stored checkpoint ([`Mark`]) and derives three times:
 //!
-//! | time | what it does | what goes by it |
+//! | time | behaviour | used for |
 //! |---|---|---|
-//! | wall | follows the host's clock, and goes back with it as far as the later time was not certain | when something was made and when it ends |
-//! | witnessed | runs with the boot clock, never back; what passes while the machine is off does not count | delays, windows, locks |
-//! | certain | has come for sure; never ahead of the wall clock | how far that may go back, and what may be forgotten |
+//! | wall | follows the host's clock, also backwards, but never below the certain time | creation and expiry times |
+//! | witnessed | advances with the boot clock and never goes back; downtime of the machine does not count | delays, windows, locks |
+//! | certain | a confirmed lower bound on the real time; never ahead of the wall clock | the floor of wall time; deciding what may be pruned |
 //!
-//! So a clock that was wrong for a while stops nothing once it is right again, and setting it shortens no wait. What had ended by a wrong
-//! clock alone was not forgotten: what had been withdrawn or given back by then stays so.
+//! A clock that was temporarily wrong therefore blocks nothing once it is corrected, and setting it
+//! shortens no delay. State that expired only by a wrong clock is not pruned, so cancellations and
+//! refunds made by then stay in effect.
 
 #[cfg(debug_assertions)]
 pub mod ahead;
@@ -26,28 +27,30 @@ pub use self::mark::{Forgotten, MalformedMark, Mark};
 pub use self::system::{check_namespace, wall_ms};
 pub use self::witnesses::Witnesses;
 
-/// How long the wall clock has kept step with the boot clock before it is certain, where enough others say the same, in milliseconds.
-/// Machines that start together may all be wrong until their clocks are set.
-const AMONG_OTHERS_MS: u64 = 600_000;
+/// The time, in milliseconds, for which the wall clock must track the boot clock before it becomes
+/// certain, if enough peers agree. Machines that boot together may all be wrong until their clocks
+/// are synchronised.
+const CERTAIN_WITH_PEERS_MS: u64 = 600_000;
 
-/// The same where too few others say anything.
-const ALONE_MS: u64 = 86_400_000;
+/// The same period without enough peers.
+const CERTAIN_ALONE_MS: u64 = 86_400_000;
 
-/// How long after a start of the machine its clock is still being set, in milliseconds: a step ahead counts as what it said at the start.
-const SETTING_MS: u64 = 600_000;
+/// The grace period after boot, in milliseconds, during which a forward step counts as initial
+/// clock synchronisation.
+const SYNC_GRACE_MS: u64 = 600_000;
 
-/// When the wall clock is believed.
+/// Tolerances for the wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClockLimits {
-    /// How far the wall clock may fall behind the time that is certain, in milliseconds.
+    /// The maximum lag behind the certain time, in milliseconds.
     pub backward_ms: u64,
-    /// How far the wall clock may run ahead of the time that really passed, in milliseconds.
+    /// The maximum lead over the elapsed time, in milliseconds.
     pub forward_ms: u64,
 }
 
 impl ClockLimits {
-    /// These limits.
+    /// Creates limits.
     #[must_use]
     pub const fn new(backward_ms: u64, forward_ms: u64) -> Self {
         Self { backward_ms, forward_ms }
@@ -60,27 +63,27 @@ impl Default for ClockLimits {
     }
 }
 
-/// Both clocks at one moment.
+/// A simultaneous sample of the wall clock and the boot clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reading {
-    /// Unix milliseconds, as the host says.
+    /// The host's wall clock, in Unix milliseconds.
     pub wall_ms: u64,
     /// Milliseconds since the kernel started, suspended time included.
     pub boot_ms: u64,
-    /// Which start of the kernel `boot_ms` counts from.
+    /// The id of the boot that `boot_ms` counts from.
     pub boot: [u8; 16],
 }
 
 impl Reading {
-    /// Puts a reading together; [`Reading::take`] asks the system.
+    /// Creates a sample from values. [`Reading::take`] reads the system clocks.
     #[must_use]
     pub const fn new(wall_ms: u64, boot_ms: u64, boot: [u8; 16]) -> Self {
         Self { wall_ms, boot_ms, boot }
     }
 }
 
-/// A believed moment.
+/// A trusted point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Now {
@@ -88,9 +91,9 @@ pub struct Now {
     pub wall_ms: u64,
     /// Witnessed milliseconds; never goes back, never faster than real time.
     pub witnessed_ms: u64,
-    /// The time that has come for sure, unix milliseconds: what ended before it may be forgotten.
+    /// The certain time, in Unix milliseconds. State that expired before it may be pruned.
     pub certain_ms: u64,
-    /// What was forgotten and seems not to have ended yet.
+    /// Requests that were pruned but no longer appear expired.
     pub forgotten: Forgotten,
 }
 
@@ -101,16 +104,16 @@ impl Now {
         Self { wall_ms, witnessed_ms, certain_ms: wall_ms, forgotten: Forgotten::NOTHING }
     }
 
-    /// Where a moment that was stored in witnessed time lies on today's wall clock.
+    /// Converts a witnessed time to the current wall-clock scale.
     #[must_use]
     pub const fn on_wall(&self, witnessed_ms: u64) -> u64 {
-        moved(witnessed_ms, self.witnessed_ms, self.wall_ms)
+        rescale(witnessed_ms, self.witnessed_ms, self.wall_ms)
     }
 
     /// The reverse of [`Self::on_wall`].
     #[must_use]
     pub const fn witnessed(&self, wall_ms: u64) -> u64 {
-        moved(wall_ms, self.wall_ms, self.witnessed_ms)
+        rescale(wall_ms, self.wall_ms, self.witnessed_ms)
     }
 }
 
@@ -120,8 +123,8 @@ impl From<Now> for Moment {
     }
 }
 
-/// A time on another scale; `from` and `to` are the same moment on both.
-const fn moved(ms: u64, from: u64, to: u64) -> u64 {
+/// Converts a time between scales. `from` and `to` are the same instant on both.
+const fn rescale(ms: u64, from: u64, to: u64) -> u64 {
     if from <= to {
         ms.saturating_add(to.saturating_sub(from))
     } else {
@@ -129,7 +132,7 @@ const fn moved(ms: u64, from: u64, to: u64) -> u64 {
     }
 }
 
-/// A length of time in milliseconds, for people: rounded, in the unit that suits it.
+/// A duration in milliseconds that displays rounded, in a suitable unit.
 #[derive(Clone, Copy, Debug)]
 pub struct About(pub u64);
 
@@ -146,94 +149,96 @@ impl fmt::Display for About {
     }
 }
 
-/// Why the time is not believed.
+/// The reason that the clock is not trusted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClockFault {
-    /// The wall clock stands before the time that is certain.
-    #[error("the wall clock is {} behind the time that has certainly come", About(*.by_ms))]
+    /// The wall clock is behind the certain time.
+    #[error("the wall clock is {} behind the last confirmed time", About(*.by_ms))]
     Backward {
-        /// How far behind.
+        /// The lag, in milliseconds.
         by_ms: u64,
     },
-    /// The wall clock runs ahead of the time that passed.
-    #[error("the wall clock is {} ahead of the time that really passed", About(*.by_ms))]
+    /// The wall clock advanced faster than the boot clock.
+    #[error("the wall clock is {} ahead of the elapsed time", About(*.by_ms))]
     Forward {
-        /// How far ahead.
+        /// The lead, in milliseconds.
         by_ms: u64,
     },
-    /// A time namespace has moved the boot clock, and the next start could move it again.
+    /// A time namespace offsets the boot clock, and the offset could change at the next start.
     #[error(
-        "the boot clock is moved in this time namespace (/proc/self/timens_offsets); start the service in the host's own one"
+        "this time namespace offsets the boot clock (/proc/self/timens_offsets); start the service in the host's time namespace"
     )]
     Moved,
     /// The system gave no usable time.
-    #[error("the system clock cannot be read, or stands before 1970")]
+    #[error("the system clock is unreadable or set before 1970")]
     Unreadable,
-    /// The device that is to tell of snapshots does not.
+    /// The vmclock device, which detects VM snapshots, is unusable.
     #[error("snapshots.vmclock gives no generation counter: {0}")]
     Vmclock(std::io::ErrorKind),
-    /// The log that is to tell of snapshots does not.
+    /// The kernel log, which detects VM snapshots, is unreadable.
     #[error("snapshots.kernel_log cannot be read: {0}")]
     KernelLog(std::io::ErrorKind),
-    /// A test has not said how far the clocks are to be ahead.
+    /// The clock offset for tests is invalid.
     #[cfg(debug_assertions)]
     #[error("QUORATE_CLOCK_AHEAD: {0}")]
     Ahead(quorate_policy::time::TimeError),
 }
 
-/// That the time is not believed, and how long that may last, by the host's clock.
+/// A clock fault with its start and latest end, by the host's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Wait {
-    /// Why.
+    /// The fault.
     pub fault: ClockFault,
-    /// What the clock said when this was first seen, unix milliseconds.
+    /// The wall time at which the fault was first seen, in Unix milliseconds.
     pub since_ms: u64,
-    /// What it will say when it is believed again at the latest, if nobody sets it, unix milliseconds.
+    /// The wall time by which the clock is trusted again unless it is set, in Unix milliseconds.
     pub until_ms: u64,
 }
 
-/// Why the word of an operator about the clock does not count.
+/// The reason that an operator's confirmation of the clock was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SettleFault {
-    /// It was given before the machine started.
-    #[error("it was given before this start of the machine")]
+    /// The confirmation predates the current boot.
+    #[error("it was issued before the last reboot")]
     Restarted,
-    /// It, or a later one, was taken up before.
-    #[error("it, or a later one, was taken up before")]
+    /// This confirmation, or a later one, was already applied.
+    #[error("it, or a later one, was already applied")]
     Used,
-    /// The clock says something else by now than it would if it had run on.
-    #[error("the clock was set by {} after it was given", About(*.by_ms))]
+    /// The clock was set after the confirmation.
+    #[error("the clock was changed by {} after it was issued", About(*.by_ms))]
     Set {
-        /// By how much.
+        /// The size of the step, in milliseconds.
         by_ms: u64,
     },
 }
 
-/// Judges readings against the last mark.
+/// Validates clock samples against the last checkpoint.
 #[derive(Clone, Debug)]
 pub struct Clock {
     limits: ClockLimits,
     mark: Mark,
-    /// How far the wall clock has run ahead of the boot clock in this run, over all readings.
+    /// The wall clock's cumulative lead over the boot clock in this process.
     lead_ms: u64,
-    /// Until when, on the boot clock, the machine's clock is still being set.
-    setting_until_ms: u64,
-    /// While the wall clock is too far ahead: the boot time at which the time it claims will really have come.
+    /// The end of the synchronisation grace period, on the boot clock.
+    grace_until_ms: u64,
+    /// While the wall clock is too far ahead: the boot time at which real time reaches the time it
+    /// claimed.
     held_until_ms: Option<u64>,
     wait: Option<Wait>,
 }
 
 impl Clock {
-    /// Starts from the stored mark, or from the first reading of a new store.
+    /// Starts from the stored checkpoint, or from the first sample if the store is new.
     ///
-    /// Under the same start of the kernel the boot clock tells how much time passed while the process was away. After a
-    /// start of the machine nothing tells: the wall clock is taken and is not certain, and no witnessed time is counted for the gap.
+    /// Within one boot, the boot clock measures the downtime of the process. After a reboot the gap
+    /// is unknown: the wall clock is accepted but not certain, and no witnessed time is counted for
+    /// the gap.
     #[must_use]
     pub fn resume(limits: ClockLimits, stored: Option<Mark>, reading: Reading) -> Self {
-        let (mark, setting_until_ms) = match stored {
+        let (mark, grace_until_ms) = match stored {
             None => (Mark::new(reading), 0),
             Some(mark)
                 if mark.boot == reading.boot
@@ -251,34 +256,35 @@ impl Clock {
                     settled_ms: 0,
                     ..mark
                 },
-                reading.boot_ms.saturating_add(SETTING_MS),
+                reading.boot_ms.saturating_add(SYNC_GRACE_MS),
             ),
         };
-        Self { limits, mark, lead_ms: 0, setting_until_ms, held_until_ms: None, wait: None }
+        Self { limits, mark, lead_ms: 0, grace_until_ms, held_until_ms: None, wait: None }
     }
 
-    /// Judges a reading, without the word of others.
+    /// Validates a sample without input from peers.
     ///
     /// # Errors
-    /// [`ClockFault`]; the mark does not move then.
+    /// [`ClockFault`]; the checkpoint is then unchanged.
     pub fn now(&mut self, reading: Reading) -> Result<Now, ClockFault> {
         self.now_among(reading, None)
     }
 
-    /// Judges a reading. `others_ms` is the time that enough others have reached, see [`Witnesses::time`].
+    /// Validates a sample. `others_ms` is the time that enough peers have reached; see
+    /// [`Witnesses::time`].
     ///
     /// # Errors
-    /// [`ClockFault`]; the mark does not move then.
+    /// [`ClockFault`]; the checkpoint is then unchanged.
     pub fn now_among(
         &mut self,
         reading: Reading,
         others_ms: Option<u64>,
     ) -> Result<Now, ClockFault> {
-        match self.judge(&reading, others_ms) {
+        match self.validate(&reading, others_ms) {
             Ok(()) => {
                 self.wait = None;
-                self.follow(&reading, others_ms);
-                Ok(self.believed())
+                self.advance(&reading, others_ms);
+                Ok(self.trusted_now())
             }
             Err((fault, until_ms)) => {
                 let since_ms = self.wait.map_or(reading.wall_ms, |wait| wait.since_ms);
@@ -288,8 +294,8 @@ impl Clock {
         }
     }
 
-    /// Takes or refuses a reading; with a refusal, until when it stands.
-    fn judge(
+    /// Accepts a sample, or returns the fault and the wall time at which it ends.
+    fn validate(
         &mut self,
         reading: &Reading,
         others_ms: Option<u64>,
@@ -310,7 +316,7 @@ impl Clock {
             others_ms.is_some_and(|others| reading.wall_ms <= others.saturating_add(MAX_SKEW_MS));
         let until_ms =
             *self.held_until_ms.get_or_insert_with(|| reading.boot_ms.saturating_add(lead_ms));
-        if !others_agree && reading.boot_ms >= self.setting_until_ms && reading.boot_ms < until_ms {
+        if !others_agree && reading.boot_ms >= self.grace_until_ms && reading.boot_ms < until_ms {
             let left_ms = until_ms.saturating_sub(reading.boot_ms);
             let fault = ClockFault::Forward { by_ms: lead_ms };
             return Err((fault, reading.wall_ms.saturating_add(left_ms)));
@@ -319,36 +325,37 @@ impl Clock {
         Ok(())
     }
 
-    /// What the wall clock would say if it had kept step since the mark.
+    /// Returns the wall time extrapolated from the checkpoint with the boot clock.
     fn expected(&self, reading: &Reading) -> u64 {
         let passed_ms = reading.boot_ms.saturating_sub(self.mark.boot_ms);
         self.mark.wall_ms.saturating_add(passed_ms)
     }
 
-    /// Moves the mark to a reading that is believed.
-    fn follow(&mut self, reading: &Reading, others_ms: Option<u64>) {
+    /// Advances the checkpoint to an accepted sample.
+    fn advance(&mut self, reading: &Reading, others_ms: Option<u64>) {
         let (before, slack_ms) = (self.mark, self.limits.backward_ms);
         let passed_ms = reading.boot_ms.saturating_sub(before.boot_ms);
         if reading.wall_ms.abs_diff(self.expected(reading)) > slack_ms {
             self.mark.steady_ms = reading.boot_ms;
         }
         let mark = &mut self.mark;
-        // A small step back is waited out; a larger one is taken, since nothing but this clock has said the later time.
+        // Wait out a small backward step. Accept a larger one, because only this clock supported
+        // the later time.
         let is_small = before.wall_ms.saturating_sub(reading.wall_ms) <= slack_ms;
         let least_ms = if is_small { before.wall_ms } else { before.certain_ms };
         mark.wall_ms = reading.wall_ms.max(least_ms);
         mark.boot_ms = reading.boot_ms.max(before.boot_ms);
         mark.witnessed_ms = before.witnessed_ms.saturating_add(passed_ms);
-        let borne_out_ms = match reading.boot_ms.saturating_sub(mark.steady_ms) {
-            ALONE_MS.. => mark.wall_ms,
-            AMONG_OTHERS_MS.. => others_ms.unwrap_or_default(),
+        let confirmed_ms = match reading.boot_ms.saturating_sub(mark.steady_ms) {
+            CERTAIN_ALONE_MS.. => mark.wall_ms,
+            CERTAIN_WITH_PEERS_MS.. => others_ms.unwrap_or_default(),
             _ => 0,
         };
         let ran_to_ms = before.certain_ms.saturating_add(passed_ms);
-        mark.certain_ms = ran_to_ms.max(borne_out_ms).min(mark.wall_ms);
+        mark.certain_ms = ran_to_ms.max(confirmed_ms).min(mark.wall_ms);
     }
 
-    const fn believed(&self) -> Now {
+    const fn trusted_now(&self) -> Now {
         Now {
             wall_ms: self.mark.wall_ms,
             witnessed_ms: self.mark.witnessed_ms,
@@ -357,10 +364,11 @@ impl Clock {
         }
     }
 
-    /// Takes an operator's word that the host's clock was right at the reading `said`; it has to have run on since.
+    /// Applies an operator's confirmation that the host's clock was correct at the sample `said`.
+    /// The clock must not have been set since.
     ///
-    /// The wall clock then is what the host says, be that earlier or later. Witnessed time is left alone, so no wait gets shorter, and what
-    /// had ended by the clock of before stays ended.
+    /// Wall time then follows the host, whether earlier or later. Witnessed time is unchanged, so
+    /// no delay is shortened, and requests that expired by the previous clock stay expired.
     ///
     /// # Errors
     /// [`SettleFault`]; nothing changes then.
@@ -390,24 +398,25 @@ impl Clock {
                 ended_ms: before.forgotten.ended_ms.max(before.certain_ms),
             };
         }
-        (self.lead_ms, self.held_until_ms, self.setting_until_ms) = (0, None, 0);
+        (self.lead_ms, self.held_until_ms, self.grace_until_ms) = (0, None, 0);
         self.wait = None;
         Ok(())
     }
 
-    /// Why the last reading was not believed; `None` if it was.
+    /// Returns the fault of the last sample, or `None` if it was accepted.
     #[must_use]
     pub const fn wait(&self) -> Option<Wait> {
         self.wait
     }
 
-    /// The last believed wall time, carried on by the boot clock: for timers that go on while the time is not believed.
+    /// Extrapolates the last trusted wall time with the boot clock, for timers that keep running
+    /// during a clock fault.
     #[must_use]
     pub fn estimate(&self, reading: &Reading) -> u64 {
         self.expected(reading)
     }
 
-    /// What to store.
+    /// Returns the checkpoint to store.
     #[must_use]
     pub const fn mark(&self) -> Mark {
         self.mark

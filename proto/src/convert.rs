@@ -1,8 +1,9 @@
-//! Total conversions between wire values and what the services work with.
+//! Conversions between wire values and domain types. None of them panics.
 //!
-//! Every byte string of the wire that stands for something of fixed length goes through [`array()`], which names the field.
-//! Every refusal is a [`Failure`]: what happened, and what to do next. Between a client and the coordinator it travels in
-//! the details of a gRPC status; the status code is only a hint for tools that do not know this system.
+//! Fixed-length byte strings are decoded with [`array()`], whose error names the field. Every
+//! refusal is a [`Failure`], which says what happened and what to do next. Between a client and the
+//! coordinator it is carried in the details of a gRPC status; the status code is only a hint for
+//! generic tools.
 mod health;
 pub mod protocol;
 pub mod records;
@@ -17,42 +18,43 @@ use tonic::{Code, Status};
 
 use crate::v1::{Failure, FailureCode};
 
-/// The most bytes of an encoded [`Failure`] in a status. It travels in HTTP headers, which both ends keep small.
+/// The maximum size of an encoded [`Failure`] in a status, in bytes. It is sent in HTTP headers,
+/// whose size both ends limit.
 pub const MAX_DETAILS: usize = 8 << 10;
 
-/// The longest single text of a [`Failure`] that is sent, in bytes.
+/// The maximum length of each text in a sent [`Failure`], in bytes.
 pub const MAX_TEXT: usize = 1024;
 
-/// A field of a message that is not what it should be.
+/// An invalid field of a message.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum FieldError {
-    /// A byte string of fixed length has another one.
+    /// A fixed-length byte string has the wrong length.
     #[error("{field} has {got} bytes instead of {expected}")]
     Length {
-        /// Which field.
+        /// The field's name.
         field: &'static str,
-        /// How many bytes it must have.
+        /// The required length.
         expected: usize,
-        /// How many it has.
+        /// The actual length.
         got: usize,
     },
-    /// A field that must be there is not.
+    /// A required field is missing.
     #[error("{0} is missing")]
     Missing(&'static str),
-    /// A number or list is larger than it may be.
+    /// A number or list exceeds its limit.
     #[error("{field} is {got}; at most {most} are allowed")]
     TooLarge {
-        /// Which field.
+        /// The field's name.
         field: &'static str,
-        /// The most there may be.
+        /// The limit.
         most: u64,
-        /// What it is.
+        /// The actual value or length.
         got: u64,
     },
-    /// An enumeration's number that this version does not know.
+    /// An enum value that this version does not know.
     #[error("{field} has the unknown value {got}; check the versions of both ends")]
     Unknown {
-        /// Which field.
+        /// The field's name.
         field: &'static str,
         /// The number.
         got: i32,
@@ -62,7 +64,7 @@ pub enum FieldError {
 impl From<FieldError> for Failure {
     fn from(error: FieldError) -> Self {
         Self::new(FailureCode::Malformed, error.to_string())
-            .hint("the message was built wrongly; do not send the same bytes again")
+            .hint("the message is malformed; do not send the same bytes again")
     }
 }
 
@@ -72,7 +74,7 @@ impl From<FieldError> for Status {
     }
 }
 
-/// Takes a byte string of exactly `N` bytes.
+/// Converts a byte string of exactly `N` bytes.
 ///
 /// # Errors
 /// [`FieldError::Length`] with the field's name.
@@ -80,7 +82,7 @@ pub fn array<const N: usize>(field: &'static str, bytes: &[u8]) -> Result<[u8; N
     bytes.try_into().map_err(|_| FieldError::Length { field, expected: N, got: bytes.len() })
 }
 
-/// Takes a message field that must be present.
+/// Unwraps a required field.
 ///
 /// # Errors
 /// [`FieldError::Missing`] with the field's name.
@@ -88,7 +90,7 @@ pub fn present<T>(field: &'static str, value: Option<T>) -> Result<T, FieldError
     value.ok_or(FieldError::Missing(field))
 }
 
-/// Takes a 32-bit number of the wire where 16 bits are meant.
+/// Narrows a 32-bit wire number to 16 bits.
 ///
 /// # Errors
 /// [`FieldError::TooLarge`] with the field's name.
@@ -98,7 +100,7 @@ pub fn small(field: &'static str, number: u32) -> Result<u16, FieldError> {
     u16::try_from(number).map_err(|_| too_large)
 }
 
-/// Holds a list to a length.
+/// Checks that a list has at most `most` items.
 ///
 /// # Errors
 /// [`FieldError::TooLarge`] with the field's name.
@@ -114,7 +116,7 @@ pub fn at_most<'a, T>(
     Ok(list)
 }
 
-/// Takes an enumeration's number; zero, which stands for "not said", is refused too.
+/// Converts an enum value. Zero, which means unspecified, is also rejected.
 ///
 /// # Errors
 /// [`FieldError::Unknown`] with the field's name.
@@ -123,7 +125,7 @@ pub fn known<E: TryFrom<i32>>(field: &'static str, number: i32) -> Result<E, Fie
     if number == 0 { Err(unknown) } else { E::try_from(number).map_err(|_| unknown) }
 }
 
-/// The gRPC code that a failure travels under.
+/// Returns the gRPC code for a failure code.
 #[must_use]
 pub const fn grpc_code(code: FailureCode) -> Code {
     match code {
@@ -150,7 +152,8 @@ pub const fn grpc_code(code: FailureCode) -> Code {
     }
 }
 
-/// The nearest failure code of a status that carries no [`Failure`]: one made by the transport, or by a proxy.
+/// Returns the closest failure code for a status without a [`Failure`], such as one from the
+/// transport or a proxy.
 #[must_use]
 pub const fn failure_code(code: Code) -> FailureCode {
     match code {
@@ -170,7 +173,7 @@ pub const fn failure_code(code: Code) -> FailureCode {
     }
 }
 
-/// Whether the same request may be sent again without a person looking at it.
+/// Returns whether the same request may be retried automatically.
 #[must_use]
 pub const fn may_retry(code: FailureCode) -> bool {
     match code {
@@ -196,11 +199,12 @@ pub const fn may_retry(code: FailureCode) -> bool {
     }
 }
 
-/// The hint of every refusal for an idempotency key that another request has.
+/// The hint for an idempotency key that another request already uses.
 pub const KEY_TAKEN_HINT: &str = "check that request: it may have been signed whatever its state, so a payment that is submitted again may be paid twice";
 
-/// The id, in hexadecimal, of the request that has the idempotency key, if that is what a coordinator's message says.
-/// A [`Failure`] has room for it in its message only; every released coordinator words it alike.
+/// Extracts the hexadecimal id of the request that holds an idempotency key from a coordinator's
+/// conflict message. [`Failure`] has no field for it, and every released coordinator uses the same
+/// wording.
 #[must_use]
 pub fn holder_of_key(message: &str) -> Option<&str> {
     let (_, rest) = message.strip_prefix("idempotency key")?.split_once(" request ")?;
@@ -208,13 +212,13 @@ pub fn holder_of_key(message: &str) -> Option<&str> {
 }
 
 impl Failure {
-    /// A failure with a message; add a [`hint`](Self::hint) wherever something can be done about it.
+    /// Creates a failure. Add a [`hint`](Self::hint) if there is a remedy.
     #[must_use]
     pub fn new(code: FailureCode, message: impl Into<String>) -> Self {
         Self { code: code.into(), message: message.into(), ..Self::default() }
     }
 
-    /// Says what to do next.
+    /// Sets the suggested next step.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = hint.into();
@@ -228,7 +232,7 @@ impl Failure {
         self
     }
 
-    /// Shortens the failure until it fits into a status. What is cut is visible.
+    /// Truncates the failure to fit into a status. Truncated texts end in an ellipsis.
     fn bounded(mut self) -> Self {
         for text in [&mut self.message, &mut self.hint].into_iter().chain(&mut self.reasons) {
             if text.len() > MAX_TEXT {
@@ -252,7 +256,7 @@ impl From<Failure> for Status {
 }
 
 impl From<&Status> for Failure {
-    /// Total: a status of another origin becomes a failure with the nearest code and the same message.
+    /// A status without an attached failure gets the closest code and keeps its message.
     fn from(status: &Status) -> Self {
         let details = status.details();
         if !details.is_empty()
@@ -275,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn every_failure_survives_the_way_through_a_status() {
+    fn every_failure_round_trips_through_a_status() {
         assert_eq!(all().count(), 21);
         for code in all().skip(1) {
             let failure = Failure::new(code, "what").hint("next").reasons(["why".to_owned()]);
@@ -286,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_unspecified_code_hides_behind_unknown_and_none_is_ok() {
+    fn only_unspecified_maps_to_unknown_and_none_to_ok() {
         for code in all() {
             assert_ne!(grpc_code(code), Code::Ok);
             assert_eq!(grpc_code(code) == Code::Unknown, code == FailureCode::Unspecified);
@@ -294,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_status_becomes_the_nearest_failure() {
+    fn plain_status_becomes_the_closest_failure() {
         for number in 0..=17 {
             let status = Status::new(Code::from_i32(number), "elsewhere");
             let failure = Failure::from(&status);
@@ -306,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_huge_failure_is_cut_to_what_a_header_holds() {
+    fn large_failure_is_truncated_to_fit_a_header() {
         let long = "\u{e9}".repeat(5000);
         let failure = Failure::new(FailureCode::Denied, long.clone())
             .hint(long.clone())
@@ -319,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn only_three_failures_are_retried_blindly() {
+    fn only_three_failures_are_retried_automatically() {
         let retried: Vec<_> = all().filter(|code| may_retry(*code)).collect();
         assert_eq!(retried, [FailureCode::Stale, FailureCode::Unavailable, FailureCode::TimedOut]);
     }

@@ -1,7 +1,7 @@
-//! Evidence as files: one for each fault, in one folder, ready for whoever is to judge it.
+//! Stores evidence of protocol faults in a folder, one file per fault, for later verification.
 //!
-//! Evidence is public and proves itself, so the folder needs no protection but against filling up: there is room for
-//! [`PER_NODE`] files against each node.
+//! Evidence is public and self-authenticating, so the folder only needs protection against filling
+//! up. It holds at most [`PER_NODE`] files per blamed node.
 
 use std::{
     fs, io,
@@ -14,17 +14,17 @@ use sha2::{Digest as _, Sha256};
 
 use crate::settings::sync_folder_of;
 
-/// The most files against one node.
+/// The maximum number of files per blamed node.
 pub const PER_NODE: usize = 16;
 
-/// What became of evidence.
+/// The outcome of storing evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// It is in a file now, which survives a crash.
+    /// It was stored durably.
     New,
-    /// It was there before.
+    /// It was already stored.
     Known,
-    /// There is enough against that node.
+    /// It was not stored, because the node has reached [`PER_NODE`].
     Enough,
 }
 
@@ -35,37 +35,37 @@ pub struct EvidenceFiles {
 }
 
 impl EvidenceFiles {
-    /// The folder `evidence` beside a store. It is made with the first file.
+    /// Uses the folder `evidence` next to a store. The folder is created with the first file.
     #[must_use]
     pub fn beside(store: &Path) -> Self {
         let folder = store.parent().unwrap_or_else(|| Path::new("")).join("evidence");
         Self { folder }
     }
 
-    /// Where the files are.
+    /// The folder's path.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Whether these very bytes are there.
+    /// Returns whether exactly this evidence is stored.
     #[must_use]
     pub fn has(&self, bytes: &[u8]) -> bool {
         let end = format!("-{}.evidence", digest(bytes));
         self.names().iter().any(|name| name.ends_with(&end))
     }
 
-    /// How many files there are against a node.
+    /// Returns the number of files against a node.
     #[must_use]
     pub fn against(&self, node: u16) -> usize {
         let (start, names) = (format!("node-{node}-"), self.names());
         names.iter().filter(|name| name.starts_with(&start)).count()
     }
 
-    /// Keeps evidence against a node. The caller has verified it.
+    /// Stores evidence against a node. The caller must have verified it.
     ///
     /// # Errors
-    /// What the file system says; nothing is kept then.
+    /// The file system's error; nothing is stored then.
     pub fn keep(&self, node: u16, bytes: &[u8]) -> io::Result<Kept> {
         if self.has(bytes) {
             return Ok(Kept::Known);
@@ -77,7 +77,7 @@ impl EvidenceFiles {
         sync_folder_of(&self.folder)?;
         let name = format!("node-{node}-{}.evidence", digest(bytes));
         let draft = self.folder.join(format!("{name}.part"));
-        // A leftover draft is replaced, not written through: it may be a link.
+        // Remove a leftover temporary file instead of writing to it, because it may be a symlink.
         let _absent = fs::remove_file(&draft);
         let mut file =
             fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_for_each_fault_and_an_end_to_it() {
+    fn stores_one_file_per_fault_up_to_the_limit() {
         let home = tempfile::tempdir().unwrap();
         let files = EvidenceFiles::beside(&home.path().join("node.db"));
         assert!(!files.has(b"one"));
@@ -123,7 +123,7 @@ mod tests {
             let expected = if number + 1 < PER_NODE { Kept::New } else { Kept::Enough };
             assert_eq!(kept, expected, "file {number}");
         }
-        // The others are heard all the same, and 3 is not 30.
+        // Other nodes are unaffected, and node 30 is not confused with node 3.
         assert_eq!(files.keep(30, b"two").unwrap(), Kept::New);
         assert_eq!(files.names().len(), PER_NODE + 1);
     }

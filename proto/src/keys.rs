@@ -1,6 +1,7 @@
-//! The public side of threshold keys, for those who may not depend on the protocols: read, derive, name.
+//! Re-exports of the public key types, for crates that must not depend on the MPC protocols
+//! directly.
 //!
-//! A [`PublicKeyPackage`] is public, so whoever has one derives every child key and address without asking anybody.
+//! A [`PublicKeyPackage`] is public, and is enough to derive every child key and address offline.
 
 pub use quorate_core::hd::{ChildKey, DerivationPath, HdError, MAX_DEPTH};
 pub use quorate_core::id::Purpose;

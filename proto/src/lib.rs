@@ -1,16 +1,16 @@
-//! Wire types, their total conversions, and the mutual-TLS channels they travel over.
+//! Wire types, their conversions, and the mutual-TLS channels that carry them.
 //!
-//! | module | what it holds |
+//! | module | contents |
 //! |---|---|
-//! | [`channel`] | the mutual-TLS channels to the coordinator, and the nested one between two nodes |
-//! | [`clock`] | which time a service believes |
-//! | [`convert`] | wire values to and from what the services work with; failures and gRPC statuses |
-//! | [`evidence_files`] | evidence of faults as files |
-//! | [`keys`] | the public side of threshold keys |
-//! | [`limits`] | how large each kind of message may be |
-//! | [`link`] | what a node signs on its link |
-//! | [`settings`] | the reader of the services' settings files |
-//! | [`versions`] | which version of the frames two builds use with each other |
+//! | [`channel`] | mutual-TLS channels to the coordinator, and the nested channel between two nodes |
+//! | [`clock`] | trusted time for a service |
+//! | [`convert`] | conversions between wire values and domain types; failures and gRPC statuses |
+//! | [`evidence_files`] | storage of fault evidence |
+//! | [`keys`] | public key types |
+//! | [`limits`] | message size limits |
+//! | [`link`] | statements that a node signs on its link |
+//! | [`settings`] | the reader for the services' configuration files |
+//! | [`versions`] | frame version negotiation |
 //! | [`v1`] | generated from `proto/quorate/v1` |
 #![forbid(unsafe_code)]
 
@@ -24,7 +24,8 @@ pub mod link;
 pub mod settings;
 pub mod versions;
 
-/// Generated from `proto/quorate/v1`; `tests/generated.rs` says how, and that it is what the files say.
+/// Generated from `proto/quorate/v1`. `tests/generated.rs` regenerates it and checks that it is
+/// current.
 #[allow(
     missing_docs,
     clippy::all,

@@ -1,8 +1,8 @@
-//! How large a message may be, in bytes, kind by kind.
+//! Size limits for each kind of message, in bytes.
 //!
-//! tonic refuses a message above the limit of its service from the length prefix alone, before it takes memory for it.
-//! Inside a stream with many kinds that limit is the one of the largest kind; [`node_frame()`] and [`coordinator_frame()`]
-//! hold every other kind to its own.
+//! tonic rejects a message above its service's limit from the length prefix, before allocating
+//! memory. In a stream with many kinds of message that limit is the largest kind's, so
+//! [`node_frame()`] and [`coordinator_frame()`] enforce the limit of each kind.
 use std::collections::BTreeSet;
 
 use prost::Message;
@@ -13,7 +13,7 @@ use crate::v1::{self, coordinator_frame, node_frame};
 /// A request to the coordinator: a signed intent, an approval, a policy document with signatures.
 pub const REQUEST: usize = 1280 << 10;
 
-/// An answer of the coordinator; lists are paged to stay below it.
+/// A response of the coordinator. Lists are paginated to fit.
 pub const ANSWER: usize = 4 << 20;
 
 /// Anything a node sends on its link.
@@ -22,49 +22,51 @@ pub const NODE_FRAME: usize = CHAIN + 1024;
 /// Anything the coordinator sends on a link.
 pub const COORDINATOR_FRAME: usize = CHAIN + 1024;
 
-/// Bytes of a nested session: one relayed piece, and room for the names around it.
+/// One relayed chunk of a nested session, with its addressing fields.
 pub const TUNNEL: usize = TUNNEL_DATA + 1024;
 
-/// The most bytes of a nested session in one piece.
+/// The payload of one chunk of a nested session.
 pub const TUNNEL_DATA: usize = 256 << 10;
 
-/// Whatever has a fixed shape: greetings, proofs, receipts, state.
+/// Fixed-size messages: greetings, proofs, acknowledgements, state.
 pub const SMALL: usize = 4 << 10;
 
-/// One request's evidence: intent, approvals, receipts, commitments, and what other nodes have booked of it.
+/// The data of one request: intent, approvals, first-seen acknowledgements, commitments and other
+/// nodes' reservation proofs.
 pub const SIGN: usize = 2 << 20;
 
-/// What a node reads in a request: a text as long as a statement, and its signature.
+/// A node's transaction summary: a text of up to a statement's length, and its signature.
 pub const READING: usize = quorate_policy::statement::MAX_BODY + 1024;
 
-/// What a node has booked: 60 sums for each limit, or one for each of many limits.
+/// A node's reservations: 60 sums per limit, or one sum each for many limits.
 pub const BOOKED: usize = 256 << 10;
 
-/// Nonce commitments for many signatures ahead.
+/// A batch of precomputed nonce commitments.
 pub const COMMITMENTS: usize = 128 << 10;
 
-/// What a node says of one key or ceremony, or the parts of a certificate.
+/// A node's report on one key or ceremony, or the parts of a certificate.
 pub const STATUS: usize = 128 << 10;
 
-/// The names of all entries of a pool.
+/// The ids of all entries of a pool.
 pub const POOL: usize = 64 << 10;
 
 /// The status of a node with all its keys, some 500 bytes each.
 pub const NODE_STATUS: usize = 3 << 20;
 
-/// The keys in a status: all that a node may hold, and as many that are being made.
+/// The number of keys in a status: the most that a node may hold, plus as many being generated.
 pub const KEYS: usize = 8_000;
 
-/// The pairs in a status: one for every other node there can be.
+/// The number of pairs in a status: one per possible peer.
 pub const PAIRS: usize = 64;
 
-/// Of what is prepared for a key, a status names the highest only.
+/// The number of prepared sharings per key in a status. Only the highest is reported.
 pub const PREPARED: usize = 1;
 
-/// What a node attests of all its keys, some 90 bytes each.
+/// A node's attestation of all its keys, about 90 bytes each.
 pub const ATTESTATION: usize = 512 << 10;
 
-/// The history of a key: a certificate for every time its shares have been replaced. That of five nodes has 3 KiB, of 32 nodes 40.
+/// A key's history: one certificate per reshare. A certificate has 3 KiB for five nodes and 40 KiB
+/// for 32.
 pub const CHAIN: usize = 4 << 20;
 
 /// An activation certificate, or the parts of one.
@@ -73,36 +75,37 @@ pub const RESHARE: usize = 256 << 10;
 /// The envelopes of one online round of an ECDSA signature, of all signers.
 pub const ROUND: usize = 256 << 10;
 
-/// What people have decided, with testimonies about it. There may be more: whoever asks says what it has, and asks again.
+/// A page of governance records with their attestations. The receiver lists the records it has and
+/// asks again for the rest.
 pub const RECORDS: usize = 4 << 20;
 
-/// Evidence of a fault. What is larger stays where it was found.
+/// Evidence of a fault. Larger evidence stays on the node that found it.
 pub const EVIDENCE: usize = 256 << 10;
 
-/// A frame that is larger than its kind may be, or has no kind.
+/// An oversized frame, or one of unknown kind.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 pub enum FrameError {
     /// No body, or one of a newer protocol version.
     #[error("frame has no known body; check the versions of both ends")]
     NoBody,
-    /// More entries than there can be.
+    /// A list has too many entries.
     #[error("{count} {kind}; at most {limit} are allowed")]
     TooMany {
-        /// Of what.
+        /// The kind of entry.
         kind: &'static str,
-        /// How many there are.
+        /// The number of entries.
         count: usize,
-        /// How many there may be.
+        /// The limit.
         limit: usize,
     },
     /// Too large for its kind.
     #[error("{kind} of {size} bytes; at most {limit} are allowed")]
     TooLarge {
-        /// What it is.
+        /// The kind of message.
         kind: &'static str,
         /// Its encoded size.
         size: usize,
-        /// What its kind may have.
+        /// The limit.
         limit: usize,
     },
 }
@@ -115,7 +118,8 @@ fn count(kind: &'static str, count: usize, limit: usize) -> Result<(), FrameErro
     if count <= limit { Ok(()) } else { Err(FrameError::TooMany { kind, count, limit }) }
 }
 
-/// An entry of a status takes two bytes on the wire and hundreds in memory, so their numbers are bounded beside its size.
+/// Checks a status. An entry can take two bytes on the wire but hundreds in memory, so entry counts
+/// are limited as well as the size.
 fn status(body: &v1::NodeStatus) -> Result<(), FrameError> {
     check("status", body.encoded_len(), NODE_STATUS)?;
     count("keys in a status", body.keys.len(), KEYS)?;
@@ -126,10 +130,10 @@ fn status(body: &v1::NodeStatus) -> Result<(), FrameError> {
     let names = names.map(|key| (key.key_id.as_ref(), key.request_id.as_ref()));
     let different: BTreeSet<(&[u8], &[u8])> = names.collect();
     let doubled = body.keys.len().saturating_sub(different.len());
-    count("keys twice in a status", doubled, 0)
+    count("duplicate keys in a status", doubled, 0)
 }
 
-/// Holds a node's frame to the limit of its kind.
+/// Checks a node's frame against the limit of its kind.
 ///
 /// # Errors
 /// [`FrameError`].
@@ -165,7 +169,7 @@ pub fn node_frame(frame: &v1::NodeFrame) -> Result<(), FrameError> {
     }
 }
 
-/// Holds the coordinator's frame to the limit of its kind.
+/// Checks a coordinator's frame against the limit of its kind.
 ///
 /// # Errors
 /// [`FrameError`].
@@ -243,7 +247,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_has_no_more_entries_than_there_can_be_and_none_twice() {
+    fn status_rejects_excess_and_duplicate_entries() {
         let key = |number: usize| v1::KeyState {
             key_id: number.to_be_bytes().to_vec().into(),
             ..Default::default()
@@ -294,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_kind_may_not_use_the_room_of_a_large_one() {
+    fn each_frame_kind_has_its_own_limit() {
         let hello = |length: usize| v1::NodeFrame {
             body: Some(node_frame::Body::Hello(v1::Hello {
                 software: "x".repeat(length),
@@ -311,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_piece_of_a_tunnel_fits_its_frame_and_one_more_byte_does_not() {
+    fn full_tunnel_chunk_fits_and_one_more_byte_does_not() {
         let tunnel = |length: usize| v1::Tunnel {
             from: vec![1; 32].into(),
             to: vec![2; 32].into(),

@@ -1,8 +1,8 @@
-//! What a node signs on its link to a coordinator: the proof of who dialled, first-seen receipts, what it has booked and what it will
-//! not sign, and which key has which name.
+//! Statements that a node signs on its link to a coordinator: the authentication proof, first-seen
+//! acknowledgements, reservation proofs, non-signing commitments and key name bindings.
 //!
-//! Only encodings and the 32-byte digests live here. Signing belongs to the holder of the identity key; nothing in this module trusts
-//! the bytes it reads.
+//! This module has only the encodings and 32-byte digests; the holder of the identity key signs.
+//! All input is treated as untrusted.
 
 mod voucher;
 
@@ -18,9 +18,10 @@ pub const RECEIPT_BYTES: usize = 1 + 32 + 32 + 8 + 64;
 const RECEIPT_VERSION: u8 = 1;
 const TIME_VERSION: u8 = 2;
 
-/// What the identity key signs to answer a `Challenge`: cluster, node, this start of the node, and the fresh nonce.
+/// Returns the digest that a node signs to answer a `Challenge`. It covers the cluster, the node,
+/// the node's boot id and the nonce.
 ///
-/// Every variable part is preceded by its length, so no two inputs share an encoding.
+/// Every part is length-prefixed, so the encoding is injective.
 #[must_use]
 pub fn hello_digest(
     cluster_id: &str,
@@ -36,15 +37,16 @@ pub fn hello_digest(
     hash.finalize().into()
 }
 
-/// One node's signed statement of when it first saw an intent, by its own clock.
+/// A first-seen acknowledgement: a node's signed statement of when it first saw an intent, by its
+/// own clock.
 ///
-/// A node that was away takes the latest of `threshold` receipts from distinct nodes: at most `threshold - 1` of them
-/// lie, so the latest is not earlier than an honest one.
+/// A node that was offline uses the latest of `threshold` acknowledgements from distinct nodes. At
+/// most `threshold - 1` of them are false, so the latest is no earlier than an honest one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receipt {
     /// Digest of the intent, 32 bytes.
     pub intent: [u8; 32],
-    /// Who signed, 32 bytes; must be in the roster.
+    /// The signing node's id; must be in the roster.
     pub node_id: [u8; 32],
     /// Unix milliseconds.
     pub first_seen_ms: u64,
@@ -53,7 +55,7 @@ pub struct Receipt {
 }
 
 impl Receipt {
-    /// What the identity key signs.
+    /// Returns the digest to sign for these values.
     #[must_use]
     pub fn digest(
         cluster_id: &str,
@@ -69,13 +71,14 @@ impl Receipt {
         hash.finalize().into()
     }
 
-    /// What the identity key signs for this receipt.
+    /// Returns the digest that this acknowledgement's signature covers.
     #[must_use]
     pub fn signed_digest(&self, cluster_id: &str) -> [u8; 32] {
         Self::digest(cluster_id, &self.intent, &self.node_id, self.first_seen_ms)
     }
 
-    /// What a node signs that does not know all earlier names: when it saw the intent, and nothing of the intent's name.
+    /// Returns the digest of a time-only acknowledgement. A node that does not know all earlier
+    /// idempotency keys signs this, which attests the first-seen time but not the idempotency key.
     #[must_use]
     pub fn time_digest(&self, cluster_id: &str) -> [u8; 32] {
         let mut hash = tagged("quorate/link/receipt/v2");
@@ -83,7 +86,7 @@ impl Receipt {
         hash.finalize().into()
     }
 
-    /// The form of a receipt about the time alone: as [`encode`](Self::encode), with version 2.
+    /// Encodes a time-only acknowledgement: like [`encode`](Self::encode), with version 2.
     #[must_use]
     pub fn encode_time(&self) -> Vec<u8> {
         let mut out = self.encode();
@@ -93,8 +96,9 @@ impl Receipt {
         out
     }
 
-    /// Reads a receipt of either form that a node with this identity key has signed: its time counts. That the node has also noted the name
-    /// says only what [`decode`](Self::decode) reads.
+    /// Decodes an acknowledgement of either version and verifies it under `identity`. The result
+    /// proves only the time. Only the version that [`decode`](Self::decode) accepts also shows that
+    /// the node recorded the idempotency key.
     #[must_use]
     pub fn decode_time(bytes: &[u8], cluster_id: &str, identity: &IdentityPublic) -> Option<Self> {
         let (version, rest) = bytes.split_first()?;
@@ -107,7 +111,7 @@ impl Receipt {
         identity.verify(&digest, &receipt.signature).then_some(receipt)
     }
 
-    /// The node that a receipt of either form says it is by, and the intent that it is about.
+    /// Returns the unverified node id and intent digest of an acknowledgement of either version.
     #[must_use]
     pub fn about(bytes: &[u8]) -> Option<([u8; 32], [u8; 32])> {
         let (_, rest) = bytes.split_first()?;
@@ -115,7 +119,7 @@ impl Receipt {
         Some((receipt.node_id, receipt.intent))
     }
 
-    /// The fixed-length form: version 1, intent, node, time (big endian), signature.
+    /// Encodes the fixed-length form: version 1, intent, node, time (big endian), signature.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(RECEIPT_BYTES);
@@ -149,21 +153,23 @@ impl Receipt {
     }
 }
 
-/// What a node says of a key to people and backends: this name belongs to this public key. It stays so for the whole life of the key.
+/// A node's binding of a key name to a public key, for operators and backends. It holds for the
+/// key's lifetime.
 ///
-/// Fewer than `threshold` nodes lie, so as many that say the same have an honest one among them.
+/// Fewer than `threshold` nodes are faulty, so `threshold` matching signatures include an honest
+/// one.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyRecord<'a> {
     /// The cluster.
     pub cluster_id: &'a str,
-    /// What people call the key.
+    /// The key's name.
     pub name: &'a str,
-    /// The key's public side, in any epoch.
+    /// The key's public package, from any epoch.
     pub package: &'a PublicKeyPackage,
 }
 
 impl KeyRecord<'_> {
-    /// What the identity key signs: nothing of it changes with the epoch.
+    /// Returns the digest to sign. It is the same in every epoch.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         let mut hash = tagged("quorate/link/key/v1");
@@ -176,7 +182,8 @@ impl KeyRecord<'_> {
         hash.finalize().into()
     }
 
-    /// Whether a node with this identity key has signed it, strictly; false for anything malformed.
+    /// Returns whether the signature passes strict verification under this identity key. Malformed
+    /// input gives `false`.
     #[must_use]
     pub fn is_signed(&self, identity: &[u8; 32], signature: &[u8]) -> bool {
         let identity = IdentityPublic::from_bytes(identity);
@@ -206,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_receipt_survives_encoding_and_nothing_longer_or_shorter_does() {
+    fn receipt_round_trips_and_other_lengths_are_rejected() {
         let receipt = Receipt {
             intent: [1; 32],
             node_id: [2; 32],
@@ -226,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_reaches_the_digests() {
+    fn digests_cover_every_field() {
         let base = hello_digest("c", &[1; 32], &[2; 16], &[3; 32]);
         assert_ne!(base, hello_digest("d", &[1; 32], &[2; 16], &[3; 32]));
         assert_ne!(base, hello_digest("c", &[9; 32], &[2; 16], &[3; 32]));

@@ -1,6 +1,7 @@
-//! Settings files of the services: TOML read field by field, with lines, every problem collected, unknown keys refused.
+//! A TOML reader for the services' configuration files. It collects all problems with their line
+//! numbers and rejects unknown keys.
 //!
-//! One reader serves the node and the coordinator, so that a mistake is reported in the same words by both.
+//! The node and the coordinator share it, so both report errors in the same way.
 
 use core::{fmt, ops::Range};
 use std::{
@@ -17,16 +18,16 @@ pub use self::files::{
     check_public_file, check_readable, check_secret_file, public_file, sync_folder_of,
 };
 
-/// The largest settings file that is read, in bytes.
+/// The maximum size of a configuration file, in bytes.
 pub const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// One thing wrong in a settings file.
+/// One problem in a configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Problem {
     /// Line in the file, from 1; 0 when the problem belongs to the file as a whole.
     pub line: usize,
-    /// What is wrong and what would be right.
+    /// A description of the problem and the expected value.
     pub message: String,
 }
 
@@ -38,7 +39,7 @@ impl Problem {
     }
 }
 
-/// Everything wrong with one settings file.
+/// All problems of one configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConfigError {
@@ -75,10 +76,10 @@ impl fmt::Display for ConfigError {
 
 impl core::error::Error for ConfigError {}
 
-/// Reads a settings file of at most [`MAX_FILE_BYTES`].
+/// Reads a configuration file of at most [`MAX_FILE_BYTES`].
 ///
 /// # Errors
-/// The problem in words: absent, unreadable, too large or not UTF-8.
+/// The file is missing, unreadable, too large or not UTF-8.
 pub fn read_text(path: &Path) -> Result<String, Problem> {
     let metadata = std::fs::metadata(path).map_err(|error| Problem::of_file(error.to_string()))?;
     if metadata.len() > MAX_FILE_BYTES {
@@ -87,7 +88,7 @@ pub fn read_text(path: &Path) -> Result<String, Problem> {
     std::fs::read_to_string(path).map_err(|error| Problem::of_file(error.to_string()))
 }
 
-/// A TOML document of one level of tables, and of a second where [`Reader::tables_below`] asks for it.
+/// A reader for a TOML document with one level of tables, or two with [`Reader::tables_below`].
 #[derive(Debug)]
 pub struct Reader<'t> {
     lines: Lines,
@@ -114,7 +115,7 @@ impl Lines {
 }
 
 impl<'t> Reader<'t> {
-    /// Parses the text; what cannot be parsed becomes a problem.
+    /// Parses the text. Syntax errors are recorded as problems.
     #[must_use]
     pub fn new(text: &'t str) -> Self {
         let (document, errors) = DeTable::parse_recoverable(text);
@@ -151,8 +152,9 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// The names that the file gives to at most `most` tables `[table.NAME]`, sorted. Their fields are then read from the table
-    /// `"table.NAME"`. A name is fit for a file and for the label of a metric.
+    /// Returns the sorted names of the tables `[table.NAME]`, of which there may be up to `most`.
+    /// Read their fields from the table `"table.NAME"`. Names are safe as file names and metric
+    /// labels.
     pub fn tables_below(&mut self, table: &str, most: usize) -> Vec<String> {
         const LONGEST: usize = 32;
         self.asked.insert((table.to_owned(), String::new()));
@@ -168,11 +170,11 @@ impl<'t> Reader<'t> {
             let plain = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
             if name.is_empty() || name.len() > LONGEST || !name.bytes().all(plain) {
                 let message = format!(
-                    "the NAME in [{table}.NAME] has 1 to {LONGEST} small letters, digits, - and _"
+                    "the NAME in [{table}.NAME] must be 1 to {LONGEST} lowercase letters, digits, - or _"
                 );
                 self.complain(table, &name, message);
             } else if names.len() == most {
-                let message = format!("there can be {most} tables [{table}.NAME] at most");
+                let message = format!("at most {most} [{table}.NAME] tables are allowed");
                 self.complain(table, &name, message);
             } else {
                 self.add_table(&full_name(table, &name), below, line);
@@ -181,13 +183,13 @@ impl<'t> Reader<'t> {
         }
         if let Some((_, line)) = self.fields.remove(&(String::new(), table.to_owned())) {
             let message =
-                format!("write one table [{table}.NAME] for each, with a name of your choice");
+                format!("use one [{table}.NAME] table per entry, with a name of your choice");
             self.problems.push(Problem { line, message });
         }
         names
     }
 
-    /// Every problem, the keys that no one asked for included.
+    /// Returns all problems, including keys and tables that were never read.
     #[must_use]
     pub fn finish(mut self) -> Vec<Problem> {
         let known: BTreeSet<&str> = self.asked.iter().map(|(table, _)| table.as_str()).collect();
@@ -229,7 +231,7 @@ impl<'t> Reader<'t> {
         value
     }
 
-    /// A string that is not empty.
+    /// Reads a non-empty string.
     pub fn text(&mut self, table: &str, key: &str, default: Option<&str>) -> Option<String> {
         match (self.field(table, key, default.is_none()), default) {
             (Some(DeValue::String(text)), default) if !text.is_empty() || default == Some("") => {
@@ -247,13 +249,13 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// Whether the file has this table.
+    /// Returns whether the file has this table.
     #[must_use]
     pub fn has_table(&self, table: &str) -> bool {
         self.tables.contains_key(table)
     }
 
-    /// `true` or `false`.
+    /// Reads a boolean.
     pub fn flag(&mut self, table: &str, key: &str, default: bool) -> Option<bool> {
         let flag = self.field(table, key, false).map_or(Some(default), |value| value.as_bool());
         if flag.is_none() {
@@ -263,7 +265,7 @@ impl<'t> Reader<'t> {
         flag
     }
 
-    /// A list of strings; empty if it is left out.
+    /// Reads a list of strings; empty if omitted.
     pub fn texts(&mut self, table: &str, key: &str) -> Option<Vec<String>> {
         let texts = match self.field(table, key, false) {
             None => Some(Vec::new()),
@@ -279,7 +281,7 @@ impl<'t> Reader<'t> {
         texts
     }
 
-    /// One of a few words, required.
+    /// Reads a required string that must be one of `words`.
     pub fn choice(&mut self, table: &str, key: &str, words: &[&str]) -> Option<String> {
         let text = self.text(table, key, None)?;
         if words.contains(&text.as_str()) {
@@ -290,7 +292,7 @@ impl<'t> Reader<'t> {
         None
     }
 
-    /// A whole number within bounds.
+    /// Reads an integer within bounds.
     pub fn integer(
         &mut self,
         table: &str,
@@ -316,7 +318,7 @@ impl<'t> Reader<'t> {
         number
     }
 
-    /// A duration with its unit (`ms`, `s`, `m`, `h`, `d`), in milliseconds.
+    /// Reads a duration with a unit (`ms`, `s`, `m`, `h`, `d`) and returns milliseconds.
     pub fn duration(
         &mut self,
         table: &str,
@@ -343,7 +345,7 @@ impl<'t> Reader<'t> {
         None
     }
 
-    /// A size with its unit (`B`, `KiB`, `MiB`, `GiB`), in bytes.
+    /// Reads a size with a unit (`B`, `KiB`, `MiB`, `GiB`) and returns bytes.
     pub fn size(&mut self, table: &str, key: &str, default: u64, max: u64) -> Option<u64> {
         const UNITS: [(&str, u64); 4] =
             [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("B", 1)];
@@ -422,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_out_of_bounds_is_told_them_in_units() {
+    fn duration_bounds_are_reported_with_units() {
         let mut reader = Reader::new("a = \"2d\"\nb = \"400d\"\n");
         assert_eq!(reader.duration("", "a", 0, 0, u64::MAX), Some(172_800_000));
         assert_eq!(reader.duration("", "b", 0, 90_000, 86_400_000), None);

@@ -1,41 +1,41 @@
-//! Which version of the frames two builds use with each other.
+//! Frame version negotiation.
 //!
-//! Each side says the lowest and the highest that it speaks, and both use the highest that they have in common. A build also speaks the
-//! version of the build before it, so that a cluster is upgraded one process after the other.
+//! Each side announces its lowest and highest version, and both use the highest in common. Every
+//! release also supports the previous release's version, which allows rolling upgrades.
 
 use core::fmt;
 
 use thiserror::Error;
 
-/// The version of every greeting, whatever follows it. Whoever says no version speaks this one alone.
+/// The version of every greeting. A peer that announces no version supports only this one.
 pub const GREETING: u32 = 1;
 
-/// From this version on both sides know records.
+/// Adds replication of governance records.
 pub const RECORDS: u32 = 2;
 
-/// From this version on a node reads policies with passkeys, options of groups and names of assets. The frames stay as they are.
+/// Adds policies with passkeys, group options and asset names. The frames are unchanged.
 pub const PASSKEYS: u32 = 3;
 
-/// From this version on a node reads policies with guardians, a risk gate and `lift`, and takes restrictions in the frames of policies.
+/// Adds policies with guardians, a risk gate and `lift`. Restrictions are sent in policy frames.
 pub const DEFENCE: u32 = 4;
 
-/// From this version on nodes and coordinators read the messages and certificates of reshares that were signed in batches.
+/// Adds batch-signed reshare messages and certificates.
 pub const BATCHES: u32 = 4;
 
-/// From this version on a node reads policies with the key `passkeys` in a `[[group]]` table.
+/// Adds the key `passkeys` in a policy's `[[group]]` table.
 pub const PASSKEY_OPTION: u32 = 5;
 
-/// From this version on nodes and coordinators read reshare requests and certificates with proofs of possession.
+/// Adds proofs of possession to reshare requests and certificates.
 pub const POSSESSION_PROOFS: u32 = 6;
 
-/// Name and version of this software, as services say it, with the highest version of frames that it speaks.
+/// The software name and version that services report, with the highest supported frame version.
 pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.6");
 
-/// What each version adds, in words.
+/// The feature that each version adds.
 const ADDED: &[(u32, &str)] = &[
     (
         RECORDS,
-        "records: a node that was away learns from the other nodes what people have decided meanwhile",
+        "records: a node that was offline gets missed governance records from the other nodes",
     ),
     (PASSKEYS, "passkeys, options of groups and names of assets in policies"),
     (DEFENCE, "guardians, restrictions, block lists and the risk gate"),
@@ -44,13 +44,13 @@ const ADDED: &[(u32, &str)] = &[
     (POSSESSION_PROOFS, "proofs of possession in reshare certificates"),
 ];
 
-/// What is off with somebody who speaks no higher version than this.
+/// Returns the features that are unavailable with a peer whose highest version is `version`.
 pub fn off_at(version: u32) -> impl Iterator<Item = &'static str> {
     let off = ADDED.iter().filter(move |(from, _)| *from > version);
     off.map(|(_, what)| *what)
 }
 
-/// The versions that a build speaks: from one to another, both included.
+/// An inclusive range of supported versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Versions {
     lowest: u32,
@@ -58,10 +58,11 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// What this build speaks.
+    /// The versions that this build supports.
     pub const OURS: Self = Self { lowest: GREETING, highest: POSSESSION_PROOFS };
 
-    /// What somebody has said. Zero stands for [`GREETING`], and a highest below the lowest for the lowest.
+    /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised
+    /// to at least `lowest`.
     #[must_use]
     pub fn said(lowest: u32, highest: u32) -> Self {
         let lowest = lowest.max(GREETING);
@@ -80,13 +81,13 @@ impl Versions {
         self.highest
     }
 
-    /// Whether this is one of them.
+    /// Returns whether the range includes a version.
     #[must_use]
     pub const fn include(self, version: u32) -> bool {
         self.lowest <= version && version <= self.highest
     }
 
-    /// The version that this side uses with another.
+    /// Returns the highest version that both sides support.
     ///
     /// # Errors
     /// [`TooFarApart`] if they have none in common.
@@ -110,18 +111,18 @@ impl fmt::Display for Versions {
     }
 }
 
-/// Two builds without a common version: at least one lies between them.
+/// The error for two builds without a common version. At least one release lies between them.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
-#[error("the other side speaks {theirs} of the frames, this one {ours}")]
+#[error("the peer supports frame {theirs}, but this build supports {ours}")]
 pub struct TooFarApart {
-    /// What this side speaks.
+    /// The local versions.
     pub ours: Versions,
-    /// What the other side speaks.
+    /// The peer's versions.
     pub theirs: Versions,
 }
 
 impl TooFarApart {
-    /// Which of the two has to be upgraded, by what they are called.
+    /// Returns the name of the side that must be upgraded.
     #[must_use]
     pub const fn older<'a>(&self, us: &'a str, them: &'a str) -> &'a str {
         if self.ours.highest < self.theirs.lowest { us } else { them }
@@ -135,14 +136,14 @@ mod tests {
     #[test]
     fn both_sides_find_the_highest_version_that_they_have_in_common() {
         let cases = [
-            // Released builds say nothing.
+            // The first release announces no version.
             ((0, 0), (1, 2), Some(1)),
             ((1, 2), (1, 2), Some(2)),
             ((1, 2), (2, 3), Some(2)),
             ((1, 2), (3, 4), None),
             ((1, 5), (2, 3), Some(3)),
             ((0, 0), (2, 3), None),
-            // A range that is none.
+            // An inverted range.
             ((4, 1), (1, 4), Some(4)),
             ((u32::MAX, 0), (1, 2), None),
         ];
@@ -154,26 +155,26 @@ mod tests {
     }
 
     #[test]
-    fn a_build_speaks_what_the_released_one_does_and_the_one_before_it() {
+    fn build_supports_the_first_and_the_previous_version() {
         let released = Versions::said(0, 0);
         assert_eq!(Versions::OURS.common(released), Ok(1));
         assert!(Versions::OURS.include(Versions::OURS.highest().saturating_sub(1)));
     }
 
     #[test]
-    fn the_name_of_the_software_tells_its_highest_version() {
+    fn software_string_ends_in_the_highest_version() {
         let named = SOFTWARE.rsplit('.').next();
         assert_eq!(named, Some(Versions::OURS.highest().to_string().as_str()));
     }
 
     #[test]
-    fn nothing_is_off_between_two_of_this_build() {
+    fn no_feature_is_disabled_at_the_highest_version() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
         assert_eq!(off_at(GREETING).count(), 6);
     }
 
     #[test]
-    fn whoever_is_older_is_told_to_upgrade() {
+    fn older_side_is_told_to_upgrade() {
         let (old, new) = (Versions::said(1, 2), Versions::said(3, 4));
         let apart = old.common(new).unwrap_err();
         assert_eq!(apart.older("the node", "the coordinator"), "the node");
@@ -181,7 +182,7 @@ mod tests {
         assert_eq!(apart.older("the node", "the coordinator"), "the coordinator");
         assert_eq!(
             apart.to_string(),
-            "the other side speaks versions 1 to 2 of the frames, this one versions 3 to 4"
+            "the peer supports frame versions 1 to 2, but this build supports versions 3 to 4"
         );
     }
 }

@@ -1,7 +1,7 @@
-//! What is checked in under `src/generated` is what the `.proto` files say.
+//! Checks that `src/generated` matches the `.proto` files.
 //!
-//! The crate is built from the files that are checked in, so that nobody who uses it compiles a generator. After a change of
-//! a `.proto` file, and before the first use of what is new in it, write them again:
+//! The generated code is checked in, so that users of the crate need not compile a generator. After
+//! changing a `.proto` file, regenerate it before using the new items:
 //!
 //! ```text
 //! QUORATE_GENERATE=1 cargo test -p quorate-proto --test generated
@@ -11,11 +11,12 @@ use std::{env, error::Error, fs, path::Path};
 
 use prost::Message as _;
 
-/// Released with `Eq` and `Hash`, or part of what was. The generator leaves both out once a message holds a list of messages.
+/// Messages that were released with `Eq` and `Hash`, or are part of one. The generator omits both
+/// once a message has a repeated message field.
 const HASHED: [&str; 6] =
     ["Announce", "CoordinatorFrame", "FreezeState", "KeyRecord", "Records", "RoomQuery"];
 
-/// Pure Rust from end to end: no `protoc` binary is needed.
+/// Generates the code in pure Rust, without `protoc`.
 fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
     let descriptors = protox::Compiler::new([here("proto")])?
         .include_source_info(true)
@@ -48,7 +49,7 @@ fn here(path: &str) -> std::path::PathBuf {
 }
 
 #[test]
-fn generated_code_is_what_the_proto_files_say() -> Result<(), Box<dyn Error>> {
+fn generated_code_matches_the_proto_files() -> Result<(), Box<dyn Error>> {
     let checked_in = here("src/generated");
     if env::var_os("QUORATE_GENERATE").is_some() {
         return generate(&checked_in);
@@ -60,8 +61,7 @@ fn generated_code_is_what_the_proto_files_say() -> Result<(), Box<dyn Error>> {
         let name = file?.file_name();
         assert!(
             fs::read(fresh.path().join(&name))? == fs::read(checked_in.join(&name))?,
-            "{} is not what the .proto files say; write it again:\n\
-             QUORATE_GENERATE=1 cargo test -p quorate-proto --test generated",
+            "{} does not match the .proto files; regenerate it:\nQUORATE_GENERATE=1 cargo test -p quorate-proto --test generated",
             checked_in.join(&name).display()
         );
         files += 1;
@@ -70,9 +70,10 @@ fn generated_code_is_what_the_proto_files_say() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// `protoc` looks for the type of a call among the calls of its service first, unless the name begins at the root.
+/// `protoc` resolves a method's types among the service's method names first, unless they are fully
+/// qualified.
 #[test]
-fn no_type_is_hidden_by_a_call_of_its_name() -> Result<(), Box<dyn Error>> {
+fn no_type_is_shadowed_by_a_method_name() -> Result<(), Box<dyn Error>> {
     let mut calls = 0;
     for file in [
         "api.proto",
@@ -92,6 +93,6 @@ fn no_type_is_hidden_by_a_call_of_its_name() -> Result<(), Box<dyn Error>> {
             calls += 1;
         }
     }
-    assert!(calls > 20, "{calls} calls were looked at");
+    assert!(calls > 20, "only {calls} methods were checked");
     Ok(())
 }

@@ -1,8 +1,10 @@
-//! What operators ask about keys: make one, have its shares replaced, take it out of use, hand it out, follow all that.
+//! Key operations for operators: generate, refresh, reshare, retire and export keys, and track
+//! progress.
 //!
-//! People order what happens to a key by signing statements. The coordinator collects these until enough people have signed; every
-//! node then judges them for itself. A person who signs compares [`Matter::lines`] computed on this side, never what the
-//! coordinator says.
+//! Approvers authorise a key operation (an "order" in the API) by signing statements. The
+//! coordinator collects them until it has a quorum, and every node then verifies them
+//! independently. A signer must review [`Matter::lines`] as computed locally, never text from the
+//! coordinator.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -23,26 +25,29 @@ use crate::{
     error::{Error, Fix},
 };
 
-/// How many attempts a drafted order allows: a stuck one is passed by the next without asking people again.
+/// The number of attempts that a drafted operation allows, so that a stuck attempt can be retried
+/// without new signatures.
 pub const ATTEMPTS: u32 = 4;
 
-/// What is to be done with the shares of keys of one committee.
+/// The parameters of a refresh or reshare of keys that share one committee.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Change {
-    /// Who holds the shares afterwards, by number in the cluster file; empty: the same nodes.
+    /// The new committee, by node number in the cluster file. Empty keeps the current nodes.
     pub members: BTreeSet<u16>,
-    /// How many must sign afterwards; zero: as many as today.
+    /// The new threshold. Zero keeps the current one.
     pub threshold: u16,
-    /// Who deals, by number; empty: all who hold a share today. Name those that are up if one is lost.
+    /// The dealers, by node number. Empty means all current holders. If a node is lost, list the
+    /// available ones.
     pub dealers: BTreeSet<u16>,
-    /// Whether the pairs of members make new setups, too; means something for ECDSA only.
+    /// Whether to renew the pair setups too. Applies to ECDSA only.
     pub fresh_pairs: bool,
 }
 
-/// The order that people are shown and sign.
+/// Drafts the reshare plan that approvers review and sign.
 ///
 /// # Errors
-/// [`Fix::Malformed`] when a key is not active, the keys are of several committees, or the change is not possible.
+/// [`Fix::Malformed`] if a key is not active, the keys have different committees, or the change is
+/// invalid.
 pub fn draft(cluster: &ClusterFile, keys: &[v1::KeyInfo], change: &Change) -> Result<Plan, Error> {
     let mut packages = Vec::with_capacity(keys.len());
     for key in keys {
@@ -67,7 +72,7 @@ pub fn draft(cluster: &ClusterFile, keys: &[v1::KeyInfo], change: &Change) -> Re
     Ok(plan)
 }
 
-/// The order to take a key out of use.
+/// Drafts the retirement of a key.
 ///
 /// # Errors
 /// [`Fix::Malformed`] when the key is not active.
@@ -79,7 +84,7 @@ pub fn draft_retirement(key: &v1::KeyInfo, reason: &str) -> Result<Retirement, E
     })
 }
 
-/// The order to hand a key out. `recipient` is a ristretto255 exchange key.
+/// Drafts the export of a key. `recipient` is a ristretto255 exchange key.
 ///
 /// # Errors
 /// [`Fix::Malformed`] when the key is not active.
@@ -96,18 +101,20 @@ pub fn draft_export(
     })
 }
 
-/// What an order is about, from a statement that somebody has signed for it: what the next person is to be shown and to sign.
+/// Extracts the subject of a key operation from its first signed statement, for the next approver
+/// to review and sign.
 ///
 /// # Errors
-/// [`Stop::WrongAnswer`](crate::Stop::WrongAnswer) when the coordinator shows statements that are no order of this name.
+/// [`Stop::WrongAnswer`](crate::Stop::WrongAnswer) if the statement does not belong to this
+/// operation.
 pub fn matter(order: &v1::OrderStatus) -> Result<Matter, Error> {
     let wrong = |what: &dyn fmt::Display| Error::wrong_answer(format_args!("order: {what}"));
-    let bytes = order.statements.first().ok_or_else(|| wrong(&"nobody has signed it"))?;
+    let bytes = order.statements.first().ok_or_else(|| wrong(&"it has no signed statement"))?;
     let signed = SignedStatement::decode(bytes).map_err(|e| wrong(&e))?;
     let matter =
-        Matter::of(signed.statement()).ok_or_else(|| wrong(&"its statement orders nothing"))?;
+        Matter::of(signed.statement()).ok_or_else(|| wrong(&"its statement is not a key operation"))?;
     if matter.request()[..] != order.request_id[..] {
-        return Err(wrong(&"its statement is of another order"));
+        return Err(wrong(&"its statement belongs to another operation"));
     }
     Ok(matter)
 }
@@ -123,7 +130,7 @@ fn package(key: &v1::KeyInfo) -> Result<PublicKeyPackage, Error> {
 
 fn fresh() -> Result<[u8; 32], Error> {
     let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).map_err(|e| malformed(&format_args!("no randomness: {e}")))?;
+    getrandom::fill(&mut bytes).map_err(|e| malformed(&format_args!("random number generator failed: {e}")))?;
     Ok(bytes)
 }
 
@@ -132,21 +139,22 @@ fn malformed(message: &dyn fmt::Display) -> Error {
 }
 
 impl Client {
-    /// Runs a distributed key generation on all nodes and tells every stage of it until the key is active.
+    /// Runs a distributed key generation on all nodes and reports each stage until the key is
+    /// active.
     ///
     /// # Errors
-    /// [`Error::Stop`] when a node broke the protocol, [`Error::Retry`] when a node was silent.
+    /// [`Error::Stop`] if a node violated the protocol, [`Error::Retry`] if a node did not respond.
     pub async fn create_key(
         &self,
         name: &str,
         scheme: &str,
         threshold: u32,
-        told: impl FnMut(&v1::DkgProgress),
+        on_update: impl FnMut(&v1::DkgProgress),
     ) -> Result<v1::DkgProgress, Error> {
-        self.create_key_on(&[], name, scheme, threshold, told).await
+        self.create_key_on(&[], name, scheme, threshold, on_update).await
     }
 
-    /// As [`create_key`](Self::create_key), on some of the cluster's nodes, by number.
+    /// Like [`create_key`](Self::create_key), on a subset of the nodes, given by number.
     ///
     /// # Errors
     /// As [`create_key`](Self::create_key).
@@ -156,7 +164,7 @@ impl Client {
         name: &str,
         scheme: &str,
         threshold: u32,
-        mut told: impl FnMut(&v1::DkgProgress),
+        mut on_update: impl FnMut(&v1::DkgProgress),
     ) -> Result<v1::DkgProgress, Error> {
         let request = v1::CreateKeyRequest {
             name: name.to_owned(),
@@ -169,7 +177,7 @@ impl Client {
             self.operator().create_key(request).await.map_err(|s| self.refused(&s))?.into_inner();
         let mut last = None;
         while let Some(progress) = stream.message().await.map_err(|s| self.refused(&s))? {
-            told(&progress);
+            on_update(&progress);
             if let Some(failure) = &progress.failure {
                 return Err(Error::from_failure(failure));
             }
@@ -181,11 +189,11 @@ impl Client {
                 "key generation ended at stage {}",
                 progress.stage
             ))),
-            None => Err(Error::wrong_answer("key generation told nothing")),
+            None => Err(Error::wrong_answer("key generation reported no progress")),
         }
     }
 
-    /// The keys of the cluster: sharing, holders, age, and when a refresh is due.
+    /// Lists the cluster's keys with their sharing, holders, age and next refresh time.
     ///
     /// # Errors
     /// [`Fix::NotAuthorised`] unless this certificate is an operator's.
@@ -198,10 +206,11 @@ impl Client {
             .map(|list| list.keys)
     }
 
-    /// One key, by name or by id in hexadecimal.
+    /// Returns a key by name or by hexadecimal id.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] when there is none that came to be; otherwise as [`keys`](Self::keys).
+    /// [`Fix::Unknown`] if there is no such key, or its generation was aborted; otherwise as
+    /// [`keys`](Self::keys).
     pub async fn key(&self, name: &str) -> Result<v1::KeyInfo, Error> {
         let found = self.keys().await?.into_iter().find(|key| {
             key.state != "aborted" && (key.name == name || hex::encode(&key.key_id) == name)
@@ -209,12 +218,13 @@ impl Client {
         found.ok_or_else(|| Fix::Unknown { message: format!("there is no key {name}") }.into())
     }
 
-    /// Hands in people's statements about one order. While the quorum is not complete, the order waits for more of them; with it,
-    /// it is carried out. With `dry_run` the answer says what would happen, and nothing does.
+    /// Submits signed statements for one key operation. The operation waits until it has a quorum
+    /// and then runs. With `dry_run`, the response describes the outcome and nothing changes.
     ///
     /// # Errors
-    /// [`Fix::Malformed`] when the order does not fit the keys as they are, [`Fix::Conflict`] when another order is under way for one
-    /// of them, [`Fix::Denied`] when nobody may order that.
+    /// [`Fix::Malformed`] if the operation does not match the keys' current state,
+    /// [`Fix::Conflict`] if another operation is running on one of them, [`Fix::Denied`] if the
+    /// policy forbids it.
     pub async fn submit_order(
         &self,
         statements: &[SignedStatement],
@@ -224,14 +234,16 @@ impl Client {
         self.call_operator(|mut api| async move { api.submit_order(request).await }).await
     }
 
-    /// Follows an order until it has ended, and tells every change. The first message has all keys, later ones those that changed.
+    /// Watches a key operation until it ends, and reports every change. The first update lists all
+    /// keys; later updates list only those that changed.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] for an order that is not there. How the order ended is in the answer.
+    /// [`Fix::Unknown`] if there is no such operation. The outcome of the operation is in the
+    /// returned status.
     pub async fn watch_order(
         &self,
         request: [u8; 32],
-        mut told: impl FnMut(&v1::OrderStatus),
+        mut on_update: impl FnMut(&v1::OrderStatus),
     ) -> Result<v1::OrderStatus, Error> {
         let mut stream = self
             .operator()
@@ -241,13 +253,13 @@ impl Client {
             .into_inner();
         let mut last = None;
         while let Some(status) = stream.message().await.map_err(|s| self.refused(&s))? {
-            told(&status);
+            on_update(&status);
             last = Some(status);
         }
-        last.ok_or_else(|| Error::wrong_answer("the order told nothing"))
+        last.ok_or_else(|| Error::wrong_answer("the key operation reported no status"))
     }
 
-    /// Orders, newest first; with `ended` also those that have ended.
+    /// Lists key operations, newest first. `ended` includes finished ones.
     ///
     /// # Errors
     /// As [`keys`](Self::keys).
@@ -258,18 +270,19 @@ impl Client {
             .map(|list| list.orders)
     }
 
-    /// Starts no further attempt of an order. What is certified stays so.
+    /// Cancels the remaining attempts of a key operation. Sharings that are already certified stay
+    /// in effect.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] for an order that is not there.
+    /// [`Fix::Unknown`] if there is no such operation.
     pub async fn cancel_order(&self, request: [u8; 32]) -> Result<v1::OrderStatus, Error> {
         self.call_operator(|mut api| async move { api.cancel_order(query(request)).await }).await
     }
 
-    /// Stops (or resumes) choosing a node for signatures and key ceremonies.
+    /// Drains a node, so that it is not chosen for signatures and key ceremonies, or undoes that.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] for a node that is not there.
+    /// [`Fix::Unknown`] if there is no such node.
     pub async fn drain_node(&self, index: u32, drained: bool) -> Result<v1::NodeInfo, Error> {
         let request = v1::DrainRequest { index, drained };
         self.call_operator(|mut api| async move { api.drain_node(request).await }).await

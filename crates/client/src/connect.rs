@@ -1,4 +1,4 @@
-//! The one mutual-TLS channel to the coordinator.
+//! The mutual-TLS connection to the coordinator.
 
 mod audit;
 mod offline;
@@ -33,23 +33,25 @@ use crate::{
     error::{Error, Fix, Retry},
 };
 
-/// How long one call may take unless the options say otherwise; longer than a coordinator holds a submission back.
+/// The default timeout of one call. It is longer than the coordinator holds a submission before
+/// responding.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The largest answer that is read, in bytes.
+/// The maximum size of a response, in bytes.
 const MAX_ANSWER: usize = 8 << 20;
 
-/// Where to connect and as whom.
+/// Connection options: the cluster and the client's identity.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Options {
-    /// The cluster's public description: address, name and pins of the coordinator.
+    /// The cluster file, which has the coordinator's address, server name and pins.
     pub cluster: PathBuf,
-    /// Certificate authority and revocation list to trust, certificate and key to present; all PEM.
+    /// The trusted CA and revocation list, and the client's certificate and key, all in PEM.
     pub tls: Files,
-    /// How long one call may take.
+    /// The timeout of one call.
     pub timeout: Duration,
-    /// The one coordinator to ask, `host:port`. Without it any that the cluster file names: another one when the present one is lost.
+    /// Connect only to this coordinator, as `host:port`. By default the client fails over among
+    /// those in the cluster file.
     pub coordinator: Option<String>,
 }
 
@@ -94,7 +96,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Fix::Config`] for a wrong file, [`Fix::NotAuthorised`] when one side does not accept the other's certificate,
-    /// [`Retry::Unreachable`] when nobody answers.
+    /// [`Retry::Unreachable`] when no coordinator responds.
     pub async fn connect(options: &Options) -> Result<Self, Error> {
         let cluster = read_cluster(&options.cluster)?;
         let pins = cluster.coordinator.pins.iter().map(|pin| SpkiPin::from_bytes(*pin)).collect();
@@ -126,13 +128,13 @@ impl Client {
         self.cluster.cluster_id.as_str()
     }
 
-    /// The cluster's public description, as it was when this client connected.
+    /// The cluster file, as read when this client connected.
     #[must_use]
     pub fn cluster(&self) -> &ClusterFile {
         &self.cluster
     }
 
-    /// The coordinator's address; of several all, with a comma between them.
+    /// The coordinator's address, or a comma-separated list if there are several.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
@@ -146,7 +148,7 @@ impl Client {
         OperatorClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER)
     }
 
-    /// One call of the public service, with its deadline.
+    /// Calls the public service, with the timeout.
     pub(crate) async fn call<T, F>(
         &self,
         call: impl FnOnce(QuorateClient<Channel>) -> F,
@@ -157,7 +159,7 @@ impl Client {
         self.in_time(call(self.api())).await
     }
 
-    /// One call of the operators' service, with its deadline.
+    /// Calls the operator service, with the timeout.
     pub(crate) async fn call_operator<T, F>(
         &self,
         call: impl FnOnce(OperatorClient<Channel>) -> F,
@@ -168,7 +170,7 @@ impl Client {
         self.in_time(call(self.operator())).await
     }
 
-    /// One call of the service for restrictions, with its deadline.
+    /// Calls the restrictions service, with the timeout.
     pub(crate) async fn call_restrictions<T, F>(
         &self,
         call: impl FnOnce(RestrictionsClient<Channel>) -> F,
@@ -180,7 +182,8 @@ impl Client {
         self.in_time(call(service.max_decoding_message_size(MAX_ANSWER))).await
     }
 
-    /// What the nodes are said to have signed about a request; nothing from a coordinator of an older build.
+    /// Fetches the nodes' signed transaction summaries for a request, unverified. An older
+    /// coordinator yields an empty list.
     pub(crate) async fn call_readings(
         &self,
         query: v1::RequestQuery,
@@ -232,7 +235,8 @@ impl Client {
         self.wallets.lock().ok()?.get(id).cloned()
     }
 
-    /// Keeps a wallet's key for good; a coordinator that later names another one is not believed.
+    /// Pins a wallet's key on first use, so that the coordinator cannot substitute another one
+    /// later.
     pub(crate) fn remember_wallet(&self, wallet: &Wallet) {
         if let Ok(mut known) = self.wallets.lock() {
             known.entry(wallet.id.clone()).or_insert_with(|| wallet.clone());
@@ -251,12 +255,13 @@ fn dial_error(options: &Options, address: &str, error: &DialError) -> Error {
         DialError::Files(_) | DialError::Name(_) => {
             Fix::Config { path: options.tls.cert.clone(), message: error.to_string() }.into()
         }
-        // Broken off, as by a coordinator that stops: nobody has judged who we are.
+        // The connection broke, for example because the coordinator stopped. Our certificate was
+        // not rejected.
         DialError::Refused { addr, why: Refusal::Io(kind) } => Error::unreachable(addr, kind),
         DialError::Refused { .. } => Fix::NotAuthorised { message: error.to_string() }.into(),
         DialError::Connect { addr, kind } => Error::unreachable(addr, kind),
         DialError::TimedOut { addr, .. } => Error::unreachable(addr, error),
-        // None of several answered, each for a reason of its own.
+        // All coordinators failed, each with its own error.
         DialError::Transport(message) if address.contains(',') => {
             Error::unreachable(address, message)
         }
@@ -271,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_coordinator_that_stops_during_the_handshake_is_asked_again() {
+    fn interrupted_handshake_is_retryable() {
         let options = Options::beside(Path::new("cluster.toml"), "client");
         let refused = |why| {
             let addr = "127.0.0.1:1".to_owned();
@@ -279,8 +284,8 @@ mod tests {
         };
         let broken = refused(Refusal::Io(ErrorKind::UnexpectedEof));
         assert!(matches!(broken, Error::Retry(_)), "{broken:?}");
-        let judged = refused(Refusal::Certificate("expired".to_owned()));
-        assert!(matches!(judged, Error::Fix(Fix::NotAuthorised { .. })));
+        let rejected = refused(Refusal::Certificate("expired".to_owned()));
+        assert!(matches!(rejected, Error::Fix(Fix::NotAuthorised { .. })));
         let none = DialError::Transport("no coordinator answers".to_owned());
         let lost = dial_error(&options, "127.0.0.1:1,127.0.0.1:2", &none);
         assert!(matches!(lost, Error::Retry(Retry::Unreachable { .. })));

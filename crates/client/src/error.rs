@@ -1,4 +1,4 @@
-//! Errors, sorted by what the caller does next.
+//! Errors, grouped by what the caller should do next.
 
 use std::{fmt, path::PathBuf};
 
@@ -12,74 +12,75 @@ use crate::status::{Needs, Reason, State};
 /// failover so may an earlier request with the same idempotency key.
 pub const NOT_PROOF: &str = "this is no proof that the payment was never signed; check the chain and the nodes' audit logs before you pay it another way";
 
-/// Why a call gave no result.
+/// A client error.
 ///
-/// The outer variant is the decision a backend has to take; the inner one is for people.
+/// The outer variant tells a backend what to do; the inner one gives the details.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// Nothing is wrong: people or time are missing.
+    /// The request is waiting for approvals, a delay or an unfreeze.
     #[error(transparent)]
     Ask(#[from] Ask),
-    /// These bytes, this identity or this configuration will never work; correct them first.
+    /// The input, identity or configuration is invalid. Correct it before trying again.
     #[error(transparent)]
     Fix(#[from] Fix),
-    /// Send exactly the same bytes again, later.
+    /// A temporary failure. Resend exactly the same bytes later.
     #[error(transparent)]
     Retry(#[from] Retry),
-    /// Never retry: stop, keep the logs and find out why.
+    /// A security failure. Do not retry; keep the logs and investigate.
     #[error(transparent)]
     Stop(#[from] Stop),
 }
 
-/// What people have to do.
+/// An error that approvers, or the passing of a delay, must resolve.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Ask {
-    /// A request waits for approvals or for its delay to pass, or an order for more signatures.
-    #[error("it waits: {needs}")]
+    /// A request is waiting for approvals or a delay, or a key operation for more signatures.
+    #[error("pending: {needs}")]
     Approvals {
-        /// What is missing.
+        /// The outstanding requirements.
         needs: Needs,
     },
-    /// The cluster is frozen until a quorum of people lifts it.
+    /// The cluster is frozen until a quorum lifts the freeze.
     #[error("signing is frozen: {message}")]
     Frozen {
-        /// What the service said.
+        /// The service's message.
         message: String,
     },
 }
 
-/// What the caller has to correct.
+/// An error that the caller must correct.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fix {
-    /// Nobody could read what would be signed, so nobody could decide about it.
+    /// Blind signing was refused: the policy cannot evaluate an opaque payload.
     #[error(
-        "refused to sign {what}: hand over the whole unsigned transaction, text or typed data instead; a bare digest takes a key whose purpose is raw digests, never one that holds funds"
+        "refused to sign {what}: submit the whole unsigned transaction, text or typed data instead; a bare digest requires a raw-digest key, which must never hold funds"
     )]
     Blind {
-        /// What it was.
+        /// A description of the payload.
         what: &'static str,
     },
-    /// A local file or setting.
+    /// A local file or setting is invalid.
     #[error("{}: {message}", path.display())]
     Config {
-        /// Which file.
+        /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The problem.
         message: String,
     },
-    /// Something else is there already: a request with this idempotency key and another body, a key of this name, another order.
+    /// A conflict with existing state: a different request with this idempotency key, a key with
+    /// this name, or another key operation.
     #[error("{message}")]
     Conflict {
-        /// What the service said.
+        /// The service's message.
         message: String,
     },
-    /// The policy says no.
+    /// The policy denied the request.
     #[error("denied: {}", Reasons(reasons))]
     Denied {
-        /// Every reason.
+        /// All reasons for the denial.
         reasons: Vec<Reason>,
     },
     /// The request ended without a signature. The payment may still have been signed: see [`NOT_PROOF`].
@@ -87,83 +88,83 @@ pub enum Fix {
     Ended {
         /// Expired, cancelled or failed.
         state: State,
-        /// Why.
+        /// The reason.
         message: String,
     },
-    /// The bytes are not what the service reads.
+    /// The input is malformed.
     #[error("malformed: {message}")]
     Malformed {
-        /// What and where.
+        /// The problem and its location.
         message: String,
     },
-    /// This certificate, role or credential may not ask that.
+    /// The certificate, role or credential is not authorised for this call.
     #[error("not authorised: {message}")]
     NotAuthorised {
-        /// What was asked.
+        /// The refused operation.
         message: String,
     },
     /// No such request, wallet or key.
     #[error("unknown: {message}")]
     Unknown {
-        /// What was looked for.
+        /// The missing item.
         message: String,
     },
 }
 
-/// Why it may work later.
+/// A temporary error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Retry {
-    /// The deadline passed while the request was still on its way; it may still be signed.
+    /// The deadline passed while the request was in progress. It may still be signed.
     #[error("the request is still {state} after {waited_ms} ms")]
     Deadline {
         /// The last state seen.
         state: State,
-        /// How long was waited, in milliseconds.
+        /// The time waited, in milliseconds.
         waited_ms: u64,
     },
     /// The service is temporarily unavailable.
     #[error("service unavailable: {message}")]
     Unavailable {
-        /// Why.
+        /// The cause.
         message: String,
     },
-    /// No answer.
+    /// The coordinator did not respond.
     #[error("cannot reach {address}: {message}")]
     Unreachable {
-        /// Who was called.
+        /// The coordinator's address.
         address: String,
-        /// Why.
+        /// The cause.
         message: String,
     },
 }
 
-/// Why it must not be tried again.
+/// A security error that must not be retried.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Stop {
     /// The returned signature or transaction does not verify.
     #[error(
-        "the returned signature is not one of wallet {wallet} over the submitted transaction: {message}"
+        "the returned signature is not valid for wallet {wallet} and the submitted transaction: {message}"
     )]
     BadSignature {
         /// The wallet.
         wallet: String,
-        /// Which check failed.
+        /// The failed check.
         message: String,
     },
-    /// The cluster stopped for security.
+    /// The cluster aborted for a security reason.
     #[error("the cluster stopped: {message}")]
     Security {
-        /// What it said.
+        /// The cluster's message.
         message: String,
-        /// Indexes of the nodes it names.
+        /// The indexes of the blamed nodes.
         culprits: Vec<u32>,
     },
-    /// The service answered something that no honest service answers.
-    #[error("the service's answer contradicts itself: {message}")]
+    /// The response is invalid in a way that indicates a faulty or malicious service.
+    #[error("invalid response from the service: {message}")]
     WrongAnswer {
-        /// Which part.
+        /// The inconsistency.
         message: String,
     },
 }
@@ -186,34 +187,34 @@ impl fmt::Display for Reasons<'_> {
 }
 
 impl Error {
-    /// One line that says what to do next.
+    /// Returns a one-line hint on what to do next.
     #[must_use]
     pub const fn next_step(&self) -> &'static str {
         match self {
             Self::Ask(Ask::Approvals { .. }) => {
-                "have the people named above approve or sign as well, or wait for the delay"
+                "collect the missing approvals or signatures, or wait for the delay"
             }
             Self::Ask(Ask::Frozen { .. }) => "have a quorum sign an unfreeze",
             Self::Fix(Fix::Blind { .. }) => {
-                "hand over the whole unsigned transaction, text or typed data"
+                "submit the whole unsigned transaction, text or typed data"
             }
             Self::Fix(Fix::Config { .. }) => "correct the file",
-            Self::Fix(Fix::Conflict { .. }) => "look at what is there already",
+            Self::Fix(Fix::Conflict { .. }) => "inspect the existing request, key or operation",
             Self::Fix(Fix::Denied { .. }) => {
                 "change the request, or the policy; a denied payment may have been signed under another request, so check that first"
             }
             Self::Fix(Fix::Ended { .. }) => NOT_PROOF,
             Self::Fix(Fix::Malformed { .. }) => {
-                "correct what the message names; the same will never work"
+                "correct the input; retrying it unchanged will fail again"
             }
             Self::Fix(Fix::NotAuthorised { .. }) => {
                 "use a certificate of the right role, or a credential that the policy names"
             }
             Self::Fix(Fix::Unknown { .. }) => "check the name or id",
             Self::Retry(_) => {
-                "try exactly the same again later; a payment is sent again as the same bytes"
+                "retry later; resubmit a payment as exactly the same bytes"
             }
-            Self::Stop(_) => "do not retry; keep the logs and find out why",
+            Self::Stop(_) => "do not retry; keep the logs and investigate",
         }
     }
 
@@ -225,7 +226,7 @@ impl Error {
         Stop::WrongAnswer { message: message.to_string() }.into()
     }
 
-    /// What the service said, by the failure it attached or, without one, by the gRPC code.
+    /// Converts a gRPC status, using its attached failure if it has one and its code otherwise.
     pub(crate) fn from_status(address: &str, status: &tonic::Status) -> Self {
         match attached(status) {
             Some(failure) => Self::from_failure(&failure),
@@ -233,7 +234,7 @@ impl Error {
         }
     }
 
-    /// What a failure of the wire means to the caller.
+    /// Converts a wire failure.
     pub(crate) fn from_failure(failure: &v1::Failure) -> Self {
         use v1::FailureCode as Code;
         let message = failure.message.clone();
@@ -245,12 +246,12 @@ impl Error {
             Code::NotYet => Ask::Approvals { needs: Needs::unspecified(message) }.into(),
             Code::Frozen => Ask::Frozen { message }.into(),
             Code::Unknown => Fix::Unknown { message }.into(),
-            // Only the service knows which of many things is in the way, and so what to do about it.
+            // Conflicts have many causes, so pass on the service's own hint.
             Code::Conflict => Fix::Conflict { message: advised() }.into(),
             Code::Aborted | Code::SecurityAbort => {
                 Stop::Security { message: advised(), culprits: failure.culprits.clone() }.into()
             }
-            // As an error of a call, a limit is one on calls; what a policy's limits refuse is a denied request.
+            // `Limit` here is a rate limit on calls. A policy limit shows up as a denied request.
             Code::Stale
             | Code::Limit
             | Code::Unavailable
@@ -261,7 +262,7 @@ impl Error {
             | Code::ShareLost
             | Code::CatchingUp => Retry::Unavailable { message: advised() }.into(),
             Code::Unspecified => {
-                Self::wrong_answer(format_args!("a failure with no code: {message}"))
+                Self::wrong_answer(format_args!("failure without a code: {message}"))
             }
         }
     }
@@ -349,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_conflict_says_what_the_service_advises() {
+    fn conflict_includes_the_service_hint() {
         let failure = v1::Failure::new(v1::FailureCode::Conflict, "a key of this name exists")
             .hint("choose another name");
         let error = Error::from_failure(&failure);
@@ -358,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_a_failure_falls_back_to_its_code() {
+    fn status_without_details_falls_back_to_its_code() {
         let error = Error::from_status("here:1", &tonic::Status::unavailable("down"));
         assert_eq!(
             error,

@@ -1,24 +1,25 @@
-//! Bringing a known key: the wire between the dealer of an import and the members.
+//! Key import: the transport between the dealer and the committee members.
 //!
-//! The protocol itself runs with whoever holds the key (`quorate_core::import`). This only carries signed broadcasts in both directions.
+//! The holder of the key runs the protocol itself (`quorate_core::import`). This module only relays
+//! signed broadcasts in both directions.
 
 use quorate_proto::v1;
 
 use crate::connect::Client;
 use crate::error::Error;
 
-/// An import under way.
+/// A running import.
 #[derive(Debug)]
 pub struct Import {
     client: Client,
     request_id: [u8; 32],
-    /// The first that was told: it may be a member's broadcast already.
+    /// The first update, buffered because it may already contain a member's broadcast.
     first: Option<v1::DkgProgress>,
     stream: tonic::Streaming<v1::DkgProgress>,
 }
 
 impl Client {
-    /// Begins an import: the members are told what key to expect and from whom.
+    /// Starts an import by announcing the expected key and its dealer to the members.
     ///
     /// # Errors
     /// As [`Client::create_key_on`].
@@ -30,27 +31,28 @@ impl Client {
             .map_err(|status| self.refused(&status))?
             .into_inner();
         let first = stream.message().await.map_err(|status| self.refused(&status))?;
-        let first = first.ok_or_else(|| Error::wrong_answer("the import told nothing"))?;
+        let first = first.ok_or_else(|| Error::wrong_answer("the import reported no progress"))?;
         if let Some(failure) = &first.failure {
             return Err(Error::from_failure(failure));
         }
         let request_id = <[u8; 32]>::try_from(first.request_id.as_ref())
-            .map_err(|_| Error::wrong_answer("a request id of another length"))?;
+            .map_err(|_| Error::wrong_answer("the request id has the wrong length"))?;
         Ok(Import { client: self.clone(), request_id, first: Some(first), stream })
     }
 }
 
 impl Import {
-    /// The name of the import, which the dealer's session needs.
+    /// The import's request id, which the dealer's session needs.
     #[must_use]
     pub const fn request_id(&self) -> [u8; 32] {
         self.request_id
     }
 
-    /// What happened next: a stage, or in `said` a member's signed broadcast. `None` at the end.
+    /// Returns the next update: a stage, or a member's signed broadcast in `said`. Returns `None`
+    /// at the end.
     ///
     /// # Errors
-    /// [`Error::Stop`] when a member broke the protocol, [`Error::Retry`] when one was silent.
+    /// [`Error::Stop`] if a member violated the protocol, [`Error::Retry`] if one did not respond.
     pub async fn next(&mut self) -> Result<Option<v1::DkgProgress>, Error> {
         if let Some(first) = self.first.take() {
             return Ok(Some(first));
@@ -63,7 +65,7 @@ impl Import {
         }
     }
 
-    /// Passes the dealer's signed broadcast on to every member.
+    /// Relays the dealer's signed broadcast to every member.
     ///
     /// # Errors
     /// [`crate::Fix::Unknown`] when the import is over.

@@ -1,8 +1,9 @@
-//! Addresses from public values alone: every child key of a wallet's key is derived on this side.
+//! Local derivation of child keys and addresses from public values.
 //!
-//! The coordinator hands out a key's public package, and with it the signatures of the nodes that hold the key: with fewer than
-//! `threshold` of them ([`confirmed_by`]), do not pay to an address of it. Whatever follows from the package (child keys, addresses) is
-//! computed here and never believed.
+//! The coordinator returns a key's public package with the signatures of the nodes that hold the
+//! key. Do not pay to an address of a key that fewer than `threshold` nodes have confirmed
+//! ([`confirmed_by`]). Child keys and addresses are always computed locally, never taken from the
+//! coordinator.
 
 use std::fmt;
 
@@ -19,7 +20,7 @@ use quorate_proto::{link::KeyRecord, v1};
 
 use crate::error::{Error, Fix};
 
-/// The public side of a threshold key.
+/// The public part of a threshold key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct PublicKey {
     package: PublicKeyPackage,
@@ -35,20 +36,20 @@ pub struct Child {
 }
 
 impl PublicKey {
-    /// Everything public about the key in this epoch.
+    /// The key's public package in this epoch.
     #[must_use]
     pub const fn package(&self) -> &PublicKeyPackage {
         &self.package
     }
 
-    /// Reads an encoded public key package.
+    /// Decodes a public key package.
     ///
     /// # Errors
     /// [`Fix::Malformed`].
     pub fn decode(package: &[u8]) -> Result<Self, Error> {
         PublicKeyPackage::decode(package)
             .map(|package| Self { package })
-            .map_err(|e| malformed(&format_args!("the public key package does not decode: {e}")))
+            .map_err(|e| malformed(&format_args!("invalid public key package: {e}")))
     }
 
     /// The key's id, the same on every node.
@@ -69,14 +70,14 @@ impl PublicKey {
         self.package.public_key()
     }
 
-    /// Its chain code, with which everybody derives the same children. Public inside the group that uses the key; together
-    /// with the secret key of one child it gives away the secret of all.
+    /// The chain code for child derivation. Share it only among the key's users: together with one
+    /// child's secret key it reveals all the others.
     #[must_use]
     pub fn chain_code(&self) -> &[u8; 32] {
         self.package.chain_code()
     }
 
-    /// The child at a path; the key itself for `m`.
+    /// Derives the child at a path. The path `m` gives the key itself.
     ///
     /// # Errors
     /// [`Fix::Malformed`] for the one index in 2^127 that has no child.
@@ -91,16 +92,17 @@ impl PublicKey {
         })
     }
 
-    /// The address at a path of a chain such as `bitcoin:mainnet`.
+    /// Derives the address at a path for a chain such as `bitcoin:mainnet`.
     ///
     /// # Errors
-    /// [`Fix::Malformed`] when the chain does not take this key's signatures, or as [`child`](Self::child).
+    /// [`Fix::Malformed`] if the chain does not support this key's scheme, or as
+    /// [`child`](Self::child).
     pub fn address(&self, chain: &str, path: &DerivationPath) -> Result<String, Error> {
         self.child(path)?.address(chain)
     }
 
-    /// What other wallet software needs to watch the wallet at a path, on a network such as `bitcoin:mainnet`. `None` on every other
-    /// chain, and where [`descriptor::of`] gives nothing.
+    /// Returns watch-only descriptors for the wallet at a path, on a network such as
+    /// `bitcoin:mainnet`. Returns `None` for other chains, and where [`descriptor::of`] does.
     #[must_use]
     #[cfg(feature = "bitcoin")]
     pub fn descriptors(&self, chain: &str, path: &DerivationPath) -> Option<Descriptors> {
@@ -121,7 +123,7 @@ impl fmt::Debug for PublicKey {
 }
 
 impl Child {
-    /// Where it is, seen from the key that the nodes hold shares of.
+    /// The derivation path from the threshold key.
     #[must_use]
     pub const fn path(&self) -> &DerivationPath {
         &self.path
@@ -142,13 +144,13 @@ impl Child {
     /// The address on a chain such as `ethereum:1`.
     ///
     /// # Errors
-    /// [`Fix::Malformed`] when the chain is unknown or takes no signatures of this scheme.
+    /// [`Fix::Malformed`] when the chain is unknown or does not support this scheme.
     pub fn address(&self, chain: &str) -> Result<String, Error> {
         address::of(chain, self.scheme, &self.public_key)
             .map_err(|e| malformed(&format_args!("{chain}: {e}")))
     }
 
-    /// The addresses on the main networks that take signatures of this scheme, with their chains.
+    /// Returns the chain and address for each main network that supports this scheme.
     #[must_use]
     pub fn addresses(&self) -> Vec<(&'static str, String)> {
         ["bitcoin:mainnet", "ethereum:1", "solana:mainnet"]
@@ -161,16 +163,18 @@ impl Child {
     }
 }
 
-/// Reads a path such as `m/0/5`.
+/// Parses a path such as `m/0/5`.
 ///
 /// # Errors
-/// [`Fix::Malformed`]: hardened steps need the secret key, which nobody has.
+/// [`Fix::Malformed`] for an invalid or hardened path. Hardened steps need the secret key, which no
+/// party has.
 pub fn path(text: &str) -> Result<DerivationPath, Error> {
     text.parse().map_err(|e: HdError| malformed(&format_args!("{text}: {e}")))
 }
 
-/// Which nodes have signed that this is the key of this name, by number, ascending. With `threshold` of the cluster file or more of them
-/// an honest one is among them, and a coordinator that shows a key of its own is found out.
+/// Returns the numbers, in ascending order, of the nodes that signed the binding of this name to
+/// this key. If there are at least `threshold` (from the cluster file), one of them is honest, so
+/// the coordinator cannot have substituted its own key.
 #[must_use]
 pub fn confirmed_by(cluster: &ClusterFile, info: &v1::KeyInfo) -> Vec<u16> {
     let Ok(package) = PublicKeyPackage::decode(&info.public_package) else {
@@ -200,7 +204,7 @@ mod tests {
 
     use super::*;
 
-    /// A key that was really generated.
+    /// Generates a key with a real DKG.
     fn key(purpose: Purpose) -> PublicKey {
         let mut run = Simulator::start(purpose, 2, 3, 7);
         run.run();
@@ -209,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_signatures_of_the_clusters_nodes_over_exactly_this_key_and_name_confirm_it() {
+    fn confirmation_requires_node_signatures_over_this_key_and_name() {
         let nodes = Committee::new(3, 9);
         let mut file = String::from(
             "schema = 1\ncluster_id = \"c-01\"\nthreshold = 2\n[coordinator]\naddr = \"127.0.0.1:7443\"\nserver_name = \"c.c-01\"\n",
@@ -249,12 +253,12 @@ mod tests {
         };
         let good = |node: u16| (u32::from(node), says(node, "c-01", "hot"));
         assert_eq!(shown(vec![good(3), good(1)]), [1, 3]);
-        assert_eq!(shown(vec![good(1), good(1)]), [1], "nobody counts twice");
-        assert_eq!(shown(vec![(2, says(1, "c-01", "hot"))]), [0; 0], "another node's word");
+        assert_eq!(shown(vec![good(1), good(1)]), [1], "a node counts once");
+        assert_eq!(shown(vec![(2, says(1, "c-01", "hot"))]), [0; 0], "another node's signature");
         assert_eq!(shown(vec![(2, says(2, "c-01", "cold"))]), [0; 0], "another name");
         assert_eq!(shown(vec![(2, says(2, "c-02", "hot"))]), [0; 0], "another cluster");
-        assert_eq!(shown(vec![(2, v1::KeyState::default())]), [0; 0], "nothing said");
-        // A coordinator that shows a key of its own has nobody's word for it.
+        assert_eq!(shown(vec![(2, v1::KeyState::default())]), [0; 0], "no signature");
+        // No node has confirmed a key that the coordinator substitutes.
         let mut run = Simulator::start(Purpose::Ecdsa, 2, 3, 8);
         run.run();
         let info = v1::KeyInfo {
@@ -304,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn other_software_watches_the_addresses_that_are_shown_here() {
+    fn descriptors_yield_the_same_addresses_in_miniscript() {
         use bitcoin::Network;
         use miniscript::{Descriptor, DescriptorPublicKey};
 
@@ -319,13 +323,13 @@ mod tests {
                 ["m", "m/1", "m/0/5"].into_iter().zip(networks)
             {
                 let base = path(wallet).expect("a path");
-                let told = key.descriptors(chain, &base).expect("descriptors");
-                assert!(told.extended_key.contains(prefix), "{told:?}");
+                let descriptors = key.descriptors(chain, &base).expect("descriptors");
+                assert!(descriptors.extended_key.contains(prefix), "{descriptors:?}");
                 for (text, below) in [
-                    (&told.own, ""),
-                    (&told.numbered, "/*"),
-                    (&told.receive, "/0/*"),
-                    (&told.change, "/1/*"),
+                    (&descriptors.own, ""),
+                    (&descriptors.numbered, "/*"),
+                    (&descriptors.receive, "/0/*"),
+                    (&descriptors.change, "/1/*"),
                 ] {
                     let theirs: Descriptor<DescriptorPublicKey> =
                         text.parse().expect("a descriptor with its checksum");
@@ -347,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_has_addresses_only_where_its_scheme_is_taken() {
+    fn addresses_exist_only_on_chains_that_support_the_scheme() {
         let child = key(Purpose::Ed25519).child(&path("m/3").expect("a path")).expect("a child");
         let chains: Vec<&str> = child.addresses().iter().map(|(chain, _)| *chain).collect();
         assert_eq!(chains, ["solana:mainnet"]);

@@ -1,8 +1,8 @@
-//! What a wallet backend links: submit a transaction, wait, and get a signature that was verified on this side.
+//! The client for wallet backends: submit a transaction, wait, and get a locally verified signature.
 //!
-//! A coordinator is trusted for liveness only, so this crate believes nothing that it can check: the id of a request is
-//! computed here from the bytes that were signed here, and a signature leaves [`Client::wait`] only after it verified,
-//! strictly, under the key that the submitted transaction itself names as its signer.
+//! A coordinator is trusted for liveness only, so this crate verifies everything it can. A request id is
+//! computed locally from the signed bytes, and [`Client::wait`] returns a signature only after strict verification
+//! under the key that the submitted transaction names as its signer.
 //!
 //! ```no_run
 //! use std::{path::Path, time::Duration};
@@ -25,23 +25,23 @@
 //! # }
 //! ```
 //!
-//! | module | holds |
+//! | module | contents |
 //! |---|---|
-//! | [`error`] | errors, sorted by what the caller does next |
-//! | [`status`] | what the coordinator says about a request |
-//! | [`order`] | an intent made, signed and kept for retries |
+//! | [`error`] | errors, grouped by what the caller should do next |
+//! | [`status`] | the status of a request, as the coordinator reports it |
+//! | [`order`] | payment requests, signed once and stored for retries |
 //! | [`initiator`] | an initiator's key in a key service: for [`Client::prepare_with`] and [`Signer::new_with`] |
-//! | [`input`] | transactions as tools and people write them into files |
-//! | [`keys`] | child keys and addresses, derived here |
+//! | [`input`] | the accepted file formats of transactions |
+//! | [`keys`] | child keys and addresses, derived locally |
 //! | [`late`] | Solana payments that get their blockhash last |
-//! | [`signer`] | a wallet of the cluster in the place of a local key |
+//! | [`signer`] | drop-in replacements for a local signing key |
 //! | [`connect`] | the mutual-TLS channel to the coordinator |
 //! | [`requests`] | submit, follow, explain, cancel, approve |
-//! | [`list`] | lists of requests, page by page |
-//! | [`review`] | an intent fetched and decoded here, for whoever has to approve it |
-//! | [`verify`] | the checks between the coordinator's answer and the caller |
-//! | [`admin`] | what operators ask: wallets, policies, freezes |
-//! | [`ceremony`] | what operators ask about keys: make, refresh, reshare, retire, export |
+//! | [`list`] | paginated request lists |
+//! | [`review`] | local decoding of a request for its approvers |
+//! | [`verify`] | verification of the coordinator's responses |
+//! | [`admin`] | operator calls: wallets, policies, freezes |
+//! | [`ceremony`] | key operations: generate, refresh, reshare, retire, export |
 //!
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]

@@ -1,4 +1,4 @@
-//! Lists of requests, page by page.
+//! Paginated request lists.
 
 use quorate_proto::v1;
 
@@ -8,21 +8,21 @@ use crate::{
     status::Status,
 };
 
-/// Which requests to list. The default is all of them, the newest first.
+/// A filter for listing requests. The default matches all requests, newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Query {
-    /// Only those in this state, by its word; empty for any.
+    /// The name of a state; empty for any.
     pub state: String,
-    /// Only those of this wallet; empty for any.
+    /// A wallet id; empty for any.
     pub wallet: String,
-    /// Only those submitted at this moment or later, Unix milliseconds; zero for no bound.
+    /// The earliest submission time (inclusive), in Unix milliseconds; zero for no bound.
     pub from_ms: u64,
-    /// Only those submitted before this moment, Unix milliseconds; zero for no bound.
+    /// The latest submission time (exclusive), in Unix milliseconds; zero for no bound.
     pub until_ms: u64,
-    /// At most so many on the page; zero for the coordinator's usual number. It gives no more than 500.
+    /// The page size, at most 500; zero for the coordinator's default.
     pub limit: u32,
-    /// Where an earlier page said that the list goes on; empty for its beginning.
+    /// The page token from [`Page::next`]; empty for the first page.
     pub page: Vec<u8>,
 }
 
@@ -32,15 +32,15 @@ pub struct Query {
 pub struct Page {
     /// The requests, newest first.
     pub requests: Vec<Status>,
-    /// Where the list goes on: [`Query::page`] of the next page. Empty on the last one.
+    /// The token for [`Query::page`] of the next page. Empty on the last page.
     pub next: Vec<u8>,
 }
 
 impl Client {
-    /// One page of requests. What is submitted meanwhile does not move later pages.
+    /// Returns one page of requests. New submissions do not shift later pages.
     ///
     /// # Errors
-    /// [`Error::Retry`] when the service is not there, or is of an older build that cannot list by time.
+    /// [`Error::Retry`] if the coordinator is unavailable, or too old to filter by time.
     pub async fn list_page(&self, query: &Query) -> Result<Page, Error> {
         let wanted = v1::ListRequestsQuery {
             state: query.state.clone(),
@@ -57,7 +57,7 @@ impl Client {
     }
 }
 
-/// Takes a page only if it is one that was asked for and leads on.
+/// Checks that a page is within the requested time range and that pagination makes progress.
 fn page_of(query: &Query, requests: Vec<Status>, next: Vec<u8>) -> Result<Page, Error> {
     let within = |status: &Status| {
         let early = status.created_ms < query.from_ms;
@@ -65,7 +65,7 @@ fn page_of(query: &Query, requests: Vec<Status>, next: Vec<u8>) -> Result<Page, 
         !early && !late
     };
     if !requests.iter().all(within) {
-        let message = "the coordinator is of an older build, which cannot list by time".to_owned();
+        let message = "this coordinator version cannot filter by time; upgrade it".to_owned();
         return Err(Retry::Unavailable { message }.into());
     }
     if requests.is_empty() && !next.is_empty() {
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_is_within_the_times_that_were_asked_for_and_leads_on() {
+    fn page_must_match_the_time_range_and_make_progress() {
         let query = Query { from_ms: 5, until_ms: 9, ..Query::default() };
         let next = vec![1; 16];
         let page = page_of(&query, vec![at(8), at(5)], next.clone()).unwrap();

@@ -1,4 +1,4 @@
-//! An order becomes signed bytes once; every retry sends those bytes and no others.
+//! Payment requests. A request is signed once, and every retry sends the same bytes.
 
 use std::{fmt, time::Duration};
 
@@ -13,10 +13,10 @@ use crate::{
     status::RequestId,
 };
 
-/// How long a request may wait for approvals unless the order says otherwise.
+/// The default time that a request may wait for approvals.
 pub const DEFAULT_LIFETIME: Duration = Duration::from_secs(3600);
 
-/// What a backend wants signed.
+/// A payment request before the initiator signs it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Order {
@@ -25,13 +25,14 @@ pub struct Order {
     /// The unsigned transaction as its chain signs it (Solana: the serialised message). [`Client::prepare`](crate::Client::prepare) also
     /// takes every other form that [`crate::input`] reads.
     pub raw_tx: Vec<u8>,
-    /// The caller's own name for it: one name, one payment, for ever.
+    /// The idempotency key. It identifies one payment permanently; never reuse it for another.
     pub idempotency_key: String,
     /// The initiator's id in the policy.
     pub initiator: String,
-    /// For the approvers, one line in any script that [`quorate_policy::text`] takes; may be empty.
+    /// An optional one-line note for the approvers, in any script that [`quorate_policy::text`]
+    /// accepts.
     pub note: String,
-    /// How long it may wait.
+    /// The time until the request expires.
     pub lifetime: Duration,
 }
 
@@ -53,7 +54,7 @@ impl Order {
         }
     }
 
-    /// Signs the order's intent as made at `now_ms` (Unix milliseconds).
+    /// Builds and signs the intent, with `now_ms` (Unix milliseconds) as its creation time.
     ///
     /// # Errors
     /// [`Fix::Malformed`] when a field is out of its bounds.
@@ -68,7 +69,7 @@ impl Order {
         Ok(Prepared::new(&signed.map_err(malformed)?))
     }
 
-    /// As [`Self::sign`], with a key that is kept elsewhere.
+    /// Like [`Self::sign`], with an external key.
     ///
     /// # Errors
     /// Also [`Retry::Unavailable`] and [`Fix::NotAuthorised`] for a key that cannot or will not sign.
@@ -102,10 +103,10 @@ impl Order {
     }
 }
 
-/// A signed intent, ready to be sent any number of times.
+/// A signed intent that can be submitted any number of times.
 ///
-/// Keep [`as_bytes`](Self::as_bytes) durably before the first submission: a backend that restarts then asks for the same
-/// payment and not for a second one.
+/// Store [`as_bytes`](Self::as_bytes) durably before the first submission, so that after a restart
+/// the backend resubmits the same payment instead of creating a second one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Prepared {
     id: RequestId,
@@ -117,7 +118,7 @@ impl Prepared {
         Self { id: RequestId::from_bytes(signed.digest()), bytes: signed.encode() }
     }
 
-    /// Reads what [`as_bytes`](Self::as_bytes) gave.
+    /// Decodes the output of [`as_bytes`](Self::as_bytes).
     ///
     /// # Errors
     /// [`Fix::Malformed`].
@@ -144,7 +145,7 @@ impl fmt::Debug for Prepared {
     }
 }
 
-/// What the caller does about something that was not signed.
+/// Converts an error of the initiator's key into a client error.
 pub(crate) fn unsigned<E: std::error::Error>(error: &SignError<E>) -> Error {
     let message = error.to_string();
     match error {
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_what_is_sent() {
+    fn prepared_bytes_round_trip_and_are_deterministic() {
         let key = SigningKey::from_bytes(&[3; 32]);
         let order = Order::new("hot", vec![1, 2, 3], "payout-7", "svc");
         let prepared = order.sign("c-01", &wallet(), &key, 1_000).expect("a good order");
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_note_is_composed_and_what_it_may_not_have_is_named() {
+    fn note_is_normalised_and_forbidden_characters_are_reported() {
         let key = SigningKey::from_bytes(&[3; 32]);
         let mut order = Order::new("hot", vec![1, 2, 3], "payout-7", "svc");
         let mut sign = |note: &str| {
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_out_of_bounds_is_the_callers_to_correct() {
+    fn out_of_bounds_order_is_malformed() {
         let key = SigningKey::from_bytes(&[3; 32]);
         let order = Order::new("hot", vec![], "payout-7", "svc");
         let refused = order.sign("c-01", &wallet(), &key, 1_000);

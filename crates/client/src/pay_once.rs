@@ -18,8 +18,8 @@ use crate::{
 };
 
 impl Prepared {
-    /// Whether both ask for the same transaction under the same idempotency key. Their creation
-    /// time, lifetime and note may differ.
+    /// Returns whether both request the same transaction under the same idempotency key. Their
+    /// creation time, lifetime and note may differ.
     #[must_use]
     pub fn is_same_payment(&self, other: &Self) -> bool {
         match (self.intent(), other.intent()) {

@@ -1,4 +1,4 @@
-//! Submit, follow, explain, cancel, decide.
+//! Calls that submit, watch, explain, cancel and approve requests.
 
 use std::time::Duration;
 
@@ -18,14 +18,15 @@ use crate::{
     verify::{Released, own_intent},
 };
 
-/// How often a submission that was not answered is sent again before the caller hears of it.
+/// The number of submission attempts before a temporary error is returned.
 const SUBMIT_ATTEMPTS: u32 = 4;
 /// The first pause between two attempts; doubles up to [`MAX_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Makes and signs the intent of an order. The transaction may be in any form that [`input::read`] takes.
+    /// Builds and signs the intent of a payment request. The transaction may be in any form that
+    /// [`input::read`] accepts.
     ///
     /// # Errors
     /// [`Fix::Unknown`] when there is no such wallet, [`Fix::Malformed`] when a field is out of its bounds or the
@@ -35,7 +36,7 @@ impl Client {
         order.sign(self.cluster_id(), &wallet, key, now_ms())
     }
 
-    /// As [`prepare`](Self::prepare), with a key that is kept elsewhere.
+    /// Like [`prepare`](Self::prepare), with an external key.
     ///
     /// # Errors
     /// Also those of [`Order::sign_with`].
@@ -48,7 +49,7 @@ impl Client {
         order.sign_with(self.cluster_id(), &wallet, key, now_ms()).await
     }
 
-    /// The order with its transaction in the form that is signed, and its wallet.
+    /// Fetches the wallet, and normalises and validates the request's transaction.
     async fn checked(&self, order: &Order) -> Result<(Order, Wallet), Error> {
         let wallet = self.wallet(&order.wallet).await?;
         let mut order = order.clone();
@@ -59,12 +60,14 @@ impl Client {
         Ok((order, wallet))
     }
 
-    /// Submits, and submits exactly the same bytes again while the service does not answer.
+    /// Submits a request, and retries with the same bytes on temporary errors.
     ///
-    /// An error is about the last attempt: an earlier one may have been taken. Only a [`Status`] tells how a request ended.
+    /// An error describes only the last attempt; an earlier one may have been accepted. Only a
+    /// [`Status`] shows how a request ended.
     ///
     /// # Errors
-    /// [`Fix::Conflict`] when the idempotency key is taken by another body, [`Error::Retry`] when there was no answer.
+    /// [`Fix::Conflict`] if a different request has this idempotency key, [`Error::Retry`] if there
+    /// was no response.
     pub async fn submit(&self, prepared: &Prepared) -> Result<Status, Error> {
         let mut pause = FIRST_PAUSE;
         let mut attempt = 1;
@@ -72,7 +75,7 @@ impl Client {
             match self.submit_once(prepared).await {
                 Err(Error::Retry(_)) if attempt < SUBMIT_ATTEMPTS => {
                     sleep(pause).await;
-                    pause = longer(pause);
+                    pause = next_pause(pause);
                     attempt = attempt.saturating_add(1);
                 }
                 end => return end,
@@ -83,45 +86,46 @@ impl Client {
     async fn submit_once(&self, prepared: &Prepared) -> Result<Status, Error> {
         let request = v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
         let answer = self.call(|mut api| async move { api.submit(request).await }).await?;
-        about(prepared.id(), answer)
+        checked_status(prepared.id(), answer)
     }
 
-    /// Says what would happen to these bytes now; reserves nothing.
+    /// Evaluates a request as a dry run. Nothing is reserved.
     ///
     /// # Errors
     /// As [`submit`](Self::submit).
     pub async fn explain(&self, prepared: &Prepared) -> Result<Status, Error> {
         let request = v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
         let answer = self.call(|mut api| async move { api.explain(request).await }).await?;
-        about(prepared.id(), answer)
+        checked_status(prepared.id(), answer)
     }
 
-    /// A request as it is now.
+    /// Returns the current status of a request.
     ///
     /// # Errors
     /// [`Fix::Unknown`] when the coordinator has no such request. It may have archived it, or lost it in a failover.
     pub async fn status(&self, id: RequestId) -> Result<Status, Error> {
         if let Some(saved) = self.saved() {
-            return about(id, saved.status(id)?);
+            return checked_status(id, saved.status(id)?);
         }
         let answer = self
             .call(|mut api| async move { api.get_request(query(id)).await })
             .await
             .map_err(unknown_request)?;
-        about(id, answer)
+        checked_status(id, answer)
     }
 
-    /// The newest requests; `state` and `wallet` may be empty. [`list_page`](Self::list_page) shows all of them.
+    /// Lists the newest requests; `state` and `wallet` may be empty. Use
+    /// [`list_page`](Self::list_page) to get all of them.
     ///
     /// # Errors
-    /// [`Error::Retry`] when the service is not there.
+    /// [`Error::Retry`] if the coordinator is unavailable.
     pub async fn list(&self, state: &str, wallet: &str, limit: u32) -> Result<Vec<Status>, Error> {
         let query =
             Query { state: state.to_owned(), wallet: wallet.to_owned(), limit, ..Query::default() };
         Ok(self.list_page(&query).await?.requests)
     }
 
-    /// The signature of a request that has been released, verified here.
+    /// Fetches and verifies the signature of a released request.
     ///
     /// # Errors
     /// The request's [obstacle](Status::obstacle) when it is not released; [`Error::Stop`] when what was released does
@@ -131,16 +135,16 @@ impl Client {
         self.released(id, status).await
     }
 
-    /// Waits until the request has ended, and gives its signature, verified here.
+    /// Waits up to `patience` for a request to end, and returns its verified signature.
     ///
     /// # Errors
-    /// [`Fix::Denied`] or [`Fix::Ended`] when it ended otherwise; when the deadline passes first, [`Error::Ask`] with what
-    /// is missing, or [`Retry::Deadline`].
+    /// [`Fix::Denied`] or [`Fix::Ended`] if it ended without a signature. On timeout,
+    /// [`Error::Ask`] with the outstanding requirements, or [`Retry::Deadline`].
     pub async fn wait(&self, id: RequestId, patience: Duration) -> Result<Released, Error> {
         self.wait_with(id, patience, |_| ()).await
     }
 
-    /// As [`wait`](Self::wait), and tells every status on the way.
+    /// Like [`wait`](Self::wait), and reports every status update.
     ///
     /// # Errors
     /// As [`wait`](Self::wait).
@@ -148,40 +152,40 @@ impl Client {
         &self,
         id: RequestId,
         patience: Duration,
-        mut told: impl FnMut(&Status),
+        mut on_update: impl FnMut(&Status),
     ) -> Result<Released, Error> {
         let deadline = deadline_after(patience)?;
         let ended = |status: &Status| status.state.has_ended();
-        let status = self.until(id, deadline, patience, &mut told, ended).await?;
+        let status = self.until(id, deadline, patience, &mut on_update, ended).await?;
         self.released(id, status).await
     }
 
-    /// Waits for a status at which to stop.
+    /// Waits for a status that satisfies `stop`, reconnecting on temporary errors.
     pub(crate) async fn until(
         &self,
         id: RequestId,
         deadline: Instant,
         patience: Duration,
-        told: &mut impl FnMut(&Status),
+        on_update: &mut impl FnMut(&Status),
         stop: impl Fn(&Status) -> bool,
     ) -> Result<Status, Error> {
         let mut last: Option<Status> = None;
         let mut pause = FIRST_PAUSE;
         loop {
-            let heard = timeout_at(deadline, self.follow(id, &mut last, told, &stop)).await;
-            match heard {
+            let outcome = timeout_at(deadline, self.follow(id, &mut last, on_update, &stop)).await;
+            match outcome {
                 Ok(Ok(status)) => return Ok(status),
                 Ok(Err(Error::Retry(retry))) => {
                     let next = Instant::now().checked_add(pause);
                     if next.is_none_or(|next| next >= deadline) {
-                        return Err(given_up(last, patience).unwrap_or(Error::Retry(retry)));
+                        return Err(timeout_error(last, patience).unwrap_or(Error::Retry(retry)));
                     }
                     sleep(pause).await;
-                    pause = longer(pause);
+                    pause = next_pause(pause);
                 }
                 Ok(Err(other)) => return Err(unknown_request(other)),
                 Err(_passed) => {
-                    return Err(given_up(last, patience).unwrap_or_else(|| {
+                    return Err(timeout_error(last, patience).unwrap_or_else(|| {
                         Error::unreachable(self.address(), "no status arrived in time")
                     }));
                 }
@@ -189,19 +193,19 @@ impl Client {
         }
     }
 
-    /// Follows one stream of statuses until one at which to stop, or its end.
+    /// Reads one status stream until a status satisfies `stop` or the stream ends.
     async fn follow(
         &self,
         id: RequestId,
         last: &mut Option<Status>,
-        told: &mut impl FnMut(&Status),
+        on_update: &mut impl FnMut(&Status),
         stop: &impl Fn(&Status) -> bool,
     ) -> Result<Status, Error> {
         let mut stream =
             self.api().watch_request(query(id)).await.map_err(|s| self.refused(&s))?.into_inner();
         while let Some(answer) = stream.message().await.map_err(|s| self.refused(&s))? {
-            let status = about(id, answer)?;
-            told(&status);
+            let status = checked_status(id, answer)?;
+            on_update(&status);
             if stop(&status) {
                 return Ok(status);
             }
@@ -209,11 +213,11 @@ impl Client {
         }
         Err(Error::unreachable(
             self.address(),
-            "the stream of statuses ended before the request did",
+            "the status stream closed before the request ended",
         ))
     }
 
-    /// The signature in a status at hand, verified here.
+    /// Verifies and returns the signature in an already fetched status.
     ///
     /// # Errors
     /// As [`fetch`](Self::fetch).
@@ -229,7 +233,7 @@ impl Client {
         Released::check(id, status, &wallet)
     }
 
-    /// Takes a request back; only its initiator may, and only before a node may have signed.
+    /// Cancels a request. Only its initiator may do so, and only before a node may have signed.
     ///
     /// # Errors
     /// [`Fix::NotAuthorised`] for anybody else.
@@ -243,13 +247,13 @@ impl Client {
             signed_statement: statement.encode().into(),
         };
         let answer = self.call(|mut api| async move { api.cancel(request).await }).await?;
-        about(id, answer)
+        checked_status(id, answer)
     }
 
-    /// Hands in a person's approval or rejection.
+    /// Submits an approval or a rejection.
     ///
     /// # Errors
-    /// [`Fix::NotAuthorised`] when the statement is not by somebody whose word counts here.
+    /// [`Fix::NotAuthorised`] if the statement is not signed by an eligible approver.
     pub async fn decide(
         &self,
         id: RequestId,
@@ -260,12 +264,12 @@ impl Client {
             signed_statement: statement.encode().into(),
         };
         let answer = self.call(|mut api| async move { api.approve(request).await }).await?;
-        about(id, answer)
+        checked_status(id, answer)
     }
 }
 
-/// A status that is about this request, with this request's intent in it.
-fn about(id: RequestId, answer: v1::RequestStatus) -> Result<Status, Error> {
+/// Decodes a status and checks that it has this request's id and intent.
+fn checked_status(id: RequestId, answer: v1::RequestStatus) -> Result<Status, Error> {
     let status = Status::try_from(answer)?;
     own_intent(id, &status)?;
     Ok(status)
@@ -286,16 +290,16 @@ pub(crate) fn query(id: RequestId) -> v1::RequestQuery {
     v1::RequestQuery { request_id: id.as_bytes().to_vec().into() }
 }
 
-/// The moment until which to wait.
+/// Returns the deadline for a timeout that starts now.
 pub(crate) fn deadline_after(patience: Duration) -> Result<Instant, Error> {
     let deadline = Instant::now().checked_add(patience);
     deadline.ok_or_else(|| {
-        Fix::Malformed { message: "the time to wait is out of range".to_owned() }.into()
+        Fix::Malformed { message: "the timeout is out of range".to_owned() }.into()
     })
 }
 
-/// What a passed deadline means, given the last status that was seen.
-fn given_up(last: Option<Status>, patience: Duration) -> Option<Error> {
+/// Returns the error for an expired deadline, based on the last status seen.
+fn timeout_error(last: Option<Status>, patience: Duration) -> Option<Error> {
     let status = last?;
     if status.state == State::Announced {
         return status.obstacle();
@@ -309,11 +313,12 @@ fn given_up(last: Option<Status>, patience: Duration) -> Option<Error> {
     )
 }
 
-fn longer(pause: Duration) -> Duration {
+fn next_pause(pause: Duration) -> Duration {
     pause.saturating_mul(2).min(MAX_PAUSE)
 }
 
-/// Now, in Unix milliseconds; zero on a machine whose clock stands before 1970, which every node refuses.
+/// Returns the current time in Unix milliseconds. A clock before 1970 gives zero, which every node
+/// rejects.
 pub(crate) fn now_ms() -> u64 {
     wall_ms().unwrap_or_default()
 }

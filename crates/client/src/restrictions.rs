@@ -1,4 +1,5 @@
-//! Denies, limits, delays and block lists that hold beside the policy; see [`quorate_policy::document::restriction`].
+//! Restrictions: denials, limits, delays and block lists that apply in addition to the policy. See
+//! [`quorate_policy::document::restriction`].
 
 use std::collections::BTreeMap;
 
@@ -12,22 +13,22 @@ use quorate_proto::v1;
 
 use crate::{admin::encode, connect::Client, error::Error};
 
-/// More restrictions than this are no honest list: guardians that have gone may have left theirs.
-const MOST: usize = ROOM.restrictions * MAX_GUARDIANS * 8;
+/// An upper bound on a valid list. It allows for restrictions that former guardians left behind.
+const MAX_RESTRICTIONS: usize = ROOM.restrictions * MAX_GUARDIANS * 8;
 
-/// A restriction that the coordinator says is in force.
+/// A restriction that the coordinator reports as active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Listed {
-    /// What it says. Its record is the hash of that, computed on this side.
+    /// The parsed restriction. Its record id is the hash of the document, computed locally.
     pub restriction: Restriction,
-    /// Its exact text, which can be signed and handed in again.
+    /// The exact document, which can be signed and submitted again.
     pub document: Vec<u8>,
-    /// The guardian that signed it; `None` where people did.
+    /// The guardian that signed it; `None` if approvers did.
     pub guardian: Option<MachineId>,
-    /// Since when it counts at the coordinator, in Unix milliseconds.
+    /// The time it took effect at the coordinator, in Unix milliseconds.
     pub since_ms: u64,
-    /// What it takes of its signer's room.
+    /// The amount of its signer's quota that it uses.
     pub takes: Room,
 }
 
@@ -36,25 +37,26 @@ impl TryFrom<v1::RestrictionInfo> for Listed {
 
     fn try_from(wire: v1::RestrictionInfo) -> Result<Self, Error> {
         let restriction = Restriction::parse(&wire.document)
-            .map_err(|_| Error::wrong_answer("a restriction that does not read"))?;
+            .map_err(|_| Error::wrong_answer("invalid restriction document"))?;
         let guardian = (!wire.guardian.is_empty()).then(|| MachineId::parse(&wire.guardian));
         let guardian = guardian.transpose();
         Ok(Self {
             takes: Room::of(&restriction, wire.document.len()),
             restriction,
             document: wire.document.to_vec(),
-            guardian: guardian.map_err(|_| Error::wrong_answer("a guardian without a name"))?,
+            guardian: guardian.map_err(|_| Error::wrong_answer("invalid guardian id"))?,
             since_ms: wire.since_ms,
         })
     }
 }
 
 impl Client {
-    /// Hands in the text of a restriction with the consent of a guardian, or those of the people of `tighten`. It holds at once. A client's
-    /// certificate is enough, and sending the same again is no error.
+    /// Submits a restriction signed by a guardian or by the `tighten` quorum. It takes effect
+    /// immediately. A client certificate is sufficient, and the call is idempotent.
     ///
     /// # Errors
-    /// The text or a signature is refused, its signer has no room, or the coordinator is not there.
+    /// The document or a signature is invalid, the signer's quota is used up, or the coordinator is
+    /// unavailable.
     pub async fn restrict(
         &self,
         document: &[u8],
@@ -67,10 +69,10 @@ impl Client {
         self.call_restrictions(|mut api| async move { api.add_restriction(signed).await }).await
     }
 
-    /// The restrictions in force, oldest first.
+    /// Lists the active restrictions, oldest first.
     ///
     /// # Errors
-    /// The coordinator is not there, or its answer is none.
+    /// The coordinator is unavailable, or its response is invalid.
     pub async fn restrictions(&self) -> Result<Vec<Listed>, Error> {
         if let Some(saved) = self.saved() {
             return saved.restrictions.iter().cloned().map(Listed::try_from).collect();
@@ -89,8 +91,8 @@ impl Client {
             }
             for one in page.restrictions {
                 let one = Listed::try_from(one)?;
-                if all.insert(one.restriction.record, one).is_some() || all.len() > MOST {
-                    return Err(Error::wrong_answer("a list of restrictions without an end"));
+                if all.insert(one.restriction.record, one).is_some() || all.len() > MAX_RESTRICTIONS {
+                    return Err(Error::wrong_answer("the restriction list has duplicates or is too long"));
                 }
             }
         }

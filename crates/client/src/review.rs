@@ -1,4 +1,4 @@
-//! For approvers: fetch the bytes, decode them here, see, then decide.
+//! Review of a request by an approver: fetch its bytes, decode them locally, and sign a decision.
 
 use quorate_policy::{
     approval::{Approval, Decision},
@@ -17,7 +17,7 @@ use crate::{
     verify::own_intent,
 };
 
-/// A request as this machine decoded it.
+/// A locally decoded request.
 #[derive(Clone, Debug)]
 pub struct Review {
     status: Status,
@@ -28,29 +28,31 @@ pub struct Review {
 }
 
 impl Review {
-    /// What the approver has to read, and a decision signs: rendered here from the raw transaction.
+    /// The lines that the approver must read and that a decision signs, rendered locally from the
+    /// raw transaction.
     #[must_use]
     pub fn lines(&self) -> &[String] {
         let readings = self.readings.as_ref();
         readings.map_or_else(|| self.lines.details(), Readings::to_sign)
     }
 
-    /// Headlines and details as rendered here, whichever of them a decision signs.
+    /// The locally rendered headlines and details, regardless of which a decision signs.
     #[must_use]
     pub const fn rendered(&self) -> &Lines {
         &self.lines
     }
 
-    /// Which nodes read the same, as verified here; present after [`Client::review_with_readings`].
+    /// The comparison with the nodes' signed transaction summaries; present after
+    /// [`Client::review_with_readings`].
     #[must_use]
     pub const fn readings(&self) -> Option<&Readings> {
         self.readings.as_ref()
     }
 
-    /// Whether the readings allow an approval. A rejection needs no such check.
+    /// Checks that the nodes' summaries allow an approval. A rejection does not need this check.
     ///
     /// # Errors
-    /// [`Stop::Security`] with the nodes that read something else than this machine.
+    /// [`Stop::Security`] with the nodes whose summary differs from the local one.
     pub fn check_agreement(&self) -> Result<(), Error> {
         let Some(readings) = &self.readings else {
             return Ok(());
@@ -67,13 +69,13 @@ impl Review {
         &self.intent
     }
 
-    /// The hash of the policy under which a decision counts, computed here from the document.
+    /// The hash of the policy that a decision applies to, computed locally from the document.
     #[must_use]
     pub const fn policy(&self) -> &[u8; 32] {
         &self.policy
     }
 
-    /// What the coordinator said about the request.
+    /// The request's status, as the coordinator reported it.
     #[must_use]
     pub const fn status(&self) -> &Status {
         &self.status
@@ -91,7 +93,7 @@ impl Review {
         ))
     }
 
-    /// Whether a statement that was signed elsewhere decides exactly what is shown here.
+    /// Checks that an approval signed elsewhere covers exactly this review.
     ///
     /// # Errors
     /// [`Stop::WrongAnswer`] naming the field that differs.
@@ -103,10 +105,11 @@ impl Review {
 }
 
 impl Client {
-    /// Fetches a request's raw bytes and the active policy, and decodes both here. No node is asked, and a decision signs the details alone.
+    /// Fetches a request's raw bytes and the active policy, and decodes both locally. No node is
+    /// queried, and a decision signs only the details.
     ///
     /// # Errors
-    /// [`Error::Stop`] when the coordinator's bytes do not fit together: nobody should sign such a request.
+    /// [`Error::Stop`] if the coordinator's data is inconsistent. Do not sign such a request.
     pub async fn review(&self, id: RequestId) -> Result<Review, Error> {
         let status = self.status(id).await?;
         let signed = own_intent(id, &status)?;
@@ -116,16 +119,17 @@ impl Client {
         }
         let wallet = self.wallet(&intent.wallet).await?;
         let transaction = wallet.decode(&intent.raw_tx).map_err(|e| {
-            Error::wrong_answer(format_args!("the transaction does not decode here: {e}"))
+            Error::wrong_answer(format_args!("failed to decode the transaction: {e}"))
         })?;
         let info = self.policy(0).await?;
         let policy = *PolicyHash::of(&info.document).as_bytes();
         if policy[..] != info.hash[..] {
             return Err(Error::wrong_answer(
-                "the policy document has another hash than the one stated",
+                "the policy document does not match its stated hash",
             ));
         }
-        // A client that is older than the policy, or built without one of its chains or kinds of key, cannot read its names.
+        // A client that is older than the policy, or built without one of its chains or key types,
+        // cannot parse the policy to get its names.
         let lines = match Document::parse(&info.document) {
             Ok(document) => Lines::new(&document, &intent, &transaction),
             Err(_) => Lines::without_headlines(&intent, &transaction),
@@ -133,11 +137,12 @@ impl Client {
         Ok(Review { status, intent, policy, lines, readings: None })
     }
 
-    /// As [`Self::review`], with what each node has signed that it reads: verified by this client's cluster file, and compared with
-    /// what was decoded here. Call [`Review::check_agreement`] before anybody approves.
+    /// Like [`Self::review`], and also fetches each node's signed transaction summary, verifies it
+    /// against the cluster file and compares it with the local one. Call
+    /// [`Review::check_agreement`] before approving.
     ///
     /// # Errors
-    /// As [`Self::review`]. A node that differs or is silent is no error here.
+    /// As [`Self::review`]. A differing or missing summary is not an error here.
     pub async fn review_with_readings(&self, id: RequestId) -> Result<Review, Error> {
         let mut review = self.review(id).await?;
         let list = self.call_readings(query(id)).await?;
@@ -154,7 +159,8 @@ impl Client {
             PolicyHash::from_bytes(review.policy),
             review.lines.clone(),
             &verified.collect::<Vec<_>>(),
-            // The coordinator's word is enough for this: it could as well have left the reading out.
+            // The coordinator can be trusted on this, since it could equally have omitted the
+            // summary.
             |node| list.set_aside.contains(&node.into()),
             list.sign_headlines,
         ));

@@ -1,17 +1,17 @@
-//! A wallet of the cluster in the place of a local key.
+//! Drop-in replacements for a local signing key.
 //!
-//! A [`Signer`] submits a transaction, waits for the policy (people, delays, limits) and gives the verified signature. The
-//! modules beside it dress it as the signer that each chain's own libraries expect:
+//! A [`Signer`] submits a transaction, waits until the policy is satisfied (approvals, delays,
+//! limits) and returns the verified signature. The submodules adapt it to each chain's libraries:
 //!
-//! | feature | module | stands for |
+//! | feature | module | interface |
 //! |---|---|---|
 //! | `alloy` | `signer::ethereum` | `alloy_signer::Signer`, `alloy_network::TxSigner` |
 //! | `bitcoin` | `signer::bitcoin` | signing and finalising a `bitcoin::Psbt` |
 //! | `solana` | `signer::solana` | `solana_signer::Signer`, as asynchronous methods |
 //!
 //! # Security
-//! Only whole transactions and messages are signed, which every node decodes for itself. What would be signed blindly, such as a bare
-//! digest, is refused here with [`crate::Fix::Blind`] before anything is sent.
+//! Only whole transactions and messages are signed, and every node decodes them independently.
+//! Opaque payloads, such as a bare digest, fail with [`crate::Fix::Blind`] before anything is sent.
 
 #[cfg(feature = "bitcoin")]
 pub mod bitcoin;
@@ -40,10 +40,10 @@ use crate::{
     verify::{Released, own_intent},
 };
 
-/// How long a signature is waited for unless told otherwise.
+/// The default time to wait for a signature.
 pub const DEFAULT_PATIENCE: Duration = Duration::from_secs(120);
 
-/// One wallet, ready to sign as one initiator. Cheap to clone.
+/// A signer for one wallet and one initiator. Cheap to clone.
 #[derive(Clone)]
 pub struct Signer {
     client: Client,
@@ -56,7 +56,8 @@ pub struct Signer {
 }
 
 impl Signer {
-    /// A signer for a wallet of the active policy; `initiator` and `key` are those of the machine or person that asks.
+    /// Creates a signer for a wallet of the active policy. `initiator` and `key` identify the
+    /// requesting machine or person.
     ///
     /// # Errors
     /// [`Fix::Unknown`] when there is no such wallet.
@@ -69,7 +70,7 @@ impl Signer {
         Self::new_with(client, wallet, initiator, Arc::new(key)).await
     }
 
-    /// As [`Self::new`], with a key that is kept elsewhere.
+    /// Like [`Self::new`], with an external key.
     ///
     /// # Errors
     /// As [`Self::new`].
@@ -91,15 +92,15 @@ impl Signer {
         })
     }
 
-    /// How long a signature is waited for. A call that gives up loses nothing: calling again with the same transaction waits
-    /// for the same request.
+    /// Sets the time to wait for a signature. After a timeout, calling again with the same
+    /// transaction resumes waiting for the same request.
     #[must_use]
     pub const fn with_patience(mut self, patience: Duration) -> Self {
         self.patience = patience;
         self
     }
 
-    /// What approvers read beside the decoded transaction.
+    /// Sets the note that approvers see next to the decoded transaction.
     #[must_use]
     pub fn with_note(mut self, note: impl Into<String>) -> Self {
         self.note = note.into();
@@ -114,13 +115,14 @@ impl Signer {
         self
     }
 
-    /// The wallet, with the key and the address that were derived on this side.
+    /// The wallet, with its locally derived key and address.
     #[must_use]
     pub const fn wallet(&self) -> &Wallet {
         &self.wallet
     }
 
-    /// Submits a transaction, waits for the policy, and gives the signature that was verified here.
+    /// Submits a transaction, waits until the policy is satisfied, and returns the verified
+    /// signature.
     ///
     /// The same bytes are the same request, in this process and after a restart: two calls never count twice against a
     /// limit, for as long as the policy keeps idempotency keys (`names` in `[ledger]`). Equal bytes of two Ethereum
@@ -128,7 +130,7 @@ impl Signer {
     /// account its own prefix if retries can come that late.
     ///
     /// # Errors
-    /// [`Error::Ask`] when people or time are missing when the patience ends, [`Fix::Denied`] when the policy says no.
+    /// [`Error::Ask`] if approvals or a delay are outstanding at the timeout, [`Fix::Denied`] if the policy denies it.
     /// [`Fix::Conflict`] when the earlier request cannot be read, as after it was archived: it may have been paid.
     pub async fn sign(&self, raw_tx: Vec<u8>) -> Result<Released, Error> {
         self.request(&raw_tx, None).await
@@ -145,7 +147,7 @@ impl Signer {
     /// Tries the idempotency key of the bytes alone first, because earlier releases used it and a
     /// retry must find their request. The key that includes the account is the fallback.
     async fn request(&self, raw_tx: &[u8], replaced: Option<RequestId>) -> Result<Released, Error> {
-        // One transaction has one idempotency key, in whatever form it comes.
+        // Normalise first, so that every input format gives the same idempotency key.
         let raw_tx = input::read(raw_tx, &self.wallet)?.raw_tx;
         let outcome = self.send(&self.order(&raw_tx, &[&raw_tx]), replaced).await;
         if let Err(Error::Fix(Fix::Conflict { message })) = &outcome
@@ -177,7 +179,7 @@ impl Signer {
         client.wait(id, patience).await
     }
 
-    /// Whether a conflict is about an idempotency key that another account's request holds. A
+    /// Returns whether a conflict is about an idempotency key held by another account's request. A
     /// request that cannot be read, or whose wallet is gone, may be this account's own.
     async fn is_key_of_other_account(&self, conflict: &str) -> Result<bool, Error> {
         // On other chains the bytes name the payer, so equal bytes are one payment.
@@ -207,7 +209,7 @@ impl fmt::Debug for Signer {
     }
 }
 
-/// The refusal to sign what nobody could read.
+/// The error for a blind-signing attempt.
 #[cfg(any(feature = "alloy", feature = "solana"))]
 const fn blind(what: &'static str) -> Fix {
     Fix::Blind { what }

@@ -1,4 +1,5 @@
-//! What a coordinator says about a request, checked for shape and stripped of everything that needs proof.
+//! Request status as the coordinator reports it. It is checked for well-formedness, and fields that
+//! need verification are not exposed.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -12,13 +13,13 @@ use crate::error::{Error, one_line};
 pub struct RequestId([u8; 32]);
 
 impl RequestId {
-    /// The id of these 32 bytes.
+    /// Creates an id from its bytes.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// Its 32 bytes.
+    /// Returns the id's bytes.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; 32] {
         &self.0
@@ -31,7 +32,7 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// A text that is not a request id.
+/// The error for a string that is not a request id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a request id is 64 hexadecimal digits")]
 pub struct NotAnId;
@@ -45,32 +46,32 @@ impl FromStr for RequestId {
     }
 }
 
-/// Where a request is in its life.
+/// The lifecycle state of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum State {
-    /// Known to the nodes; waits for approvals or time.
+    /// Announced to the nodes; waiting for approvals or a delay.
     Announced,
-    /// Everything the policy asks for is there.
+    /// All policy requirements are met.
     Approved,
     /// Counted against the limits.
     Reserved,
-    /// Nodes are making their shares.
+    /// The nodes are computing signature shares.
     Signing,
-    /// The signature is out.
+    /// The signature has been released.
     Released,
-    /// The policy, or a person, said no.
+    /// Denied by the policy or rejected by an approver.
     Denied,
-    /// Its time passed.
+    /// Its lifetime has passed.
     Expired,
-    /// Its initiator took it back.
+    /// Cancelled by its initiator.
     Cancelled,
     /// The nodes could not sign it.
     Failed,
 }
 
 impl State {
-    /// Whether nothing will change any more.
+    /// Returns whether the state is final.
     #[must_use]
     pub const fn has_ended(self) -> bool {
         matches!(
@@ -79,7 +80,7 @@ impl State {
         )
     }
 
-    /// The word for it, as the service writes it.
+    /// Returns the state's name in the API.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -118,16 +119,16 @@ impl fmt::Display for State {
     }
 }
 
-/// One reason of a verdict.
+/// One reason for a policy decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// A stable word for programs.
+    /// A stable, machine-readable code.
     pub code: String,
-    /// The rule it comes from; empty when it comes from none.
+    /// The rule that produced it; empty if none did.
     pub rule: String,
-    /// What is wrong.
+    /// A description of the problem.
     pub message: String,
-    /// What would help.
+    /// A suggested remedy.
     pub remedy: String,
 }
 
@@ -164,14 +165,14 @@ impl From<v1::Reason> for Reason {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FailureDetails {
-    /// A stable word for programs, as in the HTTP API. `conflict` means that the nodes know another request with this
-    /// idempotency key or transaction, which may have been signed.
+    /// A stable, machine-readable code, as in the HTTP API. `conflict` means that the nodes know
+    /// another request with this idempotency key or transaction, which may have been signed.
     pub code: String,
-    /// What failed.
+    /// A description of the failure.
     pub message: String,
     /// The causes, such as each node's refusal.
     pub reasons: Vec<String>,
-    /// What to do next; may be empty.
+    /// The suggested next step; may be empty.
     pub hint: String,
     /// The numbers of the nodes at fault.
     pub culprits: Vec<u32>,
@@ -197,29 +198,29 @@ impl fmt::Display for FailureDetails {
     }
 }
 
-/// What a request still waits for.
+/// The outstanding requirements of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
     /// Approvals, by group.
     pub groups: Vec<GroupNeed>,
-    /// Not signed before this point, in Unix milliseconds; zero when no delay applies.
+    /// The earliest signing time, in Unix milliseconds; zero if no delay applies.
     pub not_before_ms: u64,
-    /// Not signed after this point, in Unix milliseconds; zero when unknown.
+    /// The expiry time, in Unix milliseconds; zero if unknown.
     pub expires_ms: u64,
-    /// What the service said where it gave no structure.
+    /// The service's message, if it gave no structured requirements.
     pub message: String,
 }
 
-/// How many approvals a group still owes.
+/// The approval count of one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupNeed {
     /// The group.
     pub group: String,
-    /// How many of its people must approve.
+    /// The number of approvals required.
     pub min: u32,
-    /// How many have.
+    /// The number of approvals received.
     pub have: u32,
-    /// Who could.
+    /// The members who can approve.
     pub candidates: Vec<String>,
 }
 
@@ -253,7 +254,7 @@ impl fmt::Display for Needs {
             parts.push(self.message.clone());
         }
         if parts.is_empty() {
-            f.write_str("nothing that the service named")
+            f.write_str("no details given")
         } else {
             f.write_str(&parts.join("; "))
         }
@@ -284,63 +285,65 @@ impl From<v1::Needs> for Needs {
 /// A decision that the coordinator recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// Who.
+    /// The approver.
     pub person: String,
     /// `approve` or `reject`.
     pub decision: String,
-    /// With which credential.
+    /// The credential used.
     pub credential: String,
-    /// When it was signed, in Unix milliseconds.
+    /// The signing time, in Unix milliseconds.
     pub issued_ms: u64,
 }
 
-/// A request as the coordinator sees it.
+/// The coordinator's view of a request.
 ///
-/// The signature is not here on purpose: it comes out of [`Client::wait`](crate::Client::wait) only, after it was
-/// verified on this side.
+/// The signature is deliberately not exposed. [`Client::wait`](crate::Client::wait) returns it
+/// after verifying it locally.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     /// The intent's digest.
     pub id: RequestId,
-    /// Where it is in its life.
+    /// The lifecycle state.
     pub state: State,
-    /// Which wallet signs.
+    /// The signing wallet.
     pub wallet: String,
-    /// The initiator's own name for it.
+    /// The initiator's idempotency key.
     pub idempotency_key: String,
-    /// The signed intent as submitted; decode it yourself before you trust a word about it.
+    /// The signed intent as submitted. Decode it yourself instead of trusting the other fields.
     pub signed_intent: Vec<u8>,
-    /// Why it was denied, or what it waits for.
+    /// The reasons it was denied or is waiting.
     pub reasons: Vec<Reason>,
-    /// What is missing.
+    /// The outstanding requirements.
     pub needs: Option<Needs>,
-    /// Who decided what so far.
+    /// The approvals and rejections so far.
     pub decisions: Vec<Decision>,
-    /// When it arrived, in Unix milliseconds.
+    /// The submission time, in Unix milliseconds.
     pub created_ms: u64,
-    /// When it last changed, in Unix milliseconds.
+    /// The time of the last change, in Unix milliseconds.
     pub updated_ms: u64,
-    /// The hash of the policy that judged it.
+    /// The hash of the policy that it was evaluated under.
     pub policy_hash: Vec<u8>,
-    /// How long each part took, in microseconds.
+    /// The duration of each phase, in microseconds.
     pub timings_us: BTreeMap<String, u64>,
-    /// Which nodes signed.
+    /// The nodes that signed.
     pub signers: Vec<u32>,
-    /// Why it failed: the message of [`Self::failure_details`].
+    /// The message of [`Self::failure_details`].
     pub failure: Option<String>,
-    /// Why it failed, with the code, each node's reason and the hint.
+    /// The failure, with its code, each node's reason and a hint.
     pub failure_details: Option<FailureDetails>,
-    /// Until when it counts in some limit over time, in Unix milliseconds; zero when it counts in none. What a request took that ended
-    /// without a signature is given back once every node of its key has said that it gave no part of one.
+    /// The time until which it counts against a windowed limit, in Unix milliseconds; zero if it
+    /// counts against none. A request that ended unsigned is refunded once every node of its key
+    /// has confirmed that it released no signature share.
     pub booked_until_ms: u64,
-    /// The request whose place it takes: their chain confirms at most one of the two.
+    /// The request that this one replaces. The chain confirms at most one of the two.
     pub replaces: Option<RequestId>,
     pub(crate) signatures: Vec<Vec<u8>>,
     pub(crate) signed_tx: Vec<u8>,
 }
 
 impl Status {
-    /// The error that a request in this state means to somebody who wants its signature, unless it is released.
+    /// Returns the error that explains why no signature is available, or `None` if the request is
+    /// released.
     #[must_use]
     pub fn obstacle(&self) -> Option<Error> {
         use crate::error::{Ask, Fix, Retry};
@@ -361,7 +364,8 @@ impl Status {
         }
     }
 
-    /// What it waits for. Where that is no approval and no delay, as while signing is stopped, the reasons say it.
+    /// Returns the outstanding requirements. If no approval or delay is outstanding, as during a
+    /// freeze, the message has the reasons instead.
     fn awaited(&self) -> Needs {
         let needs = self.needs.clone().unwrap_or_default();
         let delay = Code::Delay.as_str();
@@ -393,7 +397,7 @@ impl Status {
         })
     }
 
-    /// One line of why the request is where it is.
+    /// Returns a one-line explanation of the request's state.
     #[must_use]
     pub fn why(&self) -> String {
         let mut parts: Vec<String> = self.failure_details.iter().map(ToString::to_string).collect();
@@ -413,7 +417,7 @@ impl TryFrom<v1::RequestStatus> for Status {
 
     fn try_from(wire: v1::RequestStatus) -> Result<Self, Error> {
         let state = State::from_wire(wire.state())
-            .ok_or_else(|| Error::wrong_answer("a request with no state"))?;
+            .ok_or_else(|| Error::wrong_answer("the request has no state"))?;
         let id = <[u8; 32]>::try_from(&wire.request_id[..]).map(RequestId).map_err(|_| {
             Error::wrong_answer(format_args!(
                 "a request id of {} bytes instead of 32",
@@ -453,7 +457,7 @@ impl TryFrom<v1::RequestStatus> for Status {
     }
 }
 
-/// Every signature; a coordinator that knows of one only says it alone.
+/// Returns all signatures. An older coordinator sets only the single-signature field.
 fn signatures<B: AsRef<[u8]>>(only: &[u8], all: &[B]) -> Vec<Vec<u8>> {
     if all.is_empty() && !only.is_empty() {
         vec![only.to_vec()]
@@ -467,7 +471,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_reads_back_what_it_prints() {
+    fn request_id_round_trips_through_text() {
         let id = RequestId::from_bytes([0xa5; 32]);
         assert_eq!(id.to_string().parse(), Ok(id));
         assert_eq!("a5".parse::<RequestId>(), Err(NotAnId));
@@ -490,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_with_no_state_or_a_short_id_is_not_honest() {
+    fn status_without_state_or_with_short_id_is_rejected() {
         let wire =
             v1::RequestStatus { request_id: vec![1; 32].into(), ..v1::RequestStatus::default() };
         assert!(matches!(Status::try_from(wire.clone()), Err(Error::Stop(_))));

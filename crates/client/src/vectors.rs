@@ -1,4 +1,5 @@
-//! Makes `vectors/client/*.json`, which the libraries for other languages must pass, and holds this client to the same verdicts.
+//! Generates `vectors/client/*.json`, which the clients in other languages must pass, and checks
+//! this client against them.
 
 mod answers;
 mod transactions;
@@ -35,7 +36,8 @@ fn prepare(order: &Order, wallet: &Wallet) -> Result<Prepared, Error> {
     order.sign(CLUSTER, wallet, &SigningKey::from_bytes(&SEED), NOW_MS)
 }
 
-/// An order with what it becomes, or with the field for which it is refused.
+/// Builds a test case: a payment request with its signed form, or with the field that makes it
+/// invalid.
 fn case(name: &str, holder: &Holder, order: &Order, refused: Option<&str>) -> Value {
     let mut case = json!({
         "name": name,
@@ -98,9 +100,9 @@ fn intents() -> Vec<Value> {
     cases.map(|(name, order, refused)| case(name, &holder, &order, refused)).into()
 }
 
-/// Everything that a wallet signs, and what it must not be asked for.
+/// Builds the cases for everything that a wallet signs or must refuse.
 fn payments(chain: &str, purpose: Purpose, transactions: transactions::Maker) -> Vec<Value> {
-    let (holder, stranger) = (Holder::new(chain, purpose, 1), Holder::new(chain, purpose, 2));
+    let (holder, other_wallet) = (Holder::new(chain, purpose, 1), Holder::new(chain, purpose, 2));
     let answered = |name: &str, raw_tx: &[u8], other: &[u8]| {
         let mut case = case(name, &holder, &order(raw_tx), None);
         let good = answers::released(&holder, raw_tx);
@@ -114,7 +116,7 @@ fn payments(chain: &str, purpose: Purpose, transactions: transactions::Maker) ->
     let mut cases: Vec<Value> =
         pairs.map(|((name, raw_tx), (_, other))| answered(name, raw_tx, other)).collect();
     let variants = cases[0]["variants"].as_array_mut().unwrap();
-    variants.extend(answers::circumstances(&holder, &stranger, &own[0].1, &others[0].1));
+    variants.extend(answers::circumstances(&holder, &other_wallet, &own[0].1, &others[0].1));
 
     let text = "Prüfung 2026";
     let message = |text| holder.wallet.message(text).unwrap();
@@ -122,7 +124,7 @@ fn payments(chain: &str, purpose: Purpose, transactions: transactions::Maker) ->
     proof["text"] = json!(text);
     cases.push(proof);
 
-    // Ethereum's transactions name their chain, and no sender.
+    // Ethereum transactions name their chain but not their sender.
     let foreign = Holder::new(&chain.replace("ethereum:", "ethereum:1"), purpose, 2);
     for (name, raw_tx) in [
         ("a transaction of another wallet", &transactions(&foreign.wallet, 50_000)[0].1[..]),
@@ -183,7 +185,7 @@ fn tokens() -> Vec<Value> {
 }
 
 #[test]
-fn the_vectors_are_what_this_client_makes_and_says() {
+fn checked_in_vectors_match_this_client() {
     use transactions::{bitcoin, ethereum, solana};
     for (name, cases) in [
         ("intents", intents()),
@@ -204,14 +206,13 @@ fn the_vectors_are_what_this_client_makes_and_says() {
         let path =
             Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../vectors/client/{name}.json"));
         if env::var_os("QUORATE_GENERATE").is_some() {
-            // Unescaped, the mark would turn the file around for whoever reads it.
+            // Escape the right-to-left override, which would garble the file in an editor.
             fs::write(&path, format!("{made:#}\n").replace('\u{202e}', "\\u202e")).unwrap();
         }
         let kept: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         assert!(
             kept == made,
-            "{name}.json is not what this client makes. If released libraries still work with it, write it again:\n\
-             QUORATE_GENERATE=1 cargo test -p quorate-client --lib vectors"
+            "{name}.json differs from this client's output. If released libraries still work with it, regenerate it:\nQUORATE_GENERATE=1 cargo test -p quorate-client --lib vectors"
         );
     }
 }

@@ -1,63 +1,65 @@
-//! What is stored of the time, and its one encoding.
+//! The stored clock checkpoint and its canonical encoding.
 
 use super::Reading;
 
-/// The last believed time; stored, so that a restart cannot forget it.
+/// The clock checkpoint: the last trusted time, stored so that it survives a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mark {
-    /// The believed wall time, unix milliseconds.
+    /// The trusted wall time, in Unix milliseconds.
     pub wall_ms: u64,
     /// Witnessed time, milliseconds on the same scale.
     pub witnessed_ms: u64,
     /// Boot clock at that moment.
     pub boot_ms: u64,
-    /// Which start of the kernel.
+    /// The boot id.
     pub boot: [u8; 16],
-    /// The time that had come for sure, unix milliseconds; at most `wall_ms`.
+    /// The certain time, in Unix milliseconds; at most `wall_ms`.
     pub certain_ms: u64,
-    /// Since when the wall clock has kept step with the boot clock, on the boot clock.
+    /// The boot time since which the wall clock has tracked the boot clock.
     pub steady_ms: u64,
-    /// When the operator last settled the time under this start of the kernel, on the boot clock; zero for never.
+    /// The boot time of the operator's last confirmation during this boot; zero if none.
     pub settled_ms: u64,
-    /// What was forgotten and seems not to have ended since the time was settled.
+    /// Requests that were pruned but no longer appear expired since the operator's confirmation.
     pub forgotten: Forgotten,
 }
 
-/// Requests that had ended by a clock that an operator has put back since. What was known about them is gone, such as that they were
-/// withdrawn, so they stay ended.
+/// The range of requests that had expired before an operator set the clock back. Their state, such
+/// as cancellations, was pruned, so they stay expired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Forgotten {
-    /// They were made up to this moment, unix milliseconds.
+    /// The latest creation time, in Unix milliseconds.
     pub made_ms: u64,
-    /// They end up to this one.
+    /// The latest expiry time, in Unix milliseconds.
     pub ended_ms: u64,
 }
 
 impl Forgotten {
-    /// No request.
+    /// The empty range.
     pub(super) const NOTHING: Self = Self { made_ms: 0, ended_ms: 0 };
 
-    /// Whether a request with these times may be one of them.
+    /// Returns whether a request with these creation and expiry times is in the range.
     #[must_use]
     pub const fn may_have(&self, made_ms: u64, ends_ms: u64) -> bool {
         made_ms <= self.made_ms && ends_ms <= self.ended_ms
     }
 }
 
-/// The bytes are no mark.
+/// The error for bytes that are not a valid clock checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("malformed clock mark")]
+#[error("malformed clock checkpoint")]
 pub struct MalformedMark;
 
 impl Mark {
-    /// The mark of a first reading, which is certain for want of anything else.
+    /// Creates the checkpoint for a first sample, which is taken as certain because there is
+    /// nothing to check it against.
     pub(super) const fn new(reading: Reading) -> Self {
         Self::plain(reading.wall_ms, reading.wall_ms, reading.boot_ms, reading.boot)
     }
 
-    /// What earlier builds stored. They knew of nothing that is certain beyond witnessed time.
+    /// Creates a checkpoint from the fields that earlier versions stored. Its certain time does not
+    /// exceed witnessed time.
     const fn plain(wall_ms: u64, witnessed_ms: u64, boot_ms: u64, boot: [u8; 16]) -> Self {
         let certain_ms = if witnessed_ms < wall_ms { witnessed_ms } else { wall_ms };
         Self {
@@ -72,7 +74,8 @@ impl Mark {
         }
     }
 
-    /// Encodes it: three numbers and the start of the kernel, and five numbers more where they do not follow from these.
+    /// Encodes three numbers and the boot id, followed by five more numbers unless they have their
+    /// derived values.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(80);
@@ -95,7 +98,7 @@ impl Mark {
         bytes
     }
 
-    /// Decodes it; total on any bytes.
+    /// Decodes a checkpoint. Never panics.
     ///
     /// # Errors
     /// [`MalformedMark`] for bytes that are not exactly one encoding.

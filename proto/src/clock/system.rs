@@ -1,4 +1,4 @@
-//! The system's clocks; the only place that reads them.
+//! Access to the system clocks. No other module reads them.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -6,16 +6,17 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use super::ahead::ahead_ms;
 use super::{ClockFault, Reading};
 
-/// A release build is never ahead of the machine.
+/// Release builds have no clock offset.
 #[cfg(not(debug_assertions))]
 const fn ahead_ms() -> Result<u64, ClockFault> {
     Ok(0)
 }
 
-/// Unix milliseconds, as the host says: for whoever dates something. A service judges by its [`Clock`](super::Clock).
+/// Returns the host's wall clock in Unix milliseconds, for timestamps. Services make decisions by
+/// their [`Clock`](super::Clock) instead.
 ///
 /// # Errors
-/// [`ClockFault::Unreadable`] if the wall clock stands before 1970.
+/// [`ClockFault::Unreadable`] if the wall clock is before 1970.
 pub fn wall_ms() -> Result<u64, ClockFault> {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).map_err(|_| ClockFault::Unreadable)?;
     let wall_ms = u64::try_from(wall.as_millis()).map_err(|_| ClockFault::Unreadable)?;
@@ -23,10 +24,10 @@ pub fn wall_ms() -> Result<u64, ClockFault> {
 }
 
 impl Reading {
-    /// Asks the system.
+    /// Samples the system clocks.
     ///
     /// # Errors
-    /// [`ClockFault::Unreadable`] if the wall clock stands before 1970.
+    /// [`ClockFault::Unreadable`] if the wall clock is before 1970.
     #[cfg(feature = "server")]
     pub fn take(boot: [u8; 16]) -> Result<Self, ClockFault> {
         let boot_clock = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
@@ -37,7 +38,8 @@ impl Reading {
         Ok(Self { wall_ms: wall_ms()?, boot_ms: boot_ms.saturating_add(ahead_ms()?), boot })
     }
 
-    /// The identity of this start of the kernel; zeros where the system does not tell, which no stored mark ever matches.
+    /// Returns the kernel's boot id, or zeros if it is unavailable. Zeros never match a stored
+    /// checkpoint.
     #[must_use]
     pub fn kernel_boot() -> [u8; 16] {
         let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
@@ -46,7 +48,8 @@ impl Reading {
     }
 }
 
-/// Refuses a time namespace that has moved the boot clock: the next start could move it by more, and delays would end early.
+/// Rejects a time namespace that offsets the boot clock. A larger offset at the next start would
+/// end delays early.
 ///
 /// # Errors
 /// [`ClockFault::Moved`].
@@ -59,7 +62,8 @@ pub fn check_namespace() -> Result<(), ClockFault> {
     Ok(())
 }
 
-/// Whether the text of `timens_offsets` has anything but zeros for the boot clock: lines of a clock, seconds and nanoseconds.
+/// Returns whether `timens_offsets` has a non-zero offset for the boot clock. Each line has a clock
+/// name, seconds and nanoseconds.
 fn moves_boot_clock(offsets: &str) -> bool {
     offsets.lines().any(|line| {
         let mut words = line.split_whitespace();
@@ -72,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moved_boot_clock_is_seen_and_a_moved_monotonic_one_is_no_matter() {
+    fn boot_clock_offset_is_detected_and_monotonic_offset_ignored() {
         assert!(!moves_boot_clock(""));
         assert!(!moves_boot_clock(
             "monotonic           0         0\nboottime            0         0\n"
@@ -89,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn the_boot_clock_of_this_machine_only_counts() {
+    fn boot_clock_is_monotonic() {
         let boot = Reading::kernel_boot();
         let (first, second) = (Reading::take(boot).unwrap(), Reading::take(boot).unwrap());
         assert!(first.boot_ms <= second.boot_ms && first.boot == second.boot);

@@ -1,4 +1,4 @@
-//! Readings made by hand, and what is believed after them.
+//! Tests of the clock with synthetic samples.
 
 use super::*;
 
@@ -15,8 +15,8 @@ fn at(wall_ms: u64, boot_ms: u64) -> Reading {
     Reading::new(wall_ms, boot_ms, BOOT)
 }
 
-/// After another start of the machine.
-fn anew(wall_ms: u64, boot_ms: u64) -> Reading {
+/// A sample taken after a reboot.
+fn rebooted(wall_ms: u64, boot_ms: u64) -> Reading {
     Reading::new(wall_ms, boot_ms, [8; 16])
 }
 
@@ -29,8 +29,8 @@ fn ordinary_time_passes_on_every_scale() {
 }
 
 #[test]
-fn clocks_that_tick_by_turns_lose_nothing() {
-    // Two thousand readings a second, of clocks whose milliseconds begin at different moments.
+fn out_of_phase_ticks_lose_no_time() {
+    // Two thousand samples a second, from clocks whose millisecond ticks are out of phase.
     let mut clock = clock(None, at(100 * HOUR, 0));
     let mut now = Now::new(0, 0);
     for half in 0..20_000 {
@@ -41,11 +41,11 @@ fn clocks_that_tick_by_turns_lose_nothing() {
 }
 
 #[test]
-fn a90_a_step_back_beyond_the_tolerance_stops_and_a_small_one_stands_still() {
+fn a90_large_backward_step_is_a_fault_and_small_one_is_waited_out() {
     let mut clock = clock(None, at(10 * HOUR, 0));
     assert_eq!(clock.now(at(10 * HOUR - 1_500, 10)).unwrap().wall_ms, 10 * HOUR);
     assert_eq!(clock.now(at(10 * HOUR - 3_000, 20)), Err(ClockFault::Backward { by_ms: 3_000 }));
-    // The mark was stored; a restart does not forget it.
+    // The stored checkpoint survives a restart.
     let mut again = Clock::resume(
         ClockLimits::default(),
         Some(clock.mark()),
@@ -55,7 +55,7 @@ fn a90_a_step_back_beyond_the_tolerance_stops_and_a_small_one_stands_still() {
 }
 
 #[test]
-fn a90_a_jump_ahead_stops_until_that_much_time_has_passed() {
+fn a90_forward_jump_is_a_fault_until_that_much_time_has_passed() {
     let mut clock = clock(None, at(100 * HOUR, 0));
     let fault = clock.now(at(148 * HOUR, 1_000)).unwrap_err();
     assert_eq!(fault, ClockFault::Forward { by_ms: 48 * HOUR - 1_000 });
@@ -63,9 +63,10 @@ fn a90_a_jump_ahead_stops_until_that_much_time_has_passed() {
     let mut again =
         Clock::resume(ClockLimits::default(), Some(clock.mark()), at(148 * HOUR, 2_000));
     assert!(matches!(again.now(at(148 * HOUR, 2_000)), Err(ClockFault::Forward { .. })));
-    // Set right, it runs on.
+    // Once corrected, the clock is accepted again.
     assert_eq!(clock.now(at(100 * HOUR + 5_000, 5_000)).unwrap().witnessed_ms, 100 * HOUR + 5_000);
-    // Left wrong, it is believed once the time it claimed has come, and counts no more than what passed.
+    // If left wrong, it is accepted once real time reaches the claimed time. Only elapsed time is
+    // witnessed.
     assert!(clock.now(at(200 * HOUR, 6_000)).is_err());
     assert!(clock.now(at(250 * HOUR, 50 * HOUR)).is_err());
     let now = clock.now(at(300 * HOUR, 100 * HOUR)).unwrap();
@@ -89,90 +90,91 @@ fn a90_many_small_jumps_add_up_and_never_count_as_witnessed() {
 }
 
 #[test]
-fn a90_a_start_of_the_machine_counts_no_witnessed_time() {
+fn a90_reboot_counts_no_witnessed_time() {
     let mut clock = clock(None, at(100 * HOUR, 500));
     clock.now(at(101 * HOUR, HOUR + 500)).unwrap();
     let stored = Some(clock.mark());
-    let mut again = Clock::resume(ClockLimits::default(), stored, anew(149 * HOUR, 10));
-    let now = again.now(anew(149 * HOUR + 1_000, 1_010)).unwrap();
+    let mut again = Clock::resume(ClockLimits::default(), stored, rebooted(149 * HOUR, 10));
+    let now = again.now(rebooted(149 * HOUR + 1_000, 1_010)).unwrap();
     assert_eq!((now.wall_ms, now.witnessed_ms), (149 * HOUR + 1_000, 101 * HOUR + 1_000));
     assert_eq!(now.on_wall(101 * HOUR), 149 * HOUR);
     assert_eq!(now.witnessed(149 * HOUR), 101 * HOUR);
-    // And with the wall clock set back over the start, it stops.
-    let mut back = Clock::resume(ClockLimits::default(), stored, anew(53 * HOUR, 10));
-    assert!(matches!(back.now(anew(53 * HOUR, 20)), Err(ClockFault::Backward { .. })));
+    // A wall clock that was set back across the reboot is rejected.
+    let mut back = Clock::resume(ClockLimits::default(), stored, rebooted(53 * HOUR, 10));
+    assert!(matches!(back.now(rebooted(53 * HOUR, 20)), Err(ClockFault::Backward { .. })));
 }
 
 #[test]
-fn a_clock_that_was_ahead_at_the_start_of_the_machine_is_believed_as_soon_as_it_is_right() {
+fn clock_that_was_ahead_at_boot_is_trusted_once_corrected() {
     let first = clock(None, at(100 * HOUR, 0));
-    let ahead = anew(108 * HOUR, 10 * SECOND);
+    let ahead = rebooted(108 * HOUR, 10 * SECOND);
     let mut clock = clock(Some(first.mark()), ahead);
-    let now = clock.now(anew(108 * HOUR + SECOND, 11 * SECOND)).unwrap();
+    let now = clock.now(rebooted(108 * HOUR + SECOND, 11 * SECOND)).unwrap();
     assert_eq!(now.wall_ms, 108 * HOUR + SECOND);
-    assert_eq!(now.certain_ms, 100 * HOUR + SECOND, "one clock said more");
-    // Eight seconds later it is right, and ten minutes of the eight hours were needed for the restart.
-    let now = clock.now(anew(100 * HOUR + 600_000, 18 * SECOND)).unwrap();
+    assert_eq!(now.certain_ms, 100 * HOUR + SECOND, "only one clock supports a later time");
+    // Eight seconds later the clock is corrected. The reboot really took ten minutes, not eight
+    // hours.
+    let now = clock.now(rebooted(100 * HOUR + 600_000, 18 * SECOND)).unwrap();
     assert_eq!(now.wall_ms, 100 * HOUR + 600_000);
     assert_eq!(now.witnessed_ms, 100 * HOUR + 8 * SECOND);
     assert_eq!(clock.wait(), None);
 }
 
 #[test]
-fn a_clock_that_is_set_only_after_the_start_of_the_machine_may_step_ahead() {
+fn forward_step_is_allowed_shortly_after_boot() {
     let first = clock(None, at(100 * HOUR, 0));
-    // It went on from where it had stopped, and is three days behind.
-    let mut clock = clock(Some(first.mark()), anew(100 * HOUR, 5 * SECOND));
-    clock.now(anew(100 * HOUR + SECOND, 6 * SECOND)).unwrap();
-    let now = clock.now(anew(172 * HOUR, 14 * SECOND)).unwrap();
+    // The clock resumed from its time at shutdown and is three days behind.
+    let mut clock = clock(Some(first.mark()), rebooted(100 * HOUR, 5 * SECOND));
+    clock.now(rebooted(100 * HOUR + SECOND, 6 * SECOND)).unwrap();
+    let now = clock.now(rebooted(172 * HOUR, 14 * SECOND)).unwrap();
     assert_eq!(now.witnessed_ms, 100 * HOUR + 9 * SECOND);
-    // Later on it may not.
-    let late = clock.now(anew(300 * HOUR, 11 * 60 * SECOND));
+    // After the grace period a forward step is a fault.
+    let late = clock.now(rebooted(300 * HOUR, 11 * 60 * SECOND));
     assert!(matches!(late, Err(ClockFault::Forward { .. })));
 }
 
 #[test]
-fn what_enough_others_say_for_ten_minutes_is_certain_and_one_clock_takes_a_day() {
+fn time_is_certain_after_ten_minutes_with_peers_or_a_day_alone() {
     let others = |clock: &mut Clock, reading: Reading| {
         let others_ms = Some(reading.wall_ms - 40);
         clock.now_among(reading, others_ms).unwrap().certain_ms
     };
     let first = clock(None, at(100 * HOUR, 0));
-    let start = anew(200 * HOUR, 0);
+    let start = rebooted(200 * HOUR, 0);
     let mut among = clock(Some(first.mark()), start);
     assert_eq!(others(&mut among, start), 100 * HOUR);
-    let soon = anew(200 * HOUR + 599_999, 599_999);
+    let soon = rebooted(200 * HOUR + 599_999, 599_999);
     assert_eq!(others(&mut among, soon), 100 * HOUR + 599_999);
-    let later = anew(200 * HOUR + 600_000, 600_000);
+    let later = rebooted(200 * HOUR + 600_000, 600_000);
     assert_eq!(others(&mut among, later), 200 * HOUR + 600_000 - 40);
-    // Nobody's word brings certainty about more than the own clock says.
+    // Peers cannot raise the certain time above the local clock.
     let mut alone = clock(Some(first.mark()), start);
     let now = alone.now_among(later, Some(500 * HOUR)).unwrap();
     assert_eq!(now.certain_ms, 200 * HOUR + 600_000);
 
     let mut alone = clock(Some(first.mark()), start);
-    let now = alone.now(anew(200 * HOUR + DAY - 1, DAY - 1)).unwrap();
+    let now = alone.now(rebooted(200 * HOUR + DAY - 1, DAY - 1)).unwrap();
     assert_eq!(now.certain_ms, 100 * HOUR + DAY - 1);
-    let now = alone.now(anew(200 * HOUR + DAY, DAY)).unwrap();
+    let now = alone.now(rebooted(200 * HOUR + DAY, DAY)).unwrap();
     assert_eq!(now.certain_ms, 200 * HOUR + DAY);
     // From now on it may not go back by more than the tolerance.
-    let back = alone.now(anew(200 * HOUR, DAY + SECOND));
+    let back = alone.now(rebooted(200 * HOUR, DAY + SECOND));
     assert_eq!(back, Err(ClockFault::Backward { by_ms: DAY }));
 }
 
 #[test]
-fn a_step_begins_the_wait_for_certainty_anew() {
+fn clock_step_restarts_the_wait_for_certainty() {
     let first = clock(None, at(100 * HOUR, 0));
-    let mut clock = clock(Some(first.mark()), anew(208 * HOUR, 0));
-    clock.now(anew(208 * HOUR + 500_000, 500_000)).unwrap();
-    // Set back by eight hours, with others whose clocks are still wrong.
-    let right = anew(200 * HOUR + 610_000, 610_000);
+    let mut clock = clock(Some(first.mark()), rebooted(208 * HOUR, 0));
+    clock.now(rebooted(208 * HOUR + 500_000, 500_000)).unwrap();
+    // Set back by eight hours, while the peers' clocks are still wrong.
+    let right = rebooted(200 * HOUR + 610_000, 610_000);
     let now = clock.now_among(right, Some(208 * HOUR)).unwrap();
     assert_eq!(now.certain_ms, 100 * HOUR + 610_000);
 }
 
 #[test]
-fn a_machine_that_stood_still_is_believed_when_others_confirm_its_clock() {
+fn paused_machine_is_trusted_when_peers_confirm_its_clock() {
     let mut clock = clock(None, at(100 * HOUR, 0));
     let later = at(103 * HOUR, SECOND);
     assert!(clock.now(later).is_err());
@@ -184,7 +186,7 @@ fn a_machine_that_stood_still_is_believed_when_others_confirm_its_clock() {
 }
 
 #[test]
-fn a_wait_says_since_when_and_until_when() {
+fn fault_reports_its_start_and_end() {
     let mut clock = clock(None, at(100 * HOUR, 0));
     clock.now(at(99 * HOUR, SECOND)).unwrap_err();
     clock.now(at(99 * HOUR + 60_000, 61 * SECOND)).unwrap_err();
@@ -193,28 +195,29 @@ fn a_wait_says_since_when_and_until_when() {
     assert_eq!(wait.until_ms, 100 * HOUR - 2_000);
     assert_eq!(
         wait.fault.to_string(),
-        "the wall clock is 59 min behind the time that has certainly come"
+        "the wall clock is 59 min behind the last confirmed time"
     );
     assert!(clock.now(at(wait.until_ms - 1, HOUR)).is_err());
     assert!(clock.now(at(wait.until_ms, HOUR)).is_ok());
 }
 
 #[test]
-fn an_operator_settles_the_time_and_no_wait_gets_shorter() {
+fn operator_confirmation_shortens_no_delay() {
     let mut clock = clock(None, at(108 * HOUR, SECOND));
     let right = at(100 * HOUR, 60 * SECOND);
     assert!(clock.now(right).is_err());
     clock.settle(right, at(100 * HOUR + SECOND, 61 * SECOND)).unwrap();
     let now = clock.now(at(100 * HOUR + SECOND, 61 * SECOND)).unwrap();
     assert_eq!(now.wall_ms, 100 * HOUR + SECOND);
-    assert_eq!(now.witnessed_ms, 108 * HOUR + 60 * SECOND, "what really passed");
+    assert_eq!(now.witnessed_ms, 108 * HOUR + 60 * SECOND, "the elapsed time");
     assert_eq!(now.on_wall(now.witnessed_ms), now.wall_ms);
     assert_eq!(now.witnessed(now.wall_ms), now.witnessed_ms);
-    // What may have been withdrawn before it ended by the wrong clock stays ended; what is made now does not.
+    // A request that expired by the wrong clock may have been cancelled, so it stays expired. New
+    // requests are unaffected.
     assert!(now.forgotten.may_have(99 * HOUR, 108 * HOUR));
     assert!(!now.forgotten.may_have(99 * HOUR, 108 * HOUR + 1));
     assert!(!now.forgotten.may_have(101 * HOUR, 102 * HOUR));
-    // A clock that jumped ahead is settled just so.
+    // A clock that jumped ahead is confirmed in the same way.
     let jumped = at(150 * HOUR, 62 * SECOND);
     assert!(clock.now(jumped).is_err());
     clock.settle(jumped, jumped).unwrap();
@@ -225,11 +228,11 @@ fn an_operator_settles_the_time_and_no_wait_gets_shorter() {
 }
 
 #[test]
-fn the_word_of_an_operator_counts_once_and_for_the_clock_that_was_looked_at() {
+fn operator_confirmation_applies_once_and_only_to_an_unchanged_clock() {
     let mut clock = clock(None, at(108 * HOUR, SECOND));
     let said = at(100 * HOUR, 60 * SECOND);
     let before = clock.mark();
-    assert_eq!(clock.settle(anew(100 * HOUR, 60 * SECOND), said), Err(SettleFault::Restarted));
+    assert_eq!(clock.settle(rebooted(100 * HOUR, 60 * SECOND), said), Err(SettleFault::Restarted));
     assert_eq!(
         clock.settle(at(100 * HOUR, 61 * SECOND), said),
         Err(SettleFault::Restarted),
@@ -248,17 +251,17 @@ fn the_word_of_an_operator_counts_once_and_for_the_clock_that_was_looked_at() {
 }
 
 #[test]
-fn enough_others_are_one_more_than_can_lie() {
+fn peer_time_requires_enough_recent_reports() {
     let mut others = Witnesses::default();
     assert_eq!(others.time(1, 0), None);
     others.hear([1; 32], 100 * HOUR, 0);
     others.hear([2; 32], 500 * HOUR, 0);
     assert_eq!(others.time(2, 0), Some(100 * HOUR));
     assert_eq!(others.time(3, 0), None);
-    // Carried on by the boot clock, and no older word takes the place of a newer one.
+    // Reports advance with the boot clock, and an older report does not replace a newer one.
     others.hear([1; 32], 99 * HOUR, 5 * SECOND);
     assert_eq!(others.time(2, 5 * SECOND), Some(100 * HOUR + 5 * SECOND));
-    // Whoever was wrong may have been set right: no word counts for more than ten minutes.
+    // A report expires after ten minutes, because a wrong clock may have been corrected.
     assert_eq!(others.time(1, 600_000), None);
     others.hear([2; 32], 101 * HOUR, 600_000);
     assert_eq!(others.time(1, 600_000), Some(101 * HOUR));
@@ -266,7 +269,7 @@ fn enough_others_are_one_more_than_can_lie() {
 }
 
 #[test]
-fn a_mark_has_one_encoding_and_those_of_earlier_builds_are_read() {
+fn checkpoint_encoding_is_canonical_and_reads_the_old_format() {
     let plain = clock(None, at(1, 2)).mark();
     assert_eq!(plain.encode().len(), 40);
     let mut settled = clock(None, at(108 * HOUR, SECOND));
@@ -278,13 +281,14 @@ fn a_mark_has_one_encoding_and_those_of_earlier_builds_are_read() {
         assert_eq!(Mark::decode(&bytes[1..]), Err(MalformedMark));
         assert_eq!(Mark::decode(&[bytes.as_slice(), &[0]].concat()), Err(MalformedMark));
     }
-    // What follows from the first part is not written.
+    // The long form is invalid if its extra fields have their derived values.
     let mut long = plain.encode();
     for number in [plain.certain_ms, plain.steady_ms, 0, 0, 0] {
         long.extend(number.to_be_bytes());
     }
     assert_eq!(Mark::decode(&long), Err(MalformedMark));
-    // An earlier build stopped for eight hours: the wall time that it had stored was only said by one clock.
+    // An earlier version was down for eight hours. Only one clock supported the wall time that it
+    // stored.
     let mut stored = Vec::new();
     for number in [108 * HOUR, 100 * HOUR, SECOND] {
         stored.extend(number.to_be_bytes());

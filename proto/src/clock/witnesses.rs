@@ -1,47 +1,49 @@
-//! What others say about the time.
+//! Time reports from peers.
 
 use std::collections::BTreeMap;
 
-/// How long somebody's word counts, in milliseconds: a clock that was wrong has been set since.
-const WORD_MS: u64 = 600_000;
+/// The lifetime of a report, in milliseconds. A wrong clock may have been corrected since.
+const REPORT_LIFETIME_MS: u64 = 600_000;
 
-/// What one party has said by its own clock.
+/// One peer's report of its own clock.
 #[derive(Clone, Copy, Debug)]
-struct Said {
+struct TimeReport {
     time_ms: u64,
-    /// When it was heard, on the boot clock.
+    /// The time of receipt, on the boot clock.
     boot_ms: u64,
 }
 
-impl Said {
-    /// What that party's clock says by now, at the least. `None` once its word is too old.
+impl TimeReport {
+    /// Returns a lower bound on the peer's current time, or `None` if the report has expired.
     fn by_now(&self, boot_ms: u64) -> Option<u64> {
         let since_ms = boot_ms.checked_sub(self.boot_ms)?;
-        (since_ms < WORD_MS).then(|| self.time_ms.saturating_add(since_ms))
+        (since_ms < REPORT_LIFETIME_MS).then(|| self.time_ms.saturating_add(since_ms))
     }
 }
 
-/// The times that other parties have signed, or said themselves on a link that proves who they are.
+/// The times that peers have signed, or reported over an authenticated link.
 #[derive(Clone, Debug, Default)]
 pub struct Witnesses {
-    said: BTreeMap<[u8; 32], Said>,
+    reports: BTreeMap<[u8; 32], TimeReport>,
 }
 
 impl Witnesses {
-    /// Takes note of what somebody says. The caller knows who it is, and that there are few such. `boot_ms` is this machine's boot clock.
+    /// Records a peer's report. The caller must authenticate peers and bound their number.
+    /// `boot_ms` is the local boot clock.
     pub fn hear(&mut self, who: [u8; 32], time_ms: u64, boot_ms: u64) {
-        let before = self.said.get(&who).and_then(|said| said.by_now(boot_ms));
-        // An old signature may be shown at any time: it says less than a newer one.
+        let before = self.reports.get(&who).and_then(|report| report.by_now(boot_ms));
+        // An old signature can be replayed at any time, so keep the later report.
         if before.is_none_or(|before| before < time_ms) {
-            self.said.insert(who, Said { time_ms, boot_ms });
+            self.reports.insert(who, TimeReport { time_ms, boot_ms });
         }
     }
 
-    /// The latest time that as many as `enough` of them have reached. With one more than can lie it has come by an honest clock.
+    /// Returns the latest time that at least `enough` peers have reached. If `enough` exceeds the
+    /// number of faulty peers, an honest clock has reached it.
     #[must_use]
     pub fn time(&self, enough: u16, boot_ms: u64) -> Option<u64> {
-        let times = self.said.values();
-        let mut times: Vec<u64> = times.filter_map(|said| said.by_now(boot_ms)).collect();
+        let times = self.reports.values();
+        let mut times: Vec<u64> = times.filter_map(|report| report.by_now(boot_ms)).collect();
         times.sort_unstable_by(|one, other| other.cmp(one));
         let place = usize::from(enough).checked_sub(1)?;
         times.get(place).copied()

@@ -1,9 +1,10 @@
-//! What a node's status means for whoever watches the cluster.
+//! Health predicates on a node's status.
 
 use crate::v1::{NodeStatus, PairState};
 
 impl NodeStatus {
-    /// Whether the node would give a share now, as far as its clock, its disks and a return from a backup go.
+    /// Returns whether the node can sign: its clock is trusted, it has enough disk space, and it is
+    /// not catching up after a restore.
     #[must_use]
     pub fn can_sign(&self) -> bool {
         self.clock_ms > 0 && self.catching_up.is_empty() && self.free_bytes >= self.free_bytes_least
@@ -11,7 +12,8 @@ impl NodeStatus {
 }
 
 impl PairState {
-    /// Whether a check between the two nodes has failed, be that on disk yet or not.
+    /// Returns whether a consistency check between the two nodes has failed, even if that is not
+    /// yet stored.
     #[must_use]
     pub fn is_disputed(&self) -> bool {
         matches!(self.status.as_str(), "poisoned" | "stopped")

@@ -1,4 +1,4 @@
-//! What the protocols say, as wire values.
+//! Conversions between the MPC protocols' types and wire values.
 use quorate_core::{
     Error, Rejection,
     id::{KeyId, NodeId, Purpose, RequestId},
@@ -7,7 +7,7 @@ use quorate_core::{
 use super::{FieldError, array};
 use crate::v1::{Failure, FailureCode};
 
-/// Takes a node id of 32 bytes.
+/// Decodes a 32-byte node id.
 ///
 /// # Errors
 /// [`FieldError::Length`] with the field's name.
@@ -15,7 +15,7 @@ pub fn node_id(field: &'static str, bytes: &[u8]) -> Result<NodeId, FieldError> 
     array(field, bytes).map(NodeId::from_bytes)
 }
 
-/// Takes a key id of 32 bytes.
+/// Decodes a 32-byte key id.
 ///
 /// # Errors
 /// [`FieldError::Length`] with the field's name.
@@ -23,7 +23,7 @@ pub fn key_id(field: &'static str, bytes: &[u8]) -> Result<KeyId, FieldError> {
     array(field, bytes).map(KeyId::from_bytes)
 }
 
-/// Takes a request id of 32 bytes.
+/// Decodes a 32-byte request id.
 ///
 /// # Errors
 /// [`FieldError::Length`] with the field's name.
@@ -31,18 +31,18 @@ pub fn request_id(field: &'static str, bytes: &[u8]) -> Result<RequestId, FieldE
     array(field, bytes).map(RequestId::from_bytes)
 }
 
-/// Takes the name of a signature scheme.
+/// Parses the name of a signature scheme.
 ///
 /// # Errors
-/// A malformed-message failure that repeats no more of the name than its length.
+/// A `Malformed` failure, which reports only the length of the untrusted name.
 pub fn purpose(field: &'static str, name: &str) -> Result<Purpose, Failure> {
     Purpose::parse(name).ok_or_else(|| {
-        let message = format!("{field} of {} bytes is no known scheme", name.len());
+        let message = format!("{field} of {} bytes is not a known scheme", name.len());
         Failure::new(FailureCode::Malformed, message).hint("use ed25519 or bip340")
     })
 }
 
-/// The failure that a refused input leads to.
+/// Returns the failure code for a rejected protocol message.
 #[must_use]
 pub const fn code_of_rejection(rejection: &Rejection) -> FailureCode {
     match rejection {
@@ -51,39 +51,41 @@ pub const fn code_of_rejection(rejection: &Rejection) -> FailureCode {
         Rejection::Replayed => FailureCode::Replayed,
         Rejection::UnknownSender => FailureCode::NotAuthorised,
         Rejection::VersionMismatch { .. } => FailureCode::Version,
-        // The bytes themselves are at fault, and so is whatever a later version of the protocols will refuse.
+        // The message itself is invalid. This also covers rejections that later protocol versions
+        // add.
         _ => FailureCode::Malformed,
     }
 }
 
-/// A protocol error as a failure. `index` gives the roster's index of a node; those that are accused are named by it.
-/// The words of our own mistakes stay in our own log: they may say something about the state of a key.
+/// Converts a protocol error to a failure. `index` maps a node to its roster index, by which blamed
+/// nodes are reported. The text of internal errors stays in the local log, because it may reveal
+/// the state of a key.
 #[must_use]
 pub fn protocol_failure(error: &Error, index: impl Fn(&NodeId) -> Option<u16>) -> Failure {
     match error {
         Error::Aborted(_) => {
             let mut failure = Failure::new(FailureCode::Aborted, error.to_string())
-                .hint("look at the accused nodes before starting again");
+                .hint("investigate the blamed nodes before retrying");
             failure.culprits = error.culprits().iter().filter_map(index).map(u32::from).collect();
             failure
         }
         Error::TimedOut { missing } => {
             let name = |node: &NodeId| match index(node) {
-                Some(index) => format!("node {index} stayed silent"),
-                None => format!("node {node} stayed silent"),
+                Some(index) => format!("node {index} did not respond"),
+                None => format!("node {node} did not respond"),
             };
             Failure::new(FailureCode::TimedOut, error.to_string())
-                .hint("see that the silent nodes run, then start again")
+                .hint("check that these nodes are running, then retry")
                 .reasons(missing.iter().map(name))
         }
         Error::Rejected(rejection) => Failure::new(code_of_rejection(rejection), error.to_string())
             .hint("nothing has changed"),
         Error::RandomnessUnavailable => {
-            Failure::new(FailureCode::Unavailable, error.to_string()).hint("see the node's host")
+            Failure::new(FailureCode::Unavailable, error.to_string()).hint("check the random number generator of the node's host")
         }
         Error::Misuse(_) | Error::Unreachable(_) => {
             Failure::new(FailureCode::Internal, "internal error")
-                .hint("report it; the log of the node says more")
+                .hint("report this bug; the node's log has details")
         }
     }
 }
@@ -105,20 +107,20 @@ mod tests {
     }
 
     #[test]
-    fn only_a_broken_protocol_accuses_and_silence_does_not() {
+    fn protocol_violation_blames_a_node_and_timeout_does_not() {
         let aborted = failure(&Abort::local(node(3), Fault::InvalidShare).into());
         assert_eq!((aborted.code(), aborted.culprits), (FailureCode::Aborted, vec![3]));
         let silent = failure(&Error::TimedOut { missing: BTreeSet::from([node(3)]) });
         assert_eq!(silent.code(), FailureCode::TimedOut);
         assert!(silent.culprits.is_empty());
-        assert_eq!(silent.reasons, ["node 3 stayed silent"]);
+        assert_eq!(silent.reasons, ["node 3 did not respond"]);
     }
 
     #[test]
-    fn our_own_mistakes_stay_at_home() {
+    fn internal_error_details_are_not_sent() {
         for error in [
-            Misuse::InvalidKey("a word about a share").into(),
-            Error::Unreachable("a word about a share"),
+            Misuse::InvalidKey("details about a share").into(),
+            Error::Unreachable("details about a share"),
         ] {
             let failure = failure(&error);
             assert_eq!(failure.code(), FailureCode::Internal);
@@ -127,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_inputs_keep_apart_what_is_late_foreign_or_wrong() {
+    fn rejections_map_to_distinct_failure_codes() {
         for (rejection, code) in [
             (Rejection::WrongSession, FailureCode::Stale),
             (Rejection::UnknownSender, FailureCode::NotAuthorised),
@@ -140,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_have_their_length_and_schemes_their_names() {
+    fn id_lengths_and_scheme_names_are_validated() {
         assert_eq!(node_id("from", &[3; 32]), Ok(node(3)));
         let error = FieldError::Length { field: "from", expected: 32, got: 31 };
         assert_eq!(node_id("from", &[3; 31]), Err(error));

@@ -1,4 +1,4 @@
-//! Records of people's decisions, and what nodes testify about them.
+//! Wire conversions for governance records and the nodes' attestations of them.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ use quorate_policy::statement::SignedStatement;
 use super::{FieldError, array};
 use crate::v1::{self, Failure, FailureCode};
 
-/// The most testimonies of one message: more than one from each node there can be.
+/// The maximum number of attestations in one message. It exceeds the maximum number of nodes.
 pub const MAX_TESTIMONIES: usize = 64;
 
 fn malformed(what: impl core::fmt::Display) -> Failure {
-    Failure::new(FailureCode::Malformed, format!("a record: {what}"))
+    Failure::new(FailureCode::Malformed, format!("invalid governance record: {what}"))
         .hint("do not send the same bytes again")
 }
 
@@ -41,41 +41,42 @@ impl TryFrom<&v1::Record> for Record {
         let signatures = statements.collect::<Result<Vec<_>, _>>()?;
         if record.document.is_empty() {
             return Self::order(signatures)
-                .ok_or_else(|| malformed("its statements are no order together"));
+                .ok_or_else(|| malformed("its statements do not form one governance action"));
         }
         Ok(Self::Policy(SignedDocument { document: record.document.to_vec(), signatures }))
     }
 }
 
-/// The names of records, as a query lists them.
+/// Decodes the record ids in a query.
 ///
 /// # Errors
-/// [`FieldError`] for a name that is not 32 bytes.
+/// [`FieldError`] for an id that is not 32 bytes.
 pub fn record_names(query: &v1::RecordsQuery) -> Result<Vec<RecordId>, FieldError> {
     let names = query.have.iter();
-    let names = names.map(|name| array("name of a record", name).map(RecordId::from_bytes));
+    let names = names.map(|name| array("record id", name).map(RecordId::from_bytes));
     names.collect()
 }
 
-/// The testimonies that nodes of this cluster have signed, of each the newest. Others are left out: whoever hands them on cannot make
-/// them, and one bad one takes nothing from the rest.
+/// Returns the newest validly signed attestation of each node of this cluster. Invalid ones are
+/// skipped: a relay cannot forge attestations, and one invalid attestation does not affect the
+/// rest.
 #[must_use]
 pub fn testimonies(records: &v1::Records, cluster: &ClusterFile) -> BTreeMap<u16, Testimony> {
     let all = records.testimonies.iter().take(MAX_TESTIMONIES);
     let mut newest: BTreeMap<u16, Testimony> = BTreeMap::new();
     for bytes in all {
         match Testimony::decode(bytes) {
-            Ok(said) if said.is_by_node_of(cluster) => {
-                let known = newest.get(&said.node);
-                if known.is_none_or(|known| known.said_ms < said.said_ms) {
-                    newest.insert(said.node, said);
+            Ok(attestation) if attestation.is_by_node_of(cluster) => {
+                let known = newest.get(&attestation.node);
+                if known.is_none_or(|known| known.said_ms < attestation.said_ms) {
+                    newest.insert(attestation.node, attestation);
                 }
             }
-            Ok(said) => tracing::warn!(
-                node = said.node,
-                "a testimony that the node has not signed is left out"
+            Ok(attestation) => tracing::warn!(
+                node = attestation.node,
+                "ignoring a governance attestation with an invalid signature"
             ),
-            Err(error) => tracing::warn!(%error, "a testimony is left out"),
+            Err(error) => tracing::warn!(%error, "ignoring a malformed governance attestation"),
         }
     }
     newest

@@ -1,7 +1,7 @@
-//! From what people ordered to the request that the protocol runs on, and sharings on the wire.
+//! Builds the reshare protocol's request from a signed plan, and converts sharings for the wire.
 //!
-//! Everybody builds the request of a reshare alone: from the order, the own record of the key and the own cluster file. What comes
-//! over the wire is only compared with it.
+//! Each party builds the request independently from the plan, its own key record and its own
+//! cluster file. A request received over the wire is only compared with the result.
 
 use std::collections::BTreeSet;
 
@@ -26,22 +26,22 @@ use thiserror::Error;
 use super::{FieldError, array, present};
 use crate::v1::{self, Failure, FailureCode};
 
-/// A sharing of a key, as one value that orders as sharings do: by epoch, then attempt.
+/// The identity of a sharing, ordered by epoch and then attempt.
 pub type SharingKey = (Epoch, Attempt, SharingId);
 
-/// The sharing that a package is of.
+/// Returns the sharing of a public key package.
 #[must_use]
 pub const fn sharing_of(package: &PublicKeyPackage) -> SharingKey {
     (package.epoch(), package.attempt(), package.sharing())
 }
 
-/// A sharing for the wire.
+/// Encodes a sharing.
 #[must_use]
 pub fn sharing_to_wire((epoch, attempt, id): SharingKey) -> v1::Sharing {
     v1::Sharing { epoch: epoch.0, attempt: attempt.0, id: Bytes::copy_from_slice(id.as_bytes()) }
 }
 
-/// Takes a sharing that must be there.
+/// Decodes a required sharing.
 ///
 /// # Errors
 /// [`FieldError`] with the field's name.
@@ -51,41 +51,41 @@ pub fn sharing(field: &'static str, wire: Option<&v1::Sharing>) -> Result<Sharin
     Ok((Epoch(wire.epoch), Attempt(wire.attempt), id))
 }
 
-/// Why an order is not about the key as it is recorded here.
+/// A mismatch between a key operation and the local record of the key.
 #[derive(Clone, Debug, Error, PartialEq)]
 pub enum PlanError {
-    /// The attempt is not one of those the order allows.
-    #[error("attempt {attempt} is not among those the order allows, {first} to {last}")]
+    /// The attempt is outside the authorised range.
+    #[error("attempt {attempt} is outside the authorised range {first} to {last}")]
     Attempt {
-        /// The attempt asked for.
+        /// The requested attempt.
         attempt: u32,
         /// The first one allowed.
         first: u32,
         /// The last one allowed.
         last: u32,
     },
-    /// The committee or its threshold is not the one of the active sharing.
-    #[error("the holders or the threshold in the order are not those of the key")]
+    /// The committee or threshold differs from that of the active sharing.
+    #[error("the operation's holders or threshold do not match the key")]
     Holders,
-    /// What follows from order, key and cluster file is no possible reshare.
+    /// The plan, key and cluster file do not give a valid reshare.
     #[error(transparent)]
     Impossible(#[from] Misuse),
-    /// The name or the scheme of the key is another one.
-    #[error("the {0} of the key is another one than in the order")]
+    /// The key's name or scheme differs.
+    #[error("the key's {0} does not match the operation")]
     Named(&'static str),
-    /// The order has been overtaken.
-    #[error("the order is about the sharing of epoch {ordered}, active is that of epoch {active}")]
+    /// The operation refers to a sharing that is not the active one.
+    #[error("the operation is for the sharing of epoch {ordered}, but epoch {active} is active")]
     Overtaken {
-        /// In the order.
+        /// The epoch in the operation.
         ordered: u32,
-        /// Here.
+        /// The locally active epoch.
         active: u32,
     },
-    /// The cluster file has no such node, or another one under that number.
-    #[error("the cluster file has another node {0}, or none")]
+    /// The node is missing from the cluster file, or has a different identity there.
+    #[error("node {0} is missing from the cluster file or has a different identity")]
     Stranger(u16),
-    /// The order is not about this key.
-    #[error("the order is not about this key")]
+    /// The operation is for another key.
+    #[error("the operation is for another key")]
     WrongKey,
 }
 
@@ -97,19 +97,19 @@ impl From<PlanError> for Failure {
             _ => FailureCode::Malformed,
         };
         Self::new(code, error.to_string())
-            .hint("have a fresh order signed for the key as it is now")
+            .hint("draft and sign a new operation for the key's current state")
     }
 }
 
-/// Nodes of a cluster file that cannot be a roster.
+/// The error for a cluster file whose nodes do not form a valid roster.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("the nodes of the cluster file are refused: {0}")]
+#[error("invalid nodes in the cluster file: {0}")]
 pub struct BadRoster(String);
 
-/// The nodes of a cluster file, with their numbers as indices.
+/// Builds the roster of a cluster file, with node numbers as indices.
 ///
 /// # Errors
-/// [`BadRoster`] with the first key that is no key.
+/// [`BadRoster`] for the first invalid key.
 pub fn roster_of(cluster: &ClusterFile) -> Result<Roster, BadRoster> {
     let refuse = |error: &dyn core::fmt::Display| BadRoster(error.to_string());
     let members = cluster.nodes.iter().map(|node| {
@@ -131,10 +131,10 @@ fn by_number(cluster: &Roster, number: u16) -> Result<&Member, PlanError> {
         .ok_or(PlanError::Stranger(number))
 }
 
-/// A committee with the numbers of the cluster file, by index.
+/// Returns a key's committee with its node numbers, ordered by party index.
 ///
 /// # Errors
-/// [`PlanError::Stranger`] with number 0 if the cluster file has a member of the key no more.
+/// [`PlanError::Stranger`] with number 0 if a member is no longer in the cluster file.
 pub fn seats(package: &PublicKeyPackage, cluster: &Roster) -> Result<Vec<Seat>, PlanError> {
     let seat = |(index, node): (&PartyIndex, &NodeId)| {
         let number = cluster.index(node).ok_or(PlanError::Stranger(0))?;
@@ -143,7 +143,7 @@ pub fn seats(package: &PublicKeyPackage, cluster: &Roster) -> Result<Vec<Seat>, 
     package.nodes().iter().map(seat).collect()
 }
 
-/// A key as an order names it.
+/// Returns the reference to a key that key operations use.
 #[must_use]
 pub fn key_ref(name: &str, package: &PublicKeyPackage) -> KeyRef {
     KeyRef {
@@ -156,7 +156,7 @@ pub fn key_ref(name: &str, package: &PublicKeyPackage) -> KeyRef {
     }
 }
 
-/// Whether an order names the key as it is recorded here.
+/// Checks that a key operation's reference matches the local record of the key.
 ///
 /// # Errors
 /// [`PlanError`].
@@ -177,25 +177,26 @@ pub fn check_key(ordered: &KeyRef, name: &str, active: &PublicKeyPackage) -> Res
     Ok(())
 }
 
-/// What a plan is drafted from.
+/// The inputs of a reshare plan.
 #[derive(Clone, Debug)]
 pub struct Draft<'a> {
-    /// 32 fresh bytes.
+    /// The request id: 32 random bytes.
     pub request: [u8; 32],
     /// The keys: name, active sharing, first and last attempt. All of one committee.
     pub keys: Vec<(&'a str, &'a PublicKeyPackage, u32, u32)>,
     /// The new committee, by number in the cluster file; empty for a refresh.
     pub members: BTreeSet<u16>,
-    /// The new threshold; zero for that of today.
+    /// The new threshold; zero keeps the current one.
     pub threshold: u16,
-    /// Who deals, by number; empty for all holders.
+    /// The dealers, by node number; empty for all holders.
     pub dealers: BTreeSet<u16>,
-    /// Whether pairs make new setups.
+    /// Whether to renew the pair setups.
     pub fresh_pairs: bool,
 }
 
 impl Draft<'_> {
-    /// The order that a person is shown and signs. Members get the indices 1, 2, and so on in the order of their numbers.
+    /// Builds the plan that approvers review and sign. New members get the indices 1, 2, and so on,
+    /// in the order of their node numbers.
     ///
     /// # Errors
     /// [`PlanError`]; [`PlanError::Holders`] if the keys are not all of one committee.
@@ -238,12 +239,12 @@ impl Draft<'_> {
     }
 }
 
-/// The request that an order comes to for one of its keys.
+/// Builds the protocol request for one key of a plan.
 ///
-/// `name` and `active` are this party's own record of the key, `cluster` is its own cluster file.
+/// `name`, `active` and `cluster` must come from this party's own key record and cluster file.
 ///
 /// # Errors
-/// [`PlanError`] if the order is about another key, sharing, committee or attempt than there is.
+/// [`PlanError`] if the plan's key, sharing, committee or attempt does not match.
 pub fn ordered(
     plan: &Plan,
     name: &str,
@@ -286,8 +287,9 @@ pub fn ordered(
     })?)
 }
 
-/// The refresh that the policy's interval permits: same nodes, same indices, same threshold. Dealers, attempt, proofs of possession and the request's
-/// name are free. A party compares it with what it was sent: `standing(&sent, own record, own cluster file)? == sent`.
+/// Builds the scheduled refresh that the policy's interval permits: same nodes, indices and
+/// threshold. The dealers, attempt, proofs of possession and request id are taken from `sent`. A
+/// party accepts `sent` only if it equals the result.
 ///
 /// # Errors
 /// [`PlanError`].
@@ -302,7 +304,7 @@ pub fn standing(
     Ok(if sent.has_possession_proofs() { request.with_possession_proofs() } else { request })
 }
 
-/// A refresh: new shares for the same nodes under the same threshold.
+/// Builds a refresh: new shares for the same nodes and threshold.
 ///
 /// # Errors
 /// [`PlanError`].

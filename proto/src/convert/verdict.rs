@@ -1,4 +1,4 @@
-//! What policy says, as wire values.
+//! Conversions from policy decisions to wire values.
 use quorate_policy::evaluate::{Code, Denied, Missing, Needs, Reason};
 
 use crate::v1::{self, Failure, FailureCode};
@@ -35,7 +35,7 @@ impl From<&Needs> for v1::Needs {
     }
 }
 
-/// The failure that a reason alone would lead to.
+/// Returns the failure code for a single reason.
 #[must_use]
 pub const fn code_of_reason(code: Code) -> FailureCode {
     match code {
@@ -66,9 +66,9 @@ pub const fn code_of_reason(code: Code) -> FailureCode {
 }
 
 impl From<&Denied> for Failure {
-    /// All reasons in words. A freeze comes before everything else, since nothing can be tried until it is lifted.
-    /// Otherwise the code is the reasons' own if they all agree, and plain denial if not: what one reason would let
-    /// pass later, another may forbid for good.
+    /// Lists all reasons. A freeze takes precedence, since nothing can proceed until it is lifted.
+    /// Otherwise the code is the one that all reasons share, or `Denied` if they differ, because
+    /// one reason may be temporary and another permanent.
     fn from(denied: &Denied) -> Self {
         let counted =
             || denied.reasons.iter().filter(|reason| reason.code != Code::ApprovalIgnored);
@@ -82,7 +82,7 @@ impl From<&Denied> for Failure {
         let hint = counted().find_map(|reason| reason.remedy.clone());
         Self::new(code, "policy does not allow it")
             .hint(hint.unwrap_or_else(|| {
-                "read the reasons; this request will not pass as it is".to_owned()
+                "see the reasons; this request will not be allowed unchanged".to_owned()
             }))
             .reasons(denied.reasons.iter().map(ToString::to_string))
     }
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_and_the_first_remedy_are_in_words() {
+    fn failure_has_all_reasons_and_the_first_remedy() {
         let failure = denied(&[Code::NoRule, Code::Limit]);
         assert_eq!(failure.reasons.len(), 2);
         assert_eq!(failure.hint, "wait an hour");

@@ -17,7 +17,7 @@ use crate::v1;
 pub struct WaitingChange {
     /// The policy version of a loosening; `None` for an unfreeze.
     pub version: Option<u64>,
-    /// When it takes effect, Unix milliseconds.
+    /// The time it takes effect, in Unix milliseconds.
     pub effective_ms: u64,
     statements: Vec<SignedStatement>,
 }
@@ -67,7 +67,7 @@ impl WaitingChange {
         })
     }
 
-    /// Whether a credential signed it; `None` if its signatures are not known.
+    /// Returns whether a credential signed it, or `None` if its signatures are unknown.
     #[must_use]
     pub fn is_signed_by(&self, holder: &str, credential: &str) -> Option<bool> {
         let is_by =

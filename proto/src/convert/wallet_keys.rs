@@ -1,13 +1,13 @@
-//! The public side of a threshold key as the policy wants to see it, and the check of finished signatures.
+//! Adapts a threshold key's public package to the policy's `WalletKeys`.
 use quorate_core::{hd::DerivationPath, id::Purpose, keys::PublicKeyPackage};
 use quorate_policy::transaction::{Memory, Remembering, Scheme, WalletKeys};
 
-/// A key's public package as the keys of the wallets that use it.
+/// A public key package as a source of wallet keys.
 #[derive(Clone, Copy, Debug)]
 pub struct PackageKeys<'p>(pub &'p PublicKeyPackage);
 
 impl PackageKeys<'_> {
-    /// The same keys with a memory of the transactions that were decoded for them.
+    /// Adds a cache of the transactions decoded for these keys.
     #[must_use]
     pub fn remembering(self, memory: &Memory) -> Remembering<'_, Self> {
         let identity = [&self.0.public_key()[..], self.0.chain_code()].concat();
@@ -21,7 +21,7 @@ impl WalletKeys for PackageKeys<'_> {
             Purpose::Bip340 => Some(Scheme::Bip340),
             Purpose::Ecdsa => Some(Scheme::Ecdsa),
             Purpose::Ed25519 => Some(Scheme::Ed25519),
-            // Raw digests say nothing of what they are for, so no wallet may use such a key.
+            // The policy cannot evaluate raw digests, so no wallet may use such a key.
             Purpose::EcdsaRaw => None,
         }
     }

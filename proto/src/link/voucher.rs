@@ -1,35 +1,36 @@
-//! A node's word about a request: which parts of it the node has booked, and that it has not signed it and never will.
+//! A node's signed statements about a request: reservation proofs and non-signing commitments.
 
 use quorate_policy::part::Part;
 
 use super::{absorb, tagged};
 
-/// The most meters of one voucher.
+/// The maximum number of limit counters in one reservation proof.
 pub const MAX_PARTS: usize = 1_024;
 
 const VERSION: u8 = 1;
 
-/// What a node that keeps the limits has booked of one request, for signers to see.
+/// A reservation proof: the quota shares that a quota holder has reserved for one request. Signers
+/// verify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voucher {
     /// Digest of the intent.
     pub intent: [u8; 32],
-    /// Who booked; must be in the roster.
+    /// The reserving node's id; must be in the roster.
     pub node_id: [u8; 32],
     /// The key of the request.
     pub key_id: [u8; 32],
-    /// Epoch and attempt of the sharing that it is for.
+    /// The epoch and attempt of the sharing that it applies to.
     pub sharing: (u32, u32),
-    /// When it was given, Unix milliseconds.
+    /// The issue time, in Unix milliseconds.
     pub given_ms: u64,
-    /// The names of meters, ascending, and what is booked on each.
+    /// The limit counter ids, ascending, with the quota share reserved on each.
     pub parts: Vec<([u8; 32], Part)>,
     /// Ed25519 over [`Voucher::digest`].
     pub signature: [u8; 64],
 }
 
 impl Voucher {
-    /// What the identity key signs.
+    /// Returns the digest to sign.
     #[must_use]
     pub fn digest(&self, cluster_id: &str) -> [u8; 32] {
         let mut hash = tagged("quorate/link/voucher/v1");
@@ -38,7 +39,7 @@ impl Voucher {
         sha2::Digest::finalize(hash).into()
     }
 
-    /// What is booked on a meter.
+    /// Returns the quota share reserved on a limit counter.
     #[must_use]
     pub fn part(&self, meter: &[u8; 32]) -> Part {
         let found = self.parts.binary_search_by(|(name, _)| name.cmp(meter));
@@ -46,7 +47,8 @@ impl Voucher {
         part.map_or(Part::ZERO, |(_, part)| *part)
     }
 
-    /// Version 1, intent, node, key, epoch, attempt, time, number of parts, each as name and part; then the signature.
+    /// Encodes version 1, intent, node, key, epoch, attempt, time, the number of counters, each
+    /// counter's id and quota share, and the signature.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = self.body();
@@ -71,8 +73,8 @@ impl Voucher {
         out
     }
 
-    /// Reads one; `None` for another version or length, for more than [`MAX_PARTS`] parts, and for names that do not ascend. The
-    /// signature is not checked.
+    /// Decodes a reservation proof without checking its signature. Returns `None` for a wrong
+    /// version or length, more than [`MAX_PARTS`] counters, or ids that are not ascending.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes;
@@ -105,23 +107,24 @@ impl Voucher {
     }
 }
 
-/// A member's word that no signature share of its for a request has left it, and that none will.
+/// A non-signing commitment: a member's statement that it has released no signature share for a
+/// request and never will.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Waiver {
     /// Digest of the intent.
     pub intent: [u8; 32],
-    /// Who waives; must be in the roster.
+    /// The committing node's id; must be in the roster.
     pub node_id: [u8; 32],
     /// The key of the request.
     pub key_id: [u8; 32],
-    /// Epoch and attempt of the sharing that it is for.
+    /// The epoch and attempt of the sharing that it applies to.
     pub sharing: (u32, u32),
     /// Ed25519 over [`Waiver::digest`].
     pub signature: [u8; 64],
 }
 
 impl Waiver {
-    /// What the identity key signs.
+    /// Returns the digest to sign.
     #[must_use]
     pub fn digest(&self, cluster_id: &str) -> [u8; 32] {
         let mut hash = tagged("quorate/link/waiver/v1");
@@ -130,7 +133,7 @@ impl Waiver {
         sha2::Digest::finalize(hash).into()
     }
 
-    /// Version 1, intent, node, key, epoch, attempt; then the signature.
+    /// Encodes version 1, intent, node, key, epoch, attempt and the signature.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = self.body();
@@ -148,7 +151,8 @@ impl Waiver {
         out
     }
 
-    /// Reads one; `None` for another version or length. The signature is not checked.
+    /// Decodes a commitment without checking its signature. Returns `None` for a wrong version or
+    /// length.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes;
@@ -191,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voucher_has_one_encoding() {
+    fn voucher_encoding_is_canonical() {
         let bytes = voucher().encode();
         assert_eq!(Voucher::decode(&bytes), Some(voucher()));
         for end in 0..bytes.len() {
@@ -206,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_of_both_reaches_what_is_signed() {
+    fn voucher_and_waiver_digests_cover_every_field() {
         let one = voucher();
         let waiver = Waiver {
             intent: one.intent,

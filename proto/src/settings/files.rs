@@ -1,15 +1,15 @@
-//! The files that settings name: where they are, and whether they can be used.
+//! Locates and checks the files that a configuration refers to.
 
 use std::{
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
 };
 
-/// Where a public file of the cluster is: at the place that the settings name or, if nothing is there, beside the settings under the same
-/// name.
+/// Locates a public file of the cluster: at the configured path or, if that does not exist, under
+/// the same name next to the configuration.
 ///
-/// So the folder of a service, which has copies of these files, is complete wherever it is moved, and together with the others of its
-/// cluster they all read one file.
+/// A service's folder has copies of these files, so it works wherever it is moved. While the
+/// folders of a cluster stay together, all services read the same file.
 #[must_use]
 pub fn public_file(settings: &Path, named: PathBuf) -> PathBuf {
     let beside = named.file_name().map(|name| settings.with_file_name(name));
@@ -19,31 +19,31 @@ pub fn public_file(settings: &Path, named: PathBuf) -> PathBuf {
     }
 }
 
-/// Refuses a public file of the cluster that [`public_file`] found in neither place, or that this process cannot read.
+/// Checks that a path from [`public_file`] exists and is readable.
 ///
 /// # Errors
-/// A sentence that names the file and what is wrong with it.
+/// A message with the file and the problem.
 pub fn check_public_file(path: &Path) -> Result<(), String> {
     if matches!(path.try_exists(), Ok(false)) {
         return Err(format!(
-            "{} is not there; a copy beside this configuration does as well",
+            "{} does not exist; create it, or put a copy next to this configuration",
             path.display()
         ));
     }
     check_readable(path)
 }
 
-/// Refuses a file that this process cannot read.
+/// Checks that this process can read a file.
 ///
 /// # Errors
-/// A sentence that names the file, the cause and, where it is a matter of rights, the owner.
+/// A message with the file, the cause and, if it cannot be opened, its owner.
 pub fn check_readable(path: &Path) -> Result<(), String> {
     let failed = |error: std::io::Error| format!("{}: {error}", path.display());
     let metadata = std::fs::metadata(path).map_err(failed)?;
     if metadata.is_dir() {
         return Err(format!("{} is a folder", path.display()));
     }
-    // Whoever opens a pipe waits for its other end.
+    // Opening a pipe would block until it has a writer.
     if metadata.is_file()
         && let Err(error) = std::fs::File::open(path)
     {
@@ -53,10 +53,10 @@ pub fn check_readable(path: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Refuses a secret file that others than its owner can read or write, or that this process cannot read.
+/// Checks that a secret file is readable by this process and accessible only to its owner.
 ///
 /// # Errors
-/// A sentence that names the file, its mode and the remedy.
+/// A message with the file, its mode and the remedy.
 pub fn check_secret_file(path: &Path) -> Result<(), String> {
     let metadata =
         std::fs::metadata(path).map_err(|error| format!("{}: {error}", path.display()))?;
@@ -73,11 +73,11 @@ pub fn check_secret_file(path: &Path) -> Result<(), String> {
     check_readable(path)
 }
 
-/// Makes the name of a file last that was created, renamed or removed: until its folder is on disk, a crash of the machine may undo that,
-/// however well the file itself was synced.
+/// Syncs a file's parent folder. Until then, a crash can undo the file's creation, renaming or
+/// removal, even if the file itself was synced.
 ///
 /// # Errors
-/// What the system says of the folder.
+/// The folder cannot be opened or synced.
 pub fn sync_folder_of(file: &Path) -> std::io::Result<()> {
     let folder = match file.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
@@ -91,13 +91,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_public_file_is_where_it_is_named_or_else_beside_the_settings() {
+    fn public_file_falls_back_to_the_configuration_folder() {
         let folder = tempfile::tempdir().expect("folder");
         let own = folder.path().join("node-1");
         std::fs::create_dir(&own).expect("folder");
         let settings = own.join("node.toml");
         let find = || public_file(&settings, own.join("../ca/ca.pem"));
-        assert_eq!(find(), own.join("../ca/ca.pem"), "nothing is anywhere");
+        assert_eq!(find(), own.join("../ca/ca.pem"), "neither file exists");
         std::fs::write(own.join("ca.pem"), "copy").expect("file");
         assert_eq!(find(), own.join("ca.pem"));
         std::fs::create_dir(folder.path().join("ca")).expect("folder");

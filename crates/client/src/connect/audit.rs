@@ -1,5 +1,5 @@
-//! What the logs of nodes and coordinator say. It is passed on as it came: checkpoints and proofs verify by themselves, with the crate
-//! `quorate-audit`.
+//! Access to the audit logs of the nodes and the coordinator. Responses are not verified here;
+//! verify checkpoints and proofs with `quorate-audit`.
 
 use quorate_proto::v1::{self, audit_client::AuditClient};
 use tonic::{Code, Status, transport::Channel};
@@ -8,22 +8,23 @@ use super::{Client, MAX_ANSWER};
 use crate::{error::Error, requests::query, status::RequestId};
 
 impl Client {
-    /// The latest checkpoint of each log that the coordinator knows, with its cosignatures.
+    /// Returns the latest checkpoint of each audit log that the coordinator knows, with its
+    /// cosignatures.
     ///
     /// # Errors
-    /// The service is not there, or is of a build without logs.
+    /// The coordinator is unavailable, or its version has no audit log.
     pub async fn logs(&self) -> Result<v1::LogList, Error> {
-        let call = async { self.audit().list_logs(v1::LogsQuery {}).await.map_err(explained) };
+        let call = async { self.audit().list_logs(v1::LogsQuery {}).await.map_err(explain_unimplemented) };
         self.in_time(call).await
     }
 
-    /// Proofs of all entries about a request, and the statements that were signed about it. The coordinator has the logs cosigned first,
-    /// which takes up to ten seconds.
+    /// Returns inclusion proofs for all entries about a request, and the statements signed about
+    /// it. The coordinator first collects cosignatures, which takes up to ten seconds.
     ///
     /// # Errors
     /// As [`Self::logs`].
     pub async fn prove_request(&self, id: RequestId) -> Result<v1::RequestProof, Error> {
-        let call = async { self.audit().prove_request(query(id)).await.map_err(explained) };
+        let call = async { self.audit().prove_request(query(id)).await.map_err(explain_unimplemented) };
         self.in_time(call).await
     }
 
@@ -32,11 +33,11 @@ impl Client {
     }
 }
 
-/// An older build refuses without a word.
-fn explained(status: Status) -> Status {
+/// Adds a message to the empty `Unimplemented` status of an older coordinator.
+fn explain_unimplemented(status: Status) -> Status {
     match status.code() {
         Code::Unimplemented => {
-            Status::unimplemented("the coordinator is of a build that keeps no log")
+            Status::unimplemented("this coordinator version has no audit log; upgrade it")
         }
         _ => status,
     }

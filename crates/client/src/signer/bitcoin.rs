@@ -1,7 +1,7 @@
-//! PSBT signing: `signer.sign_psbt(&mut psbt).await?` where a local wallet says `psbt.sign(&keys, &secp)`.
+//! PSBT signing: `signer.sign_psbt(&mut psbt).await?` replaces `psbt.sign(&keys, &secp)`.
 //!
-//! The whole PSBT goes to the cluster, with every previous transaction in it, because each node computes amounts, fee and
-//! digests itself.
+//! The whole PSBT is sent, including all previous transactions, because each node computes the
+//! amounts, fee and digests itself.
 
 use bitcoin::{Psbt, Transaction, consensus};
 
@@ -15,7 +15,7 @@ pub struct BitcoinSigner {
 }
 
 impl BitcoinSigner {
-    /// Dresses a signer whose wallet is on `bitcoin:<network>`.
+    /// Wraps a signer whose wallet is on `bitcoin:<network>`.
     ///
     /// # Errors
     /// [`Fix::Malformed`] for a wallet of another chain.
@@ -34,16 +34,17 @@ impl BitcoinSigner {
         }
     }
 
-    /// The signer underneath.
+    /// The underlying signer.
     #[must_use]
     pub const fn signer(&self) -> &Signer {
         &self.signer
     }
 
-    /// Signs every input, finalises the PSBT and gives the transaction, ready to be broadcast.
+    /// Signs every input, finalises the PSBT and returns the transaction, ready for broadcast.
     ///
     /// # Errors
-    /// As [`Signer::sign`]; [`Stop::BadSignature`] when another transaction came back. The PSBT is unchanged then.
+    /// As [`Signer::sign`]; [`Stop::BadSignature`] if a different transaction was returned. On
+    /// error the PSBT is unchanged.
     pub async fn sign_psbt(&self, psbt: &mut Psbt) -> Result<Transaction, Error> {
         let released = self.signer.sign(psbt.serialize()).await?;
         let signed: Transaction = consensus::deserialize(released.signed_tx())
@@ -55,7 +56,7 @@ impl BitcoinSigner {
         }
         for (input, signed) in psbt.inputs.iter_mut().zip(&signed.input) {
             input.final_script_witness = Some(signed.witness.clone());
-            // BIP 174: a finaliser leaves the amounts and the final scripts and removes what led to them.
+            // BIP 174: a finaliser keeps the UTXOs and final scripts and clears the signing data.
             input.partial_sigs.clear();
             input.bip32_derivation.clear();
             input.tap_key_origins.clear();

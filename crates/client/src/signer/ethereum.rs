@@ -1,7 +1,9 @@
-//! alloy's signer traits: `EthereumWallet::from(signer)`, and every provider signs through the cluster.
+//! Implements alloy's signer traits. With `EthereumWallet::from(signer)`, any provider signs
+//! through the cluster.
 //!
-//! Transactions, texts (EIP-191) and typed data (EIP-712) go to the cluster whole, and its policy decides what each of them does.
-//! [`sign_hash`](alloy_signer::Signer::sign_hash) would be blind and is refused with [`Fix::Blind`].
+//! Transactions, messages (EIP-191) and typed data (EIP-712) are sent whole, so that the policy can
+//! evaluate them. [`sign_hash`](alloy_signer::Signer::sign_hash) would be blind signing and fails
+//! with [`Fix::Blind`].
 
 mod typed;
 
@@ -24,7 +26,7 @@ pub struct EthereumSigner {
 }
 
 impl EthereumSigner {
-    /// Dresses a signer whose wallet is on `ethereum:<chain id>`.
+    /// Wraps a signer whose wallet is on `ethereum:<chain id>`.
     ///
     /// # Errors
     /// [`Fix::Malformed`] for a wallet of another chain.
@@ -45,14 +47,14 @@ impl EthereumSigner {
         Ok(Self { signer, address, chain_id })
     }
 
-    /// The signer underneath.
+    /// The underlying signer.
     #[must_use]
     pub const fn signer(&self) -> &Signer {
         &self.signer
     }
 
-    /// Signs an unsigned transaction or a message: its EIP-2718 signing payload, or what [`Wallet::message`](crate::admin::Wallet::message)
-    /// makes of a text, goes to the cluster, not its hash.
+    /// Signs a transaction or a message. `payload` is the EIP-2718 signing payload or the output of
+    /// [`Wallet::message`](crate::admin::Wallet::message), not a hash.
     ///
     /// # Errors
     /// As [`Signer::sign`].
@@ -102,7 +104,7 @@ impl alloy_signer::Signer<Signature> for EthereumSigner {
 
     async fn sign_message(&self, message: &[u8]) -> alloy_signer::Result<Signature> {
         let text = str::from_utf8(message).map_err(|_| {
-            alloy_signer::Error::other(Error::from(blind("bytes that are no text")))
+            alloy_signer::Error::other(Error::from(blind("bytes that are not UTF-8 text")))
         })?;
         let raw = self.signer.wallet().message(text);
         let raw = raw.map_err(alloy_signer::Error::other)?;
@@ -134,6 +136,7 @@ impl alloy_signer::Signer<Signature> for EthereumSigner {
         Some(self.chain_id)
     }
 
-    /// Does nothing: the chain is the wallet's, and a transaction for another one is refused by every node.
+    /// Does nothing. The wallet determines the chain, and every node rejects a transaction for
+    /// another one.
     fn set_chain_id(&mut self, _chain_id: Option<ChainId>) {}
 }

@@ -1,5 +1,5 @@
-//! The shape of `solana_signer::Signer`, as asynchronous methods: where a backend calls `keypair.try_sign_message(&bytes)`,
-//! it calls `signer.try_sign_message(&bytes).await`.
+//! An asynchronous counterpart of `solana_signer::Signer`: `signer.try_sign_message(&bytes).await`
+//! replaces `keypair.try_sign_message(&bytes)`.
 
 use solana_pubkey::Pubkey;
 use solana_signature::Signature;
@@ -15,7 +15,7 @@ pub struct SolanaSigner {
 }
 
 impl SolanaSigner {
-    /// Dresses a signer whose wallet is on `solana:<network>`.
+    /// Wraps a signer whose wallet is on `solana:<network>`.
     ///
     /// # Errors
     /// [`Fix::Malformed`] for a wallet of another chain.
@@ -31,7 +31,7 @@ impl SolanaSigner {
         Ok(Self { signer, public_key })
     }
 
-    /// The signer underneath.
+    /// The underlying signer.
     #[must_use]
     pub const fn signer(&self) -> &Signer {
         &self.signer
@@ -46,10 +46,10 @@ impl SolanaSigner {
     /// Signs the serialised message of a transaction, legacy or version 0.
     ///
     /// # Errors
-    /// [`Fix::Blind`] for bytes that are no transaction of this account; otherwise as [`Signer::sign`].
+    /// [`Fix::Blind`] for bytes that are not a transaction of this account; otherwise as [`Signer::sign`].
     pub async fn try_sign_message(&self, message: &[u8]) -> Result<Signature, Error> {
         if self.signer.wallet().decode(message).is_err() {
-            return Err(blind("bytes that are no transaction of this account").into());
+            return Err(blind("bytes that are not a transaction of this account").into());
         }
         let released = self.signer.sign(message.to_vec()).await?;
         let signature = <[u8; 64]>::try_from(released.signature())
@@ -57,7 +57,7 @@ impl SolanaSigner {
         Ok(Signature::from(signature))
     }
 
-    /// Whether somebody may have to act before a signature comes: yes, when the policy says so.
+    /// Always returns `true`, because the policy may require approvals.
     #[must_use]
     pub const fn is_interactive(&self) -> bool {
         true

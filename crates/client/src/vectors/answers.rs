@@ -1,4 +1,5 @@
-//! Honest and forged answers, each with the verdict that is due and that this client gives.
+//! Valid and forged responses, each with its expected verdict, which this client is checked
+//! against.
 
 use bitcoin::secp256k1::{SecretKey, ecdsa};
 use quorate_policy::{chain::Chain, intent::SignedIntent, solana, transaction};
@@ -32,7 +33,7 @@ pub(super) fn released(holder: &Holder, raw_tx: &[u8]) -> Answer {
     signed(&unsigned, &holder.wallet, raw_tx, |task| holder.sign(task))
 }
 
-/// The answer with a transaction that is signed in this way.
+/// Returns the response with its transaction signed by `sign`.
 fn signed(
     answer: &Answer,
     wallet: &Wallet,
@@ -54,13 +55,14 @@ fn signed(
     }
 }
 
-/// The good answer, and what can be done to its signatures. `other` is the same transaction with another amount.
+/// Returns the valid response and variants with tampered signatures. `other` is the same
+/// transaction with another amount.
 pub(super) fn signatures(holder: &Holder, good: &Answer, other: &[u8]) -> Vec<Value> {
     let wallet = &holder.wallet;
     let intent = SignedIntent::decode(&good.signed_intent).unwrap();
     let raw_tx = &intent.intent().raw_tx;
     let last = wallet.decode(raw_tx).unwrap().tasks.pop().unwrap();
-    // In the signed transaction too, so that nothing but verifying finds it.
+    // Flip the bit in the signed transaction too, so that only signature verification detects it.
     let flipped = |at: usize| {
         signed(good, wallet, raw_tx, |task| {
             let mut signature = holder.sign(task);
@@ -93,7 +95,8 @@ pub(super) fn signatures(holder: &Holder, good: &Answer, other: &[u8]) -> Vec<Va
     [one("as it is", good, "released")].into_iter().chain(forged).collect()
 }
 
-/// The twin of the first signature, which anybody can compute and which Bitcoin's nodes do not relay.
+/// Replaces the first signature by its high-s form, which anyone can compute and which Bitcoin
+/// nodes do not relay.
 fn with_higher_s(good: &Answer) -> Answer {
     let low = &good.signatures[0];
     let s = SecretKey::from_slice(&low[32..64]).unwrap().negate();
@@ -111,19 +114,20 @@ fn with_higher_s(good: &Answer) -> Answer {
     })
 }
 
-/// Answers about something else, states without a signature, and wallets that are not the intent's.
+/// Returns responses about other requests, states without a signature, and wallets that do not
+/// match the intent.
 pub(super) fn circumstances(
     holder: &Holder,
-    stranger: &Holder,
+    other_wallet: &Holder,
     raw_tx: &[u8],
     other: &[u8],
 ) -> Vec<Value> {
     let (good, twin) = (&released(holder, raw_tx), released(holder, other));
     let in_state = |state| changed(good, |a| a.set_state(state));
     let longer = |bytes: &[u8]| [bytes, &[0]].concat().into();
-    let by_stranger = signed(good, &holder.wallet, raw_tx, |task| stranger.sign(task));
+    let by_other_key = signed(good, &holder.wallet, raw_tx, |task| other_wallet.sign(task));
     let answers = [
-        ("signed by another key", by_stranger, BAD_SIGNATURE),
+        ("signed by another key", by_other_key, BAD_SIGNATURE),
         ("a short signature", changed(good, |a| a.signatures[0].truncate(63)), BAD_SIGNATURE),
         (
             "a long signature",
@@ -163,10 +167,10 @@ pub(super) fn circumstances(
     ];
     let own = &holder.info;
     let wallets = [
-        ("a wallet with another key", stranger.info.clone(), BAD_SIGNATURE),
+        ("a wallet with another key", other_wallet.info.clone(), BAD_SIGNATURE),
         (
             "another key under the wallet's address",
-            changed(&stranger.info, |w| w.address.clone_from(&own.address)),
+            changed(&other_wallet.info, |w| w.address.clone_from(&own.address)),
             WRONG_ANSWER,
         ),
         (
@@ -215,7 +219,7 @@ fn variant(
     })
 }
 
-/// What [`crate::Client::fetch`] does with the two answers that it gets.
+/// Applies the checks of [`crate::Client::fetch`] to a status and a wallet.
 fn accept(id: RequestId, answer: &Answer, wallet: &v1::WalletInfo) -> Result<Released, Error> {
     let status = Status::try_from(answer.clone())?;
     own_intent(id, &status)?;
@@ -229,7 +233,7 @@ fn difference(before: &Value, after: &Value) -> Map<String, Value> {
     members
 }
 
-/// As `GET /v1/requests/{id}` has it.
+/// Renders the response as `GET /v1/requests/{id}` does.
 pub(super) fn json(answer: &Answer) -> Value {
     let status = Status::try_from(answer.clone()).unwrap();
     json!({

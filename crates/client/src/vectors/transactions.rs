@@ -1,4 +1,4 @@
-//! One unsigned transaction of each form that is put together with its signatures in a way of its own.
+//! One unsigned transaction for each format that embeds its signatures differently.
 
 use alloy_consensus::{SignableTransaction as _, TxEip1559, TxEip2930, TxLegacy};
 use alloy_primitives::{TxKind, U256};
@@ -23,7 +23,7 @@ use super::BLOCKHASH;
 use crate::admin::Wallet;
 
 type Named = Vec<(&'static str, Vec<u8>)>;
-/// Makes a wallet's transactions that pay an amount.
+/// Builds a wallet's transactions for an amount.
 pub(super) type Maker = fn(&Wallet, u64) -> Named;
 
 pub(super) fn solana(wallet: &Wallet, amount: u64) -> Named {
@@ -32,7 +32,7 @@ pub(super) fn solana(wallet: &Wallet, amount: u64) -> Named {
     let pay = |blockhash, version| build::transfer(from, to, amount, blockhash, version).unwrap();
     let transfer = build::Instruction::transfer(from, to, amount);
     let mut sponsored = build::message(payer, &[transfer], OPEN, Version::Legacy).unwrap();
-    // The builder lets only the payer sign; the wallet is the account behind it.
+    // The builder marks only the fee payer as a signer. The wallet is the second account.
     sponsored[0] = 2;
     vec![
         ("a legacy message", pay(BLOCKHASH, Version::Legacy)),
@@ -90,7 +90,7 @@ pub(super) fn bitcoin(wallet: &Wallet, amount: u64) -> Named {
     below.unsigned_tx.input[1].sequence = Sequence::ENABLE_RBF_NO_LOCKTIME;
     below.unsigned_tx.output.push(TxOut::minimal_non_dust(ScriptBuf::new().to_p2sh()));
     below.outputs.push(Default::default());
-    // As BDK writes a key whose origin it does not know: deeper than its path is long.
+    // BDK writes a key of unknown origin this way: its depth exceeds the length of its path.
     let master = Xpriv::new_master(NetworkKind::Test, &[9; 32]).unwrap();
     let xpub = Xpub { depth: 3, ..Xpub::from_priv(&Secp256k1::new(), &master) };
     below.xpub.insert(xpub, Default::default());
@@ -101,7 +101,7 @@ pub(super) fn bitcoin(wallet: &Wallet, amount: u64) -> Named {
     ]
 }
 
-/// Spends a coin at each of these paths below the wallet's.
+/// Builds a PSBT that spends one output at each of these paths below the wallet's.
 fn psbt(wallet: &Wallet, amount: u64, paths: &[&[u32]]) -> Psbt {
     let paying = |satoshi, script_pubkey, input| Transaction {
         version: transaction::Version::TWO,
@@ -122,7 +122,7 @@ fn psbt(wallet: &Wallet, amount: u64, paths: &[&[u32]]) -> Psbt {
             sequence: Sequence::ZERO,
             ..TxIn::default()
         });
-        // As software writes it that takes the wallet for an account below a seed.
+        // The origin as written by software that treats the wallet as an account below a seed.
         let steps = [1 << 31].iter().chain(*below).copied().map(ChildNumber::from);
         let origin = (Fingerprint::default(), steps.collect::<DerivationPath>());
         let (key, mut input) =

@@ -1,4 +1,5 @@
-//! Wallets whose whole key is known. Ordinary libraries sign for them, so the vectors do not change with the protocols.
+//! Test wallets with known secret keys. Standard libraries sign for them, so the vectors do not
+//! depend on the threshold protocols.
 
 use alloy_primitives::keccak256;
 use bitcoin::{
@@ -28,7 +29,8 @@ pub(super) struct Holder {
 }
 
 impl Holder {
-    /// All have one name and one key id, as a coordinator would have it that shows a key of its own.
+    /// All wallets have the same name and key id, as they would if a coordinator substituted its
+    /// own key.
     pub(super) fn new(chain: &str, purpose: Purpose, seed: u8) -> Self {
         let master = Xpriv::new_master(NetworkKind::Test, &[seed; 32]).unwrap();
         let ed25519 = SigningKey::from_bytes(&[seed; 32]);
@@ -87,7 +89,7 @@ impl Holder {
     }
 }
 
-/// The key as two members share it by the polynomial `secret * (1 + x)`.
+/// Builds the public package for two members and the polynomial `secret * (1 + x)`.
 fn package<G: KeyGroup>(facts: KeyFacts, key: &[u8]) -> Vec<u8> {
     let group_key = Point::<G>::decode("key", key).unwrap();
     let members = [(1, 2_u8), (2, 3)].map(|(x, factor)| (PartyIndex::new(x).unwrap(), factor));
@@ -97,7 +99,7 @@ fn package<G: KeyGroup>(facts: KeyFacts, key: &[u8]) -> Vec<u8> {
     PublicKeyPackage::new(facts, nodes.into(), points).unwrap().encode()
 }
 
-/// As `GET /v1/wallets/{id}` has it.
+/// Renders the wallet as `GET /v1/wallets/{id}` does.
 pub(super) fn json(info: &v1::WalletInfo) -> Value {
     let root = PublicKey::decode(&info.public_package).unwrap();
     let own = root.child(&DerivationPath::new(info.path.clone()).unwrap()).unwrap();

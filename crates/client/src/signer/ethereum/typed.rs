@@ -1,13 +1,14 @@
-//! alloy's typed data as the JSON that a request holds.
+//! Converts alloy's typed data to the JSON that a request carries.
 //!
-//! Every value is written from what alloy itself hashes, so that both sides hash the same.
+//! Every value is taken from what alloy hashes, so that the client and the nodes compute the same
+//! digest.
 
 use alloy_dyn_abi::{DynSolValue, TypedData, eip712::Resolver};
 use alloy_primitives::hex::encode_prefixed;
 use alloy_sol_types::{Eip712Domain, SolStruct, SolType};
 use serde_json::{Map, Value};
 
-/// A struct that was declared with `sol!`, for a domain.
+/// Builds typed data from a `sol!` struct and a domain.
 pub(super) fn of_struct<T: SolStruct>(
     payload: &T,
     domain: &Eip712Domain,
@@ -25,19 +26,20 @@ pub(super) fn of_struct<T: SolStruct>(
     })
 }
 
-/// A value as contracts encode it. That `T` can be encoded is known of its `RustType` alone, which for structs is `T` itself.
+/// ABI-encodes a value. The encoding bound exists only on `T::RustType`, which for structs is `T`
+/// itself.
 fn abi<T: SolType>(value: &T::RustType) -> Vec<u8> {
     T::abi_encode(value)
 }
 
-/// The JSON.
+/// Serialises typed data as JSON.
 pub(super) fn json(data: &TypedData) -> alloy_signer::Result<Vec<u8>> {
     let value = data.coerce().map_err(alloy_signer::Error::other)?;
     let data = TypedData { message: plain(&value), ..data.clone() };
     serde_json::to_vec(&data).map_err(alloy_signer::Error::other)
 }
 
-/// A value in the one form that every program reads alike: numbers and bytes as text.
+/// Converts a value to portable JSON, with numbers and bytes as strings.
 fn plain(value: &DynSolValue) -> Value {
     match value {
         DynSolValue::Bool(value) => Value::Bool(*value),
@@ -119,7 +121,7 @@ mod tests {
             )
             .expect("a point"),
         };
-        let decoded = decode(Chain::Ethereum(1), &raw, &keys, &[]).expect("one that nodes read");
+        let decoded = decode(Chain::Ethereum(1), &raw, &keys, &[]).expect("valid typed data");
         let digest = keccak256(&decoded.tasks[0].message);
         assert_eq!(digest, payload.eip712_signing_hash(&domain));
     }
