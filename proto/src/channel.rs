@@ -1,16 +1,17 @@
-//! The mutual-TLS channels: one kind between a cluster member and the coordinator, one nested kind between two nodes.
+//! Mutual-TLS channels: the outer channel between a cluster member and the coordinator, and the
+//! nested channel between two nodes.
 //!
-//! | module | what it holds |
+//! | module | contents |
 //! |---|---|
-//! | [`acceptor`] | the listening end: handshakes, caps, closing of connections that lost their admission |
-//! | [`config`] | the one TLS configuration, and the checks of the files it is made of |
-//! | [`dial`] | the dialling end |
-//! | [`event`] | what happens on the channels that somebody should hear of |
+//! | [`acceptor`] | the server side: handshakes, connection limits, revalidation of open connections |
+//! | [`config`] | the TLS configuration and validation of its files |
+//! | [`dial`] | the client side |
+//! | [`event`] | channel events for logs and subscribers |
 //! | [`identity`] | roles, key pins, serial numbers |
 //! | [`nested`] | the session between two nodes, inside the frames a coordinator relays |
 //! | [`pki`] | a small certificate authority |
-//! | [`reload`] | takes changed files into use |
-//! | [`web`] | the listening end for browsers and HTTP clients |
+//! | [`reload`] | hot reload of certificates, keys and revocation lists |
+//! | [`web`] | the server side for browsers and HTTP clients |
 #[cfg(feature = "server")]
 pub mod acceptor;
 pub mod config;

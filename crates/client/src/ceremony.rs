@@ -111,8 +111,8 @@ pub fn matter(order: &v1::OrderStatus) -> Result<Matter, Error> {
     let wrong = |what: &dyn fmt::Display| Error::wrong_answer(format_args!("order: {what}"));
     let bytes = order.statements.first().ok_or_else(|| wrong(&"it has no signed statement"))?;
     let signed = SignedStatement::decode(bytes).map_err(|e| wrong(&e))?;
-    let matter =
-        Matter::of(signed.statement()).ok_or_else(|| wrong(&"its statement is not a key operation"))?;
+    let matter = Matter::of(signed.statement())
+        .ok_or_else(|| wrong(&"its statement is not a key operation"))?;
     if matter.request()[..] != order.request_id[..] {
         return Err(wrong(&"its statement belongs to another operation"));
     }
@@ -130,7 +130,8 @@ fn package(key: &v1::KeyInfo) -> Result<PublicKeyPackage, Error> {
 
 fn fresh() -> Result<[u8; 32], Error> {
     let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).map_err(|e| malformed(&format_args!("random number generator failed: {e}")))?;
+    getrandom::fill(&mut bytes)
+        .map_err(|e| malformed(&format_args!("random number generator failed: {e}")))?;
     Ok(bytes)
 }
 

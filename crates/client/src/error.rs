@@ -211,9 +211,7 @@ impl Error {
                 "use a certificate of the right role, or a credential that the policy names"
             }
             Self::Fix(Fix::Unknown { .. }) => "check the name or id",
-            Self::Retry(_) => {
-                "retry later; resubmit a payment as exactly the same bytes"
-            }
+            Self::Retry(_) => "retry later; resubmit a payment as exactly the same bytes",
             Self::Stop(_) => "do not retry; keep the logs and investigate",
         }
     }

@@ -211,10 +211,7 @@ impl Client {
             }
             *last = Some(status);
         }
-        Err(Error::unreachable(
-            self.address(),
-            "the status stream closed before the request ended",
-        ))
+        Err(Error::unreachable(self.address(), "the status stream closed before the request ended"))
     }
 
     /// Verifies and returns the signature in an already fetched status.
@@ -293,9 +290,8 @@ pub(crate) fn query(id: RequestId) -> v1::RequestQuery {
 /// Returns the deadline for a timeout that starts now.
 pub(crate) fn deadline_after(patience: Duration) -> Result<Instant, Error> {
     let deadline = Instant::now().checked_add(patience);
-    deadline.ok_or_else(|| {
-        Fix::Malformed { message: "the timeout is out of range".to_owned() }.into()
-    })
+    deadline
+        .ok_or_else(|| Fix::Malformed { message: "the timeout is out of range".to_owned() }.into())
 }
 
 /// Returns the error for an expired deadline, based on the last status seen.

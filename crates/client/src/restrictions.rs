@@ -91,8 +91,11 @@ impl Client {
             }
             for one in page.restrictions {
                 let one = Listed::try_from(one)?;
-                if all.insert(one.restriction.record, one).is_some() || all.len() > MAX_RESTRICTIONS {
-                    return Err(Error::wrong_answer("the restriction list has duplicates or is too long"));
+                if all.insert(one.restriction.record, one).is_some() || all.len() > MAX_RESTRICTIONS
+                {
+                    return Err(Error::wrong_answer(
+                        "the restriction list has duplicates or is too long",
+                    ));
                 }
             }
         }

@@ -124,9 +124,7 @@ impl Client {
         let info = self.policy(0).await?;
         let policy = *PolicyHash::of(&info.document).as_bytes();
         if policy[..] != info.hash[..] {
-            return Err(Error::wrong_answer(
-                "the policy document does not match its stated hash",
-            ));
+            return Err(Error::wrong_answer("the policy document does not match its stated hash"));
         }
         // A client that is older than the policy, or built without one of its chains or key types,
         // cannot parse the policy to get its names.

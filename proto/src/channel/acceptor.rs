@@ -1,8 +1,10 @@
-//! The listening end of the outer channel: handshakes, caps, and the closing of connections that lost their admission.
+//! The server side of the outer channel: handshakes, connection limits, and revalidation of open
+//! connections.
 //!
-//! One rule decides about every connection at every moment: it stays open exactly as long as a fresh handshake with the
-//! same certificate would be accepted. Handshakes use the configuration in use when they start and are judged again if
-//! it changed meanwhile; live connections are judged again whenever the files change or something expires.
+//! A connection stays open only as long as a new handshake with the same certificate would be
+//! accepted. A handshake uses the configuration that is current when it starts, and is revalidated
+//! if that changed meanwhile. Open connections are revalidated whenever the files change or
+//! something expires.
 use std::{
     collections::{BTreeMap, VecDeque},
     io,
@@ -36,26 +38,26 @@ use super::{
     stream::Closable,
 };
 
-/// How long the accept loop waits after the system refused to accept, for want of file descriptors for instance.
+/// The pause after `accept` fails, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Every how many polls all connections are judged again, whether anything is known to have changed or not.
-const FULL_ROUND: u32 = 60;
+/// The number of polls between unconditional revalidations of all connections.
+const POLLS_PER_FULL_SWEEP: u32 = 60;
 
-/// Finished connections that wait for the server to take them.
-const HANDOVER: usize = 16;
+/// The capacity of the queue of established connections waiting for the server.
+const ACCEPT_QUEUE: usize = 16;
 
-/// How much the outside may ask of an acceptor.
+/// Resource limits of an acceptor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// How long a handshake may take.
+    /// The handshake timeout.
     pub handshake: Duration,
-    /// How many handshakes may be unfinished at once. When one more comes, the oldest one of the address with the most
-    /// of them is dropped.
+    /// The maximum number of pending handshakes. At the limit, the oldest handshake of the address
+    /// with the most is dropped.
     pub handshakes: usize,
-    /// How many connections may be open in total.
+    /// The maximum number of open connections.
     pub connections: usize,
-    /// How many connections one key may have open.
+    /// The maximum number of open connections per key.
     pub per_identity: usize,
 }
 
@@ -70,23 +72,23 @@ impl Default for Limits {
     }
 }
 
-/// What an acceptor is to do.
+/// The options of an acceptor.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Own certificate and key, the authority and its revocation lists.
+    /// The server's certificate and key, the CA and its revocation lists.
     pub files: Files,
     /// The cluster whose certificates are accepted.
     pub cluster: ClusterId,
     /// The roles that are accepted.
     pub roles: Vec<RoleKind>,
-    /// How much the outside may ask.
+    /// The resource limits.
     pub limits: Limits,
-    /// How often the files are read again; a second is a good value.
+    /// The interval at which the files are reloaded. One second is recommended.
     pub poll: Duration,
 }
 
 impl Options {
-    /// The usual options of a coordinator: nodes, clients and operators are accepted.
+    /// Returns a coordinator's default options, which accept nodes, clients and operators.
     #[must_use]
     pub fn coordinator(files: Files, cluster: ClusterId) -> Self {
         Self {
@@ -99,7 +101,8 @@ impl Options {
     }
 }
 
-/// A server with the transport limits that go with this acceptor. Message sizes are set per service.
+/// Returns a server builder with the transport limits for this acceptor. Message sizes are set per
+/// service.
 #[must_use]
 pub fn server() -> tonic::transport::Server {
     tonic::transport::Server::builder()
@@ -114,21 +117,21 @@ pub fn server() -> tonic::transport::Server {
         .http2_keepalive_timeout(Some(Duration::from_secs(10)))
 }
 
-/// What handshakes use and connections are judged by.
+/// The current TLS configuration and its client verifier.
 #[derive(Debug)]
-struct Live {
+struct ActiveConfig {
     config: Arc<ServerConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
 }
 
-impl Live {
+impl ActiveConfig {
     fn new(files: &Reloader, options: &Options) -> Result<Self, ConfigError> {
         let verifier = files.trust().client_verifier(&options.cluster, &options.roles)?;
         let config = server_config(files.credential(), verifier.clone())?;
         Ok(Self { config, verifier })
     }
 
-    fn judge(&self, chain: &Chain) -> Result<(), Refusal> {
+    fn verify(&self, chain: &Chain) -> Result<(), Refusal> {
         self.verifier
             .verify_client_cert(&chain.leaf, &chain.rest, now())
             .map(drop)
@@ -139,13 +142,13 @@ impl Live {
 #[derive(Debug)]
 struct Shared {
     options: Options,
-    live: ArcSwap<Live>,
+    live: ArcSwap<ActiveConfig>,
     registry: Registry,
     events: Events,
 }
 
-/// The connections that were accepted, for `serve_with_incoming`. Dropping it stops the listening; connections that
-/// were already taken go on, but no certificate is judged again.
+/// The stream of accepted connections, for `serve_with_incoming`. Dropping it stops the listener.
+/// Connections already handed out stay open, but are no longer revalidated.
 #[derive(Debug)]
 pub struct Incoming {
     connections: mpsc::Receiver<io::Result<Connection>>,
@@ -160,12 +163,12 @@ impl Stream for Incoming {
     }
 }
 
-/// Looks at an acceptor from outside.
+/// A handle for inspecting an acceptor and closing its connections.
 #[derive(Clone, Debug)]
 pub struct Monitor(Arc<Shared>);
 
 impl Monitor {
-    /// What judges certificates at this moment.
+    /// Returns the current client certificate verifier.
     pub(super) fn verifier(&self) -> Arc<dyn ClientCertVerifier> {
         Arc::clone(&self.0.live.load().verifier)
     }
@@ -174,13 +177,13 @@ impl Monitor {
         &self.0.options.cluster
     }
 
-    /// Events from now on. A listener that falls far behind loses the oldest.
+    /// Subscribes to future events. A subscriber that lags loses the oldest.
     #[must_use]
     pub fn events(&self) -> broadcast::Receiver<Event> {
         self.0.events.subscribe()
     }
 
-    /// Who is connected.
+    /// Returns the connected peers.
     #[must_use]
     pub fn peers(&self) -> Vec<Peer> {
         self.0.registry.peers()
@@ -200,10 +203,10 @@ impl Monitor {
     }
 }
 
-/// Starts to accept. Must be called inside a tokio runtime; reads the files once before it returns.
+/// Loads the files and starts accepting connections. Must be called inside a tokio runtime.
 ///
 /// # Errors
-/// What is wrong with the files.
+/// The files are unreadable or invalid.
 pub fn accept(listener: TcpListener, options: Options) -> Result<(Incoming, Monitor), ConfigError> {
     let files = Reloader::load(
         options.files.clone(),
@@ -211,44 +214,45 @@ pub fn accept(listener: TcpListener, options: Options) -> Result<(Incoming, Moni
         &[RoleKind::Coordinator],
         now(),
     )?;
-    let live = ArcSwap::from_pointee(Live::new(&files, &options)?);
+    let live = ArcSwap::from_pointee(ActiveConfig::new(&files, &options)?);
     let shared =
         Arc::new(Shared { options, live, registry: Registry::default(), events: Events::new() });
-    let (sender, connections) = mpsc::channel(HANDOVER);
+    let (sender, connections) = mpsc::channel(ACCEPT_QUEUE);
     let mut tasks = JoinSet::new();
     tasks.spawn(listen(listener, shared.clone(), sender));
     tasks.spawn(watch(files, shared.clone()));
     Ok((Incoming { connections, _tasks: tasks }, Monitor(shared)))
 }
 
-/// Accepts for ever. No error of one connection, and none of the system, ends the loop.
+/// Runs the accept loop. No connection error or system error ends it.
 async fn listen(
     listener: TcpListener,
     shared: Arc<Shared>,
     sender: mpsc::Sender<io::Result<Connection>>,
 ) {
     let mut tasks = JoinSet::new();
-    let mut unfinished = Unfinished::default();
+    let mut pending = PendingHandshakes::default();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((tcp, addr)) => {
-                    if let Some((addr, victim)) = unfinished.make_room(shared.options.limits.handshakes) {
+                    if let Some((addr, victim)) = pending.make_room(shared.options.limits.handshakes) {
                         victim.abort();
                         shared.events.emit(Event::Refused { addr, why: Refusal::Evicted });
                     }
                     let (shared, sender) = (shared.clone(), sender.clone());
                     let task = tasks.spawn(async move {
                         match handshake(tcp, addr, &shared).await {
-                            // A closed channel means that the server is gone, and the connection with it.
+                            // If the channel is closed, the server has stopped, so drop the
+                            // connection.
                             Ok(connection) => drop(sender.send(Ok(connection)).await),
                             Err(why) => shared.events.emit(Event::Refused { addr, why }),
                         }
                     });
-                    unfinished.0.push_back((addr, task));
+                    pending.0.push_back((addr, task));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection; going on");
+                    tracing::warn!(%error, "failed to accept a connection; will retry");
                     sleep(ACCEPT_PAUSE).await;
                 }
             },
@@ -257,12 +261,12 @@ async fn listen(
     }
 }
 
-/// Handshakes that are under way, oldest first.
+/// Pending handshakes, oldest first.
 #[derive(Debug, Default)]
-struct Unfinished(VecDeque<(SocketAddr, AbortHandle)>);
+struct PendingHandshakes(VecDeque<(SocketAddr, AbortHandle)>);
 
-impl Unfinished {
-    /// Makes room for one more; returns the one that has to go for it.
+impl PendingHandshakes {
+    /// Makes room for one more handshake. Returns the one to evict, if any.
     fn make_room(&mut self, most: usize) -> Option<(SocketAddr, AbortHandle)> {
         self.0.retain(|(_, task)| !task.is_finished());
         if self.0.len() < most {
@@ -308,19 +312,20 @@ async fn handshake(
         limits.connections,
         limits.per_identity,
     )?;
-    // A sweep judges what is registered after the swap of the configuration. What registers later sees the swap here.
+    // A sweep covers only connections registered before it runs. Those that register after a
+    // configuration swap detect the swap here.
     let now = shared.live.load_full();
     if !Arc::ptr_eq(&live, &now) {
-        now.judge(&chain)?;
+        now.verify(&chain)?;
     }
     Ok(Connection { io: Closable::new(tls, registration.close.clone(), registration), peer })
 }
 
-/// Polls the files and judges the live connections again when it may make a difference.
+/// Polls the files and revalidates open connections when the result may have changed.
 async fn watch(mut files: Reloader, shared: Arc<Shared>) {
     let mut ticks = interval(shared.options.poll.max(Duration::from_millis(10)));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for round in (0..FULL_ROUND).cycle() {
+    for round in (0..POLLS_PER_FULL_SWEEP).cycle() {
         ticks.tick().await;
         let events = shared.events.clone();
         let polled = tokio::task::spawn_blocking(move || {
@@ -328,15 +333,15 @@ async fn watch(mut files: Reloader, shared: Arc<Shared>) {
             (files, changed)
         });
         let Ok((back, changed)) = polled.await else {
-            // Only a panic or the end of the runtime leads here, and neither can be repaired from within.
+            // This happens only on a panic or at runtime shutdown, and neither is recoverable here.
             tracing::error!(
-                "the watcher of the tls files ended; changes are no longer taken into use"
+                "the TLS file watcher stopped; changes will not be reloaded until a restart"
             );
             return;
         };
         files = back;
         if changed.trust || changed.credential {
-            match Live::new(&files, &shared.options) {
+            match ActiveConfig::new(&files, &shared.options) {
                 Ok(live) => {
                     shared.live.store(Arc::new(live));
                     for part in changed.parts() {
@@ -350,7 +355,7 @@ async fn watch(mut files: Reloader, shared: Arc<Shared>) {
         let second = now().as_secs();
         shared.registry.sweep(&shared.events, |chain| {
             if changed.any() || round == 0 || second > chain.not_after {
-                live.judge(chain)
+                live.verify(chain)
             } else {
                 Ok(())
             }

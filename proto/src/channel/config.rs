@@ -1,8 +1,9 @@
-//! The one TLS configuration of the outer channels: TLS 1.3, both sides with certificates, nothing resumed.
+//! The TLS configuration of the outer channels: TLS 1.3, mutual authentication, no resumption.
 //!
-//! What is read from disk comes in two parts that are replaced independently: [`Trust`] (roots and revocation lists) and
-//! [`Credential`] (own certificate and key). Both are checked in full before rustls sees them, because rustls itself
-//! takes an empty list of revocation lists as "do not check", and ignores their expiry unless told otherwise.
+//! The files form two parts that are reloaded independently: [`Trust`] (roots and revocation lists)
+//! and [`Credential`] (the local certificate and key). Both are fully validated before rustls sees
+//! them, because rustls skips revocation checks if it gets no lists, and ignores their expiry by
+//! default.
 mod files;
 mod key;
 mod time;
@@ -34,10 +35,11 @@ pub use self::{
 };
 use super::identity::{IdentityError, Leaf, RoleKind, SpkiPin};
 
-/// The protocol name that both ends of an outer channel must agree on.
+/// The ALPN protocol of the outer channel.
 pub const ALPN: &[u8] = b"h2";
 
-/// The provider of all cryptography in TLS here: aws-lc-rs, hybrid post-quantum key exchange first, then X25519.
+/// Returns the TLS crypto provider: aws-lc-rs, preferring the hybrid post-quantum key exchange over
+/// X25519.
 #[must_use]
 pub fn provider() -> Arc<CryptoProvider> {
     let mut provider = aws_lc_rs::default_provider();
@@ -45,13 +47,13 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(provider)
 }
 
-/// Why files were not taken into use.
+/// An error in the TLS files.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum ConfigError {
     /// A certificate of the CA file is outside its validity.
     #[error("authority certificate number {0} of the ca file is not valid now; remove or renew it")]
     CaNotValidNow(usize),
-    /// Own certificate is outside its validity.
+    /// The local certificate is outside its validity period.
     #[error(
         "own certificate {serial} is valid from {not_before} to {not_after} (unix seconds), which does not include now; renew it"
     )]
@@ -63,16 +65,18 @@ pub enum ConfigError {
         /// Last second of validity.
         not_after: u64,
     },
-    /// Own certificate does not lead to the authority, is revoked, or is for another use.
-    #[error("own certificate is refused by the authority's files ({0}); issue it again")]
+    /// The local certificate does not chain to the CA, is revoked, or has the wrong key usage.
+    #[error(
+        "own certificate failed verification against the CA and revocation list ({0}); issue it again"
+    )]
     CertificateRefused(String),
     /// A revocation list is past its next update.
     #[error("revocation list expired at {next_update} (unix seconds); publish a new one")]
     CrlExpired {
-        /// When the next one was promised for, seconds since 1970.
+        /// The list's next-update time, in Unix seconds.
         next_update: u64,
     },
-    /// A revocation list was issued by nobody in the CA file, or its signature does not hold.
+    /// A revocation list has an unknown issuer or an invalid signature.
     #[error(
         "revocation list is not signed by an authority of the ca file; sign it with the authority's key"
     )]
@@ -85,29 +89,30 @@ pub enum ConfigError {
         "revocation list is dated {this_update} (unix seconds), in the future; check the clocks"
     )]
     CrlNotYetValid {
-        /// When it starts, seconds since 1970.
+        /// The list's start time, in Unix seconds.
         this_update: u64,
     },
-    /// Another list by the same authority, in use or in the same file, has the same number and other content, or the one in use has a
-    /// higher number.
+    /// The revocation list is older than the one in use, or conflicts with another list of the same
+    /// authority and number.
     #[error(
-        "another revocation list of the same authority has this number or a higher one, and other content; publish a list with a higher number"
+        "revocation list is older than, or conflicts with, another list of the same authority; publish a list with a higher number"
     )]
     CrlRolledBack,
-    /// The file holds none of what it should hold.
-    #[error("{0} holds nothing of its kind; write it again")]
+    /// The file has no PEM item of the expected type.
+    #[error("{0} has no PEM item of the expected type; write it again")]
     Empty(FileKind),
     /// The certificate names the wrong role or cluster.
     #[error("own certificate: {0}")]
     Identity(#[from] IdentityError),
-    /// Others than the owner and the group may read the key file, or others than the owner may write it.
+    /// The key file's permissions are too open. The group may only read it, and others may have no
+    /// access.
     #[error("key file has mode {mode:03o}; set it to 600")]
     KeyExposed {
         /// The permission bits.
         mode: u32,
     },
-    /// The private key is not the certificate's.
-    #[error("own key does not belong to own certificate; write both files from one issue")]
+    /// The private key does not match the certificate.
+    #[error("own key does not match own certificate; install a matching pair")]
     KeyMismatch,
     /// The file's content cannot be read.
     #[error("{0} is malformed; write it again")]
@@ -121,18 +126,18 @@ pub enum ConfigError {
     /// The file cannot be opened or read.
     #[error("{file} {path}: {kind}; check the path and its permissions")]
     Unreadable {
-        /// Which of the files.
+        /// The kind of file.
         file: FileKind,
-        /// Where it was looked for.
+        /// The path.
         path: String,
-        /// What the system said.
+        /// The I/O error.
         kind: std::io::ErrorKind,
     },
 }
 
-/// Own certificate and key.
+/// The local certificate and key.
 pub struct Credential {
-    /// Released programs may count on unwind safety, and nothing here changes a key.
+    /// Keeps the released type unwind-safe. This is sound because the key is never mutated.
     certified: std::panic::AssertUnwindSafe<Arc<CertifiedKey>>,
     leaf: Leaf,
 }
@@ -173,7 +178,7 @@ impl Credential {
         Ok(Self { certified, leaf })
     }
 
-    /// Checks that the certificate is for one of the roles that the own end of a channel can have.
+    /// Checks that the certificate has one of these roles.
     ///
     /// # Errors
     /// [`ConfigError::Identity`] with the role that was found.
@@ -190,7 +195,7 @@ impl Credential {
         Arc::new(Arc::clone(&self.certified).into())
     }
 
-    /// What the certificate says.
+    /// The parsed certificate.
     #[must_use]
     pub const fn leaf(&self) -> &Leaf {
         &self.leaf
@@ -229,7 +234,7 @@ impl Credential {
     }
 }
 
-/// What the first certificate of a file says, for a report of when it ends. Nothing is verified.
+/// Parses the first certificate of a file without verifying it, to report its expiry.
 ///
 /// # Errors
 /// `Unreadable`, `Empty`, `Malformed` and `Identity`.
@@ -260,10 +265,10 @@ fn own_server_name(der: &CertificateDer<'_>) -> Option<ServerName<'static>> {
     })
 }
 
-/// The server side of an outer channel.
+/// Builds the server configuration of an outer channel.
 ///
 /// # Errors
-/// [`ConfigError::Refused`] if rustls does not take the certificate.
+/// [`ConfigError::Refused`] if rustls rejects the configuration.
 pub fn server_config(
     credential: &Credential,
     verifier: Arc<dyn ClientCertVerifier>,
@@ -282,10 +287,10 @@ pub fn server_config(
     Ok(Arc::new(config))
 }
 
-/// The client side of an outer channel.
+/// Builds the client configuration of an outer channel.
 ///
 /// # Errors
-/// [`ConfigError::Refused`] if rustls does not take the certificate.
+/// [`ConfigError::Refused`] if rustls rejects the configuration.
 pub fn client_config(
     credential: &Credential,
     verifier: Arc<dyn ServerCertVerifier>,

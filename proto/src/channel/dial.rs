@@ -1,7 +1,7 @@
-//! The dialling end of the outer channel: how nodes, clients and operators reach the coordinator, or one of several.
+//! The client side of the outer channel, by which nodes, clients and operators reach a coordinator.
 //!
-//! Every connection, also every reconnection that tonic makes by itself, reads the files again. A connection is closed
-//! from this end too once the coordinator's certificate would no longer be accepted.
+//! Every connection, including tonic's automatic reconnections, rereads the files. The client also
+//! closes a connection once the coordinator's certificate is no longer valid.
 use std::{
     error::Error as _,
     future::Future,
@@ -36,27 +36,27 @@ use super::{
     stream::Closable,
 };
 
-/// The coordinator to dial, and what is accepted as its proof.
+/// The coordinator to connect to, and how to authenticate it.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// Own certificate and key, the authority and its revocation lists.
+    /// The client's certificate and key, the CA and its revocation lists.
     pub files: Files,
-    /// The cluster whose coordinator is meant.
+    /// The cluster id.
     pub cluster: ClusterId,
-    /// Where to connect: `host:port`, or several with a comma between them, any of which will do.
+    /// The address as `host:port`, or a comma-separated list for failover.
     pub addr: String,
     /// The DNS name or IP address in the coordinator's certificate.
     pub server_name: String,
-    /// The keys it may have; none means that nothing is accepted.
+    /// The coordinator's pinned keys. An empty list rejects every server.
     pub pins: Vec<SpkiPin>,
-    /// How long connecting to one address and the handshake may take together.
+    /// The timeout per address for connecting and the handshake together.
     pub deadline: Duration,
-    /// How often a live connection is judged again; a second is a good value.
+    /// The interval at which an open connection is revalidated. One second is recommended.
     pub poll: Duration,
 }
 
 impl Target {
-    /// A target with the usual times: 5 s to connect, judged again every second.
+    /// Creates a target with a 5 s timeout and revalidation every second.
     #[must_use]
     pub fn new(
         files: Files,
@@ -77,10 +77,10 @@ impl Target {
     }
 }
 
-/// Why the coordinator could not be reached.
+/// An error in connecting to the coordinator.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum DialError {
-    /// Own files are not in order.
+    /// The local TLS files are invalid.
     #[error(transparent)]
     Files(#[from] ConfigError),
     /// The server name is neither a DNS name nor an IP address.
@@ -89,28 +89,28 @@ pub enum DialError {
     /// The coordinator could not be connected to.
     #[error("cannot connect to {addr}: {kind}; check the address and that the coordinator runs")]
     Connect {
-        /// Where.
+        /// The address.
         addr: String,
-        /// What the system said.
+        /// The I/O error.
         kind: std::io::ErrorKind,
     },
-    /// The coordinator's proof was not accepted, or it did not accept ours.
+    /// One side rejected the other in the TLS handshake.
     #[error("tls handshake with {addr} failed: {why:?}")]
     Refused {
-        /// Where.
+        /// The address.
         addr: String,
-        /// Why.
+        /// The reason.
         why: Refusal,
     },
     /// No connection within the deadline.
     #[error("no connection to {addr} within {} ms", deadline.as_millis())]
     TimedOut {
-        /// Where.
+        /// The address.
         addr: String,
-        /// How long was waited.
+        /// The timeout.
         deadline: Duration,
     },
-    /// Something in between failed that is none of the above.
+    /// Any other transport error.
     #[error("transport: {0}")]
     Transport(String),
 }
@@ -131,10 +131,10 @@ impl DialError {
 }
 
 /// The roles that dial.
-const OWN: [RoleKind; 3] = [RoleKind::Client, RoleKind::Node, RoleKind::Operator];
+const DIALLING_ROLES: [RoleKind; 3] = [RoleKind::Client, RoleKind::Node, RoleKind::Operator];
 
 fn endpoint() -> Endpoint {
-    // The scheme says that tonic adds no TLS of its own; the connector decides where the bytes go.
+    // The `http` scheme keeps tonic from adding TLS. The connector determines the real address.
     Endpoint::from_static("http://coordinator")
         .http2_keep_alive_interval(Duration::from_secs(10))
         .keep_alive_timeout(Duration::from_secs(10))
@@ -144,20 +144,21 @@ fn endpoint() -> Endpoint {
         .http2_max_header_list_size(16 << 10)
 }
 
-/// Connects now, to the first address that answers. Whenever the connection is lost, the next request dials again, beginning with the address that
-/// answered last.
+/// Connects to the first address that responds. After a lost connection, the next request
+/// reconnects, starting with the last working address.
 ///
-/// In TLS 1.3 the client is done before the server has judged its certificate: a refusal of our certificate may show
-/// only at the first request.
+/// In TLS 1.3 the client finishes before the server verifies its certificate, so a rejection may
+/// show only at the first request.
 ///
 /// # Errors
-/// Why the first connection failed. Later ones show as a status of the request, see [`DialError::find`].
+/// The error of the first connection. Later ones appear in a request's status; see
+/// [`DialError::find`].
 pub async fn connect(target: Target) -> Result<Channel, DialError> {
     connect_now(target).await
 }
 
-/// An ordinary function that gives a trait object, because the body of an `async fn` is compiled again in every crate that
-/// awaits it, and this one brings all of HTTP/2 over TLS along.
+/// Returns a boxed future instead of being an `async fn`, whose body (all of HTTP/2 over TLS) would
+/// be compiled again in every crate that awaits it.
 fn connect_now(target: Target) -> Pin<Box<dyn Future<Output = Result<Channel, DialError>> + Send>> {
     Box::pin(async move {
         let route = Route::new(target);
@@ -178,7 +179,7 @@ pub fn connect_lazy(target: Target) -> Channel {
     endpoint().connect_with_connector_lazy(tower::service_fn(move |_| dial(route.clone())))
 }
 
-/// A channel that connects to nothing: every request fails.
+/// Returns a channel without a connection, on which every request fails.
 #[must_use]
 pub fn disconnected() -> Channel {
     let refuse = |_| async { Err::<Dialled, _>(DialError::Transport("offline".to_owned())) };
@@ -187,10 +188,10 @@ pub fn disconnected() -> Channel {
 
 type Dialled = TokioIo<Closable<TlsStream<TcpStream>, DropGuard>>;
 
-/// Where one channel leads.
+/// The failover state of one channel.
 struct Route {
     target: Target,
-    /// Which of its addresses answered last.
+    /// The index of the last working address.
     last: AtomicUsize,
 }
 
@@ -218,11 +219,11 @@ async fn dial(route: Arc<Route>) -> Result<Dialled, DialError> {
             Err(error) => errors.push(error),
         }
     }
-    Err(none_answers(errors))
+    Err(combine_errors(errors))
 }
 
-/// What to say when no address will do: with several, each of them with its reason.
-fn none_answers(mut errors: Vec<DialError>) -> DialError {
+/// Combines the errors of all addresses into one.
+fn combine_errors(mut errors: Vec<DialError>) -> DialError {
     if errors.len() == 1
         && let Some(only) = errors.pop()
     {
@@ -230,11 +231,11 @@ fn none_answers(mut errors: Vec<DialError>) -> DialError {
     }
     let reasons: Vec<String> = errors.iter().map(ToString::to_string).collect();
     let reasons = reasons.join("; ");
-    let judged = errors.iter().map(|error| match error {
+    let rejected = errors.iter().map(|error| match error {
         DialError::Refused { addr, why } if !matches!(why, Refusal::Io(_)) => Some(addr.as_str()),
         _ => None,
     });
-    match judged.collect::<Option<Vec<_>>>() {
+    match rejected.collect::<Option<Vec<_>>>() {
         Some(all) => DialError::Refused { addr: all.join(","), why: Refusal::Tls(reasons) },
         None => DialError::Transport(format!("no coordinator answers: {reasons}")),
     }
@@ -248,9 +249,10 @@ async fn dial_one(target: Arc<Target>) -> Result<Dialled, DialError> {
 
 async fn dial_now(target: &Arc<Target>) -> Result<Dialled, DialError> {
     let (files, cluster) = (target.files.clone(), target.cluster.clone());
-    let files = tokio::task::spawn_blocking(move || Reloader::load(files, cluster, &OWN, now()))
-        .await
-        .map_err(|error| DialError::Transport(error.to_string()))??;
+    let files =
+        tokio::task::spawn_blocking(move || Reloader::load(files, cluster, &DIALLING_ROLES, now()))
+            .await
+            .map_err(|error| DialError::Transport(error.to_string()))??;
     let name = ServerName::try_from(target.server_name.clone())
         .map_err(|_| DialError::Name(target.server_name.clone()))?;
     let verifier = files.trust().server_verifier(&target.cluster, &target.pins)?;
@@ -270,13 +272,13 @@ async fn dial_now(target: &Arc<Target>) -> Result<Dialled, DialError> {
     }
     let chain = session.peer_certificates().map(<[_]>::to_vec).unwrap_or_default();
     let close = CancellationToken::new();
-    let judge = Judge { target: target.clone(), files, verifier, chain, name };
-    tokio::spawn(judge.watch(close.clone()));
+    let watcher = CertificateWatcher { target: target.clone(), files, verifier, chain, name };
+    tokio::spawn(watcher.watch(close.clone()));
     Ok(TokioIo::new(Closable::new(tls, close.clone(), close.drop_guard())))
 }
 
-/// Judges one live connection to the coordinator again and again.
-struct Judge {
+/// Periodically revalidates the coordinator's certificate on one connection.
+struct CertificateWatcher {
     target: Arc<Target>,
     files: Reloader,
     verifier: Arc<dyn ServerCertVerifier>,
@@ -284,8 +286,8 @@ struct Judge {
     name: ServerName<'static>,
 }
 
-impl Judge {
-    /// Ends with the connection, or ends the connection.
+impl CertificateWatcher {
+    /// Runs until the connection closes, and closes it if the certificate becomes invalid.
     async fn watch(mut self, close: CancellationToken) {
         let events = Events::new();
         let mut ticks = interval(self.target.poll.max(Duration::from_millis(10)));
@@ -314,7 +316,7 @@ impl Judge {
             {
                 self.verifier = verifier;
             }
-            if let Err(error) = self.verdict() {
+            if let Err(error) = self.verify() {
                 tracing::warn!(addr = self.target.addr, %error, "connection to the coordinator closed");
                 close.cancel();
                 return;
@@ -322,7 +324,7 @@ impl Judge {
         }
     }
 
-    fn verdict(&self) -> Result<(), rustls::Error> {
+    fn verify(&self) -> Result<(), rustls::Error> {
         let (leaf, rest) =
             self.chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
         self.verifier.verify_server_cert(leaf, rest, &self.name, &[], now()).map(drop)

@@ -1,4 +1,4 @@
-//! What happens on the channels that somebody should hear of.
+//! Channel events, for the log and for subscribers.
 use std::net::SocketAddr;
 
 use tokio::sync::broadcast;
@@ -8,7 +8,7 @@ use super::{
     identity::{IdentityError, Peer, SpkiPin},
 };
 
-/// How many events a slow listener may lag behind before it loses the oldest.
+/// The number of events that a subscriber may lag before it loses the oldest.
 const BACKLOG: usize = 256;
 
 /// The two parts of a configuration that are replaced independently.
@@ -20,26 +20,26 @@ pub enum Part {
     Trust,
 }
 
-/// Why a handshake did not become a connection.
+/// The reason that a handshake failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// The peer's certificate is not acceptable; the text is rustls' own.
+    /// The peer's certificate was rejected. The text comes from rustls.
     Certificate(String),
-    /// Nothing acceptable within the deadline.
+    /// The handshake timed out.
     Deadline,
-    /// Too many unfinished handshakes, most of them from this address.
+    /// Too many handshakes were pending, and this address had the most.
     Evicted,
-    /// The certificate holds, but not for this end.
+    /// The certificate is valid, but its cluster, role or key is not accepted here.
     Identity(IdentityError),
     /// The connection broke or was closed by the peer.
     Io(std::io::ErrorKind),
     /// The peer did not ask for HTTP/2.
     NoHttp2,
-    /// What the peer sent is no acceptable TLS 1.3 handshake; the text is rustls' own.
+    /// The peer did not send a valid TLS 1.3 handshake. The text comes from rustls.
     Tls(String),
-    /// This key already has as many connections as it may.
+    /// This key has reached its connection limit.
     TooManyOfIdentity(SpkiPin),
-    /// There are as many connections as there may be in total.
+    /// The total connection limit is reached.
     TooManyInTotal,
 }
 
@@ -65,49 +65,49 @@ impl Refusal {
     }
 }
 
-/// Why a live connection was closed from this end.
+/// The reason that this side closed a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Closed {
     /// A fresh handshake with the same certificate would now be refused.
     NoLongerAdmitted(Refusal),
-    /// Somebody asked for it.
+    /// The service requested it.
     OnRequest,
 }
 
-/// Something that happened on a channel.
+/// A channel event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A connection was closed from this end.
     ConnectionClosed {
-        /// Whose it was.
+        /// The peer.
         peer: Peer,
-        /// Why.
+        /// The reason.
         why: Closed,
     },
-    /// New files were not taken into use; the previous configuration goes on.
+    /// Changed files were rejected. The previous configuration stays in use.
     FilesKept {
-        /// Which part; `None` if the files could not be read at all.
+        /// The affected part; `None` if the files could not be read at all.
         part: Option<Part>,
-        /// What is wrong with the new files.
+        /// The error in the new files.
         error: ConfigError,
     },
     /// New files are in use.
     FilesReplaced(Part),
     /// A connection attempt was refused.
     Refused {
-        /// Where it came from.
+        /// The remote address.
         addr: SocketAddr,
-        /// Why.
+        /// The reason.
         why: Refusal,
     },
-    /// The revocation list in use expired and no newer one is there: nobody is admitted any more.
+    /// The revocation list expired without a replacement, so all certificates are rejected.
     TrustExpired {
-        /// When it expired, seconds since 1970.
+        /// The expiry time, in Unix seconds.
         next_update: u64,
     },
 }
 
-/// Where events go: to the log, and to whoever subscribed.
+/// Sends events to the log and to subscribers.
 #[derive(Clone, Debug)]
 pub(crate) struct Events(broadcast::Sender<Event>);
 
@@ -134,11 +134,11 @@ impl Events {
             Event::TrustExpired { next_update } => {
                 tracing::error!(
                     next_update,
-                    "the revocation list expired; nobody is admitted until a new one comes"
+                    "the revocation list expired; all connections are rejected until a new one is published"
                 );
             }
         }
-        // Nobody listening is no fault.
+        // Having no subscribers is not an error.
         drop(self.0.send(event));
     }
 }

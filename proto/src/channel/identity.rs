@@ -1,7 +1,7 @@
-//! Who is at the other end of a TLS connection: role, key pin and serial number, all read from one certificate.
+//! The identity of a TLS peer: role, key pin and serial number, all read from its certificate.
 //!
-//! A certificate admits its holder to the network in one role. It never decides which party index a protocol message
-//! belongs to: that is the roster key's business.
+//! A certificate grants network access in one role. It never determines which party a protocol
+//! message comes from; the roster's identity keys do that.
 use std::{fmt, net::SocketAddr, str::FromStr};
 
 use quorate_policy::id::ClusterId;
@@ -15,13 +15,13 @@ const SCHEME: &str = "quorate://";
 /// The longest certificate serial number that RFC 5280 section 4.1.2.2 allows, in bytes.
 pub const MAX_SERIAL: usize = 20;
 
-/// What a certificate was refused for before any signature of it was looked at, or after they all held.
+/// An error in a certificate's cluster, role or pin, as opposed to its signature chain.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum IdentityError {
     /// The certificate belongs to another cluster.
     #[error("the certificate is for another cluster; ask this cluster's authority for one")]
     ForeignCluster,
-    /// The bytes are no X.509 version 3 certificate, or a name or number in them is out of range.
+    /// The bytes are not an X.509 v3 certificate, or a name or number in it is invalid.
     #[error("the certificate cannot be read: {0}; issue it again")]
     Malformed(&'static str),
     /// No URI name of the form `quorate://cluster/role` is present.
@@ -33,7 +33,7 @@ pub enum IdentityError {
         /// The role in the certificate.
         found: Role,
     },
-    /// More than one URI name is present, so the role would be a matter of choice.
+    /// More than one URI name is present, so the role is ambiguous.
     #[error("the certificate has more than one uri name; issue one certificate per role")]
     Several,
     /// The certificate's key is not one of the pinned keys.
@@ -58,7 +58,7 @@ pub enum RoleKind {
 }
 
 impl RoleKind {
-    /// The word used in certificates.
+    /// The role's name in certificates.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -76,7 +76,7 @@ impl fmt::Display for RoleKind {
     }
 }
 
-/// What a certificate admits its holder as.
+/// The role that a certificate grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// A wallet backend or an approver's tool.
@@ -144,7 +144,7 @@ pub fn role_uri(cluster: &ClusterId, role: Role) -> String {
 pub struct SpkiPin([u8; 32]);
 
 impl SpkiPin {
-    /// Takes the 32 bytes of a pin.
+    /// Creates a pin from its bytes.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
@@ -153,7 +153,7 @@ impl SpkiPin {
     /// The pin of a certificate's key.
     ///
     /// # Errors
-    /// [`IdentityError::Malformed`] if the bytes are no certificate.
+    /// [`IdentityError::Malformed`] if the bytes are not a certificate.
     pub fn of(certificate: &CertificateDer<'_>) -> Result<Self, IdentityError> {
         Ok(Self::of_spki(parse(certificate)?.public_key().raw))
     }
@@ -211,7 +211,7 @@ impl FromStr for SpkiPin {
 pub struct Serial(Vec<u8>);
 
 impl Serial {
-    /// Takes the bytes of a serial number.
+    /// Creates a serial number from its bytes.
     ///
     /// # Errors
     /// [`IdentityError::Malformed`] unless there are 1 to 20 bytes.
@@ -241,10 +241,10 @@ impl fmt::Debug for Serial {
     }
 }
 
-/// What one end-entity certificate of a cluster says.
+/// The parsed fields of a cluster's end-entity certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leaf {
-    /// What it admits its holder as.
+    /// Its role.
     pub role: Role,
     /// The pin of its key.
     pub pin: SpkiPin,
@@ -257,7 +257,8 @@ pub struct Leaf {
 }
 
 impl Leaf {
-    /// Reads a certificate of `cluster`. Signatures are not looked at: call this on certificates that were verified.
+    /// Parses a certificate of `cluster`. Signatures are not checked, so verify the certificate
+    /// first.
     ///
     /// # Errors
     /// Every variant of [`IdentityError`] except `Role` and `Unpinned`.
@@ -295,7 +296,7 @@ impl Leaf {
         })
     }
 
-    /// Whether `now` lies within the validity of the certificate.
+    /// Returns whether `now` is within the validity period.
     #[must_use]
     pub const fn is_valid_at(&self, now: UnixTime) -> bool {
         let now = now.as_secs();
@@ -322,13 +323,13 @@ fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>,
 /// The authenticated other end of a connection. Request handlers read it with `request.extensions().get::<Peer>()`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// What its certificate admits it as.
+    /// Its role.
     pub role: Role,
-    /// The pin of its key: the name to count, limit and log by.
+    /// The pin of its key, which identifies it in limits and logs.
     pub pin: SpkiPin,
     /// The serial number of its certificate.
     pub serial: Serial,
-    /// Where it connected from.
+    /// Its remote address.
     pub addr: SocketAddr,
 }
 

@@ -2,13 +2,13 @@
 use rustls::pki_types::{PrivatePkcs8KeyDer, pem::PemObject as _};
 use zeroize::Zeroizing;
 
-/// A PKCS#8 version 1 private key up to the seed. Version 2, which also holds the public key, is what aws-lc-rs writes
-/// by itself; OpenSSL 3.0 does not read it.
+/// The DER prefix of a PKCS#8 version 1 private key, before the seed. aws-lc-rs would write version
+/// 2, which OpenSSL 3.0 cannot read.
 const PKCS8_PREFIX: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
 ];
 
-/// A `SubjectPublicKeyInfo` up to the key.
+/// The DER prefix of a `SubjectPublicKeyInfo`, before the key.
 #[cfg(feature = "server")]
 const SPKI_PREFIX: [u8; 12] =
     [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
@@ -22,7 +22,7 @@ pub(crate) fn pkcs8(seed: &Zeroizing<[u8; 32]>) -> Zeroizing<[u8; 48]> {
     der
 }
 
-/// The seed of a key file that [`pki`](super::pki) has written, to put it into a device.
+/// Extracts the seed from a key file written by [`pki`](super::pki), for import into a device.
 #[must_use]
 pub fn seed_of_pem(pem: &[u8]) -> Option<Zeroizing<[u8; 32]>> {
     let der = Zeroizing::new(PrivatePkcs8KeyDer::from_pem_slice(pem).ok()?);

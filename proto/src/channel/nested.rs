@@ -1,14 +1,15 @@
-//! The session between two nodes that no relay can read: TLS 1.3 inside the frames that the coordinator passes on.
+//! The end-to-end encrypted session between two nodes: TLS 1.3 inside the frames that the
+//! coordinator relays.
 //!
-//! Both sides present a self-signed certificate over their roster identity key, and each accepts exactly the one key that
-//! the roster names for the other: no authority, no names, no dates. [`Tunnel`] does no input or output and reads no
-//! clock: bytes of the peer go in through [`Tunnel::feed`], bytes for the peer come out of every call. Whoever drives it
-//! sets the deadlines and starts a new tunnel, with a new connection id, after an error.
+//! Each side presents a self-signed certificate for its roster identity key and accepts only the
+//! peer's roster key. CAs, names and dates play no part. [`Tunnel`] does no I/O and reads no clock:
+//! [`Tunnel::feed`] takes the peer's bytes, and every call returns the bytes to send. The caller
+//! sets deadlines and, after an error, starts a new tunnel with a new connection id.
 //!
 //! # Security
-//! The relay sees sizes, order and time. Whatever it changes, drops, repeats or reorders ends the session with a typed
-//! error before any byte of the affected record is handed out. Contents of messages are wiped on drop; buffers inside
-//! rustls are not under our control.
+//! The relay sees sizes, order and timing. If it changes, drops, repeats or reorders data, the
+//! session ends with a typed error before any byte of the affected record is delivered. Messages
+//! are wiped on drop; buffers inside rustls are outside our control.
 mod framing;
 mod pinned;
 #[cfg(test)]
@@ -33,24 +34,24 @@ use thiserror::Error;
 use zeroize::{Zeroize as _, Zeroizing};
 
 pub use self::framing::discard;
-use self::framing::{PREFIX, Partial};
-use self::pinned::{Own, Pinned};
+use self::framing::{PREFIX, PartialMessage};
+use self::pinned::{FixedCertificate, PinnedVerifier};
 use super::{config::provider, key};
 
-/// The protocol name of this session; it is never offered or accepted outside of a tunnel.
+/// The ALPN protocol of the session. It is never offered or accepted outside a tunnel.
 pub const ALPN: &[u8] = b"quorate-peer/1";
 
 /// The longest message, in bytes.
 pub const MAX_MESSAGE: usize = 1 << 20;
 
-/// The most bytes that may be fed at once: what one frame carries. Longer output is sent in several frames.
+/// The maximum input per call, which is one frame's payload. Longer output is split across frames.
 pub const MAX_CHUNK: usize = crate::limits::TUNNEL_DATA;
 
-/// The most bytes of messages that may wait for the handshake to finish.
+/// The maximum number of bytes queued while the handshake runs.
 pub const MAX_WAITING: usize = 4 << 20;
 
-/// Why a tunnel ended, or why one call was refused.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+/// An error that ended a tunnel or failed one call.
+#[derive(Clone, Debug, Error, PartialMessageEq, Eq)]
 pub enum TunnelError {
     /// The session was closed by this side or ended by an earlier error.
     #[error("the tunnel has ended; start another")]
@@ -66,17 +67,18 @@ pub enum TunnelError {
     /// The own identity key cannot be used.
     #[error("own identity key cannot be used: {0}")]
     Identity(String),
-    /// A message or chunk is longer than allowed. The session is unharmed if it was ours, over if it was the peer's.
+    /// A message or chunk is too long. This ends the session only if the peer sent it.
     #[error("{what} of {size} bytes; at most {most} are allowed")]
     TooLarge {
-        /// What it is.
+        /// The kind of item.
         what: &'static str,
         /// Its size in bytes.
         size: usize,
         /// The most there may be.
         most: usize,
     },
-    /// TLS failed: bytes were changed, dropped, repeated, reordered, or were no TLS 1.3. The text is rustls' own.
+    /// TLS failed, because data was changed, dropped, repeated, reordered or not TLS 1.3. The text
+    /// comes from rustls.
     #[error("nested tls failed: {0}")]
     Tls(String),
     /// The session ended inside a message.
@@ -110,7 +112,7 @@ impl fmt::Debug for TunnelIdentity {
 }
 
 impl TunnelIdentity {
-    /// From the 32-byte seed of an Ed25519 identity key.
+    /// Creates an identity from the 32-byte seed of an Ed25519 key.
     ///
     /// # Errors
     /// [`TunnelError::Identity`] if the certificate cannot be made.
@@ -118,10 +120,10 @@ impl TunnelIdentity {
         Self::from_pkcs8(&key::pkcs8(seed)[..])
     }
 
-    /// From the DER of a PKCS#8 Ed25519 private key.
+    /// Creates an identity from an Ed25519 private key in PKCS#8 DER.
     ///
     /// # Errors
-    /// [`TunnelError::Identity`] if it is none.
+    /// [`TunnelError::Identity`] if the key is invalid.
     pub fn from_pkcs8(der: &[u8]) -> Result<Self, TunnelError> {
         let bad = |error: String| TunnelError::Identity(error);
         let der = PrivatePkcs8KeyDer::from(der);
@@ -149,21 +151,21 @@ impl TunnelIdentity {
 }
 
 fn self_signed(pair: &KeyPair) -> Result<CertificateDer<'static>, rcgen::Error> {
-    // Only the key in it is looked at. Everything else is the same for every node and every time.
+    // Only the key is checked. All other fields are constant.
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, "quorate node");
     params.self_signed(pair).map(|cert| cert.der().clone())
 }
 
-/// What a call brought to light.
+/// The output of [`Tunnel::feed`].
 #[derive(Default)]
 pub struct Fed {
     /// Whole messages of the peer, in order.
     pub messages: Vec<Zeroizing<Vec<u8>>>,
     /// Bytes for the peer; empty if there are none.
     pub send: Vec<u8>,
-    /// The peer closed the session in good order. Nothing more comes.
+    /// The peer closed the session cleanly. No more data follows.
     pub closed: bool,
 }
 
@@ -177,11 +179,11 @@ impl fmt::Debug for Fed {
     }
 }
 
-/// How a tunnel ended, and the last bytes for the peer: a TLS alert that says why, or nothing.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
+/// A tunnel error, with the TLS alert to send to the peer, if any.
+#[derive(Clone, Debug, Error, PartialMessageEq, Eq)]
 #[error("{error}")]
 pub struct Failed {
-    /// What happened.
+    /// The error.
     #[source]
     pub error: TunnelError,
     /// Bytes that may still be passed to the peer.
@@ -198,7 +200,7 @@ enum State {
 pub struct Tunnel {
     tls: Connection,
     state: State,
-    partial: Partial,
+    partial: PartialMessage,
 }
 
 impl fmt::Debug for Tunnel {
@@ -216,7 +218,7 @@ impl Tunnel {
     /// [`TunnelError::Tls`] if rustls refuses to start.
     pub fn dial(own: &TunnelIdentity, peer: &[u8; 32]) -> Result<(Self, Vec<u8>), TunnelError> {
         let config = client_config(own, peer).map_err(|e| TunnelError::of(&e))?;
-        // A server name is part of the interface of rustls; it is not sent and not looked at.
+        // rustls requires a server name. It is neither sent nor checked.
         let name = ServerName::try_from("peer").map_err(|e| TunnelError::Tls(e.to_string()))?;
         let tls = ClientConnection::new(config, name).map_err(|e| TunnelError::of(&e))?;
         let mut tunnel = Self::new(tls.into());
@@ -235,33 +237,33 @@ impl Tunnel {
     }
 
     fn new(mut tls: Connection) -> Self {
-        // Everything written is taken out again within the same call, so no limit inside rustls is needed; a limit
-        // would show as a short write in the middle of a message.
+        // Each call drains everything it wrote, so rustls needs no buffer limit. A limit would
+        // cause a short write in the middle of a message.
         tls.set_buffer_limit(None);
         Self {
             tls,
             state: State::Handshaking { waiting: VecDeque::new(), bytes: 0 },
-            partial: Partial::default(),
+            partial: PartialMessage::default(),
         }
     }
 
-    /// Whether both sides have proved their keys.
+    /// Returns whether both sides are authenticated.
     #[must_use]
     pub const fn is_established(&self) -> bool {
         matches!(self.state, State::Open)
     }
 
-    /// Whether the session is over, in good order or not.
+    /// Returns whether the session has ended, cleanly or not.
     #[must_use]
     pub const fn is_ended(&self) -> bool {
         matches!(self.state, State::Ended)
     }
 
-    /// Takes bytes from the peer, in order.
+    /// Processes the next bytes from the peer.
     ///
     /// # Errors
-    /// [`Failed`]: the session is over, unless this side fed more than [`MAX_CHUNK`] at once. Nothing that arrived in the
-    /// same call is handed out.
+    /// [`Failed`], which ends the session unless the caller passed more than [`MAX_CHUNK`] bytes.
+    /// No message from the same call is delivered.
     pub fn feed(&mut self, bytes: &[u8]) -> Result<Fed, Failed> {
         let silent = |error| Failed { error, send: Vec::new() };
         if self.is_ended() {
@@ -273,7 +275,7 @@ impl Tunnel {
         }
         self.take(bytes).map_err(|error| {
             self.state = State::Ended;
-            self.partial = Partial::default();
+            self.partial = PartialMessage::default();
             Failed { error, send: self.drain().unwrap_or_default() }
         })
     }
@@ -328,7 +330,7 @@ impl Tunnel {
         Ok(())
     }
 
-    /// After the handshake: checks the protocol and sends what has waited.
+    /// Checks the ALPN protocol after the handshake and sends the queued messages.
     fn establish(&mut self) -> Result<(), TunnelError> {
         let State::Handshaking { waiting, .. } = &mut self.state else {
             return Ok(());
@@ -341,11 +343,11 @@ impl Tunnel {
         waiting.iter().try_for_each(|message| self.write(message))
     }
 
-    /// Sends a message. Before the handshake is finished it waits, up to [`MAX_WAITING`] bytes in all; the bytes for the
-    /// peer are then empty.
+    /// Encrypts a message and returns the bytes to send. During the handshake it queues the
+    /// message, up to [`MAX_WAITING`] bytes in total, and returns no bytes.
     ///
     /// # Errors
-    /// [`TunnelError::TooLarge`], which harms nothing, or [`TunnelError::Ended`].
+    /// [`TunnelError::TooLarge`], which leaves the session usable, or [`TunnelError::Ended`].
     pub fn send(&mut self, message: &[u8]) -> Result<Vec<u8>, TunnelError> {
         if message.len() > MAX_MESSAGE {
             return Err(TunnelError::TooLarge {
@@ -390,7 +392,7 @@ impl Tunnel {
         }
     }
 
-    /// Closes the session in good order. The bytes tell the peer.
+    /// Closes the session cleanly and returns the close notification to send.
     #[must_use]
     pub fn close(&mut self) -> Vec<u8> {
         if self.is_ended() {
@@ -421,8 +423,8 @@ fn client_config(
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Pinned::new(peer)))
-        .with_client_cert_resolver(Arc::new(Own(own.key.clone())));
+        .with_custom_certificate_verifier(Arc::new(PinnedVerifier::new(peer)))
+        .with_client_cert_resolver(Arc::new(FixedCertificate(own.key.clone())));
     config.alpn_protocols = vec![ALPN.to_vec()];
     config.resumption = Resumption::disabled();
     config.enable_early_data = false;
@@ -436,8 +438,8 @@ fn server_config(
 ) -> Result<Arc<ServerConfig>, rustls::Error> {
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])?
-        .with_client_cert_verifier(Arc::new(Pinned::new(peer)))
-        .with_cert_resolver(Arc::new(Own(own.key.clone())));
+        .with_client_cert_verifier(Arc::new(PinnedVerifier::new(peer)))
+        .with_cert_resolver(Arc::new(FixedCertificate(own.key.clone())));
     config.alpn_protocols = vec![ALPN.to_vec()];
     config.max_early_data_size = 0;
     config.send_tls13_tickets = 0;

@@ -1,7 +1,8 @@
-//! A small certificate authority: used to set a cluster up, to renew certificates and to revoke them.
+//! A small certificate authority for setting up a cluster and for renewing and revoking
+//! certificates.
 //!
-//! Everything is Ed25519. An authority signs one certificate per holder and role; whoever holds the authority's key can
-//! admit anybody to the network, but cannot sign for a share, a node or a person.
+//! All keys are Ed25519, and there is one certificate per holder and role. The CA key can grant
+//! network access to anyone, but cannot sign for a share, a node or an approver.
 mod revocations;
 
 use rcgen::{
@@ -31,7 +32,7 @@ pub use revocations::Revocations;
 /// 9999-12-31T23:59:59Z: the last second an X.509 time can name.
 const LAST_SECOND: u64 = 253_402_300_799;
 
-/// Why the authority did not sign.
+/// An error of the certificate authority.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum PkiError {
     /// The authority's own certificate or key cannot be used.
@@ -40,14 +41,14 @@ pub enum PkiError {
     /// A revocation list that cannot be read.
     #[error("revocation list: {0}; give the one that is in use")]
     List(String),
-    /// What was just issued does not read back as what was asked for.
+    /// The issued certificate failed to parse.
     #[error("issued certificate: {0}")]
     Identity(#[from] IdentityError),
     /// A server name that is neither a DNS name nor an IP address.
     #[error("{0:?} is neither a dns name nor an ip address")]
     Name(String),
-    /// The random source failed; nothing was made.
-    #[error("no randomness: the random source failed, nothing was made")]
+    /// The random number generator failed. Nothing was issued.
+    #[error("random number generator failed; nothing was issued")]
     Randomness,
     /// Reading a key back or signing failed.
     #[error("signing failed: {0}")]
@@ -68,7 +69,7 @@ impl From<rcgen::Error> for PkiError {
     }
 }
 
-/// From when to when, in seconds since 1970, both inclusive.
+/// A validity period in Unix seconds, inclusive at both ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
     /// First second.
@@ -102,7 +103,7 @@ pub struct Issued {
     pub cert_pem: String,
     /// Its PKCS#8 private key: secret, wiped on drop.
     pub key_pem: Zeroizing<String>,
-    /// What the certificate says: role, pin, serial number, validity.
+    /// The certificate's role, pin, serial number and validity.
     pub leaf: Leaf,
 }
 
@@ -196,13 +197,13 @@ fn serial(key: &impl PublicKeyData, validity: Validity) -> SerialNumber {
     SerialNumber::from_slice(&bytes[..16])
 }
 
-/// Makes a new authority for a cluster, with a key that exists nowhere else.
+/// Creates a CA for a cluster, with a new key.
 ///
 /// # Errors
 /// [`PkiError::Validity`] or [`PkiError::Signing`].
 pub fn make_ca(cluster: &ClusterId, validity: Validity) -> Result<Authority, PkiError> {
     let key = Signer::generate()?;
-    // The key is part of the name: lists and certificates of an authority and of its successor are told apart by name.
+    // Include the key in the name, so that a CA and its successor issue under different names.
     let pin = SpkiPin::of_spki(&key.subject_public_key_info()).to_string();
     let name = format!("quorate {cluster} authority {pin:.16}");
     let mut params = params(&name, validity, &key)?;
@@ -213,7 +214,7 @@ pub fn make_ca(cluster: &ClusterId, validity: Validity) -> Result<Authority, Pki
 }
 
 impl Authority {
-    /// Takes up an authority from its files.
+    /// Loads a CA from its PEM certificate and key.
     ///
     /// # Errors
     /// [`PkiError::Authority`] if either cannot be read, or the key is another certificate's.
@@ -224,7 +225,7 @@ impl Authority {
             .map_err(|e| PkiError::Authority(e.to_string()))?;
         let pin = SpkiPin::of(&der)?;
         if SpkiPin::of_spki(&key.subject_public_key_info()) != pin {
-            return Err(PkiError::Authority("the key is another certificate's".to_owned()));
+            return Err(PkiError::Authority("the key does not match the certificate".to_owned()));
         }
         let issuer = Issuer::from_ca_cert_der(&der, key).map_err(unreadable)?;
         Ok(Self { cluster: cluster.clone(), cert_pem: cert_pem.to_owned(), issuer })
@@ -242,8 +243,9 @@ impl Authority {
         self.issuer.key().pem()
     }
 
-    /// Issues a certificate with a fresh key. `server_names` (DNS names or IP addresses) are what a coordinator is
-    /// dialled by; other roles have none. A coordinator's certificate serves only servers, every other only clients.
+    /// Issues a certificate with a new key. `server_names` are a coordinator's DNS names or IP
+    /// addresses; other roles have none. A coordinator's certificate is valid only for server
+    /// authentication, all others only for client authentication.
     ///
     /// # Errors
     /// [`PkiError::Name`], [`PkiError::Validity`] or [`PkiError::Signing`].
@@ -265,10 +267,10 @@ impl Authority {
         self.certify(&Signer::generate()?, Role::Client, Some(holder), &[], validity)
     }
 
-    /// Issues a certificate for a key that exists, so that whoever has pinned it need not learn anything.
+    /// Issues a certificate for an existing key, so that its pins stay valid.
     ///
     /// # Errors
-    /// As [`Self::issue`]; [`PkiError::Signing`] for a key that does not read.
+    /// As [`Self::issue`]; [`PkiError::Signing`] for an invalid key.
     pub fn renew(
         &self,
         role: Role,
@@ -279,7 +281,8 @@ impl Authority {
         self.certify(&Signer::from_pem(key_pem)?, role, None, server_names, validity)
     }
 
-    /// Issues a certificate for a key that a device keeps, by its `SubjectPublicKeyInfo`. `key_file` is what stands in the key's place.
+    /// Issues a certificate for a key in a device, given its `SubjectPublicKeyInfo`. `key_file` is
+    /// the reference that is stored in place of the key.
     ///
     /// # Errors
     /// As [`Self::renew`].
@@ -340,8 +343,8 @@ impl Authority {
         Ok(Issued { cert_pem: cert.pem(), key_pem, leaf })
     }
 
-    /// Signs a revocation list. `number` must grow with every list; `validity.until` is when the next is due, and
-    /// when everybody stops being admitted if it has not come.
+    /// Signs a revocation list. `number` must increase with every list. `validity.until` is the
+    /// deadline for the next list, after which all certificates are rejected.
     ///
     /// # Errors
     /// [`PkiError::Validity`] or [`PkiError::Signing`].
@@ -387,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_issued_says_what_was_asked_for() {
+    fn issued_certificate_has_the_requested_fields() {
         let ca = authority();
         let validity = Validity { from: NOW, until: NOW + 86_400 };
         let one = ca.issue(Role::Node(7), &[], validity).unwrap();
@@ -426,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_survives_its_files_and_keeps_its_key_to_itself() {
+    fn authority_round_trips_and_debug_hides_keys() {
         let ca = authority();
         let again = Authority::from_pem(&demo(), ca.cert_pem(), &ca.key_pem()).unwrap();
         assert_eq!(again.key_pem(), ca.key_pem());
@@ -443,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_times_that_cannot_be_are_refused() {
+    fn invalid_names_and_validity_periods_are_refused() {
         let ca = authority();
         let day = Validity::days(NOW, 1);
         for name in ["", "a b", "quorate://demo/node/1", "a..b", "\u{e9}.test"] {

@@ -1,4 +1,5 @@
-//! The live connections of an acceptor: counted, capped, and closed when their certificate stops being acceptable.
+//! The open connections of an acceptor. Enforces the connection limits and closes connections whose
+//! certificate is no longer valid.
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -38,7 +39,7 @@ struct Inner {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Registry(Arc<Mutex<Inner>>);
 
-/// One place in the registry; dropping it frees the place.
+/// A connection's slot in the registry, freed on drop.
 #[derive(Debug)]
 pub(crate) struct Registration {
     registry: Registry,
@@ -54,11 +55,11 @@ impl Drop for Registration {
 
 impl Registry {
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Every critical section below leaves the map whole, even if it panicked half way.
+        // Every critical section leaves the map consistent, even if it panics.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a place for a connection that has proved its key.
+    /// Registers an authenticated connection, unless a limit is reached.
     pub(crate) fn register(
         &self,
         peer: Peer,
@@ -92,9 +93,9 @@ impl Registry {
         Some(Arc::clone(&entry.chain))
     }
 
-    /// Closes every connection whose chain `judge` refuses.
-    pub(crate) fn sweep(&self, events: &Events, judge: impl Fn(&Chain) -> Result<(), Refusal>) {
-        // Judged outside the lock: verifying signatures must not hold up new connections.
+    /// Closes every connection whose chain `verify` rejects.
+    pub(crate) fn sweep(&self, events: &Events, verify: impl Fn(&Chain) -> Result<(), Refusal>) {
+        // Verify outside the lock, so that signature checks do not delay new connections.
         let entries: Vec<_> = {
             let inner = self.lock();
             let open = inner.live.values().filter(|entry| !entry.close.is_cancelled());
@@ -102,7 +103,7 @@ impl Registry {
                 .collect()
         };
         for (peer, chain, close) in entries {
-            if let Err(refusal) = judge(&chain) {
+            if let Err(refusal) = verify(&chain) {
                 close.cancel();
                 events
                     .emit(Event::ConnectionClosed { peer, why: Closed::NoLongerAdmitted(refusal) });

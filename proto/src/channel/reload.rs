@@ -1,8 +1,9 @@
-//! Takes changed certificate, key and revocation list files into use while connections go on.
+//! Hot reload of certificate, key and revocation list files.
 //!
-//! Files are compared by content, not by modification time: a copy that keeps its time stamp is noticed too. A part whose
-//! new files are bad keeps its previous configuration, is reported once, and is tried again at every poll, so that a
-//! key file that arrives a moment after its certificate, or a list dated a second ahead, needs no second write.
+//! Files are compared by content, so a copy that preserves its modification time is detected too.
+//! If a part's new files are invalid, it keeps its previous configuration, the error is reported
+//! once, and every poll retries. A key file that arrives just after its certificate, or a list
+//! dated slightly ahead, therefore needs no second write.
 use std::sync::Arc;
 
 use quorate_policy::id::ClusterId;
@@ -16,7 +17,7 @@ use super::{
 
 type Digest = [u8; 32];
 
-/// The files in use, and what was last said about newer ones.
+/// The files in use, and the last errors reported about changed ones.
 #[derive(Debug)]
 pub struct Reloader {
     files: Files,
@@ -31,7 +32,7 @@ pub struct Reloader {
     expiry_reported: bool,
 }
 
-/// Which parts a poll replaced.
+/// The changes that a poll found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Changed {
     /// Roots or revocation lists are new.
@@ -49,7 +50,7 @@ impl Changed {
         trust.into_iter().chain(self.credential.then_some(Part::Credential))
     }
 
-    /// Whether anything is new.
+    /// Returns whether anything changed.
     #[must_use]
     pub const fn any(self) -> bool {
         self.trust || self.credential || self.expired
@@ -57,8 +58,8 @@ impl Changed {
 }
 
 impl Reloader {
-    /// Reads the files for the first time; everything must be in order, and the own certificate for one of `own`.
-    /// Blocking.
+    /// Loads and validates the files. The certificate must have one of the roles in `own`. This
+    /// blocks.
     ///
     /// # Errors
     /// The first problem found.
@@ -99,7 +100,8 @@ impl Reloader {
         &self.credential
     }
 
-    /// Reads the files again. Blocking. Says what is bad by itself; what is new the caller says, once it is in use.
+    /// Rereads the files and reports errors. The caller reports successful changes once it uses
+    /// them. This blocks.
     pub(crate) fn poll(&mut self, now: UnixTime, events: &Events) -> Changed {
         let mut changed = Changed::default();
         match Contents::read(&self.files) {

@@ -27,7 +27,8 @@ impl<I: Unpin, H: Unpin> Closable<I, H> {
         Self { io, closed: Box::pin(close.cancelled_owned()), _held: held }
     }
 
-    /// The stream, if it is still open. Registers for the close as well, since the caller may be about to wait.
+    /// Returns the stream if it is still open. Also registers the waker for the close signal, since
+    /// the caller may be about to wait.
     fn open(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut I>> {
         match self.closed.as_mut().poll(context) {
             Poll::Ready(()) => Err(io::Error::new(

@@ -1,6 +1,8 @@
-//! TLS for browsers and HTTP clients: a server certificate of any authority, and client certificates of the cluster for those who have one.
+//! TLS for browsers and HTTP clients: a server certificate from any CA, and optional client
+//! certificates from the cluster's CA.
 //!
-//! Client certificates are judged by the [acceptor](super::acceptor), so that both ports follow one revocation list.
+//! The [acceptor](super::acceptor) verifies client certificates, so that both ports use the same
+//! revocation list.
 use std::{io, sync::Arc};
 
 use arc_swap::ArcSwap;
@@ -31,7 +33,7 @@ use super::{
 pub struct WebAcceptor {
     files: Files,
     members: Option<Monitor>,
-    /// With the digests of the files that it was made of.
+    /// The configuration, with the digests of its files.
     live: ArcSwap<(Arc<ServerConfig>, Digests)>,
 }
 
@@ -42,10 +44,11 @@ fn digests(contents: &Contents) -> Digests {
 }
 
 impl WebAcceptor {
-    /// Reads the files. Client certificates are asked for if there is an acceptor to judge them. Blocking.
+    /// Loads the files. Client certificates are requested only if `members` is given to verify
+    /// them. This blocks.
     ///
     /// # Errors
-    /// What is wrong with the files.
+    /// The files are unreadable or invalid.
     pub fn load(files: Files, members: Option<Monitor>) -> Result<Self, ConfigError> {
         let contents = Contents::read(&files)?;
         let config = server_config(&contents, members.as_ref())?;
@@ -53,10 +56,10 @@ impl WebAcceptor {
         Ok(Self { files, members, live })
     }
 
-    /// Takes changed files into use, and says whether there were any. Blocking.
+    /// Reloads the files and returns whether they changed. This blocks.
     ///
     /// # Errors
-    /// What is wrong with the files; the earlier ones stay in use.
+    /// The files are unreadable or invalid. The previous ones stay in use.
     pub fn reload(&self) -> Result<bool, ConfigError> {
         let contents = Contents::read(&self.files)?;
         let found = digests(&contents);
@@ -68,10 +71,10 @@ impl WebAcceptor {
         Ok(has_changed)
     }
 
-    /// Shakes hands. The caller bounds the time.
+    /// Performs the TLS handshake. The caller must apply a timeout.
     ///
     /// # Errors
-    /// The handshake fails, for one because of a client certificate that is not admitted.
+    /// The handshake failed, for example because the client certificate was rejected.
     pub async fn accept(
         &self,
         tcp: TcpStream,
@@ -102,20 +105,21 @@ pub struct Presented {
     first: CertificateDer<'static>,
     rest: Vec<CertificateDer<'static>>,
     members: Monitor,
-    /// The second in which it was last found good.
+    /// The time of the last successful verification, in Unix seconds.
     admitted_at: u64,
 }
 
 impl Presented {
-    /// What it says, if a fresh handshake in this second would admit it.
+    /// Returns the parsed certificate if it is still valid. It is reverified at most once per
+    /// second.
     ///
     /// # Errors
     /// It has been revoked, or it or the revocation list has expired.
     pub fn admitted(&mut self) -> Result<&Leaf, Refusal> {
         let now = now();
         if now.as_secs() != self.admitted_at {
-            let judged = self.members.verifier().verify_client_cert(&self.first, &self.rest, now);
-            judged.map_err(|error| Refusal::of_tls(&error))?;
+            let verified = self.members.verifier().verify_client_cert(&self.first, &self.rest, now);
+            verified.map_err(|error| Refusal::of_tls(&error))?;
             self.admitted_at = now.as_secs();
         }
         Ok(&self.leaf)
@@ -128,11 +132,11 @@ impl Presented {
     }
 }
 
-/// Whether clients that call this host would find the certificate valid and made for it. A listener does not ask this, because an
-/// outdated certificate of the web must not keep the rest of a coordinator from starting. Blocking.
+/// Checks that the certificate is currently valid for `host`. The listener does not check this,
+/// because an expired web certificate must not stop the coordinator from starting. This blocks.
 ///
 /// # Errors
-/// `CertificateNotValidNow`, `Refused` for another name, and what is wrong with the files.
+/// `CertificateNotValidNow`, `Refused` for a name mismatch, or an error in the files.
 pub fn check_certificate(files: &Files, host: &str, now: UnixTime) -> Result<(), ConfigError> {
     const MALFORMED: ConfigError = ConfigError::Malformed(FileKind::Certificate);
     let chain = certificates(FileKind::Certificate, &Contents::read(files)?.cert)?;
@@ -149,7 +153,7 @@ pub fn check_certificate(files: &Files, host: &str, now: UnixTime) -> Result<(),
     if name.is_ok_and(|name| verify_server_name(&parsed, &name).is_ok()) {
         return Ok(());
     }
-    Err(ConfigError::Refused(format!("the certificate is not made for {host}")))
+    Err(ConfigError::Refused(format!("the certificate is not valid for {host}")))
 }
 
 fn server_config(
@@ -165,13 +169,16 @@ fn server_config(
         Some(members) => {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(certificates(FileKind::Ca, &contents.ca)?);
-            Arc::new(Optional { members: members.clone(), authorities: roots.subjects() })
+            Arc::new(OptionalClientVerifier {
+                members: members.clone(),
+                authorities: roots.subjects(),
+            })
         }
     };
     let chain = certificates(FileKind::Certificate, &contents.cert)?;
     let key = PrivateKeyDer::from_pem_slice(&contents.key)
         .map_err(|_| ConfigError::Malformed(FileKind::Key))?;
-    // With the NIST curves, which some clients are confined to.
+    // The default provider includes the NIST curves, which some clients require.
     let mut config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_protocol_versions(&[&TLS13])
         .map_err(refused)?
@@ -185,15 +192,15 @@ fn server_config(
     Ok(Arc::new(config))
 }
 
-/// The acceptor's verifier of the moment, for those who show a certificate.
+/// Verifies optional client certificates with the acceptor's current verifier.
 #[derive(Debug)]
-struct Optional {
+struct OptionalClientVerifier {
     members: Monitor,
-    /// Without them a browser asks its user to choose among certificates that have nothing to do with the cluster.
+    /// CA name hints. Without them, a browser would offer unrelated certificates.
     authorities: Vec<DistinguishedName>,
 }
 
-impl ClientCertVerifier for Optional {
+impl ClientCertVerifier for OptionalClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &self.authorities
     }

@@ -17,12 +17,11 @@ use super::ClockFault;
 /// The environment variable that sets the offset, such as `30d`.
 const VARIABLE: &str = "QUORATE_CLOCK_AHEAD";
 
-static OFFSET: LazyLock<Result<Period, TimeError>> =
-    LazyLock::new(|| match env::var(VARIABLE) {
-        Ok(text) => Period::parse(&text),
-        Err(VarError::NotPresent) => Ok(Period::ZERO),
-        Err(VarError::NotUnicode(_)) => Err(TimeError::BadPeriod),
-    });
+static OFFSET: LazyLock<Result<Period, TimeError>> = LazyLock::new(|| match env::var(VARIABLE) {
+    Ok(text) => Period::parse(&text),
+    Err(VarError::NotPresent) => Ok(Period::ZERO),
+    Err(VarError::NotUnicode(_)) => Err(TimeError::BadPeriod),
+});
 
 static SUSPENDED: AtomicBool = AtomicBool::new(false);
 

@@ -193,10 +193,7 @@ fn fault_reports_its_start_and_end() {
     let wait = clock.wait().unwrap();
     assert_eq!(wait.since_ms, 99 * HOUR);
     assert_eq!(wait.until_ms, 100 * HOUR - 2_000);
-    assert_eq!(
-        wait.fault.to_string(),
-        "the wall clock is 59 min behind the last confirmed time"
-    );
+    assert_eq!(wait.fault.to_string(), "the wall clock is 59 min behind the last confirmed time");
     assert!(clock.now(at(wait.until_ms - 1, HOUR)).is_err());
     assert!(clock.now(at(wait.until_ms, HOUR)).is_ok());
 }

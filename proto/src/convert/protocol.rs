@@ -80,9 +80,8 @@ pub fn protocol_failure(error: &Error, index: impl Fn(&NodeId) -> Option<u16>) -
         }
         Error::Rejected(rejection) => Failure::new(code_of_rejection(rejection), error.to_string())
             .hint("nothing has changed"),
-        Error::RandomnessUnavailable => {
-            Failure::new(FailureCode::Unavailable, error.to_string()).hint("check the random number generator of the node's host")
-        }
+        Error::RandomnessUnavailable => Failure::new(FailureCode::Unavailable, error.to_string())
+            .hint("check the random number generator of the node's host"),
         Error::Misuse(_) | Error::Unreachable(_) => {
             Failure::new(FailureCode::Internal, "internal error")
                 .hint("report this bug; the node's log has details")

@@ -1,4 +1,4 @@
-//! Which certificates are let in.
+//! Tests of which certificates are accepted.
 use std::{os::unix::fs::PermissionsExt as _, process::Stdio, time::Duration};
 
 use proto::{
@@ -19,7 +19,7 @@ use tonic::transport::Endpoint;
 
 use super::{
     fixture::{Pki, SERVER_NAME, Server, ask, month, now, options, refusal},
-    strangers::{ask_with, config, handshake, namesake, odd, self_signed},
+    raw_client::{ask_with, config, handshake, namesake, odd, self_signed},
 };
 
 #[tokio::test]
@@ -34,7 +34,7 @@ async fn every_member_role_is_admitted_and_named() {
     }
 }
 
-/// Presents `own` and says why the server refused; no request may have come through.
+/// Presents `own`, asserts that no request got through, and returns the server's reason.
 async fn refused(pki: &Pki, server: &Server, own: Option<(&str, &str)>) -> Refusal {
     let mut events = server.monitor.events();
     let answer = ask_with(server, config(pki, server, own)).await;
@@ -125,7 +125,7 @@ async fn a72_the_right_authority_and_the_wrong_role_is_refused() {
 }
 
 #[tokio::test]
-async fn a72_names_that_leave_a_choice_or_name_nothing_are_refused() {
+async fn a72_ambiguous_or_missing_role_names_are_refused() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
     let cases: [(&[&str], IdentityError); 8] = [
@@ -168,7 +168,7 @@ async fn a72_a_revoked_certificate_is_refused() {
 }
 
 #[tokio::test]
-async fn a72_the_newest_of_several_lists_counts_wherever_it_stands() {
+async fn a72_the_newest_of_several_lists_applies_in_any_position() {
     let pki = Pki::new();
     let (_, issued) = pki.member("node", Role::Node(1));
     let old = pki.ca.crl(&[], 1, month()).unwrap();
@@ -183,7 +183,7 @@ async fn a72_the_newest_of_several_lists_counts_wherever_it_stands() {
 }
 
 #[tokio::test]
-async fn a_dialler_says_what_is_wrong_with_its_own_files_also_later() {
+async fn dialler_reports_file_and_connection_errors() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
     let (coordinator, _) = pki.member("second", Role::Coordinator);
@@ -195,12 +195,12 @@ async fn a_dialler_says_what_is_wrong_with_its_own_files_also_later() {
     let mut client = v1::quorate_client::QuorateClient::new(lazy);
     let status = client.get_cluster(v1::ClusterQuery {}).await.unwrap_err();
     assert_eq!(DialError::find(&status), Some(&expected));
-    // Nobody there.
+    // Nothing listens on the port.
     let mut target = server.target(pki.member("node", Role::Node(1)).0);
     target.addr = "127.0.0.1:1".to_owned();
     let error = dial::connect(target.clone()).await.unwrap_err();
     assert!(matches!(error, DialError::Connect { .. }), "{error:?}");
-    // Somebody there who never answers.
+    // The listener never responds.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     target.addr = silent.local_addr().unwrap().to_string();
     target.deadline = Duration::from_millis(200);
@@ -228,13 +228,14 @@ async fn a72_a_client_that_does_not_ask_for_http2_is_refused() {
         let mut events = server.monitor.events();
         let mut config = config(&pki, &server, Some((&issued.cert_pem, &issued.key_pem)));
         config.alpn_protocols = offered;
-        // Without any name the client's side of the handshake may end well before the server hangs up.
+        // Without ALPN, the client may finish its handshake before the server disconnects.
         let _ = handshake(&server, config).await;
         assert_eq!(refusal(&mut events).await, Refusal::NoHttp2);
     }
 }
 
-/// Runs OpenSSL's client with the node's certificate and returns everything it says, and whether it was let in.
+/// Runs OpenSSL's client with the node's certificate. Returns whether it was accepted, and its
+/// output.
 async fn openssl(files: &Files, server: &Server, flags: &[&str]) -> Option<(bool, String)> {
     let mut command = tokio::process::Command::new("openssl");
     command
@@ -300,7 +301,7 @@ async fn a72_a_server_that_is_not_the_coordinator_asked_for_is_refused() {
         matches!(&error, DialError::Refused { why: Refusal::Certificate(text), .. } if text.contains("not valid for name")),
         "{error:?}"
     );
-    // Another authority: what this one says about the pinned key does not count.
+    // The client trusts another CA, so the pin alone is not enough.
     let other = Pki::new();
     let error =
         dial::connect(server.target(other.member("node", Role::Node(1)).0)).await.unwrap_err();
@@ -337,7 +338,7 @@ async fn a71_a_client_cannot_open_a_node_link() {
 }
 
 #[tokio::test]
-async fn a72_files_that_would_admit_too_much_or_nobody_are_refused_at_the_start() {
+async fn a72_unsafe_or_unusable_files_are_refused_at_startup() {
     let pki = Pki::new();
     let (good, issued) = pki.member("coordinator", Role::Coordinator);
     let start = async |files: Files| {
@@ -350,7 +351,7 @@ async fn a72_files_that_would_admit_too_much_or_nobody_are_refused_at_the_start(
     };
     let crl = |from, until| pki.ca.crl(&[], 1, Validity { from, until }).unwrap();
     assert_eq!(start(good.clone()).await, Ok(()));
-    // rustls would take no list at all for "do not check".
+    // rustls would skip revocation checks if it got no list.
     let empty = Err(ConfigError::Empty(FileKind::Crl));
     assert_eq!(start(with_crl("none", b"")).await, empty);
     assert_eq!(start(with_crl("text", b"nothing to see here")).await, empty);
@@ -366,7 +367,7 @@ async fn a72_files_that_would_admit_too_much_or_nobody_are_refused_at_the_start(
     ));
     let foreign = Pki::new().ca.crl(&[], 9, month()).unwrap();
     assert_eq!(start(with_crl("foreign", foreign.as_bytes())).await, Err(ConfigError::CrlForeign));
-    // Two authorities, one list: certificates of the second could not be judged.
+    // Two CAs but one list: the second CA's certificates could not be checked.
     let both = format!("{}{}", pki.ca.cert_pem(), Pki::new().ca.cert_pem());
     pki.write("both.pem", both.as_bytes());
     let files = Files { ca: pki.path("both.pem"), ..good.clone() };
@@ -377,8 +378,8 @@ async fn a72_files_that_would_admit_too_much_or_nobody_are_refused_at_the_start(
     assert_eq!(start(files).await, Err(ConfigError::KeyMismatch));
     // Own certificate of another authority, or revoked.
     let abroad = Pki::new();
-    let stranger = abroad.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
-    let files = pki.files("stranger", &stranger);
+    let outsider = abroad.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
+    let files = pki.files("outsider", &outsider);
     assert!(matches!(start(files).await, Err(ConfigError::CertificateRefused(_))));
     let revoking = pki.ca.crl(&[issued.leaf.serial], 2, month()).unwrap();
     let files = with_crl("revoking", revoking.as_bytes());

@@ -1,4 +1,4 @@
-//! What a hostile client can make the server spend.
+//! Tests of resource exhaustion by a malicious client.
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -18,7 +18,7 @@ use tower::{Service as _, ServiceExt as _};
 
 use super::{
     fixture::{PATIENCE, Pki, Server, options, refusal},
-    strangers::{config, handshake},
+    raw_client::{config, handshake},
 };
 
 async fn limited(pki: &Pki, limits: Limits) -> Server {
@@ -29,7 +29,7 @@ async fn limited(pki: &Pki, limits: Limits) -> Server {
 }
 
 #[tokio::test]
-async fn a75_a_handshake_that_stalls_is_given_up() {
+async fn a75_a_handshake_that_stalls_times_out() {
     let pki = Pki::new();
     let limit = Duration::from_millis(300);
     let server = limited(&pki, Limits { handshake: limit, ..Limits::default() }).await;
@@ -93,19 +93,19 @@ async fn a75_connections_are_capped_per_key_and_in_total() {
     }
     assert!(server.ask(one.clone()).await.is_err());
     assert_eq!(refusal(&mut events).await, Refusal::TooManyOfIdentity(issued.leaf.pin));
-    // The greedy key does not keep another one out; the total does.
+    // One key at its limit does not block another key; the total limit does.
     let two = dial::connect(server.target(pki.member("two", Role::Node(2)).0)).await.unwrap();
     assert_eq!(super::fixture::ask(two.clone()).await, Ok("node/2".to_owned()));
     let mut events = server.monitor.events();
     assert!(server.ask(pki.member("three", Role::Node(3)).0).await.is_err());
     assert_eq!(refusal(&mut events).await, Refusal::TooManyInTotal);
-    // A place is free again as soon as a connection is gone.
+    // A closed connection frees its slot.
     held.clear();
     server.until(|peers| peers.len() <= 1).await;
     assert_eq!(server.ask(one).await, Ok("node/1".to_owned()));
 }
 
-/// Sends bytes as the body of a call, past every check of the generated client.
+/// Sends raw bytes as the body of a call, bypassing the generated client.
 async fn raw_call(channel: &mut Channel, path: &str, body: Body) -> Option<Code> {
     let request = http_request(path, body);
     let service = channel.ready().await.unwrap();
@@ -168,7 +168,7 @@ async fn a75_a_message_above_the_limit_is_refused_and_one_at_the_limit_is_not() 
 }
 
 #[tokio::test]
-async fn a75_one_connection_cannot_open_streams_without_end() {
+async fn a75_one_connection_cannot_open_unlimited_streams() {
     let pki = Pki::new();
     let server = Server::start(&pki).await;
     let channel = dial::connect(server.target(pki.member("node", Role::Node(1)).0)).await.unwrap();
@@ -178,7 +178,7 @@ async fn a75_one_connection_cannot_open_streams_without_end() {
         let mut link = v1::node_link_client::NodeLinkClient::new(channel.clone());
         let (send, frames) = tokio::sync::mpsc::channel::<v1::NodeFrame>(1);
         let frames = tokio_stream::wrappers::ReceiverStream::new(frames);
-        // Only the one that must not open is waited for to the end.
+        // Use a short timeout for the stream that is expected not to open.
         let patience = if opened < 64 { PATIENCE } else { Duration::from_secs(1) };
         let open = timeout(patience, link.link(frames)).await;
         match open {
@@ -208,9 +208,9 @@ async fn a74_noise_on_the_port_leaves_a_members_link_alone() {
         &[0x16, 0x03, 0x03, 0xff, 0xff],
     ];
     for bytes in noise {
-        let mut stranger = TcpStream::connect(server.addr).await.unwrap();
-        stranger.write_all(bytes).await.unwrap();
-        stranger.shutdown().await.unwrap();
+        let mut outsider = TcpStream::connect(server.addr).await.unwrap();
+        outsider.write_all(bytes).await.unwrap();
+        outsider.shutdown().await.unwrap();
         let why = refusal(&mut events).await;
         assert!(matches!(why, Refusal::Tls(_) | Refusal::Io(_)), "{why:?}");
         assert_eq!(super::fixture::ask(channel.clone()).await, Ok("node/1".to_owned()));

@@ -25,9 +25,10 @@ use tokio_stream::{Stream, StreamExt as _, wrappers::ReceiverStream};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
 pub(crate) const SERVER_NAME: &str = "coordinator.test";
-/// How long to wait for what takes milliseconds on an idle machine. Less than unanswered pings take to close a connection.
+/// The timeout for operations that take milliseconds on an idle machine. It is shorter than the
+/// keep-alive timeout.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(15);
-/// How often both ends read their files.
+/// The file poll interval of both ends.
 pub(crate) const POLL: Duration = Duration::from_millis(100);
 
 pub(crate) fn cluster() -> ClusterId {
@@ -151,7 +152,8 @@ impl Server {
         Self { addr, pin, monitor, seen, task }
     }
 
-    /// Waits until this holds of those who are connected: a connection keeps its place for a moment after it was closed.
+    /// Waits until the connected peers satisfy a condition. A closed connection keeps its slot
+    /// briefly.
     pub(crate) async fn until(&self, holds: impl Fn(&[Peer]) -> bool) {
         let wait = async {
             while !holds(&self.monitor.peers()) {
@@ -179,7 +181,7 @@ impl Server {
         target
     }
 
-    /// Connects as the holder of `files` and asks one question.
+    /// Connects with `files` and makes one call.
     pub(crate) async fn ask(&self, files: Files) -> Result<String, String> {
         let channel = dial::connect(self.target(files)).await.map_err(|e| e.to_string())?;
         ask(channel).await
@@ -196,7 +198,7 @@ pub(crate) async fn ask(channel: Channel) -> Result<String, String> {
     }
 }
 
-/// Waits for the first event that `pick` takes.
+/// Waits for the first event that `pick` accepts.
 pub(crate) async fn event<T>(
     events: &mut broadcast::Receiver<Event>,
     mut pick: impl FnMut(&Event) -> Option<T>,
@@ -211,7 +213,7 @@ pub(crate) async fn event<T>(
     timeout(Duration::from_secs(30), wait).await.expect("the event came")
 }
 
-/// Waits for the next refused connection and says why.
+/// Waits for the next refused connection and returns the reason.
 pub(crate) async fn refusal(events: &mut broadcast::Receiver<Event>) -> Refusal {
     event(events, |event| match event {
         Event::Refused { why, .. } => Some(why.clone()),
@@ -220,7 +222,7 @@ pub(crate) async fn refusal(events: &mut broadcast::Receiver<Event>) -> Refusal 
     .await
 }
 
-/// Answers with what it knows of the peer.
+/// A test service that reports the peer's identity.
 #[derive(Clone, Default)]
 struct Service {
     seen: Arc<Mutex<Vec<Peer>>>,

@@ -1,12 +1,13 @@
-//! Real TLS on loopback, a real tonic server with the generated services: who gets in, who does not, and what a
-//! hostile client can make the server spend.
+//! Channel tests with real TLS on loopback and a real tonic server: admission, reloading, failover
+//! and resource limits.
 #![cfg(test)]
 
 mod admission;
 mod exhaustion;
+mod failover;
 mod fixture;
+mod raw_client;
 mod reload;
-mod several;
+
 #[path = "../../../.ci/skip.rs"]
 mod skip;
-mod strangers;

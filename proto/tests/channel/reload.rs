@@ -23,7 +23,7 @@ use tonic::Streaming;
 
 use super::{
     fixture::{PATIENCE, POLL, Pki, SERVER_NAME, Server, ask, event, month, now, options, refusal},
-    strangers::{ask_with, config, config_with_list, handshake_at},
+    raw_client::{ask_with, config, config_with_list, handshake_at},
 };
 
 /// A node's open link.
@@ -46,7 +46,7 @@ impl Link {
         if link.works().await { Ok(link) } else { Err("no frame came back".into()) }
     }
 
-    /// Whether a frame still goes there and back.
+    /// Returns whether a frame still makes a round trip.
     async fn works(&mut self) -> bool {
         let frame = v1::NodeFrame {
             version: 1,
@@ -60,8 +60,8 @@ impl Link {
         matches!(answer, Ok(Some(frame)) if frame.call_id == 7)
     }
 
-    /// Waits for the end of the link; says how long it took. The time is counted in polls: both ends run on this thread, and however long it
-    /// stands still, they get one look at their files for it.
+    /// Waits for the link to close and returns the time taken, counted in polls. Both ends run on
+    /// this thread, so a stall of any length gives them only one poll.
     async fn end(&mut self) -> Duration {
         for polls in 0..300 {
             if let Ok(answer) = timeout(POLL, self.receive.message()).await {
@@ -129,8 +129,9 @@ async fn a72_a_revocation_during_handshakes_leaves_no_connection_behind() {
                 let stop = replaced_yet.clone();
                 tokio::spawn(async move {
                     let mut held = Vec::new();
-                    // At least one, also if the list is in use before this task runs; and together fewer than the 256 events that are kept for a
-                    // listener, since each ends in one.
+                    // Connect at least once, even if the list is loaded before this task runs. Each
+                    // attempt causes an event, so the total must stay below the subscriber's
+                    // backlog of 256.
                     for _ in 0..60 {
                         held.extend(handshake_at(addr, client.clone()).await);
                         if stop.load(Ordering::Relaxed) {
@@ -148,7 +149,8 @@ async fn a72_a_revocation_during_handshakes_leaves_no_connection_behind() {
         for attempt in attempts {
             held.extend(attempt.await.unwrap());
         }
-        // Some were closed by the sweep after the swap, and those whose handshake began before it by themselves.
+        // The sweep after the swap closes some connections; those whose handshake began before it
+        // close themselves.
         let gone = async {
             while !server.monitor.peers().is_empty() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -159,7 +161,8 @@ async fn a72_a_revocation_during_handshakes_leaves_no_connection_behind() {
     }
 }
 
-/// Has the server use a list number 2 that is about to expire; says when. One that has expired before it was read is made anew.
+/// Installs list number 2, which expires shortly, and returns its expiry. Retries if it expires
+/// before it is loaded.
 async fn short_list(pki: &Pki, server: &Server) -> u64 {
     let mut events = server.monitor.events();
     for _ in 0..10 {
@@ -251,10 +254,12 @@ async fn an_authority_is_succeeded_by_another_without_a_restart() {
     let (pki, next) = (Pki::new(), Pki::new());
     let server = Server::start(&pki).await;
     let mut events = server.monitor.events();
-    // Made once: a second later the same number would be that of another list, which is refused.
+    // Create the lists once. A second later, the same number would have different content and be
+    // rejected.
     let [old_list, next_list] = [&pki, &next].map(|pki| pki.ca.crl(&[], 2, month()).unwrap());
     let mut old = Link::open(server.target(pki.member("old", Role::Node(1)).0)).await;
-    // Both for a while. One of the two files arrives first, and waits for the other.
+    // Both CAs are trusted for a while. The file that arrives first is rejected until the other
+    // follows.
     pki.write("ca.pem", format!("{}{}", pki.ca.cert_pem(), next.ca.cert_pem()).as_bytes());
     let missing = (Some(Part::Trust), ConfigError::CrlMissing(2));
     assert_eq!(event(&mut events, kept).await, missing);
@@ -263,7 +268,7 @@ async fn an_authority_is_succeeded_by_another_without_a_restart() {
     assert!(old.works().await);
     let issued = next.ca.issue(Role::Node(2), &[], month()).unwrap();
     let mut new = Link::open(server.target(pki.files("new", &issued))).await;
-    // Then the new one alone: whoever still has an old certificate is out.
+    // Then only the new CA is trusted, and old certificates are rejected.
     let coordinator = next.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
     pki.files("coordinator", &coordinator);
     event(&mut events, replaced(Part::Credential)).await;
@@ -272,7 +277,8 @@ async fn an_authority_is_succeeded_by_another_without_a_restart() {
     event(&mut events, replaced(Part::Trust)).await;
     old.end().await;
     server.until(|peers| peers.iter().all(|peer| peer.role == Role::Node(2))).await;
-    // The new member's connection was made to the old certificate of the coordinator, so the member itself left it.
+    // The new member was connected under the coordinator's old certificate, so it closed the
+    // connection itself.
     new.end().await;
     let mut target = server.target(pki.files("new", &issued));
     target.pins = vec![coordinator.leaf.pin];
@@ -299,7 +305,7 @@ async fn the_server_certificate_is_replaced_without_dropping_a_connection() {
     let (node, _) = pki.member("node", Role::Node(1));
     let mut link = Link::open(server.target(node.clone())).await;
     let new = pki.ca.issue(Role::Coordinator, &[SERVER_NAME], month()).unwrap();
-    // Half of a pair is not used, and completed later without another sign.
+    // A certificate without its key is rejected, and loaded once the key arrives.
     pki.write("coordinator.pem", new.cert_pem.as_bytes());
     assert_eq!(event(&mut events, kept).await, (Some(Part::Credential), ConfigError::KeyMismatch));
     assert_eq!(server.ask(node.clone()).await, Ok("node/1".to_owned()));
@@ -340,7 +346,7 @@ async fn a_connection_ends_with_its_certificate() {
         let issued = pki.ca.issue(Role::Node(1), &[], validity).unwrap();
         match Link::try_open(server.target(pki.files("short", &issued))).await {
             Ok(link) => break (link, until),
-            // A certificate that ended before there was a connection shows nothing.
+            // Retry if the certificate expired before the connection was made.
             Err(error) => assert!(now() > until && now() < begun + 60, "{error}"),
         }
     };
@@ -354,7 +360,7 @@ async fn a_dialler_leaves_a_coordinator_that_was_revoked() {
     let (pki, theirs) = (Pki::new(), tempfile::tempdir().unwrap());
     let (files, coordinator) = pki.member("coordinator", Role::Coordinator);
     let server = Server::start_with(options(files), coordinator.leaf.pin).await;
-    // The node has its own copy of the list; the coordinator goes on with the one it likes better.
+    // The node has its own copy of the list; the coordinator keeps the old one.
     let (mut node, _) = pki.member("node", Role::Node(1));
     node.crl = theirs.path().join("crl.pem");
     std::fs::copy(pki.path("crl.pem"), &node.crl).unwrap();

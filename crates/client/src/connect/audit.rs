@@ -14,7 +14,8 @@ impl Client {
     /// # Errors
     /// The coordinator is unavailable, or its version has no audit log.
     pub async fn logs(&self) -> Result<v1::LogList, Error> {
-        let call = async { self.audit().list_logs(v1::LogsQuery {}).await.map_err(explain_unimplemented) };
+        let call =
+            async { self.audit().list_logs(v1::LogsQuery {}).await.map_err(explain_unimplemented) };
         self.in_time(call).await
     }
 
@@ -24,7 +25,8 @@ impl Client {
     /// # Errors
     /// As [`Self::logs`].
     pub async fn prove_request(&self, id: RequestId) -> Result<v1::RequestProof, Error> {
-        let call = async { self.audit().prove_request(query(id)).await.map_err(explain_unimplemented) };
+        let call =
+            async { self.audit().prove_request(query(id)).await.map_err(explain_unimplemented) };
         self.in_time(call).await
     }
 

@@ -1,4 +1,4 @@
-//! The four files of one end, read with care and nothing more.
+//! Reads the four TLS files, checking their size and the key file's permissions.
 use std::{
     fmt,
     path::{Path, PathBuf},
@@ -10,10 +10,10 @@ use zeroize::Zeroizing;
 
 use super::ConfigError;
 
-/// The largest certificate, key or revocation list file that is read, in bytes.
+/// The maximum size of a certificate, key or revocation list file, in bytes.
 pub const MAX_FILE: u64 = 4 << 20;
 
-/// Where the PEM files of one end are.
+/// The paths of one endpoint's PEM files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Files {
     /// Certificates of the cluster's authority, one or more.
@@ -50,7 +50,7 @@ impl fmt::Display for FileKind {
     }
 }
 
-/// The bytes of the four files, read together, and a digest that changes when any of them does.
+/// The contents of the four files, read together.
 pub struct Contents {
     pub(crate) ca: Vec<u8>,
     pub(crate) crl: Vec<u8>,
@@ -65,7 +65,7 @@ impl fmt::Debug for Contents {
 }
 
 impl Contents {
-    /// Reads the files. Blocking: call it where that is allowed.
+    /// Reads the files. This blocks.
     ///
     /// # Errors
     /// [`ConfigError::Unreadable`] or [`ConfigError::TooLarge`], for the first file that has the problem.
@@ -106,7 +106,7 @@ fn read(file: FileKind, path: &Path) -> Result<Vec<u8>, ConfigError> {
     if file == FileKind::Key {
         check_mode(&handle.metadata().map_err(unreadable)?)?;
     }
-    // The final buffer is sized up front, so that no copy of a key is left behind in a smaller one.
+    // Allocate the full buffer up front, so that reallocation leaves no copy of a key behind.
     let size = handle.metadata().map_err(unreadable)?.len();
     if size > MAX_FILE {
         return Err(ConfigError::TooLarge(file));

@@ -1,4 +1,4 @@
-//! The own key: in its file, or in a device that the file names.
+//! Loads the local private key, from its file or from a device that the file refers to.
 use std::sync::{Arc, OnceLock};
 
 use rustls::{
@@ -8,12 +8,13 @@ use rustls::{
 
 use super::{ConfigError, FileKind, provider};
 
-/// Makes a key of the bytes of a key file that is not PEM, or says why it cannot; none if the file is not of its kind. It may block.
+/// A loader for key files that are not PEM. It returns `None` if it does not recognise the format,
+/// and may block.
 pub type KeyLoader = fn(&[u8]) -> Option<Result<Arc<dyn SigningKey>, String>>;
 
 static LOADER: OnceLock<KeyLoader> = OnceLock::new();
 
-/// Has this process read such key files too. The first loader stays.
+/// Installs a process-wide loader for such key files. Later calls have no effect.
 pub fn set_key_loader(loader: KeyLoader) {
     LOADER.get_or_init(|| loader);
 }

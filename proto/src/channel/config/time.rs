@@ -1,17 +1,18 @@
-//! The time by which certificates are judged: the host's, in every place.
+//! The time for certificate validation, which is always the host's wall clock.
 use std::time::Duration;
 
 use rustls::{pki_types::UnixTime, time_provider::TimeProvider};
 
 use crate::clock::wall_ms;
 
-/// Now. A host whose clock stands before 1970 gets that year, in which no certificate was valid.
+/// Returns the current time. A clock before 1970 gives the Unix epoch, at which no certificate is
+/// valid.
 #[must_use]
 pub fn now() -> UnixTime {
     UnixTime::since_unix_epoch(Duration::from_millis(wall_ms().unwrap_or_default()))
 }
 
-/// Tells rustls the same.
+/// Provides [`now`] to rustls.
 #[derive(Debug)]
 pub(crate) struct HostClock;
 

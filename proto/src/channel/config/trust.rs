@@ -21,7 +21,7 @@ use super::{
 };
 use crate::channel::identity::{RoleKind, SpkiPin};
 
-/// Whose certificates are believed: the authority's own, and its signed revocation lists.
+/// The trust anchors: the CA certificates and their revocation lists.
 pub struct Trust {
     roots: Arc<RootCertStore>,
     /// The newest list of every authority.
@@ -58,7 +58,8 @@ impl Trust {
             .map(|der| X509Certificate::from_der(der).map(|(_, parsed)| parsed))
             .collect::<Result<Vec<_>, _>>()
             .map_err(bad_ca)?;
-        // Of several lists by one authority only the newest counts: rustls would take whichever comes first.
+        // Keep only the newest list of each authority, because rustls would use whichever comes
+        // first.
         let mut newest: BTreeMap<SpkiPin, CheckedList> = BTreeMap::new();
         for crl in crls {
             let list = checked_list(crl, &parsed, now)?;
@@ -89,7 +90,7 @@ impl Trust {
             next_update: newest.values().map(|list| list.next_update).min().unwrap_or_default(),
             lists: newest.into_values().collect(),
         };
-        // Whether rustls takes the lists is found out before they are in use.
+        // Check that rustls accepts the lists before they are used.
         trust.web_pki()?;
         Ok(trust)
     }
@@ -106,13 +107,15 @@ impl Trust {
             .map_err(|e| ConfigError::Refused(e.to_string()))
     }
 
-    /// When the first of the revocation lists expires, seconds since 1970. From then on nobody is admitted.
+    /// The earliest expiry of the revocation lists, in Unix seconds. After it, all certificates are
+    /// rejected.
     #[must_use]
     pub const fn next_update(&self) -> u64 {
         self.next_update
     }
 
-    /// Refuses to replace `self` by a trust with an older revocation list of the same authority, or another one with the same number.
+    /// Checks that `next` may replace `self`: it has no older revocation list of the same
+    /// authority, and no different list with the same number.
     ///
     /// # Errors
     /// [`ConfigError::CrlRolledBack`].
@@ -127,10 +130,10 @@ impl Trust {
         if rolled_back { Err(ConfigError::CrlRolledBack) } else { Ok(()) }
     }
 
-    /// The verifier of those who connect to us.
+    /// Builds the verifier for client certificates.
     ///
     /// # Errors
-    /// [`ConfigError::Refused`] if rustls does not take the lists.
+    /// [`ConfigError::Refused`] if rustls rejects the lists.
     pub fn client_verifier(
         &self,
         cluster: &ClusterId,
@@ -145,10 +148,11 @@ impl Trust {
         Ok(Arc::new(MemberVerifier { inner, cluster: cluster.clone(), roles: roles.to_vec() }))
     }
 
-    /// The verifier of the coordinator we connect to: authority, revocation, server name, role and pinned key.
+    /// Builds the verifier for the coordinator's certificate: CA, revocation, server name, role and
+    /// pinned key.
     ///
     /// # Errors
-    /// [`ConfigError::Refused`] if rustls does not take the lists.
+    /// [`ConfigError::Refused`] if rustls rejects the lists.
     pub fn server_verifier(
         &self,
         cluster: &ClusterId,
@@ -164,12 +168,13 @@ struct CheckedList {
     issuer: SpkiPin,
     number: Vec<u8>,
     next_update: u64,
-    /// Digest of what the authority signed: a list that is signed again is the same list.
+    /// The digest of the signed content, so that a re-signed list counts as the same list.
     content: [u8; 32],
 }
 
 impl CheckedList {
-    /// Whether one of two lists must be wrong: nobody could say which of them is the newer one.
+    /// Returns whether two lists have the same number but different content, so that they cannot be
+    /// ordered.
     fn contradicts(&self, other: &Self) -> bool {
         self.number == other.number && self.content != other.content
     }

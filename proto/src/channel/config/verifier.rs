@@ -1,4 +1,4 @@
-//! What is asked of a certificate beyond what the web asks: cluster, role and pin.
+//! Certificate checks beyond Web PKI: cluster, role and pin.
 use std::sync::Arc;
 
 use quorate_policy::id::ClusterId;
@@ -31,7 +31,7 @@ pub fn identity_error(error: &rustls::Error) -> Option<&IdentityError> {
     }
 }
 
-/// Authority, validity, revocation; then cluster and role.
+/// Verifies a client certificate: CA, validity and revocation, then cluster and role.
 #[derive(Debug)]
 pub(super) struct MemberVerifier {
     pub(super) inner: Arc<dyn ClientCertVerifier>,
@@ -86,7 +86,8 @@ impl ClientCertVerifier for MemberVerifier {
     }
 }
 
-/// Authority, validity, revocation, server name; then cluster, role and pin.
+/// Verifies the coordinator's certificate: CA, validity, revocation and server name, then cluster,
+/// role and pin.
 #[derive(Debug)]
 pub(super) struct CoordinatorVerifier {
     pub(super) inner: Arc<WebPkiServerVerifier>,

@@ -1,19 +1,20 @@
-//! Cuts the plaintext of a session into messages, each behind its length.
+//! Splits a session's plaintext into length-prefixed messages.
 
 use zeroize::Zeroizing;
 
 use super::{MAX_MESSAGE, TunnelError};
 
-/// Bytes of the length before every message.
+/// The size of the length prefix, in bytes.
 pub(super) const PREFIX: usize = 4;
 
-/// Plaintext on its way. It only grows, so all that it ever held is wiped with what it holds: at once, where `Zeroizing` goes byte by byte
-/// and twice.
+/// A plaintext buffer that is wiped on drop. It only grows, so one fill of its length wipes
+/// everything it ever held. `Zeroizing` would wipe twice, byte by byte.
 #[derive(Default)]
-struct Plain(Vec<u8>);
+struct PlaintextBuffer(Vec<u8>);
 
-impl Plain {
-    /// Appends without leaving a copy behind in a smaller buffer. Memory is taken for what has come, not for the `whole` that is promised.
+impl PlaintextBuffer {
+    /// Appends without leaving a copy in a smaller buffer. Capacity grows with the received data,
+    /// not with the announced size `whole`.
     fn append(&mut self, bytes: &[u8], whole: usize) {
         let needed = self.0.len().saturating_add(bytes.len());
         if self.0.capacity() < needed {
@@ -26,27 +27,27 @@ impl Plain {
     }
 }
 
-impl Drop for Plain {
+impl Drop for PlaintextBuffer {
     fn drop(&mut self) {
         self.0.fill(0);
         zeroize::optimization_barrier(self.0.as_slice());
     }
 }
 
-/// Wipes and frees a message as dropping it does, in a fraction of the time.
+/// Wipes and frees a message, much faster than dropping it.
 pub fn discard(mut message: Zeroizing<Vec<u8>>) {
-    let mut plain = Plain(std::mem::take(&mut *message));
+    let mut plain = PlaintextBuffer(std::mem::take(&mut *message));
     plain.0.resize(plain.0.capacity(), 0);
 }
 
 /// A message that has not arrived in full.
 #[derive(Default)]
-pub(super) struct Partial {
+pub(super) struct PartialMessage {
     prefix: Vec<u8>,
-    body: Plain,
+    body: PlaintextBuffer,
 }
 
-impl Partial {
+impl PartialMessage {
     pub(super) const fn is_empty(&self) -> bool {
         self.prefix.is_empty()
     }
@@ -56,7 +57,7 @@ impl Partial {
         self.body.0.capacity()
     }
 
-    /// Takes plaintext, and adds the messages that it completes.
+    /// Consumes plaintext and appends the messages that it completes.
     pub(super) fn take(
         &mut self,
         mut rest: &[u8],
@@ -92,10 +93,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_the_same_wherever_the_bytes_are_cut() {
+    fn framing_is_independent_of_chunk_size() {
         let bytes = b"\0\0\0\x09nine byte\0\0\0\0\0\0\0\x01a\0\0\0\0";
         for size in 1..=bytes.len() {
-            let (mut partial, mut messages) = (Partial::default(), Vec::new());
+            let (mut partial, mut messages) = (PartialMessage::default(), Vec::new());
             for piece in bytes.chunks(size) {
                 partial.take(piece, &mut messages).unwrap();
             }

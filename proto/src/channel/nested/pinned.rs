@@ -1,4 +1,4 @@
-//! Presents one certificate and accepts one key, on either side.
+//! Certificate presentation and key pinning for both sides of a tunnel.
 use std::sync::Arc;
 
 use rustls::{
@@ -16,9 +16,9 @@ use crate::channel::{config::provider, key};
 
 /// Always presents the one certificate, whatever the peer asks for.
 #[derive(Debug)]
-pub(super) struct Own(pub(super) Arc<rustls::sign::CertifiedKey>);
+pub(super) struct FixedCertificate(pub(super) Arc<rustls::sign::CertifiedKey>);
 
-impl rustls::server::ResolvesServerCert for Own {
+impl rustls::server::ResolvesServerCert for FixedCertificate {
     fn resolve(
         &self,
         _: rustls::server::ClientHello<'_>,
@@ -27,7 +27,7 @@ impl rustls::server::ResolvesServerCert for Own {
     }
 }
 
-impl rustls::client::ResolvesClientCert for Own {
+impl rustls::client::ResolvesClientCert for FixedCertificate {
     fn resolve(
         &self,
         _: &[&[u8]],
@@ -43,12 +43,12 @@ impl rustls::client::ResolvesClientCert for Own {
 
 /// Accepts one certificate over exactly one Ed25519 key, and the handshake signature that key makes.
 #[derive(Debug)]
-pub(super) struct Pinned {
+pub(super) struct PinnedVerifier {
     spki: Vec<u8>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl Pinned {
+impl PinnedVerifier {
     pub(super) fn new(peer: &[u8; 32]) -> Self {
         Self { spki: key::spki(peer), algorithms: provider().signature_verification_algorithms }
     }
@@ -59,7 +59,7 @@ impl Pinned {
         rest: &[CertificateDer<'_>],
     ) -> Result<(), rustls::Error> {
         let presented = ParsedCertificate::try_from(leaf)?.subject_public_key_info();
-        // Public values on both sides; only whole equality counts.
+        // Both values are public, so a variable-time comparison is fine.
         if rest.is_empty() && presented.as_ref() == self.spki {
             Ok(())
         } else {
@@ -84,7 +84,7 @@ fn no_tls12() -> Result<HandshakeSignatureValid, rustls::Error> {
     Err(rustls::PeerIncompatible::Tls12NotOffered.into())
 }
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
@@ -119,7 +119,7 @@ impl ServerCertVerifier for Pinned {
     }
 }
 
-impl ClientCertVerifier for Pinned {
+impl ClientCertVerifier for PinnedVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -1,4 +1,4 @@
-//! Two tunnels and a relay between them that does as it likes.
+//! Tests of two tunnels with a malicious relay between them.
 use proptest::prelude::*;
 use rustls::{
     ConnectionTrafficSecrets,
@@ -11,7 +11,7 @@ fn identity(byte: u8) -> TunnelIdentity {
     TunnelIdentity::from_seed(&Zeroizing::new([byte; 32])).unwrap()
 }
 
-/// A dialling and an accepting tunnel in the middle of nothing, and the first flight.
+/// Returns an unconnected dialling and accepting tunnel, and the first flight.
 fn pair() -> (Tunnel, Tunnel, Vec<u8>) {
     let (a, b) = (identity(1), identity(2));
     let (dialler, first) = Tunnel::dial(&a, b.public()).unwrap();
@@ -77,7 +77,7 @@ fn messages_of_every_size_arrive_whole_in_both_directions() {
 }
 
 #[test]
-fn what_is_sent_before_the_handshake_ends_arrives_after_it_and_in_order() {
+fn messages_queued_during_the_handshake_arrive_in_order() {
     let (mut dialler, mut acceptor, first) = pair();
     for text in ["one", "two"] {
         assert_eq!(dialler.send(text.as_bytes()), Ok(Vec::new()));
@@ -91,7 +91,7 @@ fn what_is_sent_before_the_handshake_ends_arrives_after_it_and_in_order() {
 }
 
 #[test]
-fn what_waits_for_the_handshake_is_bounded() {
+fn handshake_queue_is_bounded() {
     let (mut dialler, _, _) = pair();
     let piece = vec![0; MAX_MESSAGE];
     let mut kept = 0;
@@ -105,7 +105,7 @@ fn what_waits_for_the_handshake_is_bounded() {
 }
 
 #[test]
-fn a_message_above_the_limit_is_refused_and_harms_nothing() {
+fn a_message_above_the_limit_is_refused_without_ending_the_session() {
     let (mut dialler, mut acceptor, _) = established();
     let most = MAX_MESSAGE;
     let error = TunnelError::TooLarge { what: "message", size: most + 1, most };
@@ -129,7 +129,7 @@ fn a75_a_length_of_two_to_the_31_ends_the_session_before_any_memory_is_taken() {
 }
 
 #[test]
-fn a75_a_promised_message_takes_only_the_memory_of_what_has_come() {
+fn a75_memory_grows_with_received_bytes_not_the_announced_length() {
     let (mut dialler, mut acceptor, _) = established();
     let length = u32::try_from(MAX_MESSAGE).unwrap();
     dialler.tls.writer().write_all(&length.to_be_bytes()).unwrap();
@@ -140,7 +140,7 @@ fn a75_a_promised_message_takes_only_the_memory_of_what_has_come() {
 }
 
 #[test]
-fn a75_a_chunk_above_the_limit_is_refused_and_harms_nothing() {
+fn a75_a_chunk_above_the_limit_is_refused_without_ending_the_session() {
     let (mut dialler, mut acceptor, _) = established();
     let size = MAX_CHUNK + 1;
     let failed = acceptor.feed(&vec![0; size]).unwrap_err();
@@ -151,10 +151,10 @@ fn a75_a_chunk_above_the_limit_is_refused_and_harms_nothing() {
 
 #[test]
 fn a71_a_peer_with_another_key_is_refused_by_either_side() {
-    let (a, b, stranger) = (identity(1), identity(2), identity(3));
+    let (a, b, outsider) = (identity(1), identity(2), identity(3));
     // The relay leads the dialler to a node it did not ask for.
     let (mut dialler, first) = Tunnel::dial(&a, b.public()).unwrap();
-    let mut wrong = Tunnel::accept(&stranger, a.public()).unwrap();
+    let mut wrong = Tunnel::accept(&outsider, a.public()).unwrap();
     dialler.send(b"secret").unwrap();
     let answer = wrong.feed(&first).unwrap();
     let failed = dialler.feed(&answer.send).unwrap_err();
@@ -163,23 +163,23 @@ fn a71_a_peer_with_another_key_is_refused_by_either_side() {
     // Only an alert left, nothing of the waiting message.
     assert!(failed.send.len() < 64 && !failed.send.is_empty());
 
-    // A stranger dials.
-    let (mut dialler, first) = Tunnel::dial(&stranger, b.public()).unwrap();
+    // An unknown party dials.
+    let (mut dialler, first) = Tunnel::dial(&outsider, b.public()).unwrap();
     let mut acceptor = Tunnel::accept(&b, a.public()).unwrap();
     dialler.send(b"let me in").unwrap();
     let answer = acceptor.feed(&first).unwrap();
     let finish = dialler.feed(&answer.send).unwrap();
     let failed = acceptor.feed(&finish.send).unwrap_err();
     assert_eq!(failed.error, TunnelError::WrongPeer);
-    // The stranger learns of it, and nothing else.
+    // The unknown party receives only an alert.
     let told = dialler.feed(&failed.send).unwrap_err();
     assert!(matches!(told.error, TunnelError::Tls(_)));
 }
 
 #[test]
 fn a71_a_copied_certificate_is_no_use_without_its_key() {
-    let (a, b, stranger) = (identity(1), identity(2), identity(3));
-    let key = rustls::sign::CertifiedKey::new(a.key.cert.clone(), stranger.key.key.clone());
+    let (a, b, outsider) = (identity(1), identity(2), identity(3));
+    let key = rustls::sign::CertifiedKey::new(a.key.cert.clone(), outsider.key.key.clone());
     let forged = TunnelIdentity { key: Arc::new(key), public: *a.public() };
     let (mut dialler, first) = Tunnel::dial(&forged, b.public()).unwrap();
     let mut acceptor = Tunnel::accept(&b, a.public()).unwrap();
@@ -215,10 +215,10 @@ fn two_diallers_end_with_an_error_and_two_acceptors_stay_silent() {
 }
 
 #[test]
-fn a71_a_first_flight_reflected_to_its_sender_gets_nowhere() {
+fn a71_a_first_flight_reflected_to_its_sender_is_refused() {
     let (a, b) = (identity(1), identity(2));
     let (mut dialler, first) = Tunnel::dial(&a, b.public()).unwrap();
-    // The relay plays both sides of node 1 against each other.
+    // The relay connects node 1 to itself.
     let mut acceptor = Tunnel::accept(&a, b.public()).unwrap();
     let answer = acceptor.feed(&first).unwrap();
     assert_eq!(dialler.feed(&answer.send).unwrap_err().error, TunnelError::WrongPeer);
@@ -276,7 +276,8 @@ fn a77_changing_any_byte_of_a_record_ends_the_session_without_plaintext() {
     }
 }
 
-/// Runs a handshake in which the relay flips a bit of flight number `which`; says whether it was still completed.
+/// Runs a handshake in which the relay flips a bit of flight `which`. Returns whether it still
+/// completed.
 fn tampered_handshake(which: usize, position: usize) -> bool {
     let (mut dialler, mut acceptor, mut flight) = pair();
     acceptor.send(b"secret").unwrap();
@@ -302,8 +303,8 @@ fn a77_changing_the_handshake_never_leads_to_a_session() {
     let mut tried = 0;
     for (which, flight, step) in [(0, first, 11), (1, answer, 11), (2, finish, 5)] {
         for record in records(&flight) {
-            // Type and version of an encrypted record are not looked at, so changing them changes nothing; whatever
-            // has a meaning is covered: the length, and samples of the rest.
+            // The type and version of an encrypted record are ignored, so they are skipped. The
+            // length and samples of the body are covered.
             let header = [3, 4].map(|offset| record.start + offset);
             let body = (record.start + 5..record.end).step_by(step);
             for position in header.into_iter().chain(body).chain([record.end - 1]) {
@@ -313,7 +314,7 @@ fn a77_changing_the_handshake_never_leads_to_a_session() {
         }
     }
     assert!(tried > 200);
-    // The same run without a relay's hand does complete.
+    // Without tampering, the handshake completes.
     assert!(tampered_handshake(usize::MAX, 0));
 }
 
@@ -337,7 +338,7 @@ fn a77_a_repeated_dropped_or_reordered_record_ends_the_session() {
             }
         }
         assert!(matches!(end, Some(TunnelError::Tls(_))), "{order:?}");
-        // Only an unbroken beginning was handed out.
+        // Only an intact prefix was delivered.
         assert!(got.iter().zip(0..).all(|(m, n)| m.as_slice() == [n; 40]), "{order:?}");
     }
 }
@@ -383,8 +384,8 @@ fn a77_no_key_and_nonce_repeat_in_ten_thousand_messages_each_way() {
         Connection::Server(tls) => tls.dangerous_extract_secrets().unwrap(),
     };
     let (dialler, acceptor) = (secrets(dialler), secrets(acceptor));
-    // One key and one starting vector per direction; the nonce is that vector xor the record number, and the numbers
-    // have counted every record since the handshake exactly once.
+    // Each direction has one key and one IV. The nonce is the IV xor the record number, and the
+    // numbers count every record since the handshake exactly once.
     assert_eq!([dialler.tx.0, acceptor.tx.0], sealed);
     assert_eq!([dialler.rx.0, acceptor.rx.0], [sealed[1], sealed[0]]);
     let there = parts(&dialler.tx.1);
@@ -394,7 +395,7 @@ fn a77_no_key_and_nonce_repeat_in_ten_thousand_messages_each_way() {
     assert_eq!((there, back), (parts(&acceptor.rx.1), parts(&dialler.rx.1)));
 }
 
-/// Key and starting vector of one direction.
+/// Returns the key and IV of one direction.
 fn parts(secrets: &ConnectionTrafficSecrets) -> (Vec<u8>, Vec<u8>) {
     match secrets {
         ConnectionTrafficSecrets::Aes128Gcm { key, iv }
@@ -407,7 +408,7 @@ fn parts(secrets: &ConnectionTrafficSecrets) -> (Vec<u8>, Vec<u8>) {
 }
 
 #[test]
-fn the_relay_sees_neither_messages_nor_who_talks() {
+fn relay_sees_neither_messages_nor_identities() {
     let (mut dialler, mut acceptor, mut relayed) = established();
     let message = b"the 5th coefficient is 0xfeedfacecafebeef";
     for _ in 0..20 {
@@ -428,7 +429,7 @@ fn the_relay_sees_neither_messages_nor_who_talks() {
 }
 
 #[test]
-fn a_session_is_closed_in_good_order_from_either_side() {
+fn a_session_is_closed_cleanly_from_either_side() {
     let (mut dialler, mut acceptor, _) = established();
     let mut last = dialler.send(b"last").unwrap();
     last.extend(dialler.close());
@@ -441,7 +442,7 @@ fn a_session_is_closed_in_good_order_from_either_side() {
 }
 
 #[test]
-fn an_end_inside_a_message_is_told_apart_from_a_close() {
+fn close_inside_a_message_is_reported_as_truncation() {
     let (mut dialler, mut acceptor, _) = established();
     dialler.tls.writer().write_all(&[0, 0, 0, 9, 1, 2]).unwrap();
     let mut bytes = dialler.drain().unwrap();
@@ -450,11 +451,11 @@ fn an_end_inside_a_message_is_told_apart_from_a_close() {
 }
 
 #[test]
-fn a_close_that_the_relay_makes_up_closes_nothing() {
+fn forged_close_is_not_a_clean_close() {
     let alert = [21, 3, 3, 0, 2, 1, 0];
     let (_, mut acceptor, _) = established();
     assert!(matches!(acceptor.feed(&alert).unwrap_err().error, TunnelError::Tls(_)));
-    // Before any key is agreed on it is passed over: it closes nothing.
+    // Before keys are agreed, the alert is ignored.
     let (mut dialler, mut acceptor, first) = pair();
     assert!(!dialler.feed(&alert).unwrap().closed && !dialler.is_ended());
     let answer = acceptor.feed(&first).unwrap();
@@ -463,7 +464,7 @@ fn a_close_that_the_relay_makes_up_closes_nothing() {
 }
 
 #[test]
-fn only_tls_13_and_the_hybrid_key_exchange_are_spoken() {
+fn only_tls_13_and_the_hybrid_key_exchange_are_negotiated() {
     let (dialler, acceptor, _) = established();
     for tunnel in [dialler, acceptor] {
         assert_eq!(tunnel.tls.protocol_version(), Some(rustls::ProtocolVersion::TLSv1_3));
@@ -542,8 +543,8 @@ fn a78_a_handshake_with_a_zero_key_share_is_refused_by_both_sides() {
             .with_protocol_versions(&[&TLS13])
             .unwrap()
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Pinned::new(b.public())))
-            .with_client_cert_resolver(Arc::new(Own(own.key)));
+            .with_custom_certificate_verifier(Arc::new(PinnedVerifier::new(b.public())))
+            .with_client_cert_resolver(Arc::new(FixedCertificate(own.key)));
         config.alpn_protocols = vec![ALPN.to_vec()];
     };
     let start = || {

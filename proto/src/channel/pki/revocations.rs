@@ -1,4 +1,4 @@
-//! What a revocation list says, for whoever signs the next one.
+//! Parses a revocation list, as the basis for the next one.
 use rustls::pki_types::{CertificateRevocationListDer, pem::PemObject};
 use x509_parser::{prelude::FromDer, revocation_list::CertificateRevocationList};
 
@@ -10,28 +10,29 @@ use crate::channel::identity::Serial;
 pub struct Revocations {
     /// Its number; the next list needs a higher one.
     pub number: u64,
-    /// The serial numbers of the certificates that are refused.
+    /// The serial numbers of the revoked certificates.
     pub serials: Vec<Serial>,
-    /// When nobody is admitted any more unless a newer list has come, seconds since 1970.
+    /// Its expiry in Unix seconds. Without a newer list, all certificates are rejected from then
+    /// on.
     pub next_update: u64,
 }
 
 impl Revocations {
-    /// Reads a file of one or more lists by one authority. Signatures are not looked at.
+    /// Parses one or more lists of one CA and returns the newest. Signatures are not checked.
     ///
     /// # Errors
-    /// [`PkiError::List`], also for two lists with one number that say different things.
+    /// [`PkiError::List`], also for two different lists with the same number.
     pub fn read(pem: &str) -> Result<Self, PkiError> {
         let bad = |what: &str| PkiError::List(what.to_owned());
         let mut newest: Option<Self> = None;
         for der in CertificateRevocationListDer::pem_slice_iter(pem.as_bytes()) {
             let der = der.map_err(|_| bad("it is not PEM"))?;
-            let list = Self::of(&der).ok_or_else(|| bad("it does not read"))?;
+            let list = Self::of(&der).ok_or_else(|| bad("it is malformed"))?;
             let differs = |held: &Self| held.number == list.number && *held != list;
             if newest.as_ref().is_some_and(differs) {
                 let number = list.number;
                 return Err(PkiError::List(format!(
-                    "two lists have number {number} and say different things"
+                    "two lists have number {number} but different content"
                 )));
             }
             if newest.as_ref().is_none_or(|held| held.number < list.number) {
@@ -60,7 +61,7 @@ impl Revocations {
         })
     }
 
-    /// Whether a certificate is refused by this list.
+    /// Returns whether this list revokes a certificate.
     #[must_use]
     pub fn names(&self, serial: &Serial) -> bool {
         self.serials.contains(serial)

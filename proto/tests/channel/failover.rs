@@ -1,4 +1,4 @@
-//! Several coordinators behind one channel: the first that answers will do, and another one when it is lost.
+//! Tests of failover between several coordinators on one channel.
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use tonic::transport::Channel;
 
 use super::fixture::{Pki, Server, ask, options};
 
-/// An address at which nobody listens, and the socket that keeps other tests from getting its port.
-fn nobody() -> (SocketAddr, TcpSocket) {
+/// Returns an address without a listener, and the socket that reserves its port.
+fn unused_address() -> (SocketAddr, TcpSocket) {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     (socket.local_addr().unwrap(), socket)
@@ -34,11 +34,11 @@ async fn reach(channel: &Channel, server: &Server, count: usize) {
 }
 
 #[tokio::test]
-async fn a_channel_finds_another_coordinator_by_itself_and_stays_with_it() {
+async fn channel_fails_over_and_prefers_the_last_working_address() {
     let pki = Pki::new();
     let (files, member) = pki.member("client", Role::Client);
     let (own, issued) = pki.member("first", Role::Coordinator);
-    let (away, socket) = nobody();
+    let (away, socket) = unused_address();
     let second = Server::start(&pki).await;
     let mut target = second.target(files);
     target.addr = format!("{away},{}", second.addr);
@@ -56,17 +56,17 @@ async fn a_channel_finds_another_coordinator_by_itself_and_stays_with_it() {
 }
 
 #[tokio::test]
-async fn when_none_will_do_each_is_named_with_its_reason() {
+async fn error_lists_every_failed_address() {
     let pki = Pki::new();
     let (files, _) = pki.member("client", Role::Client);
     let (one, other) = (Server::start(&pki).await, Server::start(&pki).await);
-    let (away, _socket) = nobody();
+    let (away, _socket) = unused_address();
     let mut target = one.target(files);
-    // Each server has a key of its own, and neither is the one that is expected.
+    // Neither server has the pinned key.
     target.pins = vec![pki.member("stranger", Role::Coordinator).1.leaf.pin];
     target.addr = format!("{},{}", one.addr, other.addr);
-    let judged = dial::connect(target.clone()).await.unwrap_err();
-    let DialError::Refused { addr, why } = &judged else { panic!("{judged:?}") };
+    let rejected = dial::connect(target.clone()).await.unwrap_err();
+    let DialError::Refused { addr, why } = &rejected else { panic!("{rejected:?}") };
     assert_eq!(*addr, target.addr);
     assert!(matches!(why, Refusal::Tls(_)), "{why:?}");
 
@@ -74,7 +74,7 @@ async fn when_none_will_do_each_is_named_with_its_reason() {
     let mixed = dial::connect(target).await.unwrap_err();
     assert!(matches!(mixed, DialError::Transport(_)), "{mixed:?}");
     for (error, parts) in [
-        (judged, [format!("{} failed", one.addr), format!("{} failed", other.addr)]),
+        (rejected, [format!("{} failed", one.addr), format!("{} failed", other.addr)]),
         (mixed, [format!("{away}: connection refused"), format!("{} failed", other.addr)]),
     ] {
         let said = error.to_string();

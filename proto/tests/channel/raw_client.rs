@@ -1,4 +1,4 @@
-//! Clients that do not go by the rules of `dial`.
+//! Raw TLS clients and invalid certificates, which bypass the checks of `dial`.
 use std::{net::SocketAddr, sync::Arc};
 
 use hyper_util::rt::TokioIo;
@@ -19,7 +19,7 @@ use tonic::transport::Endpoint;
 
 use super::fixture::{Pki, SERVER_NAME, Server, ask, cluster};
 
-/// A TLS client that checks the server as it should but presents whatever it likes.
+/// Builds a TLS client that verifies the server normally but presents any given certificate.
 pub(crate) fn config(pki: &Pki, server: &Server, own: Option<(&str, &str)>) -> ClientConfig {
     let list = std::fs::read(pki.path("crl.pem")).unwrap();
     config_with_list(pki, server, own, &list)
@@ -67,7 +67,7 @@ pub(crate) async fn handshake_at(
     TlsConnector::from(Arc::new(config)).connect(name, tcp).await
 }
 
-/// Asks one question over a TLS client of one's own making.
+/// Makes one call with a custom TLS configuration.
 pub(crate) async fn ask_with(server: &Server, config: ClientConfig) -> Result<String, String> {
     let addr = server.addr;
     let connector = TlsConnector::from(Arc::new(config));
@@ -84,7 +84,7 @@ pub(crate) async fn ask_with(server: &Server, config: ClientConfig) -> Result<St
     ask(channel).await
 }
 
-/// Names and uses that the authority of this system would not put together.
+/// Issues a certificate with names and key usages that `Authority` would not combine.
 pub(crate) fn odd(
     ca: &Authority,
     uris: &[&str],
@@ -97,7 +97,7 @@ pub(crate) fn odd(
     (cert.pem(), key.serialize_pem())
 }
 
-/// A member's certificate by somebody who has only the name of the authority.
+/// Issues a member's certificate under the CA's name but with another signing key.
 pub(crate) fn namesake(ca: &Authority, role: Role) -> (String, String) {
     let der = CertificateDer::from_pem_slice(ca.cert_pem().as_bytes()).unwrap();
     let issuer =
